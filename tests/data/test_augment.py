@@ -180,3 +180,11 @@ def test_shifted_crops_share_their_rows_and_change_the_disparity_by_the_shift() 
     assert shifts == set(range(-4, 5))
     one, two = draw_stereo_regions(rng, (20, 60), (8, 40))
     assert one == two
+
+
+def test_a_region_contains_itself_but_none_that_sticks_out() -> None:
+    outer = Region(top=2, left=3, height=4, width=5)
+    assert outer.contains(outer)
+    assert outer.contains(Region(3, 4, 1, 1))
+    for sticking_out in (Region(1, 3, 4, 5), Region(2, 2, 4, 5), Region(3, 3, 4, 5), Region(2, 4, 4, 5)):
+        assert not outer.contains(sticking_out)

@@ -20,7 +20,7 @@ CLIPS = 40
 
 @pytest.fixture
 def root(tmp_path, monkeypatch):
-    monkeypatch.setattr(clips, "MEASURED", 2)
+    monkeypatch.setattr(clips, "SIZED", 2)
     monkeypatch.setattr(folders, "_TRIED", 2)
     monkeypatch.setattr(file_list, "SMALL", 8)
     monkeypatch.setattr(file_list, "SAMPLED_FILES", 4)

@@ -46,7 +46,7 @@ def test_pairs_are_made_in_one_command_each_in_its_encoding(pairs: Path, make: A
     storage = LmdbStorage()
     assert storage.images(str(pairs / "lq.lmdb"), "x") == ["0x4.png", "1x4.png", "2x4.png"]
     assert storage.read(str(pairs / "lq.lmdb" / "2x4.png"))[0, 0, 0] == 18
-    assert storage.crops(str(pairs / "lq.lmdb" / "2x4.png"))
+    assert storage.has_fast_crops(str(pairs / "lq.lmdb" / "2x4.png"))
     status, _, errors = make(*arguments)
     assert status == 1
     assert "which exists" in errors

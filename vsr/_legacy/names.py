@@ -46,6 +46,7 @@ RENAMED = {  # module, by its name now: {name that it had: 'module:name' now, or
     "vsr.config.dialects.forks": {"drop_outdated": "vsr.config.dialects.unread:drop_outdated"},
     "vsr.config.manual": {"json_schema": "vsr.config.editor_schema:json_schema"},
     "vsr.config.published": {"Figure": ":PublishedResult"},
+    "vsr.data.augment": {"holds": ":crop_fits"},
     "vsr.data.degradations.base": {
         "check_odd": "vsr.data.checks:check_odd",
         "check_prob": "vsr.data.checks:check_prob",
@@ -67,6 +68,7 @@ RENAMED = {  # module, by its name now: {name that it had: 'module:name' now, or
         name: f"vsr.data.files.video_decoding:{name}" for name in ("COUNTED", "LOST_FRAMES", "open_video")
     },
     "vsr.data.loading.bad_samples": {"TOLD": ":SHOWN"},
+    "vsr.data.sets.train_clips": {"sources_of": ":affecting_frames"},
     "vsr.data.loading.loader": {"build_dataset": "vsr.data.build:build_dataset"},
     "vsr.doctor": {"DRIVER": "vsr.utils.nvidia:DRIVER"},
     "vsr.engine": {"experiments": "vsr.reports", "reports": "vsr.reports"},

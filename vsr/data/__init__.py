@@ -1,6 +1,9 @@
 """Data: sets/ has the data sets, files/ finds their images, degradations/ makes LQ, loading/ makes batches.
 
 build.py builds the data sets of an option file; augment.py crops and flips; sample.py defines a sample.
+
+To see how a sample is made, read ``__getitem__`` of its data set in sets/: that of REDS and of all other training sets
+of clips is in train_clips.py.
 """
 
 from typing import TYPE_CHECKING

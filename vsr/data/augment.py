@@ -1,4 +1,7 @@
-"""Random crops, flips and rotations, applied consistently to frames, flow fields and stereo pairs."""
+"""Random crops, flips and rotations, applied consistently to frames, flow fields and stereo pairs.
+
+A ``crop`` is a size, (height, width). A ``Region`` is a crop at its place in a picture: ``draw_region`` draws it.
+"""
 
 from typing import Any, Literal, NamedTuple, TypeAlias
 
@@ -12,6 +15,8 @@ Planes: TypeAlias = npt.NDArray[Any]  # (..., h, w): uint8, uint16, or float32 w
 Flow: TypeAlias = npt.NDArray[np.float32]  # (..., 2, h, w): pixel (y, x) of a frame is (y + dy, x + dx) of the other
 GtSize: TypeAlias = int | list[int] | Literal["whole"]  # the option gt_size: a side, [height, width], or no crop
 
+RGB = (0, 1, 2)  # the order of colour channels that are not permuted
+
 
 class Region(NamedTuple):
     """A rectangle of an image, in pixels."""
@@ -20,6 +25,16 @@ class Region(NamedTuple):
     left: int
     height: int
     width: int
+
+    @property
+    def bottom(self) -> int:
+        """The first row below the rectangle."""
+        return self.top + self.height
+
+    @property
+    def right(self) -> int:
+        """The first column to the right of the rectangle."""
+        return self.left + self.width
 
     @property
     def is_square(self) -> bool:
@@ -32,6 +47,12 @@ class Region(NamedTuple):
     def within(self, outer: "Region") -> "Region":
         """Return the same rectangle, measured from the corner of a larger one."""
         return Region(self.top - outer.top, self.left - outer.left, self.height, self.width)
+
+    def contains(self, inner: "Region") -> bool:
+        """Return whether another rectangle lies wholly in this one."""
+        has_rows = self.top <= inner.top and inner.bottom <= self.bottom
+        has_columns = self.left <= inner.left and inner.right <= self.right
+        return has_rows and has_columns
 
     def of(self, image: Planes) -> Planes:
         """Return a view of this rectangle in an image (..., h, w)."""
@@ -51,7 +72,9 @@ class Flips(NamedTuple):
             image = image[..., ::-1]
         if self.vertical:
             image = image[..., ::-1, :]
-        return image.swapaxes(-1, -2) if self.transposed else image
+        if self.transposed:
+            image = image.swapaxes(-1, -2)
+        return image
 
     def apply_flow(self, flow: Flow) -> Flow:
         """Return a copy of the flow (..., 2, h, w), channels (dx, dy), for two frames that are flipped in the same way.
@@ -72,7 +95,7 @@ class StereoFlips(NamedTuple):
 
     horizontal: bool = False
     vertical: bool = False
-    order: tuple[int, int, int] = (0, 1, 2)
+    order: tuple[int, ...] = RGB
 
     def apply(self, left: Planes, right: Planes) -> tuple[Planes, Planes]:
         """Return (left, right), each (..., c, h, w), as views unless the colours are permuted."""
@@ -80,8 +103,9 @@ class StereoFlips(NamedTuple):
             left, right = right[..., ::-1], left[..., ::-1]
         if self.vertical:
             left, right = left[..., ::-1, :], right[..., ::-1, :]
-        if self.order != (0, 1, 2):
-            left, right = left[..., list(self.order), :, :], right[..., list(self.order), :, :]
+        if self.order != RGB:
+            channels = list(self.order)
+            left, right = left[..., channels, :, :], right[..., channels, :, :]
         return left, right
 
     def apply_flow(self, left: Flow, right: Flow) -> tuple[Flow, Flow]:
@@ -104,17 +128,20 @@ def crop_size(gt_size: GtSize, scale: int) -> tuple[int, int] | None:
     return sides[0] // scale, sides[1] // scale
 
 
-def holds(size: tuple[int, int], crop: tuple[int, int] | None) -> bool:
+def crop_fits(size: tuple[int, int], crop: tuple[int, int] | None) -> bool:
     """Return whether a picture of (height, width) is large enough for a crop; None is the whole picture."""
-    return crop is None or (crop[0] <= size[0] and crop[1] <= size[1])
+    if crop is None:
+        return True
+    return crop[0] <= size[0] and crop[1] <= size[1]
 
 
 def draw_region(rng: np.random.Generator, size: tuple[int, int], crop: int | tuple[int, int]) -> Region:
     """Draw a crop within (height, width), with uniform probability; ``crop`` is its side, or its (height, width)."""
-    height, width = (crop, crop) if isinstance(crop, int) else crop
-    top = int(rng.integers(0, size[0] - height + 1))
-    left = int(rng.integers(0, size[1] - width + 1))
-    return Region(top, left, height, width)
+    height, width = size
+    crop_height, crop_width = (crop, crop) if isinstance(crop, int) else crop
+    top = int(rng.integers(0, height - crop_height + 1))
+    left = int(rng.integers(0, width - crop_width + 1))
+    return Region(top, left, crop_height, crop_width)
 
 
 def draw_flips(rng: np.random.Generator, *, use_hflip: bool, use_rot: bool, square: bool = True) -> Flips:
@@ -123,8 +150,12 @@ def draw_flips(rng: np.random.Generator, *, use_hflip: bool, use_rot: bool, squa
     Crops that are not ``square`` are never transposed, as the samples of a batch must have one shape. Always draws
     three numbers, so that changing one option does not affect the other draws.
     """
-    horizontal, vertical, transposed = (bool(draw < 0.5) for draw in rng.random(3))
-    return Flips(use_hflip and horizontal, use_rot and vertical, use_rot and square and transposed)
+    horizontal, vertical, transposed = (rng.random(3) < 0.5).tolist()
+    return Flips(
+        horizontal=use_hflip and horizontal,
+        vertical=use_rot and vertical,
+        transposed=use_rot and square and transposed,
+    )
 
 
 def draw_stereo_flips(
@@ -139,9 +170,13 @@ def draw_stereo_flips(
     The horizontal flip swaps the views. Always draws the same number of values, so that changing one option does not
     affect the other draws.
     """
-    horizontal, vertical = (bool(draw < 0.5) for draw in rng.random(2))
-    red, green, blue = (int(channel) for channel in rng.permutation(3))
-    return StereoFlips(use_hflip and horizontal, use_vflip and vertical, (red, green, blue) if flip_RGB else (0, 1, 2))
+    horizontal, vertical = (rng.random(2) < 0.5).tolist()
+    order = tuple(rng.permutation(3).tolist())
+    return StereoFlips(
+        horizontal=use_hflip and horizontal,
+        vertical=use_vflip and vertical,
+        order=order if flip_RGB else RGB,
+    )
 
 
 def draw_stereo_regions(
@@ -157,7 +192,9 @@ def draw_stereo_regions(
         crop: (height, width) of the crops.
         max_shift: The largest shift, in pixels; 0: the same columns.
     """
-    top, left = (int(rng.integers(0, side - part + 1)) for side, part in zip(size, crop, strict=True))
-    lowest, highest = max(0, left - max_shift), min(size[1] - crop[1], left + max_shift)
+    of_left_view = draw_region(rng, size, crop)
+    last_start = size[1] - of_left_view.width  # the last column at which a crop can begin
+    lowest = max(0, of_left_view.left - max_shift)
+    highest = min(last_start, of_left_view.left + max_shift)
     shifted = int(rng.integers(lowest, highest + 1))
-    return Region(top, left, *crop), Region(top, shifted, *crop)
+    return of_left_view, of_left_view._replace(left=shifted)

@@ -26,6 +26,13 @@ def check_range(
     return given[0], given[1]
 
 
+def check_at_least(least: int, **values: int) -> None:
+    """Raise ValueError for the first of these arguments that is below ``least``."""
+    for name, value in values.items():
+        if value < least:
+            raise ValueError(f"{name}: expected {least} or more, got {value}.")
+
+
 def check_prob(value: float, name: str = "prob") -> float:
     if not 0 <= value <= 1:
         raise ValueError(f"{name}: expected a probability, 0 to 1, got {value}.")

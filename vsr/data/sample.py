@@ -1,4 +1,8 @@
-"""The format of samples, and errors that name the sample."""
+"""The format of samples, and errors that name the sample.
+
+An ``item`` is what a data set takes in brackets: an ``index``, in training with a ``draw``, which counts the samples of
+the run. A ``sample`` is what the data set returns for it.
+"""
 
 import contextlib
 from collections.abc import Iterator, Mapping, Sequence
@@ -18,10 +22,11 @@ Item: TypeAlias = tuple[int, int] | int  # (index, draw), or the index
 
 WHITE = {torch.uint8: 255, torch.uint16: 65535}
 QUICK_SIDE = 128  # side in pixels above which OpenCV is faster than numpy in spite of its call overhead
+_FLIP_CODES = {(True, False): 0, (False, True): 1, (True, True): -1}  # of cv2.flip, by (vertical, horizontal)
 
 
 class Sample(TypedDict, total=False):
-    """One item of a data set; RGB, uint8 or uint16 as the files are, s is the scale.
+    """A sample of a data set; RGB, uint8 or uint16 as the files are, s is the scale.
 
     With `color: gray` there is one channel instead of 3, with `color: bands` any number. Arrays of other types or with
     a stated range are float32, white at 1, and so is lq after `Noise` with `clip: false`.
@@ -69,8 +74,11 @@ def index_and_draw(item: Item, *, is_train: bool = True) -> tuple[int, int]:
 
 def to_device(batch: Mapping[str, Any], device: torch.device | str = "cpu") -> dict[str, Any]:
     """Convert a loader's batch for networks: move it to a device, and turn integer images into float32 in [0, 1]."""
-    moved = {k: v.to(device, non_blocking=True) if isinstance(v, Tensor) else v for k, v in batch.items()}
-    return {k: to_float(v) if isinstance(v, Tensor) else v for k, v in moved.items()}
+    moved = dict(batch)
+    for name, value in batch.items():
+        if isinstance(value, Tensor):
+            moved[name] = to_float(value.to(device, non_blocking=True))
+    return moved
 
 
 def to_float(images: Tensor) -> Tensor:
@@ -101,29 +109,35 @@ def collated(samples: Sequence[Any]) -> Any:
 
 
 def _collated_entry(name: str, samples: Sequence[Mapping[str, Any]]) -> Any:
+    _check_entry(name, samples)
+    values = [as_tensor(sample[name]) for sample in samples]
+    types = {value.dtype for value in values if isinstance(value, Tensor)}
+    if types == {torch.uint8, torch.uint16}:
+        values = [_to_16_bits(value) for value in values]
+    elif any(dtype.is_floating_point for dtype in types):
+        values = [to_float(value) if isinstance(value, Tensor) else value for value in values]
+    try:
+        return default_collate(values)
+    except TypeError:  # such as None, paths and arrays of text
+        return values
+
+
+def _check_entry(name: str, samples: Sequence[Mapping[str, Any]]) -> None:
+    """Raise ValueError unless all samples have an entry, in the shape that it has in the first."""
     first = samples[0]
+    has_shape = isinstance(first[name], Tensor | np.ndarray)
     for sample in samples:
         if name not in sample:
             raise ValueError(
                 f"sample {sample.get('key')}: expected the entry '{name}' like sample {first.get('key')}, got none. "
                 "Give all samples the same entries."
             )
-        if isinstance(first[name], Tensor | np.ndarray) and np.shape(sample[name]) != first[name].shape:
+        if has_shape and np.shape(sample[name]) != first[name].shape:
             raise ValueError(
                 f"sample {sample.get('key')}: expected {name} of the shape {tuple(first[name].shape)} like sample "
                 f"{first.get('key')}, got {tuple(np.shape(sample[name]))}. A batch has one size: crop the samples, "
                 "or set batch_size_per_gpu: 1."
             )
-    values = [as_tensor(sample[name]) for sample in samples]
-    types = {value.dtype for value in values if isinstance(value, Tensor)}
-    if types == WHITE.keys():
-        values = [_deep(value) for value in values]
-    elif any(kind.is_floating_point for kind in types):
-        values = [to_float(value) if isinstance(value, Tensor) else value for value in values]
-    try:
-        return default_collate(values)
-    except TypeError:  # such as None, paths and arrays of text
-        return values
 
 
 def as_tensor(value: Any) -> Any:
@@ -136,50 +150,67 @@ def as_tensor(value: Any) -> Any:
     return torch.from_numpy(value if is_shareable else value.copy())
 
 
-def _deep(images: Tensor) -> Tensor:
-    return (images.int() * 257).to(torch.uint16) if images.dtype == torch.uint8 else images
+def _to_16_bits(images: Tensor) -> Tensor:
+    if images.dtype != torch.uint8:
+        return images
+    return (images.int() * 257).to(torch.uint16)  # 255 * 257 is 65535
 
 
 def stacked(images: Sequence[Planes]) -> Tensor:
     """Copy images (c, h, w), which may be views, into one tensor (t, c, h, w), of the widest of their types."""
-    depth = max((image.dtype for image in images), key=lambda kind: kind.itemsize)
-    if any(image.dtype != depth for image in images):
-        images = [image if image.dtype == depth else _widened(image, depth) for image in images]
-    result = np.empty((len(images), *images[0].shape), depth)
+    types = [image.dtype for image in images]
+    widest = max(types, key=lambda dtype: dtype.itemsize)
+    result = np.empty((len(images), *images[0].shape), widest)
     for target, image in zip(result, images, strict=True):
-        if image.shape[-1] < QUICK_SIDE or len(image) > OPENCV_CHANNELS:
-            target[...] = image
+        if image.dtype != widest:
+            image = _widened(image, widest)
+        if image.shape[-1] >= QUICK_SIDE and len(image) <= OPENCV_CHANNELS:
+            _copy_with_opencv(image, target)
         else:
-            _copy(image, target)
+            target[...] = image
     return torch.from_numpy(result)
 
 
-def _widened(image: Planes, depth: np.dtype[Any]) -> Planes:
+def image_tensor(image: Planes) -> Tensor:
+    """Copy one image (c, h, w), which may be a view, into a tensor."""
+    return stacked([image])[0]
+
+
+def _widened(image: Planes, dtype: np.dtype[Any]) -> Planes:
     """Convert 8 bits to 16, or integers to float32 in [0, 1]."""
-    if depth == np.uint16:
+    if dtype == np.uint16:
         return image * np.uint16(257)
     return cast(Planes, image / np.float32(np.iinfo(image.dtype).max))
 
 
-def _copy(image: Planes, target: Planes) -> None:
+def _copy_with_opencv(image: Planes, target: Planes) -> None:
     """Like ``target[...] = image``, but fast for images that are flipped, transposed or (h, w, c) in memory.
 
     numpy copies these pixel by pixel; OpenCV processes many at a time.
     """
-    if transposed := abs(image.strides[1]) < abs(image.strides[2]):
+    # The strides show how the view was made. Undo that, to get the pixels in the order in which they lie in memory.
+    transposed = abs(image.strides[1]) < abs(image.strides[2])
+    if transposed:
         image = image.swapaxes(1, 2)
-    vertical, horizontal = (stride < 0 for stride in image.strides[1:])
-    image = image[:, :: -1 if vertical else 1, :: -1 if horizontal else 1]  # the order in memory
+    vertical = image.strides[1] < 0
+    if vertical:
+        image = image[:, ::-1]
+    horizontal = image.strides[2] < 0
+    if horizontal:
+        image = image[:, :, ::-1]
     interleaved = len(image) > 1 and abs(image.strides[0]) < image.strides[2]
     planes = cv2.split(image.transpose(1, 2, 0)) if interleaved else image
-    for plane, result in zip(planes, target, strict=True):
-        if vertical or horizontal:
-            code = -1 if vertical and horizontal else int(horizontal)
-            plane = cv2.flip(plane, code, dst=None if transposed else result)
+
+    # OpenCV does it again, and its last step writes into the target.
+    flip_code = _FLIP_CODES.get((vertical, horizontal))
+    for plane, target_plane in zip(planes, target, strict=True):
         if transposed:
-            cv2.transpose(plane, dst=result)
-        elif not (vertical or horizontal):
-            result[...] = plane
+            flipped = plane if flip_code is None else cv2.flip(plane, flip_code)
+            cv2.transpose(flipped, dst=target_plane)
+        elif flip_code is not None:
+            cv2.flip(plane, flip_code, dst=target_plane)
+        else:
+            target_plane[...] = plane
 
 
 @contextlib.contextmanager

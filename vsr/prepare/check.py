@@ -13,7 +13,7 @@ import numpy as np
 
 from vsr.config.schema import Component, DatasetOptions, Options
 from vsr.config.sections.datasets import validation_keys
-from vsr.data.augment import crop_size, holds
+from vsr.data.augment import crop_fits, crop_size
 from vsr.data.build import dataset_of
 from vsr.data.channels import in_groups
 from vsr.data.files.array_parts import glimpse
@@ -332,7 +332,7 @@ def _check_sizes(
         except ValueError as error:
             result.problem(error)
         downscale = image.reader.gt_downscale
-        if gt and not holds((gt[0] // downscale, gt[1] // downscale), crop):
+        if gt and not crop_fits((gt[0] // downscale, gt[1] // downscale), crop):
             small.append(f"{image.reader.shown(image.pair.gt)} ({_by(gt)})")
     if small:
         result.problem(f"{len(small)} images are smaller than gt_size {gt_size}: {some(small)}")

@@ -20,7 +20,7 @@ from vsr.data.files.short_clips import require_frames, require_used
 from vsr.data.files.spelling import keyed_as, spelled_as
 from vsr.data.fingerprint import Image
 from vsr.data.known_files import known_files
-from vsr.data.sets.reds import partition
+from vsr.data.sets.reds import partition_filter
 from vsr.interfaces import DataSet, with_defaults
 from vsr.registry import DATASETS, parameters_of
 
@@ -230,7 +230,7 @@ def _chosen(
         read = read_clip_list if has_clips else read_image_list
         listed = set(read(listing, known, roots=folders))
     take = bool(arguments.get("test_mode")) or not of_training
-    of_reds = partition(arguments.get("val_partition"), take=take).get("partition", lambda clip: True)
+    of_reds = partition_filter(arguments.get("val_partition"), take=take) or (lambda clip: True)
 
     def chosen(name: str) -> bool:
         clip = os.path.dirname(name)

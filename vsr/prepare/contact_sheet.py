@@ -13,7 +13,7 @@ from vsr.data.channels import as_rgb8
 from vsr.data.degradations.pipeline import Degradations
 from vsr.data.files.clips import ClipSet
 from vsr.data.files.roots import absolute
-from vsr.data.sets.train_clips import sources_of
+from vsr.data.sets.train_clips import affecting_frames
 from vsr.media.images import Frame, read_image
 
 Stages = Sequence[Mapping[str, Any]]
@@ -72,7 +72,7 @@ def contact_sheet(
     detail = None
     for label, degradations in lists.items():
         for draw in range(draws if degradations.stages else 1):
-            sources = sources_of(degradations, pair, positions)
+            sources = affecting_frames(degradations, pair, positions)
             rng = np.random.default_rng((seed, draw))
             degraded, _ = degradations.degrade_crop(found.reader.gt, sources, pair.size, whole, rng)
             lq = [_shown(frame.lq, show_bands) for frame in degraded]

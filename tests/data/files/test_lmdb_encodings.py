@@ -27,7 +27,7 @@ def test_an_image_comes_back_as_it_was_whole_and_in_parts(encoding: str, size: t
     image, (height, width) = noise(*size), size
     found = picture(image, encoding, tile=32)
     assert found.size == size
-    assert found.crops
+    assert found.has_fast_crops
     np.testing.assert_array_equal(found.read(), image)
     rng = np.random.default_rng(1)
     for _ in range(20):

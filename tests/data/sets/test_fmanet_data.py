@@ -2,6 +2,7 @@
 
 import json
 import logging
+import pickle
 import shutil
 from pathlib import Path
 from typing import Any
@@ -251,6 +252,13 @@ def test_arguments_that_do_not_fit_are_refused(change: dict[str, Any], message: 
         change = {"dataroot_lq_sharp": flat["dataroot_gt"]}
     with pytest.raises(ValueError, match=message):
         build(**{**flat, **change})
+
+
+@pytest.mark.parametrize("kind", ["FMANetDataset", "FMANetTestDataset"])
+def test_a_set_with_val_partition_can_be_sent_to_a_spawned_worker(flat: dict[str, str], kind: str) -> None:
+    dataset = build(kind, dataroot_gt=flat["dataroot_gt"], dataroot_lq=flat["dataroot_lq"], val_partition="REDS4")
+    received = pickle.loads(pickle.dumps(dataset))
+    assert torch.equal(received[1]["lq"], dataset[1]["lq"])
 
 
 def test_training_on_all_of_reds_causes_no_warning(

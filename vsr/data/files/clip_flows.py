@@ -14,7 +14,7 @@ from vsr.data.augment import Flips, Flow, Region
 from vsr.data.files.clips import ClipSet
 from vsr.data.files.flow import SUFFIX, chained, flow_name, flow_pairs, read_flow
 from vsr.data.files.folders import folders_with
-from vsr.data.files.images import Roots, list_roots
+from vsr.data.files.images import RootPair, Roots, list_roots
 from vsr.data.files.pairs import ClipPair
 from vsr.data.files.roots import existing
 from vsr.data.files.spelling import keyed_as
@@ -48,14 +48,17 @@ class ClipFlows:
             raise FileNotFoundError(
                 f"{error} Compute it from the sharp LQ frames with `vsr data flow`, or remove the option."
             ) from error
-        sources = [clip.source or clip.name for clip in clips.clips]
-        names = [name for own in sources for name in (own, *_ends(own))]
-        found = [keyed_as(folders, names) for folders in found]
-        self._folders: dict[str, str] = {}
-        for clip, own in zip(clips.clips, sources, strict=True):
-            number = next((n for n, pair in enumerate(clips.roots) if _belongs(own, pair.label)), 0)
-            below, folders = clips.roots[number].below(own), found[number]
-            folder = folders.get(below) or folders.get(below.rpartition("/")[2])
+        sources = [clip.source or clip.name for clip in clips.clips]  # a shot has the flows of its clip
+        possible_names = []
+        for source in sources:
+            possible_names += [source, *_last_folders(source)]
+        found = [keyed_as(folders, possible_names) for folders in found]
+        self._folders: dict[str, str] = {}  # by the name of the clip
+        for clip, source in zip(clips.clips, sources, strict=True):
+            number = _root_number(source, clips.roots)
+            below = clips.roots[number].below(source)
+            last_folder = below.rpartition("/")[2]
+            folder = found[number].get(below) or found[number].get(last_folder)
             if folder is None:
                 raise ValueError(
                     f"dataroot_flow: expected a folder '{below}' with flows ({SUFFIX}) of clip '{clip.name}' in "
@@ -116,14 +119,15 @@ class ClipFlows:
         ``pairs`` has the positions (centre, neighbour) in the clip; the flow from a frame to itself is zero.
         """
         flows = np.zeros((len(pairs), 2, region.height, region.width), np.float32)
-        frame, part = clip.pair(0).in_whole(region)
+        with_bars, stored_region = clip.pair(0).in_whole(region)  # the files have the size of whole frames
         for number, (centre, neighbour) in enumerate(pairs):
-            if centre != neighbour:
-                file = self._file(clip, centre, neighbour)
-                try:
-                    flows[number] = part.of(read_flow(file, frame.size))
-                except FileNotFoundError as error:
-                    raise _missing(file, clip, centre, neighbour) from error
+            if centre == neighbour:
+                continue
+            file = self._file(clip, centre, neighbour)
+            try:
+                flows[number] = stored_region.of(read_flow(file, with_bars.size))
+            except FileNotFoundError as error:
+                raise _missing(file, clip, centre, neighbour) from error
         return torch.from_numpy(np.ascontiguousarray(flips.apply_flow(flows)))
 
     def _file(self, clip: ClipPair, centre: int, neighbour: int) -> str:
@@ -140,14 +144,18 @@ def _missing(file: str, clip: ClipPair, centre: int, neighbour: int) -> FileNotF
     return FileNotFoundError(f"{file}: expected a flow file, got none. Compute the flows with vsr data flow{hint}.")
 
 
-def _ends(name: str) -> list[str]:
+def _last_folders(name: str) -> list[str]:
     """Return the possible names of a clip's folder below its root: for 'a/b/c' these are b/c and c."""
     parts = name.split("/")
     return ["/".join(parts[first:]) for first in range(1, len(parts))]
 
 
-def _belongs(name: str, label: str) -> bool:
-    return not label or name == label or name.startswith(f"{label}/")
+def _root_number(clip: str, roots: Sequence[RootPair]) -> int:
+    """Return the number of the root that has a clip. With several roots, a clip's name begins with its root's label."""
+    for number, root in enumerate(roots):
+        if clip == root.label or clip.startswith(f"{root.label}/"):
+            return number
+    return 0
 
 
 def _folders(root: Path) -> dict[str, str]:
@@ -157,4 +165,5 @@ def _folders(root: Path) -> dict[str, str]:
     for folder in sorted(folders_with(SUFFIX, root)):
         found[folder.relative_to(root).as_posix()] = str(folder)
         by_name.setdefault(folder.name, []).append(str(folder))
-    return {name: same[0] for name, same in by_name.items() if len(same) == 1} | found
+    unique = {name: folders[0] for name, folders in by_name.items() if len(folders) == 1}
+    return unique | found

@@ -1,6 +1,7 @@
 """Open the clips that the options select, and pair the frames of GT with those of LQ."""
 
 import logging
+import math
 import os
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
@@ -9,7 +10,7 @@ from typing import Any, Literal
 
 import numpy as np
 
-from vsr.data.augment import holds
+from vsr.data.augment import crop_fits
 from vsr.data.files.affixes import log_pairs
 from vsr.data.files.clip_selection import FoundClips, SelectedClip
 from vsr.data.files.folders import note_change
@@ -37,7 +38,7 @@ from vsr.utils.text import amount, and_more, some
 log = logging.getLogger(__name__)
 
 SEEK = 1000  # unused frames of a video from which seeking is faster than decoding them
-MEASURED = 100  # clips whose sizes the start of a run reads, if these are all equal
+SIZED = 100  # clips whose sizes the start of a run reads, if these are all equal
 Deinterlace = Literal["auto", "off", "frames", "fields", "film"]  # see vsr.media.interlacing
 
 
@@ -54,7 +55,7 @@ class ClipSet:
 
     Attributes:
         videos: The video file of each folder with decoded frames.
-        measured: The clips whose sizes are known: all, or at the start of a run a sample of a large, uniform set.
+        sized_clips: The clips whose sizes are known: all, or at the start of a run some of a large, uniform set.
 
     Raises:
         FileNotFoundError: A root or the meta_info_file is missing.
@@ -91,28 +92,49 @@ class ClipSet:
         self.reader = PairReader(storage=self.storage, scale=scale, gt_downscale=gt_downscale, exact=exact, keep=keep)
         self.videos = self.reader.videos
         self._tmpl = check_template(filename_tmpl)
-        self._single_gt, self._allow_gaps, self._most, self._deinterlace = single_gt, allow_gaps, most, deinterlace
+        self._single_gt = single_gt
+        self._allow_gaps = allow_gaps
+        self._most = most
+        self._deinterlace = deinterlace
         self._for_crops = for_crops and not self.storage.keeps_bands  # arrays.range applies before gt_downscale
         self.roots = pair_roots(dataroot_gt, dataroot_lq)
         found = FoundClips(self.roots, self.storage, depth)
         selected = found.select(meta_info_file, clips, exclude_clips, partition)
         self._unlike = found.renamed  # paired clips and frames whose names differ, for the log
         self._look_ahead(selected, frames, is_listed=meta_info_file is not None)
-        self.clips = [part for clip in selected for part in self._open(clip, frames)]
+        self.clips: list[ClipPair] = []
+        for clip in selected:
+            self.clips += self._open(clip, frames)
         self._count()
-        self._measure()
+        self._read_sizes()
         if self._unlike:
             log_pairs("dataroot_lq", self._unlike)
-        if cut := [clip.name for clip in selected if 0 < (clip.count or 0) < len(clip.versions[-1].files)]:
-            log.info("meta_info_file %s: lists only the first frames of the clips %s", meta_info_file, and_more(cut))
+        shortened = [clip.name for clip in selected if clip.count and clip.count < len(clip.versions[-1].files)]
+        if shortened:
+            log.info(
+                "meta_info_file %s: lists only the first frames of the clips %s", meta_info_file, and_more(shortened)
+            )
+
+    def __len__(self) -> int:
+        """Return the total number of frames."""
+        return int(self._ends[-1])
+
+    def locate(self, index: int) -> tuple[ClipPair, int]:
+        """Return the clip of frame number ``index`` of the set, and the frame's position in it."""
+        if not 0 <= index < len(self):
+            raise IndexError(f"index: expected 0 to {len(self) - 1}, got {index}.")
+        number = int(np.searchsorted(self._ends, index, side="right"))
+        first_index = int(self._ends[number]) - self.lengths[number]
+        return self.clips[number], index - first_index
 
     def _look_ahead(self, selected: Sequence[SelectedClip], frames: Sequence[int] | None, *, is_listed: bool) -> None:
         """Check the lengths of all clips and reserve cache for all videos, before any of them is decoded."""
         videos = [version.folder for clip in selected for version in clip.versions if version.is_video]
         uses_all_frames = not is_listed and frames is None and self._most is None
-        self._factors = dict.fromkeys(videos, 1) if self._for_crops else {}
-        of_gt = (clip.gt.folder for clip in selected if clip.gt and clip.gt.is_video)
-        self._factors |= {video: self.reader.gt_downscale for video in of_gt if self._for_crops}
+        self._factors: dict[Path, int] = {}  # by which each video is downscaled when it is stored for crops
+        if self._for_crops:
+            gt_videos = [clip.gt.folder for clip in selected if clip.gt and clip.gt.is_video]
+            self._factors = dict.fromkeys(videos, 1) | dict.fromkeys(gt_videos, self.reader.gt_downscale)
         reserve_videos(videos, whole=uses_all_frames, deinterlace=self._deinterlace, factors=self._factors)
         lengths = {}
         for clip in selected:
@@ -150,17 +172,6 @@ class ClipSet:
                 shots.append(replace(shot, name=f"{whole.name}@{scene.start}", source=whole.name))
         return shots
 
-    def __len__(self) -> int:
-        """Return the total number of frames."""
-        return int(self._ends[-1])
-
-    def locate(self, index: int) -> tuple[ClipPair, int]:
-        """Return the clip of frame number ``index`` of the set, and the frame's position in it."""
-        if not 0 <= index < len(self):
-            raise IndexError(f"index: expected 0 to {len(self) - 1}, got {index}.")
-        number = int(np.searchsorted(self._ends, index, side="right"))
-        return self.clips[number], index - int(self._ends[number]) + self.lengths[number]
-
     def files(self) -> list[str]:
         """Return the GT file of every frame, or its LQ file without GT; links to folders are resolved."""
         folders = [(os.path.realpath(clip.main.folder), clip.main.files) for clip in self.clips]
@@ -191,7 +202,11 @@ class ClipSet:
     def drop_shots(self, needed: int, crop: int | tuple[int, int] | None = None) -> None:
         """Drop the shots with fewer than ``needed`` frames or too small for an LQ crop, unless that leaves none."""
         size = (crop, crop) if isinstance(crop, int) else crop
-        fit = [clip for clip in self.clips if not clip.source or (len(clip) >= needed and holds(clip.size, size))]
+        fit = []
+        for clip in self.clips:
+            is_shot = bool(clip.source)
+            if not is_shot or (len(clip) >= needed and crop_fits(clip.size, size)):
+                fit.append(clip)
         if 0 < len(fit) < len(self.clips):
             names = [clip.name for clip in self.clips]
             fit_names = [clip.name for clip in fit]
@@ -203,14 +218,15 @@ class ClipSet:
         if not self.clips:
             raise ValueError("frames: expected [first, last] within one of the shots, but all are shorter. Lower it.")
         self.lengths = [len(clip) for clip in self.clips]
-        self._ends = np.cumsum(self.lengths)
-        self.measured = self.clips
+        self._ends = np.cumsum(self.lengths)  # the index after each clip's last frame
+        self.sized_clips = self.clips
 
-    def _measure(self) -> None:
+    def _read_sizes(self) -> None:
         """Read the sizes of the clips from their headers, which raises ValueError if GT and LQ do not match."""
-        sample = self.clips[:: -(-len(self.clips) // MEASURED)]
-        if is_quick_start() and len({clip.size for clip in sample}) == 1:
-            self.measured = sample
+        stride = math.ceil(len(self.clips) / SIZED)
+        some_clips = self.clips[::stride]
+        if is_quick_start() and len({clip.size for clip in some_clips}) == 1:
+            self.sized_clips = some_clips
             return
         progress = Progress("reading the sizes of clips", len(self.clips), unit="clips")
         for clip in self.clips:
@@ -219,12 +235,14 @@ class ClipSet:
 
     def _paired(self, name: str, gt: Clip | None, lq: Clip | None, *, part: bool) -> ClipPair:
         """Match the frames of a clip's two versions."""
-        gt, lq = (self._opened(clip, part=part) if clip is not None else None for clip in (gt, lq))
+        gt = self._opened(gt, part=part) if gt is not None else None
+        lq = self._opened(lq, part=part) if lq is not None else None
         for clip in (gt, lq):
             if clip is not None and (twice := first_duplicate(clip.files)):
                 raise ValueError(f"{clip.folder}: expected one image for each name, got {twice}. Remove one of them.")
         if gt is not None and lq is not None:
-            if self._single_gt is not None and len(gt.files) == 1 < len(lq.files):
+            has_one_gt_frame = len(gt.files) == 1 and len(lq.files) > 1
+            if self._single_gt is not None and has_one_gt_frame:
                 gt = self._spread(name, gt, lq)
             else:
                 lq = self._matched(name, gt, lq)
@@ -260,7 +278,10 @@ class ClipSet:
         if self._most is not None:
             used = slice(used.start, used.start + self._most)
         clip_pair = whole.cut(used)
-        if not self._allow_gaps and (missing := gaps((clip_pair.lq or clip_pair.main).files)):
+        if self._allow_gaps:
+            return clip_pair
+        missing = gaps((clip_pair.lq or clip_pair.main).files)
+        if missing:
             before, after, lost = missing[0]
             more = f"; {len(missing)} gaps in total" if len(missing) > 1 else ""
             raise ValueError(

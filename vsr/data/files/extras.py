@@ -75,23 +75,23 @@ class Extra:
         self.is_picture = not _is_array(self._first)
         with prefixed(f"extra.{name}"):
             # Files and LMDBs do not keep reliably whether a picture is grey, so its pixels decide.
-            self._grey = self.is_picture and all(_is_grey(self._load(files[item].path(0))) for item in checked)
+            self._grey = self.is_picture and all(_is_grey(self._load(files[index].path(0))) for index in checked)
             self.factor, first = self._as_map(self._load(self._first), pair_of(0, 0))
         self._shape = first.shape
         if self.is_flow:
             self._check_flow()
-        for item in checked:
-            sample = self.read(item, 0)
+        for index in checked:
+            example = self.read(index, 0)
         self.per_frame = self.factor is not None or any(len(clip.files) > 1 for clip in files)
-        self.channels = len(sample) if self.factor else 0
-        self.bytes_per_lq_pixel = sample.itemsize * self.channels * (self.factor or 0) ** 2
-        self._log(sample)
+        self.channels = len(example) if self.factor else 0
+        self.bytes_per_lq_pixel = example.itemsize * self.channels * (self.factor or 0) ** 2
+        self._log(example)
 
-    def read(self, item: int, position: int, region: Region | None = None) -> Array:
-        """Return the value for a frame or view of an item: a map (c, h, w) within ``region``, in LQ pixels."""
-        files = self.files[item]
+    def read(self, index: int, position: int, region: Region | None = None) -> Array:
+        """Return the value for an image, view or frame: a map (c, h, w) within ``region``, in LQ pixels."""
+        files = self.files[index]
         path = files.path(position if len(files.files) > 1 else 0)
-        pair = self._pair_of(item, position)
+        pair = self._pair_of(index, position)
         with prefixed(f"extra.{self.name}"):
             stored = self._cached[path] if self._cached else self._load(path)
             factor, value = self._as_map(stored, pair)
@@ -107,21 +107,21 @@ class Extra:
                 )
             return value[:1] if self._grey else value
 
-    def of_image(self, item: int, region: Region | None = None, flips: Flips | None = None) -> Tensor:
+    def of_image(self, index: int, region: Region | None = None, flips: Flips | None = None) -> Tensor:
         """Return the entry of a single image: (c, h, w) for a map."""
-        value = self.of_frames(item, [0], region, flips)
+        value = self.of_frames(index, [0], region, flips)
         return value[0] if self.per_frame else value
 
     def of_frames(
-        self, item: int, positions: Sequence[int], region: Region | None = None, flips: Flips | None = None
+        self, index: int, positions: Sequence[int], region: Region | None = None, flips: Flips | None = None
     ) -> Tensor:
         """Return the entry of a sample with these frames: (t, c, h, w) for maps, (t, 1, 1, 1) for numbers."""
         if not self.per_frame:
-            return torch.from_numpy(np.array(self.read(item, 0)))
-        if len(self.files[item].files) == 1:
-            values = [self.read(item, positions[0], region)] * len(positions)
+            return torch.from_numpy(np.array(self.read(index, 0)))
+        if len(self.files[index].files) == 1:
+            values = [self.read(index, positions[0], region)] * len(positions)
         else:
-            values = [self.read(item, position, region) for position in positions]
+            values = [self.read(index, position, region) for position in positions]
         if self.factor is None and values[0].size == 1:  # in this layout they are windowed and chunked with the frames
             values = [value.reshape(1, 1, 1) for value in values]
         elif self.factor is not None and flips is not None:
@@ -198,16 +198,16 @@ class Extra:
                 f"{path}: expected {self._shape[0]} channels like {self._first}, got {len(value)}. Make the file again."
             )
 
-    def _log(self, sample: Array) -> None:
+    def _log(self, example: Array) -> None:
         if self.factor is not None:
             size = "LQ" if self.factor == 1 else "GT"
             kind = "flows" if self.is_flow else "maps"
-            log.info("extra.%s: %s of the size of %s, channels: %d", self.name, kind, size, len(sample))
+            log.info("extra.%s: %s of the size of %s, channels: %d", self.name, kind, size, len(example))
             return
         level = logging.WARNING if self.is_picture else logging.INFO  # such a picture is more often a mistake
         log.log(
             level, "extra.%s: %s has the shape %s, not the size of its LQ or GT: it is neither cropped nor flipped",
-            self.name, self._first, sample.shape,
+            self.name, self._first, example.shape,
         )  # fmt: skip
 
 
@@ -215,7 +215,7 @@ class Extras:
     """The entries of the option ``extra``; iterating yields each ``Extra``.
 
     Args:
-        find: Returns the files of each item, given the entry's root for each of the data set's roots.
+        find: Returns the files of each image, stereo pair or clip, given the entry's root for each dataroot.
         pair_of, reader: The arguments of ``Extra``.
         roots: Number of the data set's roots.
         drawn: Names of the entries that its degradations add.
@@ -257,9 +257,9 @@ class Extras:
     def __iter__(self) -> Iterator[Extra]:
         return iter(self._entries)
 
-    def of_image(self, item: int, region: Region | None = None, flips: Flips | None = None) -> dict[str, Tensor]:
+    def of_image(self, index: int, region: Region | None = None, flips: Flips | None = None) -> dict[str, Tensor]:
         """Return the entries of a single image."""
-        return {extra.name: extra.of_image(item, region, flips) for extra in self}
+        return {extra.name: extra.of_image(index, region, flips) for extra in self._entries}
 
     def refuse_flows(self, option: str, expected: str, reason: str) -> None:
         """Raise ValueError if an entry is a flow, for an option that would make its vectors wrong."""
@@ -284,7 +284,7 @@ class ClipExtras(Extras):
         self, option: ExtraOption | None, clips: ClipSet, *, drawn: Collection[str] = (), cache_data: bool = False
     ) -> None:
         self._clips = clips
-        self._items = {clip.name: item for item, clip in enumerate(clips.clips)}
+        self._indices = {clip.name: index for index, clip in enumerate(clips.clips)}
         super().__init__(
             option, self._find, self._pair, clips.reader, roots=len(clips.roots), drawn=drawn, cache_data=cache_data
         )
@@ -293,16 +293,16 @@ class ClipExtras(Extras):
         self, clip: ClipPair, positions: Sequence[int], region: Region | None = None, flips: Flips | None = None
     ) -> dict[str, Tensor]:
         """Return the entries of a sample with these frames of a clip."""
-        item = self._items[clip.name]
-        return {extra.name: extra.of_frames(item, positions, region, flips) for extra in self}
+        index = self._indices[clip.name]
+        return {extra.name: extra.of_frames(index, positions, region, flips) for extra in self._entries}
 
     def require_order(self, option: str, expected: str) -> None:
         """Raise ValueError if an entry is a flow, for an option that reverses or skips frames."""
         reason = "a file for each frame does not say to which frame it leads. Change that, or use dataroot_flow"
         self.refuse_flows(option, expected, reason)
 
-    def _pair(self, item: int, position: int) -> Pair:
-        return self._clips.clips[item].pair(position)
+    def _pair(self, index: int, position: int) -> Pair:
+        return self._clips.clips[index].pair(position)
 
     def _find(self, roots: Sequence[ExtraRoot]) -> list[Clip]:
         sources = [clip.source or clip.name for clip in self._clips.clips]  # a shot has the files of its clip

@@ -30,7 +30,9 @@ class PairNames(NamedTuple):
 
     @property
     def named_after(self) -> str:
-        return self.lq if self.by_lq else self.gt or self.lq
+        if self.by_lq or not self.gt:
+            return self.lq
+        return self.gt
 
 
 def find_pairs(

@@ -1,6 +1,11 @@
-"""Find clips and images below a root, and read them, whole or in part."""
+"""Find clips and images below a root, and read them, whole or in part.
+
+``RootStorage`` passes each path on to ``DiskStorage`` or to an LMDB. ``DiskStorage`` waits for a drive that is away,
+and lets picture_files.py decode the file.
+"""
 
 import copy
+import itertools
 import logging
 import os
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -11,7 +16,7 @@ from typing import Any, NamedTuple, Protocol, TypeAlias, TypeVar
 from vsr.data.augment import Region
 from vsr.data.files.folders import ArraySearch, Skipped, kind_of, search, unpack_hint
 from vsr.data.files.listing import once, without_garbage_collection
-from vsr.data.files.picture_files import OrdinaryPictures, PicturesAndArrays, Source, file_and_frame, frame_names
+from vsr.data.files.picture_files import PicturesAndArrays, Source, file_and_frame, frame_names
 from vsr.data.files.reading import Reading, current_reading
 from vsr.data.files.roots import Clip, absolute, existing, holds_lmdb, in_order, named_clips, stem
 from vsr.data.files.stored_video import StoredVideo
@@ -68,11 +73,11 @@ class Storage(Protocol):
             root: Root of the image; None: the only root that was searched.
         """
 
-    def crops(self, path: str) -> bool:
-        """Return whether reading a part of an image is faster than reading the whole."""
+    def has_fast_crops(self, path: str) -> bool:
+        """Return whether reading a region of an image is faster than reading the whole."""
 
     def read(self, path: str, region: Region | None = None) -> Frame:
-        """Read an image, or a part of it, as (h, w, c). Do not write to the result.
+        """Read an image, or a region of it, as (h, w, c). Do not write to the result.
 
         It is RGB, or has the file's channels with color: bands; uint8 or uint16 as stored, or float32 in [0, 1].
         """
@@ -100,9 +105,8 @@ class DiskStorage:
     def __init__(self, reading: Reading | None = None) -> None:
         self.videos: dict[str, StoredVideo] = {}  # by the folder in the paths of their frames; shared with ``for_lq``
         self._reading = repr(reading)  # what is found in a root depends on it
-        self._files = self._lq_files = OrdinaryPictures()
-        if reading is not None:
-            self._files, self._lq_files = PicturesAndArrays(reading), PicturesAndArrays(reading, of_lq=True)
+        self._files = PicturesAndArrays(reading)
+        self._lq_files = PicturesAndArrays(reading, of_lq=True)
 
     @property
     def for_lq(self) -> "DiskStorage":
@@ -208,21 +212,23 @@ class DiskStorage:
     def listed(self, name: str, root: str | None = None) -> str:
         return name
 
-    def crops(self, path: str) -> bool:
-        return self._files.crops(path)
+    def has_fast_crops(self, path: str) -> bool:
+        return path.lower().endswith(".png") or self._files.is_array(path)
 
     def read(self, path: str, region: Region | None = None) -> Frame:
         if video := self.video_of(path):
             return video.original(path, region)
-        return _patiently(partial(self._files.read, path, region), path)
+        return _with_retries(partial(self._files.read, path, region), path)
 
     def size(self, path: str) -> tuple[int, int]:
         if video := self.video_of(path):
             return video.size
-        return _patiently(partial(self._files.size, path), path)
+        return _with_retries(partial(self._files.size, path), path)
 
     def video_of(self, path: str) -> StoredVideo | None:
-        return self.videos.get(os.path.dirname(path)) if self.videos else None
+        if not self.videos:  # as in most sets, which this saves the splitting of every path
+            return None
+        return self.videos.get(os.path.dirname(path))
 
     def is_array(self, path: str) -> bool:
         return self._files.is_array(path)
@@ -231,7 +237,7 @@ class DiskStorage:
         return self._files.source(path)
 
 
-def _patiently(read: Callable[[], Result], path: str) -> Result:
+def _with_retries(read: Callable[[], Result], path: str) -> Result:
     """Return ``read()``; wait for a drive that is away, and decode a frame again that is missing in the cache."""
     note_file(path)
     file, _ = file_and_frame(path)
@@ -279,14 +285,14 @@ class RootStorage:
         return holds_lmdb(path) or (self._expects_lmdb and path.suffix == ".lmdb")
 
     def clips(self, root: str, argument: str) -> dict[str, Clip]:
-        return self._at(root, argument).clips(root, argument)
+        return self._open_root(root, argument).clips(root, argument)
 
     def images(self, root: str, argument: str) -> list[str]:
-        return self._at(root, argument).images(root, argument)
+        return self._open_root(root, argument).images(root, argument)
 
     def held(self, root: str, argument: str) -> tuple[list[str], list[str]]:
         """Return the images that ``images`` returns, and the keys in an LMDB's list that are missing in the LMDB."""
-        storage = self._at(root, argument)
+        storage = self._open_root(root, argument)
         if storage is self.disk:
             return storage.images(root, argument), []
         return self._lmdb.held(root, argument)
@@ -295,25 +301,26 @@ class RootStorage:
         in_lmdb = bool(self._lmdbs.roots) if root is None else self.is_lmdb(root)
         return (self._lmdb if in_lmdb else self.disk).listed(name)
 
-    def crops(self, path: str) -> bool:
-        return self._of(path).crops(path)
+    def has_fast_crops(self, path: str) -> bool:
+        return self._storage_of(path).has_fast_crops(path)
 
     def read(self, path: str, region: Region | None = None) -> Frame:
-        return self._of(path).read(path, region)
+        return self._storage_of(path).read(path, region)
 
     def size(self, path: str) -> tuple[int, int]:
-        return self._of(path).size(path)
+        return self._storage_of(path).size(path)
 
     def is_array(self, path: str) -> bool:
-        return self._of(path) is self.disk and self.disk.is_array(path)
+        return self._storage_of(path) is self.disk and self.disk.is_array(path)
 
     def source(self, path: str) -> Source:
-        return self.disk.source(path) if self._of(path) is self.disk else Source(path)
+        return self.disk.source(path) if self._storage_of(path) is self.disk else Source(path)
 
     def video_of(self, path: str) -> StoredVideo | None:
         return self.disk.video_of(path)
 
-    def _at(self, root: str, argument: str) -> Storage:
+    def _open_root(self, root: str, argument: str) -> Storage:
+        """Return the storage of a root, and remember the root if it is an LMDB."""
         path = existing(root, argument)
         if not self.is_lmdb(root):
             if self._expects_lmdb:
@@ -332,7 +339,7 @@ class RootStorage:
         self._lmdbs.roots += (f"{path}{os.sep}",)
         return self._lmdb
 
-    def _of(self, path: str) -> Storage:
+    def _storage_of(self, path: str) -> Storage:
         return self._lmdb if path.startswith(self._lmdbs.roots) else self.disk
 
 
@@ -378,32 +385,36 @@ def pair_roots(dataroot_gt: Roots | None, dataroot_lq: Roots | None) -> list[Roo
     One GT root may go with several of LQ. Labels are the folder names of the GT roots (of the LQ roots if there is no
     GT, or pairs share it) if they are distinct, else their numbers.
     """
-    gt, lq = ([] if roots is None else list_roots(roots) for roots in (dataroot_gt, dataroot_lq))
-    if len(gt) == 1 < len(lq):
+    gt = list_roots(dataroot_gt) if dataroot_gt is not None else []
+    lq = list_roots(dataroot_lq) if dataroot_lq is not None else []
+    if len(gt) == 1 and len(lq) > 1:
         gt = [gt[0]] * len(lq)
     if gt and lq and len(gt) != len(lq):
         raise ValueError(
             f"dataroot_lq: expected one root for each of dataroot_gt, got {len(lq)} for {len(gt)}. List them in pairs."
         )
+    pairs = list(itertools.zip_longest(gt, lq))  # with None for a side that has no roots
+    if len(pairs) == 1:
+        [(gt_root, lq_root)] = pairs
+        return [RootPair(gt_root, lq_root, "", None)]
+    labels = _labels(gt, lq)
+    return [RootPair(gt_root, lq_root, labels[number], number) for number, (gt_root, lq_root) in enumerate(pairs)]
+
+
+def _labels(gt: Sequence[str], lq: Sequence[str]) -> list[str]:
+    """Return the label of each of several pairs of roots; raise ValueError if neither side has distinct roots."""
     count = max(len(gt), len(lq))
-    if count == 1:
-        return [RootPair(gt[0] if gt else None, lq[0] if lq else None, "", None)]
-    gt_folders = [existing(root, f"dataroot_gt[{number}]") for number, root in enumerate(gt)]
-    if len(set(gt_folders)) == count:
-        folders = gt_folders
-    else:
+    folders = [existing(root, f"dataroot_gt[{number}]") for number, root in enumerate(gt)]
+    if len(set(folders)) < count:
         folders = [existing(root, f"dataroot_lq[{number}]") for number, root in enumerate(lq)]
     if len(set(folders)) < count:
         name = "dataroot_gt" if gt else "dataroot_lq"
         raise ValueError(f"{name}: expected each root once, got {', '.join(gt or lq)}. To sample one more often, "
                          "mix data sets by weight: type MixedDataset.")  # fmt: skip
-    labels = [folder.stem if folder.is_file() else folder.name.removesuffix(".lmdb") for folder in folders]
-    if len(set(labels)) < count:
-        labels = [str(number) for number in range(count)]
-    return [
-        RootPair(gt[number] if gt else None, lq[number] if lq else None, labels[number], number)
-        for number in range(count)
-    ]
+    names = [folder.stem if folder.is_file() else folder.name.removesuffix(".lmdb") for folder in folders]
+    if len(set(names)) < count:
+        return [str(number) for number in range(count)]
+    return names
 
 
 def list_roots(roots: Roots) -> Sequence[str]:

@@ -110,7 +110,7 @@ class Picture:
             self.size = whole_size(bytes(data), name, most_bits=16) if size is None else size
 
     @property
-    def crops(self) -> bool:
+    def has_fast_crops(self) -> bool:
         """Whether reading a part is faster than reading the whole."""
         return self.kind != "png" or self._data[: len(PNG)] == PNG
 

@@ -108,8 +108,8 @@ class LmdbStorage:
     def listed(self, name: str, root: str | None = None) -> str:
         return f"{stem(name)}.png"
 
-    def crops(self, path: str) -> bool:
-        return self._picture(path).crops
+    def has_fast_crops(self, path: str) -> bool:
+        return self._picture(path).has_fast_crops
 
     def read(self, path: str, region: Region | None = None) -> Frame:
         note_file(path)

@@ -1,6 +1,10 @@
-"""Read pairs of GT and LQ frames, whole or in part; LQ is made from GT if there is no file."""
+"""Read pairs of GT and LQ frames, whole or in part; LQ is made from GT if there is no file.
+
+A ``region`` is in LQ pixels, and a ``gt_region`` in GT pixels. A ``raw`` frame is the GT file before gt_downscale.
+"""
 
 import logging
+import math
 from collections import OrderedDict
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
@@ -12,6 +16,7 @@ import numpy as np
 import torch
 
 from vsr.data.augment import Planes, Region
+from vsr.data.checks import check_at_least
 from vsr.data.files.images import Storage
 from vsr.data.files.roots import Clip, stem
 from vsr.media.images import Frame
@@ -42,7 +47,10 @@ class Pair(NamedTuple):
         return str(self.gt or self.lq)
 
     def in_whole(self, region: Region | None = None) -> tuple["Pair", Region]:
-        """Return the whole frame, and where in it a part of this one lies, by default all; in LQ pixels."""
+        """Return the frame as its files have it, and where a region lies in it; None means all of this pair.
+
+        Only for a ``PairWithinBars`` do the two differ from the arguments.
+        """
         return self, region or Region(0, 0, *self.size)
 
 
@@ -61,7 +69,8 @@ class PairWithinBars(Pair):
 
     def in_whole(self, region: Region | None = None) -> tuple[Pair, Region]:
         top, left, height, width = region or Region(0, 0, *self.size)
-        return Pair(self.gt, self.lq, self.bars.size), Region(top + self.bars.top, left + self.bars.left, height, width)
+        with_bars = Pair(self.gt, self.lq, self.bars.size)
+        return with_bars, Region(top + self.bars.top, left + self.bars.left, height, width)
 
 
 @dataclass(frozen=True)
@@ -72,7 +81,7 @@ class ClipPair:
         name: The name of the clip.
         gt: The high-quality files, or None.
         lq: The low-quality files, in the same order; None: made from gt.
-        measured: (height, width) of an LQ frame, without bars; or the reader that finds ``size`` when it is needed.
+        size_or_reader: The value of ``size``, or the reader that finds it when it is needed.
         bars: The bars to remove; None: whole frames are used.
         source: The name of the clip that a shot comes from; else ''.
     """
@@ -80,17 +89,18 @@ class ClipPair:
     name: str
     gt: Clip | None
     lq: Clip | None
-    measured: "tuple[int, int] | PairReader"
+    size_or_reader: "tuple[int, int] | PairReader"
     bars: Bars | None = None
     source: str = ""
 
     @cached_property
     def size(self) -> tuple[int, int]:
         """(height, width) of an LQ frame, without bars."""
-        if not isinstance(self.measured, PairReader):
-            return self.measured
-        gt, lq = (clip.path(0) if clip else None for clip in (self.gt, self.lq))
-        return self.measured.pair(gt, lq).size
+        if not isinstance(self.size_or_reader, PairReader):
+            return self.size_or_reader
+        gt = self.gt.path(0) if self.gt else None
+        lq = self.lq.path(0) if self.lq else None
+        return self.size_or_reader.pair(gt, lq).size
 
     @property
     def main(self) -> Clip:
@@ -102,27 +112,40 @@ class ClipPair:
     def __len__(self) -> int:
         return len(self.main.files)
 
-    def pair(self, index: int) -> Pair:
-        gt, lq = (clip.path(index) if clip else None for clip in (self.gt, self.lq))
+    def pair(self, position: int) -> Pair:
+        """Return the files of a frame."""
+        gt = self.gt.path(position) if self.gt else None
+        lq = self.lq.path(position) if self.lq else None
         if self.bars is None:
             return Pair(gt, lq, self.size)
         pair = PairWithinBars(gt, lq, self.size)
         pair.bars = self.bars
         return pair
 
-    def frame(self, index: int) -> str:
+    def frame(self, position: int) -> str:
         """Return the name of a frame without suffix."""
-        return stem(self.main.files[index])
+        return stem(self.main.files[position])
 
-    def key(self, index: int) -> str:
-        return f"{self.name}/{self.frame(index)}"
+    def key(self, position: int) -> str:
+        """Return the name of a frame in its data set: 'clip/frame'."""
+        return f"{self.name}/{self.frame(position)}"
 
     def cut(self, used: slice) -> "ClipPair":
         """Return the clip with only these frames."""
-        if range(len(self))[used] == range(len(self)):
+        positions = range(len(self))
+        if positions[used] == positions:
             return self
-        gt, lq = (replace(clip, files=clip.files[used]) if clip else None for clip in (self.gt, self.lq))
+        gt = replace(self.gt, files=self.gt.files[used]) if self.gt else None
+        lq = replace(self.lq, files=self.lq.files[used]) if self.lq else None
         return replace(self, gt=gt, lq=lq)
+
+
+class _StoredCrop(NamedTuple):
+    """The pixels of a rectangle of a GT file."""
+
+    path: str
+    rectangle: Region
+    pixels: Planes
 
 
 class PairReader:
@@ -144,18 +167,108 @@ class PairReader:
     def __init__(
         self, *, storage: Storage, scale: int, gt_downscale: int = 1, exact: bool = True, keep: int = 1
     ) -> None:
-        for name, value in (("scale", scale), ("gt_downscale", gt_downscale)):
-            if value < 1:
-                raise ValueError(f"{name}: expected 1 or more, got {value}.")
-        self.storage, self.scale, self.gt_downscale = storage, scale, gt_downscale
+        check_at_least(1, scale=scale, gt_downscale=gt_downscale)
+        self.storage = storage
         self.lq_storage = storage.for_lq
+        self.scale = scale
+        self.gt_downscale = gt_downscale
         self.exact = exact
         self.videos: dict[Path, Path] = {}  # the video file of each folder with decoded frames
-        self._cached: dict[tuple[str, str], Planes] = {}
-        self._recent: dict[str, OrderedDict[str, Planes]] = {kind: OrderedDict() for kind in ("raw", "gt", "lq")}
-        self._part: tuple[str, Region, Planes] | None = None  # of the last GT file
         self._has_lq_files = False
+        self._preloaded: dict[tuple[str, str], Planes] = {}  # the frames of cache_data, by 'gt' or 'lq' and the path
         self._keep = {"raw": 1, "gt": max(1, keep), "lq": max(1, keep)}
+        self._recent: dict[str, OrderedDict[str, Planes]] = {kind: OrderedDict() for kind in self._keep}
+        self._last_crop: _StoredCrop | None = None
+
+    def lq(self, pair: Pair, region: Region | None = None) -> Planes:
+        """Return the LQ frame (c, h, w), or a region of it."""
+        if isinstance(pair, PairWithinBars):
+            with_bars, inner = pair.in_whole(region)
+            if region is None:
+                return inner.of(self.lq(with_bars))
+            return self.lq(with_bars, inner)
+
+        path = pair.lq or pair.gt
+        assert path is not None
+        preloaded = self._preloaded.get(("lq", path))
+        if preloaded is not None:
+            return (region or Region(0, 0, *pair.size)).of(preloaded)
+        if region is None:
+            return self._whole_lq(pair)
+
+        if pair.lq is None:
+            return self._lq_crop_from_gt(pair, region)
+        if self._is_downscaled_gt(pair):
+            return self._gt_crop(pair, region)
+        storage = self.storage_of_lq(pair.gt, pair.lq)
+        if not storage.has_fast_crops(path):
+            return region.of(self._whole_lq(pair))
+        self._check_lq(pair, storage.size(path))
+        return _planes(storage.read(path, region))
+
+    def gt(self, pair: Pair, region: Region | None = None) -> Planes:
+        """Return the GT frame (c, s*h, s*w), or what belongs to a region of LQ."""
+        pair, lq_region = pair.in_whole(region)
+        gt_region = lq_region.scaled(self.scale)
+        assert pair.gt is not None
+        preloaded = self._preloaded.get(("gt", pair.gt))
+        if preloaded is not None:
+            return gt_region.of(preloaded)
+        if region is None:
+            return gt_region.of(self._whole_gt(pair))
+        return self._gt_crop(pair, gt_region)
+
+    def pair(self, gt: str | None, lq: str | None) -> Pair:
+        """Read the files' headers and return the pair with its size; raise ValueError if the sizes do not match."""
+        gt_size = self.storage.size(gt) if gt is not None else None
+        lq_size = self.storage_of_lq(gt, lq).size(lq) if lq is not None else None
+        if lq is not None and lq != gt:
+            self._has_lq_files = True
+        return self.fitted(gt, lq, gt_size, lq_size)
+
+    def fitted(
+        self, gt: str | None, lq: str | None, gt_size: tuple[int, int] | None, lq_size: tuple[int, int] | None
+    ) -> Pair:
+        """Return a pair like ``pair``, for files whose (height, width) are known; None: the file does not exist."""
+        if gt_size is None:
+            assert lq_size is not None
+            return Pair(gt, lq, lq_size)
+        height, width = self._after_gt_downscale(gt_size)
+        gt_stands_in = lq == gt and self.scale == 1  # as with degradations at this scale: gt_downscale applies to both
+        if lq_size is None or gt_stands_in:
+            lq_size = height // self.scale, width // self.scale
+        if min(lq_size) < 1:
+            raise ValueError(
+                f"{self.shown(gt)}: expected at least {self.scale} pixels a side at scale {self.scale}, got "
+                f"{height}x{width}. Remove it{', or lower gt_downscale' if self.gt_downscale > 1 else ''}."
+            )
+        pair = Pair(gt, lq, lq_size)
+        self._check_gt(pair, (height, width))
+        return pair
+
+    def preload(self, pairs: Iterable[tuple[Pair, bool]], *, where: str) -> None:
+        """Load whole frames into memory; processes forked afterwards share them.
+
+        Args:
+            pairs: The frames, each with whether its GT is needed.
+            where: Name of the set or clip for messages.
+
+        Raises:
+            ValueError: They do not fit into the free memory.
+        """
+        frames = []
+        needed = 0
+        for pair, with_gt in pairs:
+            with_bars, _ = pair.in_whole()
+            frames.append((with_bars, with_gt))
+            area = math.prod(with_bars.size)
+            needed += area * self.lq_bytes
+            if with_gt:
+                needed += area * self.scale**2 * self.gt_bytes
+        require_memory(needed, f"the frames of {where}")
+        for _ in map_files(lambda frame: self._preload_frame(*frame), frames):
+            pass
+        log.info("%s: loaded %s into memory, %.0f MB", where, amount(len(frames), "frame"), needed / 1e6)
 
     @property
     def gt_bytes(self) -> int:
@@ -178,175 +291,68 @@ class PairReader:
             return f"{self.videos.get(place.parent, place.parent)}, frame {place.stem.lstrip('0') or 0}"
         return str(self.videos.get(place, path))
 
-    def pair(self, gt: str | None, lq: str | None) -> Pair:
-        """Read the files' headers and return the pair with its size; raise ValueError if the sizes do not match."""
-        gt_size = self.storage.size(gt) if gt is not None else None
-        lq_size = self.storage_of_lq(gt, lq).size(lq) if lq is not None else None
-        self._has_lq_files |= lq not in (None, gt)
-        return self.fitted(gt, lq, gt_size, lq_size)
+    # --- crops -----------------------------------------------------------------------------------
 
-    def fitted(
-        self, gt: str | None, lq: str | None, gt_size: tuple[int, int] | None, lq_size: tuple[int, int] | None
-    ) -> Pair:
-        """Return a pair like ``pair``, for files whose (height, width) are known; None: the file does not exist."""
-        if gt_size is None:
-            assert lq_size is not None
-            return Pair(gt, lq, lq_size)
-        height, width = self._reduced(gt_size)
-        same = lq == gt and self.scale == 1  # as with degradations at this scale: gt_downscale applies to both
-        size = (height // self.scale, width // self.scale) if lq_size is None or same else lq_size
-        if min(size) < 1:
-            raise ValueError(
-                f"{self.shown(gt)}: expected at least {self.scale} pixels a side at scale {self.scale}, got "
-                f"{height}x{width}. Remove it{', or lower gt_downscale' if self.gt_downscale > 1 else ''}."
-            )
-        pair = Pair(gt, lq, size)
-        self._check_gt(pair, (height, width))
-        return pair
-
-    def lq(self, pair: Pair, region: Region | None = None) -> Planes:
-        """Return the LQ frame (c, h, w), or its part in ``region`` (in LQ pixels)."""
-        if isinstance(pair, PairWithinBars):
-            frame, inner = pair.in_whole(region)
-            return self.lq(frame, inner) if region else inner.of(self.lq(frame))
-        path = pair.lq or pair.gt
-        assert path is not None
-        whole = Region(0, 0, *pair.size)
-        cached = self._cached.get(("lq", path))
-        if cached is not None:
-            return (region or whole).of(cached)
-        if pair.lq is not None:
-            is_reduced = pair.lq == pair.gt and self.gt_downscale > 1
-            storage = self.storage_of_lq(pair.gt, pair.lq)
-            if region is not None and is_reduced:
-                return self._gt_part(pair, region)
-            if region is not None and storage.crops(path):
-                self._check_lq(pair, storage.size(path))
-                return _planes(storage.read(path, region))
-            return (region or whole).of(self._remembered("lq", path, lambda: self._read_lq(pair)))
-        if region is None:
-            return self._remembered("lq", path, lambda: self._shrunk(self.gt(pair), whole))
-        return self._lq_part(pair, region)
-
-    def gt(self, pair: Pair, region: Region | None = None) -> Planes:
-        """Return the GT frame (c, s*h, s*w), or its part in ``region`` (in LQ pixels)."""
-        pair, part = pair.in_whole(region)
+    def _gt_crop(self, pair: Pair, gt_region: Region) -> Planes:
+        """Return a region of the GT frame, and read only that region if this is faster."""
         assert pair.gt is not None
-        part = part.scaled(self.scale)
-        cached = self._cached.get(("gt", pair.gt))
-        if cached is not None:
-            return part.of(cached)
-        return self._gt_whole(pair, part) if region is None else self._gt_part(pair, part)
+        if self.gt_downscale > 1 and not self.storage.video_of(pair.gt):  # the cache has videos downscaled already
+            return self._downscaled_gt_crop(pair, gt_region)
+        if not self.storage.has_fast_crops(pair.gt):
+            return gt_region.of(self._whole_gt(pair))
+        return self._stored_crop(pair, gt_region)
 
-    def preload(self, pairs: Iterable[tuple[Pair, bool]], *, where: str) -> None:
-        """Load whole frames into memory; processes forked afterwards share them.
-
-        Args:
-            pairs: The frames, each with whether its GT is needed.
-            where: Name of the set or clip for messages.
-
-        Raises:
-            ValueError: They do not fit into the free memory.
-        """
-        wanted = [(pair.in_whole()[0], with_gt) for pair, with_gt in pairs]
-        gt_bytes = self.gt_bytes * self.scale**2
-        needed = sum(pair.size[0] * pair.size[1] * (self.lq_bytes + gt * gt_bytes) for pair, gt in wanted)
-        require_memory(needed, f"the frames of {where}")
-
-        def load(item: tuple[Pair, bool]) -> None:
-            pair, with_gt = item
-            whole = Region(0, 0, *pair.size)
-            if pair.gt is not None and (with_gt or pair.lq is None):
-                gt = _copied(whole.scaled(self.scale).of(self._read_reduced(pair)))
-                if with_gt:
-                    self._cached["gt", pair.gt] = gt
-                if pair.lq is None:
-                    self._cached["lq", pair.gt] = _copied(self._shrunk(gt, whole))
-            if pair.lq is not None:
-                self._cached["lq", pair.lq] = _copied(self._read_lq(pair))
-
-        for _ in map_files(load, wanted):
-            pass
-        log.info("%s: loaded %s into memory, %.0f MB", where, amount(len(wanted), "frame"), needed / 1e6)
-
-    # --- frames and their parts ----------------------------------------------------------------
-
-    def _read_lq(self, pair: Pair) -> Planes:
-        assert pair.lq is not None
-        if pair.lq == pair.gt and self.gt_downscale > 1:
-            return self._read_reduced(pair)
-        frame = self.storage_of_lq(pair.gt, pair.lq).read(pair.lq)
-        self._check_lq(pair, frame.shape[:2])
-        return _planes(frame)
-
-    def _read_raw(self, pair: Pair) -> Frame:
-        """Return the GT file's pixels (h, w, c) before any downscaling."""
+    def _stored_crop(self, pair: Pair, rectangle: Region) -> Planes:
+        """Read a rectangle of the pixels that the storage has of a GT frame."""
         assert pair.gt is not None
-        frame = self.storage.read(pair.gt)
-        self._check_gt(pair, self._reduced(frame.shape[:2]))
-        return frame
-
-    def _remembered_raw(self, pair: Pair) -> Frame:
-        assert pair.gt is not None
-        return self._remembered("raw", pair.gt, lambda: self._read_raw(pair))
-
-    def _read_reduced(self, pair: Pair, read_raw: Callable[[Pair], Frame] | None = None) -> Planes:
-        """Return the GT file's pixels after gt_downscale; they are not cropped to scale x LQ yet."""
-        assert pair.gt is not None
-        if video := self.storage.video_of(pair.gt):
-            return _planes(video.reduced(pair.gt))
-        raw = (read_raw or self._read_raw)(pair)
-        return _planes(raw if self.gt_downscale == 1 else imresize(raw, 1 / self.gt_downscale))
-
-    def _gt_whole(self, pair: Pair, part: Region) -> Planes:
-        """Return a part, in GT pixels, of the GT frame, reading and caching the whole frame."""
-        assert pair.gt is not None
-        return part.of(self._remembered("gt", pair.gt, lambda: self._read_reduced(pair, self._remembered_raw)))
-
-    def _gt_part(self, pair: Pair, part: Region) -> Planes:
-        """Return a part, in GT pixels, of the GT frame, reading only that part if it is faster."""
-        assert pair.gt is not None
-        if self.gt_downscale > 1 and not self.storage.video_of(pair.gt):
-            return self._reduced_part(pair, part)
-        if not self.storage.crops(pair.gt):
-            return self._gt_whole(pair, part)
-        return self._gt_read(pair, part)
-
-    def _gt_read(self, pair: Pair, part: Region) -> Planes:
-        """Read a part of the GT's stored pixels, or reuse the last part, from which LQ was made."""
-        assert pair.gt is not None
-        if self._part is not None and self._part[0] == pair.gt:
-            _, known, pixels = self._part
-            top, left = part.top - known.top, part.left - known.left
-            if min(top, left, known.height - top - part.height, known.width - left - part.width) >= 0:
-                return Region(top, left, part.height, part.width).of(pixels)
-        self._check_gt(pair, self._reduced(self.storage.size(pair.gt)))
+        last = self._last_crop  # if LQ was made from GT, the pixels were just read
+        if last is not None and last.path == pair.gt and last.rectangle.contains(rectangle):
+            return rectangle.within(last.rectangle).of(last.pixels)
+        self._check_gt(pair, self._after_gt_downscale(self.storage.size(pair.gt)))
         video = self.storage.video_of(pair.gt)
-        pixels = _planes(video.reduced(pair.gt, part) if video else self.storage.read(pair.gt, part))
-        self._part = (pair.gt, part, pixels)
+        frame = video.reduced(pair.gt, rectangle) if video else self.storage.read(pair.gt, rectangle)
+        pixels = _planes(frame)
+        self._last_crop = _StoredCrop(pair.gt, rectangle, pixels)
         return pixels
 
-    def _lq_part(self, pair: Pair, region: Region) -> Planes:
-        """Make a part of the LQ frame from GT, reading only what it depends on if that is faster."""
+    def _lq_crop_from_gt(self, pair: Pair, region: Region) -> Planes:
+        """Make a region of the LQ frame from GT, and read only what it depends on if this is faster."""
         assert pair.gt is not None
-        if self.gt_downscale == 1 and not self.storage.crops(pair.gt):
-            return self._shrunk(self.gt(pair), region)
-        size = self.scale * pair.size[0], self.scale * pair.size[1]
-        part = _source(size, self.scale, region)
-        return _downscaled(self._gt_part(pair, part), part, size, self.scale, region)
+        if self.gt_downscale == 1 and not self.storage.has_fast_crops(pair.gt):
+            return self._lq_from_gt(self.gt(pair), region)
+        gt_size = self.scale * pair.size[0], self.scale * pair.size[1]
+        source = _source(gt_size, self.scale, region)
+        return _downscaled(self._gt_crop(pair, source), source, gt_size, self.scale, region)
 
-    def _reduced_part(self, pair: Pair, region: Region) -> Planes:
-        """Return a part, in GT pixels, of the GT file after gt_downscale."""
+    def _downscaled_gt_crop(self, pair: Pair, gt_region: Region) -> Planes:
+        """Make a region of the GT frame from the raw frame, in the same way."""
         assert pair.gt is not None
-        if not self.storage.crops(pair.gt):
-            return _planes(imresize(self._remembered_raw(pair), 1 / self.gt_downscale, region=region))
-        size = self.storage.size(pair.gt)
-        part = _source(size, self.gt_downscale, region)
-        return _downscaled(self._gt_read(pair, part), part, size, self.gt_downscale, region)
+        if not self.storage.has_fast_crops(pair.gt):
+            return _planes(imresize(self._whole_raw(pair), 1 / self.gt_downscale, region=gt_region))
+        raw_size = self.storage.size(pair.gt)
+        source = _source(raw_size, self.gt_downscale, gt_region)
+        return _downscaled(self._stored_crop(pair, source), source, raw_size, self.gt_downscale, gt_region)
 
-    def _shrunk(self, gt: Planes, region: Region) -> Planes:
-        """Return a part of the LQ frame made from a GT frame (c, s*h, s*w)."""
+    def _lq_from_gt(self, gt: Planes, region: Region) -> Planes:
+        """Make a region of the LQ frame from a whole GT frame (c, s*h, s*w)."""
         return _planes(imresize(gt.transpose(1, 2, 0), 1 / self.scale, region=region))
+
+    # --- whole frames: _whole_* keeps the last ones in memory, _read_* reads anew -----------------
+
+    def _whole_lq(self, pair: Pair) -> Planes:
+        whole = Region(0, 0, *pair.size)
+        if pair.lq is not None:
+            return whole.of(self._remembered("lq", pair.lq, lambda: self._read_lq(pair)))
+        assert pair.gt is not None
+        return self._remembered("lq", pair.gt, lambda: self._lq_from_gt(self.gt(pair), whole))
+
+    def _whole_gt(self, pair: Pair) -> Planes:
+        assert pair.gt is not None
+        return self._remembered("gt", pair.gt, lambda: self._read_gt(pair, self._whole_raw))
+
+    def _whole_raw(self, pair: Pair) -> Frame:
+        assert pair.gt is not None
+        return self._remembered("raw", pair.gt, lambda: self._read_raw(pair))
 
     def _remembered(self, kind: str, path: str, make: Callable[[], Planes]) -> Planes:
         """Return ``make()``, or its cached result for this path."""
@@ -359,11 +365,55 @@ class PairReader:
                 recent.popitem(last=False)
         return recent[path]
 
-    # --- sizes ---------------------------------------------------------------------------------
+    def _read_lq(self, pair: Pair) -> Planes:
+        assert pair.lq is not None
+        if self._is_downscaled_gt(pair):
+            return self._read_gt(pair, self._read_raw)
+        frame = self.storage_of_lq(pair.gt, pair.lq).read(pair.lq)
+        self._check_lq(pair, frame.shape[:2])
+        return _planes(frame)
 
-    def _reduced(self, size: tuple[int, ...]) -> tuple[int, int]:
-        height, width = (output_length(side, 1 / self.gt_downscale) for side in size)
-        return height, width
+    def _read_gt(self, pair: Pair, raw_of: Callable[[Pair], Frame]) -> Planes:
+        """Return the GT frame after gt_downscale; it is not cropped to scale x LQ yet."""
+        assert pair.gt is not None
+        if video := self.storage.video_of(pair.gt):
+            return _planes(video.reduced(pair.gt))
+        frame = raw_of(pair)
+        if self.gt_downscale > 1:
+            frame = imresize(frame, 1 / self.gt_downscale)
+        return _planes(frame)
+
+    def _read_raw(self, pair: Pair) -> Frame:
+        """Return the GT file's pixels (h, w, c)."""
+        assert pair.gt is not None
+        frame = self.storage.read(pair.gt)
+        self._check_gt(pair, self._after_gt_downscale(frame.shape[:2]))
+        return frame
+
+    def _preload_frame(self, pair: Pair, with_gt: bool) -> None:
+        whole = Region(0, 0, *pair.size)
+        makes_lq = pair.lq is None
+        if pair.gt is not None and (with_gt or makes_lq):
+            gt = self._read_gt(pair, self._read_raw)
+            gt = _copied(whole.scaled(self.scale).of(gt))
+            if with_gt:
+                self._preloaded["gt", pair.gt] = gt
+            if makes_lq:
+                self._preloaded["lq", pair.gt] = _copied(self._lq_from_gt(gt, whole))
+        if pair.lq is not None:
+            self._preloaded["lq", pair.lq] = _copied(self._read_lq(pair))
+
+    # --- sizes -----------------------------------------------------------------------------------
+
+    def _is_downscaled_gt(self, pair: Pair) -> bool:
+        """Return whether the GT file serves as LQ, and gt_downscale therefore applies to LQ, too."""
+        return pair.lq == pair.gt and self.gt_downscale > 1
+
+    def _after_gt_downscale(self, raw_size: tuple[int, ...]) -> tuple[int, int]:
+        height, width = raw_size
+        if self.gt_downscale == 1:
+            return height, width
+        return output_length(height, 1 / self.gt_downscale), output_length(width, 1 / self.gt_downscale)
 
     def _check_lq(self, pair: Pair, size: tuple[int, ...]) -> None:
         if size != pair.size:
@@ -374,19 +424,24 @@ class PairReader:
 
     def _check_gt(self, pair: Pair, size: tuple[int, int]) -> None:
         """Check the size of a GT frame, after gt_downscale, against the pair's LQ size."""
-        over = [side - self.scale * lq for side, lq in zip(size, pair.size, strict=True)]
-        slack = 0 if self.exact and pair.lq is not None else self.scale - 1
-        if all(0 <= more <= slack for more in over):
+        height, width = size
+        lq_height, lq_width = pair.size
+        spare_rows = height - self.scale * lq_height
+        spare_columns = width - self.scale * lq_width
+        must_be_exact = self.exact and pair.lq is not None
+        allowed = 0 if must_be_exact else self.scale - 1
+        if 0 <= spare_rows <= allowed and 0 <= spare_columns <= allowed:
             return
-        reduced = f" (after gt_downscale {self.gt_downscale})" if self.gt_downscale > 1 else ""
-        advice = "Check scale, and whether dataroot_gt and dataroot_lq belong together; see vsr data align."
         if pair.lq is None:  # the LQ size comes from another frame
             advice = "The frames of a clip must have one size."
-        elif size[0] < pair.size[0] and size[1] < pair.size[1]:
+        elif height < lq_height and width < lq_width:
             advice = "LQ is larger than GT: exchange dataroot_gt and dataroot_lq."
+        else:
+            advice = "Check scale, and whether dataroot_gt and dataroot_lq belong together; see vsr data align."
+        downscaled = f" (after gt_downscale {self.gt_downscale})" if self.gt_downscale > 1 else ""
         raise ValueError(
             f"{self.shown(pair.gt)}: expected a GT of {self.scale} x {_by(pair.size)} (scale x LQ), got "
-            f"{_by(size)}{reduced}. {advice}"
+            f"{_by(size)}{downscaled}. {advice}"
         )
 
 
@@ -401,18 +456,18 @@ def _copied(planes: Planes) -> Planes:
 
 
 def _source(size: tuple[int, int], factor: int, region: Region) -> Region:
-    """Return the part of an image on which ``region`` of its downscaled version depends."""
-    bounds = []
-    for side, first, length in zip(size, region[:2], region[2:], strict=True):
-        positions = taps(side, 1 / factor, True)[0][first : first + length]
-        bounds.append((int(positions.min()), int(positions.max()) + 1))
-    (top, bottom), (left, right) = bounds
+    """Return the rectangle of an image on which ``region`` of its downscaled version depends."""
+    height, width = size
+    rows = taps(height, 1 / factor, True)[0][region.top : region.bottom]  # those that each output row is made of
+    columns = taps(width, 1 / factor, True)[0][region.left : region.right]
+    top, bottom = int(rows.min()), int(rows.max()) + 1
+    left, right = int(columns.min()), int(columns.max()) + 1
     return Region(top, left, bottom - top, right - left)
 
 
-def _downscaled(pixels: Planes, part: Region, size: tuple[int, int], factor: int, region: Region) -> Planes:
-    """Return ``region`` of a downscaled image of ``size``, given the ``pixels`` of its ``part`` from ``_source``."""
-    place = Placement(part.top, part.left, size)
+def _downscaled(pixels: Planes, source: Region, size: tuple[int, int], factor: int, region: Region) -> Planes:
+    """Return ``region`` of a downscaled image of ``size``, given the ``pixels`` of its ``source`` from ``_source``."""
+    place = Placement(source.top, source.left, size)
     return _planes(imresize(pixels.transpose(1, 2, 0), 1 / factor, region=region, part_of=place))
 
 

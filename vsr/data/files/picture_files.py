@@ -6,7 +6,7 @@ A frame of a clip array has a path like a file in a folder: 'clip.npy/00000003.n
 import contextlib
 import logging
 import os
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable
 from pathlib import Path
 from typing import NamedTuple
 
@@ -71,76 +71,77 @@ def file_and_frame(path: str) -> tuple[str, int | None]:
     return path, None
 
 
-class OrdinaryPictures:
-    """Reads pictures of 8 or 16 bits as RGB."""
-
-    reads_arrays = False
-    keeps_bands = False
-    pixel_bytes = RGB_BYTES
-
-    def source(self, path: str) -> Source:
-        return Source(path)
-
-    def is_array(self, path: str) -> bool:
-        return False
-
-    def frame_count(self, path: Path) -> int | None:
-        """Return the number of frames of a clip array; None for any other file."""
-        return None
-
-    def check_clips(self, clips: Collection[Clip]) -> None:
-        """Raise ValueError if what was found of a root are arrays whose shape the options do not explain."""
-
-    def warn_of_unused_range(self, files: Iterable[str], argument: str) -> None:
-        """Warn if arrays.range is set, but does not apply to some of the files of a root."""
-
-    def crops(self, path: str) -> bool:
-        return path.lower().endswith(".png")
-
-    def read(self, path: str, region: Region | None) -> Frame:
-        return read_image(path, most_bits=16) if region is None else decode_crop(read_bytes(path), path, region)
-
-    def size(self, path: str) -> tuple[int, int]:
-        return image_size(path, most_bits=16)
-
-
-class PicturesAndArrays(OrdinaryPictures):
+class PicturesAndArrays:
     """Reads the files of one side of a data set, GT or LQ. With color: bands all must have the bands of the first.
+
+    Args:
+        reading: The options of a data set; None: all files are ordinary pictures of 8 or 16 bits, and read as RGB.
 
     Attributes:
         rules: The rules for the arrays of this side.
         pixel_bytes: The size of the largest pixel that was seen, in memory.
     """
 
-    reads_arrays = True
-
-    def __init__(self, reading: Reading, *, of_lq: bool = False) -> None:
+    def __init__(self, reading: Reading | None, *, of_lq: bool = False) -> None:
+        self.reads_arrays = reading is not None
+        reading = reading or Reading()
         self.rules: ArrayRules = reading.rules(of_lq=of_lq)
         self.keeps_bands = reading.keeps_bands
+        self.pixel_bytes = RGB_BYTES
         self._color = reading.color
         self._as_stored = self.keeps_bands or self.rules.describes_pictures
         self._bands: _Bands | None = None
         self._confirmed = set[tuple[str, bool, bool]]()  # forms of ordinary pictures that have those bands
         self._expects_ordinary_tiffs = False  # then TIFFs are not opened twice, to find out what they are
 
+    def read(self, path: str, region: Region | None) -> Frame:
+        """Read an image, or a region of it, as (h, w, c)."""
+        if self.is_array(path):
+            return self._read_array(path, region)
+        try:
+            if self.keeps_bands:
+                return self._as_it_is(path, region)
+            if region is None:
+                return read_image(path, most_bits=16)
+            return decode_crop(read_bytes(path), path, region)
+        except ValueError as error:
+            self._raise_unless_array(path, error)
+        return self._read_array(path, region)
+
+    def size(self, path: str) -> tuple[int, int]:
+        """Return (height, width) of an image without decoding it."""
+        if self.is_array(path):
+            return self._array_size(path)
+        try:
+            if self.keeps_bands:
+                return self._size_as_it_is(path)
+            return image_size(path, most_bits=16)
+        except ValueError as error:
+            self._raise_unless_array(path, error)
+        return self._array_size(path)
+
     def source(self, path: str) -> Source:
         file, frame = file_and_frame(path)
-        if frame is None and not self._opens_as_array(path):
+        is_array = frame is not None or self._opens_as_array(path)
+        if not self.reads_arrays or not is_array:
             return Source(path)
         return Source(file, frame, array_header(file, self.rules))
 
     def is_array(self, path: str) -> bool:
         """Return whether a file is read as an array. After ordinary TIFFs a TIFF counts as one, until it fails."""
-        is_expected = self._expects_ordinary_tiffs and not path.lower().endswith(NPY)
-        return not is_expected and self._opens_as_array(path)
+        if self._expects_ordinary_tiffs and not path.lower().endswith(NPY):
+            return False
+        return self._opens_as_array(path)
 
     def frame_count(self, path: Path) -> int | None:
+        """Return the number of frames of a clip array; None for any other file."""
         with contextlib.suppress(ValueError, OSError):  # reported when the file is used
             if self._opens_as_array(str(path)):
                 return array_header(path, self.rules).frames
         return None
 
     def check_clips(self, clips: Collection[Clip]) -> None:
+        """Raise ValueError if what was found of a root are arrays whose shape the options do not explain."""
         # A stack that is not understood counts as one frame, and later errors would only speak of a short clip.
         errors = []
         for clip in clips:
@@ -162,6 +163,7 @@ class PicturesAndArrays(OrdinaryPictures):
         raise errors[0]
 
     def warn_of_unused_range(self, files: Iterable[str], argument: str) -> None:
+        """Warn if arrays.range is set, but does not apply to some of the files of a root."""
         if self.rules.range is None or self.keeps_bands:
             return
         if other := next((file for file in files if not file.lower().endswith(ARRAY_SUFFIXES)), None):
@@ -170,24 +172,19 @@ class PicturesAndArrays(OrdinaryPictures):
                 "these, too", self.rules.range_option, argument, other,
             )  # fmt: skip
 
-    def crops(self, path: str) -> bool:
-        return super().crops(path) or self.is_array(path)
+    # --- arrays ----------------------------------------------------------------------------------
 
-    def read(self, path: str, region: Region | None) -> Frame:
-        if not self.is_array(path):
-            with self._unless_array(path):
-                return self._as_it_is(path, region) if self.keeps_bands else super().read(path, region)
+    def _read_array(self, path: str, region: Region | None) -> Frame:
         file, frame = file_and_frame(path)
         pixels: Frame = read_array(file, self.rules, frame=frame, crop=Crop(*region) if region else None)
         if not self.keeps_bands and pixels.shape[2] not in (1, 3):
             self._check_colours(file, array_header(file, self.rules))
         self._check_bands(file, pixels.shape[2], pixels.dtype.itemsize)
-        return pixels.repeat(3, 2) if pixels.shape[2] == 1 and not self.keeps_bands else pixels
+        if pixels.shape[2] == 1 and not self.keeps_bands:
+            return pixels.repeat(3, 2)  # grey as RGB
+        return pixels
 
-    def size(self, path: str) -> tuple[int, int]:
-        if not self.is_array(path):
-            with self._unless_array(path):
-                return self._size_as_it_is(path) if self.keeps_bands else super().size(path)
+    def _array_size(self, path: str) -> tuple[int, int]:
         file, frame = file_and_frame(path)
         header = array_header(file, self.rules)
         if frame is None and header.frames not in (None, 1):
@@ -217,7 +214,7 @@ class PicturesAndArrays(OrdinaryPictures):
 
     def _opens_as_array(self, path: str) -> bool:
         lower = path.lower()
-        if not lower.endswith(ARRAY_SUFFIXES):
+        if not self.reads_arrays or not lower.endswith(ARRAY_SUFFIXES):
             return False
         if lower.endswith(NPY):
             return True
@@ -225,17 +222,14 @@ class PicturesAndArrays(OrdinaryPictures):
         self._expects_ordinary_tiffs = not is_array and not self._as_stored
         return is_array
 
-    @contextlib.contextmanager
-    def _unless_array(self, path: str) -> Iterator[None]:
-        """Ignore that a file is no ordinary picture if it is an array; else advise the option for its channels."""
-        try:
-            yield
-        except ValueError as error:
-            if self._opens_as_array(path):
-                return
-            if not self.keeps_bands and ("got an alpha channel" in str(error) or " bands. " in str(error)):
-                raise ValueError(f"{error}. To use all channels as data, set color: bands") from error
-            raise
+    def _raise_unless_array(self, path: str, error: ValueError) -> None:
+        """Raise the error of a file that is no ordinary picture, unless the file turns out to be an array."""
+        if self._opens_as_array(path):
+            return
+        has_more_channels = "got an alpha channel" in str(error) or " bands. " in str(error)
+        if has_more_channels and self.reads_arrays and not self.keeps_bands:
+            raise ValueError(f"{error}. To use all channels as data, set color: bands") from error
+        raise error
 
     # --- color: bands ----------------------------------------------------------------------------
 

@@ -19,7 +19,8 @@ Rows = npt.NDArray[np.uint8]  # (h, 1 + bytes): the number of a row's filter, th
 
 _IHDR = struct.Struct(">IIBBBBB")  # width, height, bits, colour type, compression, filter method, interlacing
 _IHDR_AT = 16
-_CHANNELS = {0: 1, 2: 3}  # by colour type: grey and RGB
+_GREY, _RGB = 0, 2  # colour types
+_CHANNELS = {_GREY: 1, _RGB: 3}
 _NONE, _SUB = 0, 1  # the filters that do not use the row above
 _ZLIB_HEADER = 2  # bytes
 _LARGEST_SHARE = 0.85  # of the pixels; if a crop needs more of them, the usual decoder is faster
@@ -33,54 +34,65 @@ def decode_crop(data: bytes, name: str, region: Region) -> Frame:
     if crop is not None:
         return crop
     image = decode_image(data, name, most_bits=16)
-    return image[region.top : region.top + region.height, region.left : region.left + region.width]
+    return image[region.top : region.bottom, region.left : region.right]
 
 
 def _png_crop(data: bytes, region: Region) -> Frame | None:
     """Return a region of a PNG; None for rare forms and damaged files, which are left to the usual decoder."""
     width, height, bits, colour, _, _, interlaced = _IHDR.unpack_from(data, _IHDR_AT)
-    bottom = region.top + region.height
-    right = region.left + region.width
+    top, left, bottom, right = region.top, region.left, region.bottom, region.right
     if interlaced or colour not in _CHANNELS or bits not in (8, 16):
         return None
-    if bottom > height or right > width or bottom * right > _LARGEST_SHARE * height * width:
+    is_inside = bottom <= height and right <= width
+    saves_time = bottom * right <= _LARGEST_SHARE * height * width
+    if not (is_inside and saves_time):
         return None
     pixel_bytes = _CHANNELS[colour] * bits // 8
     rows = _first_rows(data, bottom, 1 + width * pixel_bytes)
     if rows is None:
         return None
-    if bits == 8 and (rows[region.top :, 0] == _NONE).all():  # as in the cache of videos
-        pixels = rows[region.top :, 1:].reshape(region.height, width, -1)[:, region.left : right]
-        return pixels if colour else pixels.repeat(3, 2)
-    independent = np.flatnonzero(rows[: region.top + 1, 0] <= _SUB)
+
+    filters = rows[:, 0]
+    if bits == 8 and (filters[top:] == _NONE).all():  # the bytes are the pixels, as in the cache of videos
+        pixels = rows[top:, 1:].reshape(region.height, width, -1)[:, left:right]
+        return pixels.repeat(3, 2) if colour == _GREY else pixels
+
+    # Decode from the last row, at or above the crop, that does not depend on the row above it.
+    independent = np.flatnonzero(filters[: top + 1] <= _SUB)
     first = int(independent[-1]) if independent.size else 0
-    part = _as_png(rows[first:, : 1 + right * pixel_bytes], right, bits, colour)
-    bgr = cv2.imdecode(np.frombuffer(part, np.uint8), cv2.IMREAD_COLOR | cv2.IMREAD_ANYDEPTH)
+    smaller_png = _as_png(rows[first:, : 1 + right * pixel_bytes], right, bits, colour)
+    bgr = cv2.imdecode(np.frombuffer(smaller_png, np.uint8), cv2.IMREAD_COLOR | cv2.IMREAD_ANYDEPTH)
     if bgr is None:
         return None
-    return cv2.cvtColor(bgr[region.top - first :, region.left :], cv2.COLOR_BGR2RGB)  # type: ignore[return-value]
+    return cv2.cvtColor(bgr[top - first :, left:], cv2.COLOR_BGR2RGB)  # type: ignore[return-value]
 
 
 def _first_rows(data: bytes, count: int, row_bytes: int) -> Rows | None:
     """Decompress the first rows; None if the checksum of any chunk is wrong, also of one that is not needed."""
     view = memoryview(data)
     stream = []
-    at, kind = len(PNG), b""
+    chunk_start = len(PNG)
+    kind = b""
     try:
         while kind != b"IEND":
-            length, kind = struct.unpack_from(">I4s", data, at)
-            end = at + 8 + length
-            if zlib.crc32(view[at + 4 : end]) != struct.unpack_from(">I", data, end)[0]:
+            # A chunk has 4 bytes of length, 4 of kind, its content, and a checksum of kind and content.
+            length, kind = struct.unpack_from(">I4s", data, chunk_start)
+            content_start = chunk_start + 8
+            content_end = content_start + length
+            (checksum,) = struct.unpack_from(">I", data, content_end)
+            if zlib.crc32(view[content_start - 4 : content_end]) != checksum:
                 return None
             if kind == b"IDAT":
-                stream.append(view[at + 8 : end])
-            at = end + 4
+                stream.append(view[content_start:content_end])
+            chunk_start = content_end + 4
         # Without its header zlib computes no second checksum, which only the last row could be compared with.
         deflated = memoryview(b"".join(stream))[_ZLIB_HEADER:]
         rows = zlib.decompressobj(-zlib.MAX_WBITS).decompress(deflated, count * row_bytes)
     except (struct.error, zlib.error):
         return None
-    return np.frombuffer(rows, np.uint8).reshape(count, row_bytes) if len(rows) == count * row_bytes else None
+    if len(rows) != count * row_bytes:
+        return None
+    return np.frombuffer(rows, np.uint8).reshape(count, row_bytes)
 
 
 def _as_png(rows: Rows, width: int, bits: int, colour: int) -> bytes:

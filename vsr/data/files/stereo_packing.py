@@ -65,8 +65,8 @@ class PackedViews:
     def listed(self, name: str, root: str | None = None) -> str:
         return self._storage.listed(name, root)
 
-    def crops(self, path: str) -> bool:
-        return self._storage.crops(file_and_side(path)[0])
+    def has_fast_crops(self, path: str) -> bool:
+        return self._storage.has_fast_crops(file_and_side(path)[0])
 
     def is_array(self, path: str) -> bool:
         return self._storage.is_array(file_and_side(path)[0])

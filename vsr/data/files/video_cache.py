@@ -54,6 +54,14 @@ class _Use(NamedTuple):
     only: Collection[int] | None
     factor: int | None
 
+    def joined(self, other: "_Use") -> "_Use":
+        """Return the use that needs the frames of both. None means 'to the end' or 'all', so it wins."""
+        last = None
+        if self.last is not None and other.last is not None:
+            last = max(self.last, other.last)
+        only = {*self.only, *other.only} if self.only and other.only else None
+        return self._replace(first=min(self.first, other.first), last=last, only=only)
+
 
 _asked: dict[str, _Use] = {}  # by folder of frames
 
@@ -99,12 +107,7 @@ def frames_of_video(
                     names = _complete(use, folder)
     except OSError as error:
         raise _unwritable(folder, path, error) from error
-    before = _asked.get(str(folder), use)
-    _asked[str(folder)] = use._replace(
-        first=min(before.first, first),
-        last=None if before.last is None or last is None else max(before.last, last),
-        only={*before.only, *only} if before.only and only else None,
-    )
+    _asked[str(folder)] = use.joined(_asked.get(str(folder), use))
     return folder, names
 
 
@@ -294,11 +297,10 @@ def _names(folder: Path, numbers: Iterable[int]) -> tuple[str, ...]:
 
 def _present(folder: Path, first: int, last: int | None, only: Collection[int] | None) -> tuple[str, ...] | None:
     """Return the names of the required frames; None if some are missing."""
-    count = read_record(folder).get("frames")
     if last is None:
-        if not isinstance(count, int):
-            return None
-        last = count - 1
+        last = _recorded_last(folder)
+    if last is None:
+        return None
     wanted = _names(folder, sorted(only or range(first, last + 1)))
     try:
         there = set(os.listdir(folder))
@@ -313,39 +315,63 @@ def _present(folder: Path, first: int, last: int | None, only: Collection[int] |
 
 def _complete(use: _Use, folder: Path) -> tuple[str, ...]:
     """Decode the missing ones of the required frames; return the names of all."""
-    path, first, last, deinterlace, only, factor = use
+    last = use.last if use.last is not None else _recorded_last(folder)
+    if last is None:  # the length of the video shows only when it is decoded
+        last = use.first + _decode(use, folder) - 1
+    else:
+        missing = _missing(folder, use.only or range(use.first, last + 1))
+        _decode(use._replace(first=min(missing), last=max(missing)), folder)
+    if use.last is None:
+        write_record(folder, frames=last + 1)
+    return _names(folder, sorted(use.only or range(use.first, last + 1)))
+
+
+def _recorded_last(folder: Path) -> int | None:
+    """Return the number of a video's last frame; None if its frames were never counted."""
     count = read_record(folder).get("frames")
-    end = last if last is not None else count - 1 if isinstance(count, int) else None
-    start, stop = first, end
-    if end is not None and folder.is_dir():
-        there = set(os.listdir(folder))
-        wanted = only or range(first, end + 1)
-        missing = {number for number, name in zip(wanted, _names(folder, wanted), strict=True) if name not in there}
-        start, stop = min(missing), max(missing)
-        if len(missing) < len(wanted):
-            log.warning("%s: %d of %d frames are missing in the cache", folder, len(missing), len(wanted))
+    return count - 1 if isinstance(count, int) else None
+
+
+def _missing(folder: Path, required: Collection[int]) -> Collection[int]:
+    """Return the numbers of the required frames that the cache lacks; warn if it has some of them."""
+    if not folder.is_dir():
+        return required
+    stored = set(os.listdir(folder))
+    names = _names(folder, required)
+    missing = [number for number, name in zip(required, names, strict=True) if name not in stored]
+    if len(missing) < len(required):
+        log.warning("%s: %d of %d frames are missing in the cache", folder, len(missing), len(required))
+    return missing
+
+
+def _decode(use: _Use, folder: Path) -> int:
+    """Decode frames into the cache; return how many the video has from ``use.first`` to ``use.last``."""
+    path, first, last, deinterlace, only, factor = use
+    if last is None:
+        size = _size(path, folder, factor)
+        which = ""
+    else:
+        size = _size(path, folder, factor, len(only or range(first, last + 1)))
+        which = f"frames {first} to {last} of "
     compress = folder not in _uncompressed
-    size = _size(path, folder, factor, None if stop is None else len(only or range(start, stop + 1)))
     make_room(folder.parent, size if compress else UNCOMPRESSED * size)
-    part = "" if stop is None else f"frames {start} to {stop} of "
-    log.info("decoding %s%s into %s (once)", part, path.name, folder if size > LARGE else "the cache")
+    log.info("decoding %s%s into %s (once)", which, path.name, folder if size > LARGE else "the cache")
     began = time.monotonic()
     new = folder.with_name(f".new.{folder.name}")
     shutil.rmtree(new, ignore_errors=True)
     try:
         decoded = decode_video(
-            path, new, suffix=_suffix(folder), factor=factor or 1, first=start, last=stop, deep=True,
+            path, new, suffix=_suffix(folder), factor=factor or 1, first=first, last=last, deep=True,
             compress=compress, deinterlace=deinterlace, only=only,
         )  # fmt: skip
-        if stop is not None and decoded < stop - start + 1:
-            raise ValueError(f"{path}: expected frames up to {stop}, but the last one is {start + decoded - 1}.")
+        last_decoded = first + decoded - 1
+        if last is not None and last_decoded < last:
+            raise ValueError(f"{path}: expected frames up to {last}, but the last one is {last_decoded}.")
         _merge(new, folder)
     finally:
         shutil.rmtree(new, ignore_errors=True)
-    if last is None:
-        write_record(folder, frames=start + decoded if end is None else end + 1)
     log.debug("%s: %d frames in %.1f s", path.name, decoded, time.monotonic() - began)
-    return _names(folder, sorted(only or range(first, (start + decoded - 1 if end is None else end) + 1)))
+    return decoded
 
 
 def _merge(new: Path, folder: Path) -> None:

@@ -43,8 +43,8 @@ class VideosAsImages(DiskStorage):
     def size(self, path: str) -> tuple[int, int]:
         return super().size(self._stored(path))
 
-    def crops(self, path: str) -> bool:
-        return super().crops(self._stored(path))
+    def has_fast_crops(self, path: str) -> bool:
+        return super().has_fast_crops(self._stored(path))
 
     def source(self, path: str) -> Source:
         return super().source(self._stored(path))

@@ -24,11 +24,13 @@ def build_train_loader(
     Its workers run as long as it exists. ``check_shared_memory`` raises ValueError if they would need too much.
     ``pin_memory`` also says that a GPU trains, which leaves more cores to the workers.
     """
-    workers = worker_count(options, batch_bytes(dataset, sampler.batch_size), on_gpu=pin_memory)
+    bytes_per_batch = batch_bytes(dataset, sampler.batch_size)
+    workers = worker_count(options, bytes_per_batch, on_gpu=pin_memory)
+    prefetch = options.num_prefetch_queue
+    _check_room("train", bytes_per_batch, workers, prefetch)
     return _loader(
-        dataset, dataset, options, key="train", workers=workers, batch_size=sampler.batch_size,
-        prefetch=options.num_prefetch_queue, batch_sampler=sampler, pin_memory=pin_memory,
-        persistent_workers=workers > 0,
+        dataset, options, "train", workers, prefetch,
+        batch_sampler=sampler, pin_memory=pin_memory, persistent_workers=workers > 0,
     )  # fmt: skip
 
 
@@ -52,14 +54,14 @@ def build_val_loader(
     must exist. ``key`` names the section in errors, such as 'val_2'. The workers exit after the iteration.
     """
     share = share_of(len(dataset), rank, world_size)  # type: ignore[arg-type]
-    share = range(share.start - lead, share.stop)
-    workers = min(worker_count(options, batch_bytes(dataset, 1), on_gpu=pin_memory), len(share))
+    indices = range(share.start - lead, share.stop)
+    workers = worker_count(options, batch_bytes(dataset, 1), on_gpu=pin_memory)
+    workers = min(workers, len(indices))
     if options.dataset.args.get("cache_data") and start_method(options.worker_start_method) != "fork":
         workers = 0  # each would get a copy of all frames, which are already decoded
-    return _loader(
-        dataset, Subset(dataset, share), options, key=key, workers=workers, batch_size=1, prefetch=1,
-        pin_memory=pin_memory,
-    )  # prefetch only one item per worker: a whole clip is large  # fmt: skip
+    prefetch = 1  # item per worker: a whole clip is large
+    _check_room(key, batch_bytes(dataset, 1), workers, prefetch)
+    return _loader(Subset(dataset, indices), options, key, workers, prefetch, batch_size=1, pin_memory=pin_memory)
 
 
 def check_shared_memory(
@@ -72,7 +74,9 @@ def check_shared_memory(
     """
     if workers < 1 or not os.path.isdir(path):
         return
-    free, needed = shutil.disk_usage(path).free, bytes_per_batch * (workers * prefetch + 1) * processes
+    batches = workers * prefetch + 1  # and the one that the process is using
+    needed = processes * batches * bytes_per_batch
+    free = shutil.disk_usage(path).free
     if needed > free:
         each = f" of each of {processes} processes" if processes > 1 else ""
         lower_queue = " or a lower num_prefetch_queue" if prefetch > 1 else ""  # validation prefetches one batch
@@ -83,19 +87,20 @@ def check_shared_memory(
         )
 
 
-def _loader(
-    dataset: Any, part: Dataset[Any], options: DatasetOptions, *, key: str, workers: int, batch_size: int,
-    prefetch: int, **arguments: Any,
-) -> WatchedLoader:  # fmt: skip
-    """Return a loader of a part of the data set, after checking the memory for its workers."""
+def _check_room(key: str, bytes_per_batch: int, workers: int, prefetch: int) -> None:
+    """Check the shared memory for the workers of the section ``key``, in all processes of this machine."""
     with prefixed(f"datasets.{key}"):
-        check_shared_memory(batch_bytes(dataset, batch_size), workers, prefetch, processes=dist.local_world_size())
-    if "batch_sampler" not in arguments:
-        arguments["batch_size"] = batch_size
+        check_shared_memory(bytes_per_batch, workers, prefetch, processes=dist.local_world_size())
+
+
+def _loader(
+    dataset: Dataset[Any], options: DatasetOptions, key: str, workers: int, prefetch: int, **arguments: Any
+) -> WatchedLoader:
+    """Return a loader for the section ``key``; ``arguments`` are those of ``DataLoader``."""
     # Time out before the other processes do, because this one can name the sample.
     timeout = min(options.timeout, SHARE * dist.patience())
     return WatchedLoader(
-        part,
+        dataset,
         key=key,
         collate_fn=collated,
         num_workers=workers,

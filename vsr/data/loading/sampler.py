@@ -1,10 +1,13 @@
 """Determine which samples each training process draws at each step."""
 
+import itertools
 from collections.abc import Iterator
 
 import numpy as np
 import numpy.typing as npt
 from torch.utils.data import Sampler
+
+from vsr.data.checks import check_at_least
 
 
 class TrainSampler(Sampler[list[tuple[int, int]]]):
@@ -45,14 +48,8 @@ class TrainSampler(Sampler[list[tuple[int, int]]]):
         start_draw: int = 0,
         num_batches: int | None = None,
     ) -> None:
-        lowest = {"length": 1, "enlarge_ratio": 1, "batch_size": 1, "world_size": 1, "seed": 0, "start_draw": 0}
-        given = {
-            "length": length, "enlarge_ratio": enlarge_ratio, "batch_size": batch_size, "world_size": world_size,
-            "seed": seed, "start_draw": start_draw,
-        }  # fmt: skip
-        for name, value in given.items():
-            if value < lowest[name]:
-                raise ValueError(f"{name}: expected {lowest[name]} or more, got {value}.")
+        check_at_least(1, length=length, enlarge_ratio=enlarge_ratio, batch_size=batch_size, world_size=world_size)
+        check_at_least(0, seed=seed, start_draw=start_draw)
         if not 0 <= rank < world_size:
             raise ValueError(f"rank: expected 0 to {world_size - 1} (world_size - 1), got {rank}.")
         if num_batches is not None and num_batches < 0:
@@ -62,9 +59,14 @@ class TrainSampler(Sampler[list[tuple[int, int]]]):
                 f"dataset_enlarge_ratio: expected an epoch of at most {self.MAX_EPOCH} samples, "
                 f"got {enlarge_ratio} x {length}. Lower it."
             )
-        self.length, self.epoch_length = length, length * enlarge_ratio
-        self.batch_size, self.world_size, self.rank = batch_size, world_size, rank
-        self.seed, self.start_draw, self.num_batches = seed, start_draw, num_batches
+        self.length = length
+        self.epoch_length = length * enlarge_ratio
+        self.batch_size = batch_size
+        self.world_size = world_size
+        self.rank = rank
+        self.seed = seed
+        self.start_draw = start_draw
+        self.num_batches = num_batches
 
     def __len__(self) -> int:
         if self.num_batches is None:
@@ -85,19 +87,21 @@ class TrainSampler(Sampler[list[tuple[int, int]]]):
         )
 
     def __iter__(self) -> Iterator[list[tuple[int, int]]]:
-        epoch = self.start_draw // self.epoch_length
-        order = self._permutation(epoch)
-        step = 0
-        while self.num_batches is None or step < self.num_batches:
-            first = self.start_draw + (step * self.world_size + self.rank) * self.batch_size
+        shuffled_epoch = self.start_draw // self.epoch_length
+        order = self._permutation(shuffled_epoch)
+        steps = itertools.count() if self.num_batches is None else range(self.num_batches)
+        for step in steps:
+            earlier_batches = step * self.world_size + self.rank  # of all processes
+            first_draw = self.start_draw + earlier_batches * self.batch_size
             batch = []
-            for draw in range(first, first + self.batch_size):
-                if draw // self.epoch_length != epoch:  # draws only increase, so each permutation is computed once
-                    epoch = draw // self.epoch_length
+            for draw in range(first_draw, first_draw + self.batch_size):
+                epoch, place = divmod(draw, self.epoch_length)
+                if epoch != shuffled_epoch:  # draws only increase, so each permutation is computed once
+                    shuffled_epoch = epoch
                     order = self._permutation(epoch)
-                batch.append((int(order[draw % self.epoch_length]) % self.length, draw))
+                index = int(order[place]) % self.length  # an epoch has each index enlarge_ratio times
+                batch.append((index, draw))
             yield batch
-            step += 1
 
     def _permutation(self, epoch: int) -> npt.NDArray[np.int64]:
         return np.random.default_rng((self.seed, epoch)).permutation(self.epoch_length)

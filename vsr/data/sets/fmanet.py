@@ -15,7 +15,7 @@ from vsr.data.files.clips import ClipSet, Deinterlace
 from vsr.data.files.extras import ExtraOption
 from vsr.data.files.pairs import ClipPair
 from vsr.data.sample import Sample, prefixed, stacked
-from vsr.data.sets.reds import PARTITIONS, partition
+from vsr.data.sets.reds import PARTITIONS, partition_filter
 from vsr.data.sets.train_clips import TrainClips
 from vsr.data.sets.video import VideoTestDataset
 from vsr.media.optical_flow import dis_flow
@@ -33,7 +33,7 @@ class FMANetDataset(TrainClips):
     """Training set for FMA-Net. A sample is a window of blurred LQ frames, with the GT, the sharp LQ and the optical
     flow of each frame.
 
-    All are cut by one window and flipped alike: horizontally and vertically, each at random; a flip turns the flow.
+    All are cropped and flipped alike: horizontally and vertically, each at random; a flip turns the flow.
     With val_partition the roots may be nested as REDS's archives unpack, and a clip is called by its last folder.
 
     Args:
@@ -62,7 +62,8 @@ class FMANetDataset(TrainClips):
         ValueError: an argument or the data is not as described.
     """
 
-    window, all_gt = True, True
+    window = True
+    all_gt = True
 
     def __init__(
         self,
@@ -101,7 +102,7 @@ class FMANetDataset(TrainClips):
             )
         if find_flow and dataroot_flow is not None:
             raise ValueError("find_flow: expected false with dataroot_flow, got true. Remove one of them.")
-        self._kept = partition(val_partition, take=False)
+        self._uses_clip = partition_filter(val_partition, take=False)
         super().__init__(
             dataroot_gt=dataroot_gt, dataroot_lq=dataroot_lq, dataroot_flow=dataroot_flow, scale=scale,
             num_frame=num_frame, gt_size=gt_size, use_hflip=use_hflip, use_rot=False, gt_downscale=gt_downscale,
@@ -109,8 +110,10 @@ class FMANetDataset(TrainClips):
             frames=frames, cache_data=cache_data, io_backend=io_backend, allow_gaps=allow_gaps,
             extra=extra, degradations=degradations, seed=seed, deinterlace=deinterlace,
         )  # fmt: skip
-        self.use_vflip, self.find_flow = use_vflip, find_flow
-        self.sharp: ClipSet | None = None
+        self.use_vflip = use_vflip
+        self.find_flow = find_flow
+        self.sharp: ClipSet | None = None  # None: the sharp LQ is made from GT
+        self._sharp_by_name: dict[str, ClipPair] = {}
         if dataroot_lq_sharp is not None:
             with prefixed("dataroot_lq_sharp, as a separate LQ root"):
                 self.sharp = self._clip_set(
@@ -119,39 +122,48 @@ class FMANetDataset(TrainClips):
                     exclude_clips=exclude_clips, frames=frames, io_backend=io_backend, exact=True,
                     allow_gaps=allow_gaps, deinterlace=deinterlace,
                 )  # fmt: skip
+            self._sharp_by_name = {clip.name: clip for clip in self.sharp.clips}
             if cache_data:
                 self.sharp.preload(with_gt=False)
-        self._sharp = {clip.name: clip for clip in self.sharp.clips} if self.sharp else {}
         if self.flows is not None:
             self.flows.require(self.clips.clips, num_frame // 2)
-        self.sample_bytes += self.clips.reader.gt_bytes * self._area * (num_frame + (num_frame - 1) * scale**2)
-        self.sample_bytes += FLOW_BYTES * num_frame * self._area * find_flow
-        if val_partition is not None and not any((meta_info_file, clips, exclude_clips)):
-            _warn_of_missing_clips(self.clips, val_partition, take=False)
+        sample_pixels = num_frame * self._area
+        self.sample_bytes += sample_pixels * self.clips.reader.gt_bytes  # the sharp LQ
+        if find_flow:
+            self.sample_bytes += sample_pixels * FLOW_BYTES
+        has_own_selection = any((meta_info_file, clips, exclude_clips))
+        if val_partition is not None and not has_own_selection:
+            _warn_of_missing_train_clips(self.clips, val_partition)
 
     def _clip_set(self, **arguments: Any) -> ClipSet:
-        return ClipSet(**arguments, **self._kept)
+        depth = 1 if self._uses_clip else None  # with val_partition, a clip is named after its last folder
+        return ClipSet(**arguments, depth=depth, partition=self._uses_clip)
 
     def _flips(self, rng: np.random.Generator, region: Region) -> Flips:
+        # With square=False, use_rot allows only the vertical flip: FMA-Net's samples are never transposed.
         return draw_flips(rng, use_hflip=self.use_hflip, use_rot=self.use_vflip, square=False)
 
     def _complete(
-        self, sample: Sample, clip: ClipPair, positions: list[int], position: int, region: Region, flips: Flips
+        self, sample: Sample, clip: ClipPair, positions: list[int], anchor: int, region: Region, flips: Flips
     ) -> None:
-        part = _grown(region, clip.size) if self.find_flow else region
-        inner = region.within(part)
-        frames = [self._clear(clip, frame, part) for frame in positions]
-        sample["lq_sharp"] = stacked([flips.apply(inner.of(frame)) for frame in frames])
+        """Add the sharp LQ frames and the flows, the targets of FMA-Net's auxiliary losses."""
+        # A flow that is computed here may point out of the crop, so it needs the surroundings, too.
+        outer = _with_margin(region, clip.size) if self.find_flow else region
+        inner = region.within(outer)
+        sharp = [self._read_sharp(clip, position, outer) for position in positions]
+        sample["lq_sharp"] = stacked([flips.apply(inner.of(frame)) for frame in sharp])
         if self.find_flow:
-            sample["flow"] = _found_flows(frames, positions.index(position), inner, flips)
-        super()._complete(sample, clip, positions, position, region, flips)
+            sample["flow"] = _computed_flows(sharp, positions.index(anchor), inner, flips)
+        super()._complete(sample, clip, positions, anchor, region, flips)  # reads the flows of dataroot_flow
 
-    def _clear(self, clip: ClipPair, frame: int, region: Region) -> Planes:
-        """Read a part of a sharp LQ frame."""
+    def _read_sharp(self, clip: ClipPair, position: int, region: Region) -> Planes:
+        """Return a region of a sharp LQ frame."""
         if self.sharp is not None:
-            return self.sharp.reader.lq(self._sharp[clip.name].pair(frame), region)
-        pair, part = clip.pair(frame).in_whole(region)
-        return self.clips.reader.lq(pair._replace(lq=None), part)
+            sharp_clip = self._sharp_by_name[clip.name]
+            return self.sharp.reader.lq(sharp_clip.pair(position), region)
+        pair, region = clip.pair(position).in_whole(region)
+        gt_only = pair._replace(lq=None)  # without an LQ file, the reader downscales GT
+        return self.clips.reader.lq(gt_only, region)
 
 
 @DATASETS.register
@@ -202,73 +214,85 @@ class FMANetTestDataset(VideoTestDataset):
         degradations: Sequence[Mapping[str, Any]] = (),
         spread_degradations: bool = False,
     ) -> None:
-        self._kept = partition(val_partition, take=True)
-        drop = padding == "drop"
-        self._has_ends = not drop
+        self._uses_clip = partition_filter(val_partition, take=True)
+        self._has_ends = padding != "drop"
+        if not self._has_ends:
+            padding = "reflection_circle"  # pads no window, but asks for clips of at least num_frame frames
         super().__init__(
             dataroot_gt=dataroot_gt, dataroot_lq=dataroot_lq, scale=scale, num_frame=num_frame,
-            padding="reflection_circle" if drop else padding, gt_downscale=gt_downscale, filename_tmpl=filename_tmpl,
+            padding=padding, gt_downscale=gt_downscale, filename_tmpl=filename_tmpl,
             meta_info_file=meta_info_file, clips=clips, exclude_clips=exclude_clips, frames=frames,
             cache_data=cache_data, io_backend=io_backend, allow_gaps=allow_gaps, degradations=degradations,
             deinterlace=deinterlace, dataroot_flow=dataroot_flow, extra=extra, spread_degradations=spread_degradations,
         )  # fmt: skip
         if gt_frames not in ("centre", "all"):
             raise ValueError(f"gt_frames: expected 'centre' or 'all', got {gt_frames!r}.")
-        if val_partition is not None and not any((meta_info_file, clips, exclude_clips)):
-            _warn_of_missing_clips(self.clips, val_partition, take=True)
+        has_own_selection = any((meta_info_file, clips, exclude_clips))
+        if val_partition is not None and not has_own_selection:
+            _warn_of_missing_val_clips(self.clips, val_partition)
         self.all_gt = gt_frames == "all"
-        ends = num_frame // 2 if drop else 0
-        self._items = [(clip, i) for clip in self.clips.clips for i in range(ends, len(clip) - ends)]
+        skipped = 0 if self._has_ends else num_frame // 2  # frames at each end of a clip
+        self._centres: list[tuple[ClipPair, int]] = []  # of each sample: the clip, and the position in it
+        for clip in self.clips.clips:
+            self._centres += [(clip, centre) for centre in range(skipped, len(clip) - skipped)]
         if self.all_gt:
             self.sample_bytes += (num_frame - 1) * self._gt_bytes
 
     def _clip_set(self, **arguments: Any) -> ClipSet:
-        return ClipSet(**arguments, **self._kept)
+        depth = 1 if self._uses_clip else None  # with val_partition, a clip is named after its last folder
+        return ClipSet(**arguments, depth=depth, partition=self._uses_clip)
 
     def __len__(self) -> int:
-        return len(self._items)
+        return len(self._centres)
 
     @property
     def keys(self) -> list[str]:
-        """The key of every item."""
-        return [clip.key(i) for clip, i in self._items]
+        """The key of every sample."""
+        return [clip.key(centre) for clip, centre in self._centres]
 
     def _locate(self, index: int) -> tuple[ClipPair, int]:
         if not 0 <= index < len(self):
             raise IndexError(f"index: expected 0 to {len(self) - 1}, got {index}.")
-        return self._items[index]
+        return self._centres[index]
 
-    def _window_gt(self, clip: ClipPair, position: int, window: Sequence[int]) -> Tensor:
+    def _window_gt(self, clip: ClipPair, centre: int, window: Sequence[int]) -> Tensor:
         if not self.all_gt:
-            return super()._window_gt(clip, position, window)
-        return stacked([self._gt(clip.pair(i)) for i in window])
+            return super()._window_gt(clip, centre, window)
+        return stacked([self._gt(clip.pair(position)) for position in window])
 
 
-def _warn_of_missing_clips(clips: ClipSet, name: Partition, *, take: bool) -> None:
-    """Warn if a set has fewer clips than the selected part of REDS."""
-    of_partition = set(PARTITIONS[name])
-    found = {int(number) for clip in clips.clips if (number := clip.name.rpartition("/")[2]).isdigit()}
-    if take and (missing := of_partition - found):
-        log.warning(
-            "%d clips to measure: val_partition %s has %d, and published results are means over all; missing: %s",
-            len(clips.clips), name, len(of_partition), ", ".join(f"{number:03d}" for number in sorted(missing)),
-        )  # fmt: skip
-    elif not take and len(clips.clips) != ALL_REDS - len(of_partition):
+def _warn_of_missing_train_clips(found: ClipSet, val_partition: Partition) -> None:
+    expected = ALL_REDS - len(PARTITIONS[val_partition])
+    if len(found.clips) != expected:
         log.warning(
             "%d clips to train on: REDS has %d outside val_partition %s, including the clips of val as 240 to 269, "
             "as `vsr data prepare reds` arranges them",
-            len(clips.clips), ALL_REDS - len(of_partition), name,
+            len(found.clips), expected, val_partition,
         )  # fmt: skip
 
 
-def _grown(region: Region, size: tuple[int, int]) -> Region:
-    """Return a region enlarged by AROUND pixels on each side, within the image."""
-    top, left = max(0, region.top - AROUND), max(0, region.left - AROUND)
-    bottom, right = (min(side, start + length + AROUND) for side, start, length in zip(size, region, region[2:]))  # noqa: B905
+def _warn_of_missing_val_clips(found: ClipSet, val_partition: Partition) -> None:
+    expected = [f"{number:03d}" for number in PARTITIONS[val_partition]]
+    last_folders = {clip.name.rpartition("/")[2] for clip in found.clips}
+    missing = [name for name in expected if name not in last_folders]
+    if missing:
+        log.warning(
+            "%d clips to measure: val_partition %s has %d, and published results are means over all; missing: %s",
+            len(found.clips), val_partition, len(expected), ", ".join(missing),
+        )  # fmt: skip
+
+
+def _with_margin(region: Region, size: tuple[int, int]) -> Region:
+    """Return a region enlarged by AROUND pixels on each side, within a picture of (height, width)."""
+    height, width = size
+    top = max(0, region.top - AROUND)
+    left = max(0, region.left - AROUND)
+    bottom = min(height, region.bottom + AROUND)
+    right = min(width, region.right + AROUND)
     return Region(top, left, bottom - top, right - left)
 
 
-def _found_flows(frames: Sequence[Planes], centre: int, inner: Region, flips: Flips) -> Tensor:
+def _computed_flows(frames: Sequence[Planes], centre: int, inner: Region, flips: Flips) -> Tensor:
     """Compute the flows (t, 2, h, w) from a window's centre to its frames (c, h, w) by DIS; zero for the centre."""
     flows = np.zeros((len(frames), 2, inner.height, inner.width), np.float32)
     pictures = [as_rgb8(frame.transpose(1, 2, 0)) for frame in frames]

@@ -1,35 +1,54 @@
 """Pairs of single images, for super-resolution, deblurring and denoising."""
 
+import math
 import os
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import Any, Literal
+from typing import Any, Literal, NamedTuple
 
 import cv2
 import numpy as np
 from torch import Tensor
 from torch.utils.data import Dataset
 
-from vsr.data.augment import Flips, GtSize, Planes, Region, crop_size, draw_flips, draw_region, holds
+from vsr.data.augment import Flips, GtSize, Planes, Region, crop_fits, crop_size, draw_flips, draw_region
 from vsr.data.channels import in_groups
 from vsr.data.degradations.pipeline import Degradations, Degraded, build_degradations, drawn_maps
 from vsr.data.degradations.spread import spread_draws
 from vsr.data.files.clips import check_roots, check_seed
 from vsr.data.files.extra_roots import ExtraRoot
-from vsr.data.files.extras import Extra, ExtraOption, Extras
-from vsr.data.files.image_pairs import find_pairs
+from vsr.data.files.extras import ExtraOption, Extras
+from vsr.data.files.image_pairs import PairNames, find_pairs
 from vsr.data.files.images import RootPair, pair_roots
 from vsr.data.files.names import check_template
 from vsr.data.files.pairs import Pair, PairReader
+from vsr.data.files.picture_files import FLOAT_BYTES
 from vsr.data.files.reading import require_rgb
 from vsr.data.files.roots import Clip, existing, stem
 from vsr.data.files.video_images import open_image_storage
 from vsr.data.grey import studio_luma
-from vsr.data.sample import Item, Sample, index_and_draw, naming, stacked, with_entries
+from vsr.data.sample import Item, Sample, image_tensor, index_and_draw, naming, with_entries
 from vsr.registry import DATASETS
 from vsr.utils.resize import imresize
 
 CHECKED_AT_START = 1000  # evenly spaced images whose sizes are compared before the first step
+
+
+class _Images(NamedTuple):
+    """The images (c, h, w) of a sample, cropped but not flipped yet.
+
+    Args:
+        maps: The values that degradations with the option extra have drawn, as maps (1, h, w).
+    """
+
+    lq: Planes
+    gt: Planes | None
+    maps: Mapping[str, Tensor] = {}
+
+    @staticmethod
+    def of_degraded(degraded: Degraded, gt: Planes) -> "_Images":
+        maps = {name: of_frames[0] for name, of_frames in drawn_maps([degraded]).items()}
+        return _Images(degraded.lq, gt, maps)
 
 
 @DATASETS.register
@@ -38,8 +57,8 @@ class PairedImageDataset(Dataset[Sample]):
 
     A root that has videos and no images gives their frames, as ``video/00000000.png`` and so on.
 
-    With ``gt_size`` it is a training set of random crops, and an item is ``dataset[index, draw]``:
-    all that is random depends on (seed, draw, index) alone. Without, an item is a whole pair.
+    With ``gt_size`` it is a training set of random crops, and a sample is ``dataset[index, draw]``:
+    all that is random depends on (seed, draw, index) alone. Without, a sample is a whole pair.
 
     Args:
         dataroot_gt: Folder of the GT images, or a list of folders. null: there is no GT, which is allowed in tests, and
@@ -107,7 +126,8 @@ class PairedImageDataset(Dataset[Sample]):
             require_rgb("color", "luma (y)")
         self._sharpening: Degradations | None = None  # for the GT of pairs
         if dataroot_gt is not None and dataroot_lq is not None and _sharpens_only(degradations):
-            self._sharpening, degradations = Degradations(degradations, scale=scale), ()
+            self._sharpening = Degradations(degradations, scale=scale)
+            degradations = ()
         self.degradations, dataroot_lq = build_degradations(
             degradations, scale=scale, dataroot_gt=dataroot_gt, dataroot_lq=dataroot_lq
         )
@@ -119,20 +139,26 @@ class PairedImageDataset(Dataset[Sample]):
         self.is_train = gt_size is not None
         storage = open_image_storage(io_backend)
         self.reader = PairReader(storage=storage, scale=scale, gt_downscale=gt_downscale, exact=self.is_train)
-        self.scale, self.seed = scale, check_seed(seed)
+        self.scale = scale
+        self.seed = check_seed(seed)
         self.crop = crop_size(gt_size, scale) if gt_size is not None else None  # (height, width) in LQ pixels
-        self.use_hflip, self.use_rot = use_hflip, use_rot
-        self.enlarge_small, self.color = enlarge_small, color
+        self.use_hflip = use_hflip
+        self.use_rot = use_rot
+        self.enlarge_small = enlarge_small
+        self.color = color
         self._makes_lq = dataroot_lq is None or self.degradations is not None
         self.has_gt = dataroot_gt is not None
+
         self._roots = pair_roots(dataroot_gt, dataroot_lq)
         self._folders = [_folders(roots) for roots in self._roots]
         self._names = find_pairs(
             self._roots, storage, check_template(filename_tmpl), meta_info_file, is_train=self.is_train
         )
-        self._pairs: list[Pair] | None = None
+        self._pairs: list[Pair] | None = None  # with cache_data; otherwise each sample reads the headers of its files
         sizes = self._check_sizes()
-        self._draws = spread_draws(self.degradations, self.keys, is_train=self.is_train) if spread_degradations else {}
+        self._seed_names: dict[str, str] = {}  # by key: the name that seeds the degradations of a test image
+        if spread_degradations:
+            self._seed_names = spread_draws(self.degradations, self.keys, is_train=self.is_train)
         if cache_data:
             self._pairs = [self._pair(index) for index in range(len(self))]
             self.reader.preload([(pair, self.has_gt) for pair in self._pairs], where=f"{len(self)} images")
@@ -145,64 +171,22 @@ class PairedImageDataset(Dataset[Sample]):
             self.extras.refuse_flows("enlarge_small", "false", "their vectors would not fit the enlarged image")
         self.sample_sizes = {self.crop or size: name for size, name in sizes.items()}
         area = max(height * width for height, width in self.sample_sizes)
-        lq_bytes, gt_bytes = (4, 4) if color else (self.reader.lq_bytes, self.reader.gt_bytes)
-        image_bytes = lq_bytes + self.has_gt * gt_bytes * scale**2
-        self.sample_bytes = area * (image_bytes + self.extras.bytes_per_lq_pixel)
+        self.sample_bytes = area * self._bytes_per_lq_pixel()
 
     def __len__(self) -> int:
         return len(self._names)
 
-    @property
-    def keys(self) -> list[str]:
-        """The key of every item: the image's relative path, without suffix."""
-        return [self._key(index) for index in range(len(self))]
-
-    @property
-    def gt_files(self) -> list[str]:
-        """The GT file of every item, or its LQ file without GT."""
-        roots = [os.path.realpath(gt or lq or "") for gt, lq in self._folders]  # another set may use a link
-        return [os.path.join(roots[names.root], names.gt or names.lq) for names in self._names]
-
-    def gt_images(self) -> list[tuple[str, str]]:
-        """Return each item's key and its GT file, with the path used by the storage; empty without GT."""
-        if not self.has_gt:
-            return []
-        folders = [str(gt) for gt, _ in self._folders]
-        return [(self._key(i), os.path.join(folders[names.root], names.gt)) for i, names in enumerate(self._names)]
-
-    def stored_files(self) -> dict[str, str]:
-        """Return every file of the set, with the path used by the storage, by a relative name; does not open them."""
-        return {
-            f"{kind}/{self._roots[names.root].name(file)}": os.path.join(folder, file)
-            for names in self._names
-            for kind, folder, file in zip(("gt", "lq"), self._folders[names.root], (names.gt, names.lq), strict=True)
-            if folder is not None and file
-        }
-
-    def named_pairs(self) -> list[tuple[str, Pair]]:
-        """Return each item's key and its files."""
-        return [(key, self._pair(index)) for index, key in enumerate(self.keys)]
-
-    def views(self, index: int) -> list[Pair]:
-        """Return the files of an item."""
-        return [self._pair(index)]
-
     def __getitem__(self, item: Item) -> Sample:
         index, draw = index_and_draw(item, is_train=self.is_train)
         with naming(self._key(index)):
-            return self._random_crop(index, draw) if self.is_train else self._whole(index)
+            if self.is_train:
+                return self._random_crop(index, draw)
+            return self._whole(index)
 
-    def _whole(self, index: int) -> Sample:
-        pair = self._pair(index)
-        if self.degradations:
-            key = self._key(index)
-            [lq] = self.degradations.degrade_whole(self.reader.gt, [[pair]], pair.size, self._draws.get(key, ""), [key])
-            gt: Planes | None = self.degradations.ground_truth(self.reader.gt(pair))
-        else:
-            lq, gt = self._read(pair, None)
-        return self._sample(index, lq, gt, Flips(), self.extras.of_image(index))
+    # --- the steps of a sample -------------------------------------------------------------------
 
     def _random_crop(self, index: int, draw: int) -> Sample:
+        """Return a training sample."""
         pair = self._pair(index)
         self._check_crop(pair)
         crop = self.crop or pair.size
@@ -213,10 +197,49 @@ class PairedImageDataset(Dataset[Sample]):
         if size != pair.size:
             return self._enlarged_crop(index, size, region, flips, rng)
         if self.degradations:
-            lq, gt = self._degraded(self.reader.gt, pair, size, region, rng)
+            [degraded], [gt] = self.degradations.degrade_crop(self.reader.gt, [[pair]], size, region, rng)
+            images = _Images.of_degraded(degraded, gt)
         else:
-            lq, gt = self._read(pair, region)
-        return self._sample(index, lq, gt, flips, self.extras.of_image(index, region, flips))
+            images = self._read(pair, region)
+        return self._sample(index, images, flips, self.extras.of_image(index, region, flips))
+
+    def _whole(self, index: int) -> Sample:
+        """Return a test sample."""
+        pair = self._pair(index)
+        if self.degradations:
+            key = self._key(index)
+            seed_name = self._seed_names.get(key, "")
+            [degraded] = self.degradations.degrade_whole(self.reader.gt, [[pair]], pair.size, seed_name, [key])
+            gt = self.degradations.ground_truth(self.reader.gt(pair))
+            images = _Images.of_degraded(degraded, gt)
+        else:
+            images = self._read(pair, None)
+        return self._sample(index, images, Flips(), self.extras.of_image(index))
+
+    def _read(self, pair: Pair, region: Region | None) -> _Images:
+        lq = self.reader.lq(pair, region)
+        gt = self._gt(pair, region) if self.has_gt else None
+        return _Images(lq, gt)
+
+    def _gt(self, pair: Pair, region: Region | None) -> Planes:
+        """Return the GT, or what belongs to a region of LQ, sharpened if configured."""
+        if self._sharpening is None:
+            return self.reader.gt(pair, region)
+        region = region or Region(0, 0, *pair.size)
+        outer = self._sharpening.around(region, pair.size)  # the filter needs the surroundings of the region
+        sharpened = self._sharpening.ground_truth(self.reader.gt(pair, outer))
+        return region.within(outer).scaled(self.scale).of(sharpened)
+
+    def _sample(self, index: int, images: _Images, flips: Flips, extras: Mapping[str, Tensor]) -> Sample:
+        """Flip the images, and turn them into the tensors of a sample."""
+        sample = Sample(lq=self._tensor(flips.apply(images.lq)), key=self._key(index))
+        if images.gt is not None:
+            sample["gt"] = self._tensor(flips.apply(images.gt))
+        return with_entries(sample, images.maps, extras)
+
+    def _tensor(self, planes: Planes) -> Tensor:
+        image = image_tensor(planes)
+        return studio_luma(image) if self.color else image
 
     def _enlarged_crop(
         self, index: int, size: tuple[int, int], region: Region, flips: Flips, rng: np.random.Generator
@@ -225,81 +248,105 @@ class PairedImageDataset(Dataset[Sample]):
         pair = self._pair(index)
         enlarge = _stretched if self._makes_lq else _mirrored
 
-        def cut(planes: Planes, factor: int, part: Region = region) -> Planes:
-            return part.scaled(factor).of(enlarge(planes, factor * size[0], factor * size[1]))
+        def enlarged(planes: Planes, factor: int) -> Planes:
+            return enlarge(planes, factor * size[0], factor * size[1])
 
-        def of_extra(extra: Extra) -> Tensor:
-            if extra.factor is None:
-                return extra.of_image(index)
-            return extra.stack([flips.apply(cut(extra.read(index, 0), extra.factor))])[0]
-
+        gt_region = region.scaled(self.scale)
         if self.degradations:
-            whole = self.reader.gt(pair)
-            lq, gt = self._degraded(lambda _, part: cut(whole, self.scale, part), pair, size, region, rng)
+            whole_gt = enlarged(self.reader.gt(pair), self.scale)
+
+            def read_gt(_: Pair, needed: Region) -> Planes:
+                return needed.scaled(self.scale).of(whole_gt)
+
+            [degraded], [gt] = self.degradations.degrade_crop(read_gt, [[pair]], size, region, rng)
+            images = _Images.of_degraded(degraded, gt)
         elif self._makes_lq:
-            whole = cut(self.reader.gt(pair), self.scale, Region(0, 0, *size))
-            small = imresize(whole.transpose(1, 2, 0), 1 / self.scale, region=region)
-            lq = Degraded(small.transpose(2, 0, 1), {})
-            gt = region.scaled(self.scale).of(whole)
+            whole_gt = enlarged(self.reader.gt(pair), self.scale)
+            lq = imresize(whole_gt.transpose(1, 2, 0), 1 / self.scale, region=region).transpose(2, 0, 1)
+            images = _Images(lq, gt_region.of(whole_gt))
         else:
-            lq = Degraded(cut(self.reader.lq(pair), 1), {})
-            gt = cut(self._gt(pair, None), self.scale) if self.has_gt else None
-        return self._sample(index, lq, gt, flips, {extra.name: of_extra(extra) for extra in self.extras})
+            whole_lq, stored_gt, _ = self._read(pair, None)
+            gt_crop = None if stored_gt is None else gt_region.of(enlarged(stored_gt, self.scale))
+            images = _Images(region.of(enlarged(whole_lq, 1)), gt_crop)
 
-    def _degraded(
-        self,
-        read: Callable[[Pair, Region], Planes],
-        pair: Pair,
-        size: tuple[int, int],
-        region: Region,
-        rng: np.random.Generator,
-    ) -> tuple[Degraded, Planes | None]:
-        assert self.degradations is not None
-        [lq], [gt] = self.degradations.degrade_crop(read, [[pair]], size, region, rng)
-        return lq, gt
+        extras = {}
+        for extra in self.extras:
+            if extra.factor is None:  # no map, so it has no size
+                extras[extra.name] = extra.of_image(index)
+            else:
+                whole_map = enlarged(extra.read(index, 0), extra.factor)
+                map_crop = region.scaled(extra.factor).of(whole_map)
+                extras[extra.name] = extra.stack([flips.apply(map_crop)])[0]
+        return self._sample(index, images, flips, extras)
 
-    def _read(self, pair: Pair, region: Region | None) -> tuple[Degraded, Planes | None]:
-        lq = Degraded(self.reader.lq(pair, region), {})
-        return lq, self._gt(pair, region) if self.has_gt else None
-
-    def _gt(self, pair: Pair, region: Region | None) -> Planes:
-        """Return the GT, or its part in ``region`` (in LQ pixels), sharpened if configured."""
-        if self._sharpening is None:
-            return self.reader.gt(pair, region)
-        region = region or Region(0, 0, *pair.size)
-        part = self._sharpening.around(region, pair.size)
-        return region.within(part).scaled(self.scale).of(self._sharpening.ground_truth(self.reader.gt(pair, part)))
-
-    def _sample(
-        self, index: int, lq: Degraded, gt: Planes | None, flips: Flips, extras: Mapping[str, Tensor]
-    ) -> Sample:
-        sample = Sample(lq=self._tensor(flips.apply(lq.lq)), key=self._key(index))
-        if gt is not None:
-            sample["gt"] = self._tensor(flips.apply(gt))
-        drawn = {name: maps[0] for name, maps in drawn_maps([lq]).items()}
-        return with_entries(sample, drawn, extras)
-
-    def _tensor(self, planes: Planes) -> Tensor:
-        image = stacked([planes])[0]
-        return studio_luma(image) if self.color else image
+    # --- the files, and their checks -------------------------------------------------------------
 
     def _pair(self, index: int, position: int = 0) -> Pair:
-        """Return the files of an item; it has only one ``position``, unlike a clip."""
+        """Return the files of a sample; it has only one ``position``, unlike a clip."""
         if self._pairs is not None:
             return self._pairs[index]
-        names = self._names[index]
-        gt, lq = (
-            os.path.join(folder, name) if folder is not None and name else None
-            for folder, name in zip(self._folders[names.root], (names.gt, names.lq), strict=True)
-        )
-        return self.reader.pair(gt, lq)
+        return self.reader.pair(*self._paths(self._names[index]))
+
+    def _paths(self, names: PairNames) -> tuple[str | None, str | None]:
+        """Return the paths of GT and LQ; None for a side that has no file."""
+        gt_folder, lq_folder = self._folders[names.root]
+        gt = os.path.join(gt_folder, names.gt) if gt_folder and names.gt else None
+        lq = os.path.join(lq_folder, names.lq) if lq_folder and names.lq else None
+        return gt, lq
 
     def _key(self, index: int) -> str:
         names = self._names[index]
         return self._roots[names.root].name(stem(names.named_after))
 
+    @property
+    def keys(self) -> list[str]:
+        """The key of every sample: the image's relative path, without suffix."""
+        return [self._key(index) for index in range(len(self))]
+
+    @property
+    def gt_files(self) -> list[str]:
+        """The GT file of every sample, or its LQ file without GT."""
+        roots = [os.path.realpath(gt or lq or "") for gt, lq in self._folders]  # another set may use a link
+        return [os.path.join(roots[names.root], names.gt or names.lq) for names in self._names]
+
+    def gt_images(self) -> list[tuple[str, str]]:
+        """Return each sample's key and its GT file, with the path used by the storage; empty without GT."""
+        if not self.has_gt:
+            return []
+        folders = [str(gt) for gt, _ in self._folders]
+        return [(self._key(i), os.path.join(folders[names.root], names.gt)) for i, names in enumerate(self._names)]
+
+    def stored_files(self) -> dict[str, str]:
+        """Return every file of the set, with the path used by the storage, by a relative name; does not open them."""
+        files = {}
+        for names in self._names:
+            roots = self._roots[names.root]
+            gt, lq = self._paths(names)
+            if gt is not None:
+                files[f"gt/{roots.name(names.gt)}"] = gt
+            if lq is not None:
+                files[f"lq/{roots.name(names.lq)}"] = lq
+        return files
+
+    def named_pairs(self) -> list[tuple[str, Pair]]:
+        """Return each sample's key and its files."""
+        return [(key, self._pair(index)) for index, key in enumerate(self.keys)]
+
+    def views(self, index: int) -> list[Pair]:
+        """Return the files of a sample."""
+        return [self._pair(index)]
+
+    def _bytes_per_lq_pixel(self) -> int:
+        """Return the size of a sample in memory, divided by the area of its LQ."""
+        lq_bytes = FLOAT_BYTES if self.color else self.reader.lq_bytes
+        gt_bytes = FLOAT_BYTES if self.color else self.reader.gt_bytes
+        total = lq_bytes + self.extras.bytes_per_lq_pixel
+        if self.has_gt:
+            total += gt_bytes * self.scale**2
+        return total
+
     def _extra_files(self, roots: Sequence[ExtraRoot]) -> list[Clip]:
-        """Return the file of a further entry for each item: it has the name of its LQ, or else of its GT."""
+        """Return the file of a further entry for each sample: it has the name of its LQ, or else of its GT."""
         files = []
         for number, root in enumerate(roots):
             own = [names for names in self._names if names.root == number]
@@ -311,20 +358,22 @@ class PairedImageDataset(Dataset[Sample]):
     def _check_sizes(self) -> dict[tuple[int, int], str]:
         """Compare the sizes of up to CHECKED_AT_START pairs; return each LQ size with a file that has it."""
         sizes = {}
-        for index in range(0, len(self), -(-len(self) // CHECKED_AT_START)):
+        stride = math.ceil(len(self) / CHECKED_AT_START)
+        for index in range(0, len(self), stride):
             pair = self._pair(index)
             self._check_crop(pair)
             sizes[pair.size] = pair.name
         return sizes
 
     def _check_crop(self, pair: Pair) -> None:
-        if holds(pair.size, self.crop) or self.enlarge_small:
+        if crop_fits(pair.size, self.crop) or self.enlarge_small:
             return
         assert self.crop is not None
         height, width = (self.scale * side for side in pair.size)
-        wanted = [self.scale * side for side in self.crop]
+        crop_height, crop_width = (self.scale * side for side in self.crop)
+        gt_size = crop_height if crop_height == crop_width else [crop_height, crop_width]
         raise ValueError(
-            f"{pair.name}: expected an image of gt_size {wanted[0] if wanted[0] == wanted[1] else wanted} or more, got "
+            f"{pair.name}: expected an image of gt_size {gt_size} or more, got "
             f"{height}x{width}. Exclude it (meta_info_file), or lower gt_size{self.other_advice}."
         )
 
@@ -339,12 +388,16 @@ def _mirrored(planes: Planes, height: int, width: int) -> Planes:
     return np.pad(planes, ((0, 0), (0, height - planes.shape[1]), (0, width - planes.shape[2])), "symmetric")
 
 
-def _folders(roots: RootPair) -> list[Path | None]:
-    return [
-        existing(root, roots.argument(argument)) if root is not None else None
-        for root, argument in ((roots.gt, "dataroot_gt"), (roots.lq, "dataroot_lq"))
-    ]
+def _folders(roots: RootPair) -> tuple[Path | None, Path | None]:
+    """Return the absolute paths of the GT root and the LQ root."""
+    gt = existing(roots.gt, roots.argument("dataroot_gt")) if roots.gt is not None else None
+    lq = existing(roots.lq, roots.argument("dataroot_lq")) if roots.lq is not None else None
+    return gt, lq
 
 
 def _sharpens_only(degradations: Sequence[Mapping[str, Any]]) -> bool:
-    return [(stage.get("type"), stage.get("gt", True)) for stage in degradations] == [("USM", True)]
+    """Return whether the only degradation is a USM that sharpens GT."""
+    if len(degradations) != 1:
+        return False
+    [stage] = degradations
+    return stage.get("type") == "USM" and bool(stage.get("gt", True))

@@ -1,8 +1,11 @@
-"""Stereo pairs of images, for super-resolution of both views (Flickr1024, Middlebury, KITTI)."""
+"""Stereo pairs of images, for super-resolution of both views (Flickr1024, Middlebury, KITTI).
+
+A stereo pair has two ``views``, left and right. Each view is a ``Pair`` of files, GT and LQ.
+"""
 
 import os
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 import numpy as np
 import torch
@@ -10,14 +13,15 @@ from torch import Tensor
 from torch.utils.data import Dataset
 
 from vsr.data.augment import (
+    RGB,
     GtSize,
     Planes,
     Region,
     StereoFlips,
+    crop_fits,
     crop_size,
     draw_stereo_flips,
     draw_stereo_regions,
-    holds,
 )
 from vsr.data.degradations.pipeline import Degraded, drawn_maps
 from vsr.data.degradations.stereo import build_stereo_degradations
@@ -30,6 +34,7 @@ from vsr.data.files.listing import without_garbage_collection
 from vsr.data.files.name_lists import read_image_list
 from vsr.data.files.names import log_left_out, pick, same_names
 from vsr.data.files.pairs import Pair, PairReader
+from vsr.data.files.picture_files import FLOAT_BYTES
 from vsr.data.files.reading import require_rgb
 from vsr.data.files.roots import Clip, existing, stem
 from vsr.data.files.stereo_layouts import Views, find_views
@@ -43,6 +48,31 @@ CHECKED_OF_MANY = 250  # pairs whose sizes are compared, of more than CHECKED_AT
 VIEWS = {"dataroot_gt": ("hr0", "hr1"), "dataroot_lq": ("lr0", "lr1")}  # left, right
 
 
+class _Root(NamedTuple):
+    """The folder of dataroot_gt or dataroot_lq, and the files of the views below it."""
+
+    folder: str
+    views: Views
+
+
+class _Images(NamedTuple):
+    """The left and the right view (c, h, w) of a sample, cropped but not flipped yet.
+
+    Args:
+        gt: Empty without GT.
+        maps: The values that degradations with the option extra have drawn, as maps (2, h, w), equal in both views.
+    """
+
+    lq: Sequence[Planes]
+    gt: Sequence[Planes]
+    maps: Mapping[str, Tensor] = {}
+
+    @staticmethod
+    def of_degraded(degraded: Sequence[Degraded], gt: Sequence[Planes]) -> "_Images":
+        maps = {name: of_views.flatten(0, 1) for name, of_views in drawn_maps(degraded).items()}
+        return _Images([view.lq for view in degraded], gt, maps)
+
+
 @DATASETS.register
 class PairedStereoImageDataset(Dataset[Sample]):
     """GT and LQ of stereo pairs, in one folder per pair: ``0001/{hr0,hr1}.png`` and ``0001/{lr0,lr1}.png``.
@@ -51,10 +81,10 @@ class PairedStereoImageDataset(Dataset[Sample]):
     Other pairs are read as they lie: in two folders below each root (``left/0001.png`` and ``right/0001.png``, KITTI's
     image_2 and image_3 ...), or in one folder (``0001_L.png`` and ``0001_R.png``, ``scene/im0.png`` and ``im1.png``).
     Two videos, such as ``left.mp4`` and ``right.mp4``, count as two folders of frames.
-    An item's ``lq`` is (6, h, w), the left view's red, green, blue, then the right one's; ``gt`` alike.
+    A sample's ``lq`` is (6, h, w), the left view's red, green, blue, then the right one's; ``gt`` alike.
 
-    With a crop size it is a training set of random crops, and an item is ``dataset[index, draw]``: all
-    that is random depends on (seed, draw, index) alone. Without, an item is a whole pair.
+    With a crop size it is a training set of random crops, and a sample is ``dataset[index, draw]``: all
+    that is random depends on (seed, draw, index) alone. Without, a sample is a whole pair.
 
     Args:
         dataroot_gt: Folder of the GT pairs. null: there is no GT, which is allowed in tests, and in training with
@@ -139,11 +169,15 @@ class PairedStereoImageDataset(Dataset[Sample]):
         if frame_packing is not None:
             storage = PackedViews(storage, frame_packing)
         self.reader = PairReader(storage=storage, scale=scale, exact=self.is_train)
-        self.scale, self.seed, self.random_offset = scale, check_seed(seed), random_offset
-        self.flips = {"use_hflip": use_hflip, "use_vflip": use_vflip, "flip_RGB": flip_RGB}
+        self.scale = scale
+        self.seed = check_seed(seed)
+        self.random_offset = random_offset
+        self.flips = {"use_hflip": use_hflip, "use_vflip": use_vflip, "flip_RGB": flip_RGB}  # which are allowed
         self.has_gt = dataroot_gt is not None
-        self._find({"dataroot_gt": dataroot_gt, "dataroot_lq": dataroot_lq}, meta_info_file, frame_packing)
-        self._pairs: list[tuple[Pair, Pair]] | None = None
+
+        self._roots = self._find({"dataroot_gt": dataroot_gt, "dataroot_lq": dataroot_lq}, frame_packing)
+        self.keys = self._chosen_keys(meta_info_file)
+        self._known_views: list[tuple[Pair, Pair]] | None = None  # with cache_data; else each sample reads headers
         self._disparities: dict[str, str] = {}
         if dataroot_disparity is not None:
             if self.is_train or dataroot_gt is None:
@@ -154,36 +188,130 @@ class PairedStereoImageDataset(Dataset[Sample]):
             self._disparities = find_disparities(dataroot_disparity, self.keys)
         self.sample_sizes = self._check_sizes()
         if cache_data:
-            self._pairs = [self.views(index) for index in range(len(self))]
-            views = [(view, self.has_gt) for pair in self._pairs for view in pair]
-            self.reader.preload(views, where=f"{len(self)} stereo pairs")
+            self._known_views = [self.views(index) for index in range(len(self))]
+            all_views = [(view, self.has_gt) for views in self._known_views for view in views]
+            self.reader.preload(all_views, where=f"{len(self)} stereo pairs")
         drawn = self.degradations.extra_names if self.degradations else []
         self.extras = Extras(extra, self._extra_files, self._view, self.reader, drawn=drawn, cache_data=cache_data)
         if self.is_train and random_offset:
             self.extras.refuse_flows("random_offset", "0", "shifting one view would change a flow between the views")
         area = max(height * width for height, width in self.sample_sizes)
-        gt_bytes = self.has_gt * self.reader.gt_bytes * scale**2
-        self.sample_bytes = 2 * area * (self.reader.lq_bytes + gt_bytes + self.extras.bytes_per_lq_pixel)
-        if self._disparities:
-            self.sample_bytes += 4 * area * scale**2
+        self.sample_bytes = area * self._bytes_per_lq_pixel()
 
     def __len__(self) -> int:
         return len(self.keys)
 
+    def __getitem__(self, item: Item) -> Sample:
+        index, draw = index_and_draw(item, is_train=self.is_train)
+        with naming(self.keys[index]):
+            if self.is_train:
+                return self._random_crop(index, draw)
+            return self._whole(index)
+
+    # --- the steps of a sample -------------------------------------------------------------------
+
+    def _random_crop(self, index: int, draw: int) -> Sample:
+        """Return a training sample."""
+        views = self.views(index)
+        left, _ = views
+        self._check_crop(left)
+        rng = np.random.default_rng((self.seed, draw, index))
+        regions = draw_stereo_regions(rng, left.size, self.crop or left.size, max_shift=self.random_offset)
+        flips = draw_stereo_flips(rng, **self.flips)
+        if self.degradations:
+            degraded, gt = self.degradations.crop_views(self.reader.gt, views, regions, rng)
+            images = _Images.of_degraded(degraded, gt)
+        else:
+            images = self._read(views, regions)
+        extras = {extra.name: _of_views(extra, index, regions, flips) for extra in self.extras}
+        return with_entries(self._sample(index, images, flips), images.maps, extras)
+
+    def _whole(self, index: int) -> Sample:
+        """Return a test sample."""
+        views = self.views(index)
+        left, _ = views
+        no_regions = (None, None)
+        no_flips = StereoFlips()
+        if self.degradations:
+            degraded, gt = self.degradations.whole_views(self.reader.gt, views, self.keys[index])
+            images = _Images.of_degraded(degraded, gt)
+        else:
+            images = self._read(views, no_regions)
+        sample = self._sample(index, images, no_flips)
+        if self._disparities:
+            sample["disparity"] = self._disparity(index, left)
+        extras = {extra.name: _of_views(extra, index, no_regions, no_flips) for extra in self.extras}
+        return with_entries(sample, images.maps, extras)
+
+    def _read(self, views: Sequence[Pair], regions: Sequence[Region | None]) -> _Images:
+        """Read a region of each view; None: all of it."""
+        lq, gt = [], []
+        # View by view, because LQ may be made from the GT, which the reader then still has.
+        for view, region in zip(views, regions, strict=True):
+            lq.append(self.reader.lq(view, region))
+            if self.has_gt:
+                gt.append(self.reader.gt(view, region))
+        return _Images(lq, gt)
+
+    def _sample(self, index: int, images: _Images, flips: StereoFlips) -> Sample:
+        """Flip the views, and join them along the channels."""
+        sample = Sample(lq=_joined(images.lq, flips), key=self.keys[index])
+        if images.gt:
+            sample["gt"] = _joined(images.gt, flips)
+        return sample
+
+    def _disparity(self, index: int, left: Pair) -> Tensor:
+        """Return the true disparity (s*h, s*w) of a left view, cropped like its GT."""
+        assert left.gt is not None
+        known = read_disparity(self._disparities[self.keys[index]], self.reader.storage.size(left.gt))
+        height, width = (self.scale * side for side in left.size)
+        return torch.from_numpy(np.ascontiguousarray(known[:height, :width]))
+
+    # --- the files, and their checks -------------------------------------------------------------
+
+    def views(self, index: int) -> tuple[Pair, Pair]:
+        """Return the left and the right view; raise ValueError if their sizes differ."""
+        if self._known_views is not None:
+            return self._known_views[index]
+        left_gt, right_gt = self._paths("dataroot_gt", self.keys[index])
+        left_lq, right_lq = self._paths("dataroot_lq", self.keys[index])
+        left = self.reader.pair(left_gt, left_lq)
+        right = self.reader.pair(right_gt, right_lq)
+        if left.size != right.size:
+            sizes = " and ".join(f"{height}x{width}" for height, width in (left.size, right.size))
+            raise ValueError(
+                f"{left.name} and {os.path.basename(right.name)}: expected two views of one size, "
+                f"got {sizes} (LQ). Make the pair again."
+            )
+        return left, right
+
+    def _paths(self, argument: str, key: str) -> tuple[str | None, str | None]:
+        """Return the left and the right file of a pair below dataroot_gt or dataroot_lq; None without that root."""
+        if argument not in self._roots:
+            return None, None
+        folder, views = self._roots[argument]
+        left, right = views.of(key)
+        return os.path.join(folder, left), os.path.join(folder, right)
+
+    @property
+    def _main_root(self) -> _Root:
+        """The root whose files name the pairs: that of GT if there is one."""
+        return self._roots["dataroot_gt" if self.has_gt else "dataroot_lq"]
+
     @property
     def has_disparity(self) -> bool:
-        """Whether items have the true ``disparity``."""
+        """Whether samples have the true ``disparity``."""
         return bool(self._disparities)
 
     @property
     def gt_files(self) -> list[str]:
-        """The left view's GT file of every item, or its LQ file without GT."""
+        """The left view's GT file of every sample, or its LQ file without GT."""
         return self.view_files[::2]
 
     @property
     def view_files(self) -> list[str]:
         """The files of both views, like ``gt_files``: left, right, left ..."""
-        root, views = next(iter(self._files.values()))
+        root, views = self._main_root
         folder = os.path.join(os.path.realpath(root), "")  # another set may use a link
         return [folder + file for key in self.keys for file in views.of(key)]
 
@@ -191,61 +319,29 @@ class PairedStereoImageDataset(Dataset[Sample]):
         """Return each GT view by its pair and name, with the path used by the storage; empty without GT."""
         if not self.has_gt:
             return []
-        root, views = self._files["dataroot_gt"]
+        root, views = self._roots["dataroot_gt"]
         folder = os.path.join(root, "")
         return [(f"{key}/{file.rpartition('/')[2]}", folder + file) for key in self.keys for file in views.of(key)]
 
     def stored_files(self) -> dict[str, str]:
         """Return every file of the set, with the path used by the storage, by a relative name; does not open them."""
         found: dict[str, str] = {}
-        for argument, (root, views) in self._files.items():
+        for argument, (root, views) in self._roots.items():
             files = [file for key in self.keys for file in views.of(key)]
-            if file_and_side(files[0])[1] is not None:
+            if _is_packed(files[0]):
                 files = [file_and_side(file)[0] for file in files]
-            kind, folder = argument.removeprefix("dataroot_"), os.path.join(root, "")
+            kind = argument.removeprefix("dataroot_")
+            folder = os.path.join(root, "")
             found |= {f"{kind}/{file}": folder + file for file in files}
         return found
 
     def named_pairs(self) -> list[tuple[str, Pair]]:
         """Return each view's name and its files."""
-        return [
-            (f"{key}/{side}", view)
-            for index, key in enumerate(self.keys)
-            for side, view in zip(("left", "right"), self.views(index), strict=True)
-        ]
-
-    def __getitem__(self, item: Item) -> Sample:
-        index, draw = index_and_draw(item, is_train=self.is_train)
-        key = self.keys[index]
-        with naming(key):
-            pair, flips = self.views(index), StereoFlips()
-            regions: tuple[Region | None, Region | None] = (None, None)
-            degraded = None
-            if self.is_train:
-                self._check_crop(pair)
-                rng = np.random.default_rng((self.seed, draw, index))
-                crop = self.crop or pair[0].size
-                regions = draw_stereo_regions(rng, pair[0].size, crop, max_shift=self.random_offset)
-                flips = draw_stereo_flips(rng, **self.flips)
-                if self.degradations:
-                    degraded = self.degradations.crop_views(self.reader.gt, pair, regions, rng)
-            elif self.degradations:
-                degraded = self.degradations.whole_views(self.reader.gt, pair, key)
-            lq, gt = degraded or self._read(pair, regions)
-
-            sample = Sample(lq=_joined([view.lq for view in lq], flips), key=key)
-            if gt:
-                sample["gt"] = _joined(gt, flips)
-            if self._disparities:
-                sample["disparity"] = self._disparity(index, pair[0])
-            drawn = {name: maps.flatten(0, 1) for name, maps in drawn_maps(lq).items()}  # equal in both views
-            extras = {extra.name: _of_views(extra, index, regions, flips) for extra in self.extras}
-            return with_entries(sample, drawn, extras)
-
-    def _read(self, pair: Sequence[Pair], regions: Sequence[Region | None]) -> tuple[list[Degraded], list[Planes]]:
-        """Return the LQ of both views, and their GT if there is one."""
-        lq = [Degraded(planes, {}) for planes in map(self.reader.lq, pair, regions)]
-        return lq, list(map(self.reader.gt, pair, regions)) if self.has_gt else []
+        named = []
+        for index, key in enumerate(self.keys):
+            left, right = self.views(index)
+            named += [(f"{key}/left", left), (f"{key}/right", right)]
+        return named
 
     def _view(self, index: int, side: int) -> Pair:
         return self.views(index)[side]
@@ -256,80 +352,72 @@ class PairedStereoImageDataset(Dataset[Sample]):
         if root.has(self.keys[0]):
             return [Clip("", root.path, (file,)) for file in root.of_images(self.keys)]
         spellings = [[f"{key}/{root.name}{side}" for key in self.keys for side in (0, 1)]]
-        for _, views in reversed(self._files.values()):  # LQ first
+        for _, views in reversed(self._roots.values()):  # LQ first
             spellings.append([stem(file) for key in self.keys for file in views.of(key)])
         files = root.of_images(*spellings)
         return [Clip("", root.path, views) for views in zip(files[::2], files[1::2], strict=True)]
 
-    def _disparity(self, index: int, left: Pair) -> Tensor:
-        """Return the true disparity (s*h, s*w) of a left view, cropped like its GT."""
-        assert left.gt is not None
-        known = read_disparity(self._disparities[self.keys[index]], self.reader.storage.size(left.gt))
-        height, width = (self.scale * side for side in left.size)
-        return torch.from_numpy(np.ascontiguousarray(known[:height, :width]))
-
-    def views(self, index: int) -> tuple[Pair, Pair]:
-        """Return the left and the right view; raise ValueError if their sizes differ."""
-        if self._pairs is not None:
-            return self._pairs[index]
-        paths = {
-            argument: [os.path.join(root, file) for file in views.of(self.keys[index])]
-            for argument, (root, views) in self._files.items()
-        }
-        none = (None, None)
-        left, right = map(self.reader.pair, paths.get("dataroot_gt", none), paths.get("dataroot_lq", none))
-        if left.size != right.size:
-            sizes = " and ".join(f"{height}x{width}" for height, width in (left.size, right.size))
-            raise ValueError(
-                f"{left.name} and {os.path.basename(right.name)}: expected two views of one size, "
-                f"got {sizes} (LQ). Make the pair again."
-            )
-        return left, right
-
     @without_garbage_collection()
-    def _find(self, roots: Mapping[str, str | None], meta_info_file: str | None, packing: FramePacking | None) -> None:
-        """Set ``keys`` and ``_files``, which has the folder and its views by root."""
-        self._files: dict[str, tuple[str, Views]] = {}
-        names: dict[str, list[str]] = {}  # of all images, by root: patches have the same root for GT and LQ
+    def _find(self, roots: Mapping[str, str | None], packing: FramePacking | None) -> dict[str, _Root]:
+        """Find the views below each root that is set; ``roots`` and the result are by the name of the option."""
+        found: dict[str, _Root] = {}
+        images: dict[str, list[str]] = {}  # by folder, to list it once: patches have the same root for GT and LQ
         for argument, root in roots.items():
             if root is None:
                 continue
             folder = str(existing(root, argument))
-            if folder not in names:
-                names[folder] = self.reader.storage.images(root, argument)
+            if folder not in images:
+                images[folder] = self.reader.storage.images(root, argument)
             official = VIEWS["dataroot_gt" if self.degradations else argument]  # at scale 1 GT stands in for LQ
-            views = find_views(names[folder], official, argument, root, packed=packing is not None)
-            first = next((views.keys for _, views in self._files.values()), [])
-            self._files[argument] = folder, views.spelled_as(first)
-        examples = [views.of(views.keys[0]) for _, views in self._files.values()]
-        if packing is not None and all(file_and_side(left)[1] is None for left, _ in examples):
+            views = find_views(images[folder], official, argument, root, packed=packing is not None)
+            gt_keys = found["dataroot_gt"].views.keys if "dataroot_gt" in found else []
+            found[argument] = _Root(folder, views.spelled_as(gt_keys))
+        examples = [views.of(views.keys[0]) for _, views in found.values()]
+        if packing is not None and not any(_is_packed(left) for left, _ in examples):
             raise ValueError(
                 f"frame_packing: expected pictures that hold both views, got a file for each view, such as "
                 f"{' and '.join(examples[0])}. Remove it."
             )
-        found = [views.keys for _, views in self._files.values()]
-        self.keys: list[str] = found[0]
+        return found
+
+    @without_garbage_collection()
+    def _chosen_keys(self, meta_info_file: str | None) -> list[str]:
+        """Return the names of the pairs to use; raise ValueError unless GT and LQ both have them."""
+        keys = self._main_root.views.keys
         if meta_info_file is not None:
-            known = dict.fromkeys(self.keys)
-            self.keys = pick(read_image_list(meta_info_file, known), known, f"meta_info_file {meta_info_file}")
-            log_left_out(f"meta_info_file {meta_info_file}", known, self.keys, "pairs")
-        if len(found) == 2:
-            chosen = set(self.keys)
-            lq = found[1] if meta_info_file is None else [key for key in found[1] if key in chosen]
-            same_names(self.keys, lq, "pairs", "Complete the folders, or select by meta_info_file.")
+            known = dict.fromkeys(keys)
+            keys = pick(read_image_list(meta_info_file, known), known, f"meta_info_file {meta_info_file}")
+            log_left_out(f"meta_info_file {meta_info_file}", known, keys, "pairs")
+        if self.has_gt and "dataroot_lq" in self._roots:
+            lq_keys = self._roots["dataroot_lq"].views.keys
+            if meta_info_file is not None:  # then LQ may have more pairs
+                chosen = set(keys)
+                lq_keys = [key for key in lq_keys if key in chosen]
+            same_names(keys, lq_keys, "pairs", "Complete the folders, or select by meta_info_file.")
+        return keys
+
+    def _bytes_per_lq_pixel(self) -> int:
+        """Return the size of a sample in memory, divided by the area of one of its LQ views."""
+        view_bytes = self.reader.lq_bytes + self.extras.bytes_per_lq_pixel
+        if self.has_gt:
+            view_bytes += self.reader.gt_bytes * self.scale**2
+        disparity_bytes = FLOAT_BYTES * self.scale**2 if self._disparities else 0
+        return 2 * view_bytes + disparity_bytes
 
     def _check_sizes(self) -> dict[tuple[int, int], str]:
-        """Compare the sizes of all pairs, or of a sample; return each LQ size of samples with a file that has it."""
+        """Compare the sizes of all pairs, or of some; return each LQ size of samples with a file that has it."""
         sizes = {}
         widest = 0
-        for index in range(0, len(self), 1 if len(self) <= CHECKED_AT_START else len(self) // CHECKED_OF_MANY):
-            pair = self.views(index)
-            self._check_crop(pair)
-            widest = max(widest, pair[0].size[1])
+        stride = 1 if len(self) <= CHECKED_AT_START else len(self) // CHECKED_OF_MANY
+        for index in range(0, len(self), stride):
+            left, _ = self.views(index)
+            self._check_crop(left)
+            widest = max(widest, left.size[1])
             if self._disparities:
-                self._disparity(index, pair[0])
-            sizes[self.crop or pair[0].size] = pair[0].name
-        if self.is_train and self.random_offset and (self.crop is None or widest == self.crop[1]):
+                self._disparity(index, left)
+            sizes[self.crop or left.size] = left.name
+        crop_fills_width = self.crop is None or self.crop[1] == widest
+        if self.is_train and self.random_offset and crop_fills_width:
             width = self.scale * widest
             raise ValueError(
                 f"random_offset: expected views wider than the crop, to shift it in them, got {width} pixels for a "
@@ -337,13 +425,19 @@ class PairedStereoImageDataset(Dataset[Sample]):
             )
         return sizes
 
-    def _check_crop(self, pair: tuple[Pair, Pair]) -> None:
-        if self.crop and not holds(pair[0].size, self.crop):
-            wanted, got = (f"{self.scale * h}x{self.scale * w}" for h, w in (self.crop, pair[0].size))
+    def _check_crop(self, view: Pair) -> None:
+        if self.crop and not crop_fits(view.size, self.crop):
+            wanted, got = (f"{self.scale * height}x{self.scale * width}" for height, width in (self.crop, view.size))
             raise ValueError(
-                f"{pair[0].name}: expected views of {wanted} (gt_size_h x gt_size_w) or more, got {got}. "
+                f"{view.name}: expected views of {wanted} (gt_size_h x gt_size_w) or more, got {got}. "
                 "Exclude the pair (meta_info_file), or lower the crop."
             )
+
+
+def _is_packed(file: str) -> bool:
+    """Return whether the name of a view refers to one half of a picture."""
+    _, side = file_and_side(file)
+    return side is not None
 
 
 def _joined(views: Sequence[Planes], flips: StereoFlips) -> Tensor:
@@ -360,8 +454,9 @@ def _of_views(extra: Extra, index: int, regions: Sequence[Region | None], flips:
         return extra.stack([right, left] if flips.horizontal else [left, right])
     if extra.is_flow:
         return extra.stack(flips.apply_flow(left, right)).flatten(0, 1)
-    if not (extra.is_picture and len(left) == 3):
-        flips = flips._replace(order=(0, 1, 2))  # its channels are no colours
+    has_colours = extra.is_picture and len(left) == 3
+    if not has_colours:
+        flips = flips._replace(order=RGB)
     return extra.stack(flips.apply(left, right)).flatten(0, 1)
 
 
@@ -378,4 +473,6 @@ def _crop(scale: int, size: GtSize | None, height: int | None, width: int | None
         raise ValueError(f"{missing}: expected the crop's other side as well, got none. Set both, or only gt_size.")
     if size is not None:
         return crop_size(size, scale)
-    return (height // scale, width // scale) if height and width else None
+    if height is None or width is None:
+        return None
+    return height // scale, width // scale

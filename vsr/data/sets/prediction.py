@@ -1,4 +1,8 @@
-"""Data sets for frame prediction: sequences of frames from whole clips, downscaled."""
+"""Data sets for frame prediction: sequences of frames from whole clips, resized.
+
+The ``query`` of a sample is the position of its last input frame in the clip, and the ``target`` that of the first
+frame to predict.
+"""
 
 import contextlib
 import itertools
@@ -7,7 +11,7 @@ import math
 import os
 import sys
 from collections import OrderedDict
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, ClassVar
 
@@ -17,6 +21,8 @@ import torch
 from torch.utils.data import Dataset
 
 from vsr.data.channels import as_rgb8, in_groups
+from vsr.data.checks import check_at_least
+from vsr.data.files.clip_flows import FLOW_BYTES
 from vsr.data.files.clips import Deinterlace, check_seed, used_range
 from vsr.data.files.extras import ExtraOption
 from vsr.data.files.folders import note_change
@@ -50,14 +56,14 @@ log = logging.getLogger(__name__)
 
 INTERVAL, SIDE = 50, 64  # the defaults of frame_interval, and of W and H
 SIZED_CLIPS = 32  # of which the log names the sizes
-RECENT_BYTES = 64 << 20  # size of the cache of downscaled frames: neighbouring samples share most of theirs
+RECENT_BYTES = 64 << 20  # size of the cache of resized frames: neighbouring samples share most of theirs
 MANY_VIDEOS = 100  # number of videos above which the log recommends preparing the frames
 
 
 class _NextFrames(Dataset[Sample]):
     """Sequences of frames at equal distances, and the frame that follows each.
 
-    With S = input_size and d = frame_interval, the item of a clip's frame t has
+    With S = input_size and d = frame_interval, the sample of a clip's frame t has
 
         lq   (S, 3, H, W)   frames t-(S-1)d, ..., t-d, t: the sentences of the memory, the last one being its query
         gt   (3, H, W)      frame t+d, the target
@@ -65,7 +71,7 @@ class _NextFrames(Dataset[Sample]):
         interval            d, or what was drawn for it; says that gt follows lq
         flow (2, H, W)      with_flow: from t to t+d, (dx, dy) in pixels, float32, by DIS (``vsr.data.files.flow``)
 
-    all of one size, so the scale is 1. Every frame t is an item for which all of them exist; a clip needs S*d + 1
+    all of one size, so the scale is 1. Every frame t for which all of them exist has a sample; a clip needs S*d + 1
     frames, and shorter ones are left out. A network that maps a window to one frame predicts gt from lq. What a
     memory that shall hold the target, too, has to be given is ``torch.cat([lq, gt[None]])``, the whole sequence in
     order; the difference to learn instead of the frame is ``gt - lq[-1]``, and the flow is that from ``lq[-1]``.
@@ -74,8 +80,8 @@ class _NextFrames(Dataset[Sample]):
     frame before; the key names the first of them, and ``frames`` is ahead_01, ahead_02 ... A clip needs (S+N-1)*d + 1
     frames.
 
-    The partition train is a training set, an item of which is ``dataset[index, draw]``; the others are test sets,
-    whose items are in order and the same at every time.
+    The partition train is a training set, a sample of which is ``dataset[index, draw]``; the others are test sets,
+    whose samples are in order and the same at every time.
 
     Args:
         dataroot: Folder of the data set. It may also be the folder that holds the clips (as folders of frames or as
@@ -139,42 +145,112 @@ class _NextFrames(Dataset[Sample]):
         seed: int = 0,
     ) -> None:
         require_known("partition", PARTITIONS, partition)
-        given = {"input_size": input_size, "frames_ahead": frames_ahead, "frame_interval": frame_interval}
-        given |= {"W": W, "H": H}
+        check_at_least(1, input_size=input_size, frames_ahead=frames_ahead, frame_interval=frame_interval, W=W, H=H)
         if samples_per_clip is not None:
-            given["samples_per_clip"] = samples_per_clip
-        for name, value in given.items():
-            if value < 1:
-                raise ValueError(f"{name}: expected 1 or more, got {value}.")
-        self.partition, self.is_train, self.seed = partition, partition == "train", check_seed(seed)
-        self.input_size, self.frame_interval = input_size, frame_interval
+            check_at_least(1, samples_per_clip=samples_per_clip)
+        self.partition = partition
+        self.is_train = partition == "train"
+        self.seed = check_seed(seed)
+        self.input_size = input_size
         self.frames_ahead = frames_ahead
-        self._steps = input_size + frames_ahead - 1  # intervals from the first frame of a sample to its last
+        self.frame_interval = frame_interval
         self.random_interval = random_interval and self.is_train
-        self.size = W, H
+        self.size = W, H  # in OpenCV's order, unlike the sizes of other data sets
         self.with_flow = with_flow
+        self._allow_gaps = allow_gaps
+        self._frames = frames
+        self._deinterlace = deinterlace
+        frame_count = input_size + frames_ahead  # of a sample
+        self._intervals = frame_count - 1  # from the first frame of a sample to its last
+
         self.storage = open_storage(io_backend)
-        self.reader = PairReader(storage=self.storage, scale=1)  # for checks of whole files; samples are downscaled
-        self._recent: OrderedDict[str, Frame] = OrderedDict()
-        self._cached: dict[str, Frame] = {}
-        self._allow_gaps, self._frames, self._deinterlace = allow_gaps, frames, deinterlace
+        self.reader = PairReader(storage=self.storage, scale=1)  # for checks of whole files; samples are resized
         self.clips = self._long_enough(self._chosen(dataroot, meta_info_file, io_backend))
+        self._queries_by_clip = [self._queries(len(clip.files), samples_per_clip) for clip in self.clips]
+        self._ends = np.cumsum([len(queries) for queries in self._queries_by_clip])  # the index after each clip
         self._frame_bytes = W * H * self._pixel_bytes()
-        self.sample_bytes = (self._steps + 1) * self._frame_bytes + 8 * W * H * frames_ahead * with_flow
         self._inputs = InputFrames(
             degradations, extra, self.clips, self.own_name, self.reader, (H, W), cache_data=cache_data
         )
         self.extras = self._inputs.extras
-        self.sample_bytes += input_size * W * H * self.extras.bytes_per_lq_pixel
-        self._keep = min((self._steps + 1) * frame_interval, RECENT_BYTES // self._frame_bytes)  # d samples in a row
-        self._items = [self._queries(len(clip.files), samples_per_clip) for clip in self.clips]
-        self._ends = np.cumsum([len(queries) for queries in self._items])
+
+        self.sample_bytes = frame_count * self._frame_bytes + input_size * W * H * self.extras.bytes_per_lq_pixel
+        if with_flow:
+            self.sample_bytes += frames_ahead * W * H * FLOW_BYTES
+        self._preloaded: dict[str, Frame] = {}  # the frames of cache_data, by their paths
+        self._recent: OrderedDict[str, Frame] = OrderedDict()
+        until_reused = frame_count * frame_interval  # a test reads this many frames before it needs one of them again
+        self._keep = max(1, min(until_reused, RECENT_BYTES // self._frame_bytes))
         self._report_changes()
         if cache_data:
             self._preload()
 
     def __len__(self) -> int:
         return int(self._ends[-1])
+
+    def __getitem__(self, item: Item) -> Sample:
+        index, draw = index_and_draw(item, is_train=self.is_train)
+        clip, query = self._locate(index)
+        rng = np.random.default_rng((self.seed, draw, index))
+        interval = self.frame_interval
+        if self.random_interval:
+            interval = int(rng.integers(1, self.frame_interval + 1))
+        inputs = [query - back * interval for back in reversed(range(self.input_size))]
+        targets = [query + ahead * interval for ahead in range(1, self.frames_ahead + 1)]
+
+        key = self._key(clip, targets[0])
+        with naming(key):
+            frames = [self._frame(clip.path(position)) for position in inputs + targets]
+            sequence = stacked([frame.transpose(2, 0, 1) for frame in frames])
+            lq, gt = sequence.split((self.input_size, self.frames_ahead))
+            sample = Sample(lq=lq, gt=gt.squeeze(0), key=key, interval=interval)  # a single target has no axis of time
+            if self.frames_ahead > 1:
+                sample["frames"] = names_ahead(self.frames_ahead)
+            if self.with_flow:
+                query_and_targets = frames[self.input_size - 1 :]
+                sample["flow"] = _flows_to_next(query_and_targets).squeeze(0)
+            return self._inputs.complete(sample, clip, inputs, rng if self.is_train else None)
+
+    # --- the steps of a sample -------------------------------------------------------------------
+
+    def _locate(self, index: int) -> tuple[Clip, int]:
+        """Return the clip and the query of a sample."""
+        if not 0 <= index < len(self):
+            raise IndexError(f"index: expected 0 to {len(self) - 1}, got {index}.")
+        number = int(np.searchsorted(self._ends, index, side="right"))
+        queries = self._queries_by_clip[number]
+        first_index = int(self._ends[number]) - len(queries)
+        return self.clips[number], queries[index - first_index]
+
+    @staticmethod
+    def _key(clip: Clip, target: int) -> str:
+        return f"{clip.name}/{stem(clip.files[target])}"
+
+    def _frame(self, path: str) -> Frame:
+        """Return a resized frame (H, W, c), from memory if it is there."""
+        if self._preloaded:
+            return self._preloaded[path]
+        if self.is_train:  # the next sample comes from elsewhere
+            return self._read_resized(path)
+        if path in self._recent:
+            self._recent.move_to_end(path)
+        else:
+            self._recent[path] = self._read_resized(path)
+            if len(self._recent) > self._keep:
+                self._recent.popitem(last=False)
+        return self._recent[path]
+
+    def _read_resized(self, path: str) -> Frame:
+        frame = self.storage.read(path)
+        width, height = self.size
+        if frame.shape[:2] == (height, width):
+            return frame
+        is_planar_rgb = frame.shape[2] == 3 and frame.strides[1] == 1  # as in a raw LMDB
+        if is_planar_rgb:  # resize would interleave the planes more slowly
+            frame = cv2.merge([frame[..., channel] for channel in range(3)])  # type: ignore[assignment]
+        return in_groups(lambda image: cv2.resize(image, self.size, interpolation=cv2.INTER_AREA), frame)
+
+    # --- the files -------------------------------------------------------------------------------
 
     @property
     def clip_names(self) -> list[str]:
@@ -191,9 +267,11 @@ class _NextFrames(Dataset[Sample]):
 
     @property
     def keys(self) -> list[str]:
-        """The key of every item of a test set."""
-        targets = ((clip, t + self.frame_interval) for clip, items in self._clip_items() for t in items)
-        return [self._key(clip, target) for clip, target in targets]
+        """The key of every sample of a test set."""
+        keys = []
+        for clip, queries in zip(self.clips, self._queries_by_clip, strict=True):
+            keys += [self._key(clip, query + self.frame_interval) for query in queries]
+        return keys
 
     def named_pairs(self) -> list[tuple[str, Pair]]:
         """Return the key and the file of every frame of the clips, as ground truth."""
@@ -203,29 +281,6 @@ class _NextFrames(Dataset[Sample]):
             for clip, size in zip(self.clips, sizes, strict=True)
             for i in range(len(clip.files))
         ]
-
-    def __getitem__(self, item: Item) -> Sample:
-        index, draw = index_and_draw(item, is_train=self.is_train)
-        clip, query = self._locate(index)
-        interval = self.frame_interval
-        rng = np.random.default_rng((self.seed, draw, index))
-        if self.random_interval:
-            interval = int(rng.integers(1, self.frame_interval + 1))
-        first, target = query - (self.input_size - 1) * interval, query + interval
-        key = self._key(clip, target)
-        positions = range(first, query + self.frames_ahead * interval + 1, interval)
-        with naming(key):
-            frames = [self._frame(clip.path(i)).transpose(2, 0, 1) for i in positions]
-        lq, gt = stacked(frames).split((self.input_size, self.frames_ahead))
-        sample = Sample(lq=lq, gt=gt.squeeze(0), key=key, interval=interval)  # a single target has no axis of time
-        if self.frames_ahead > 1:
-            sample["frames"] = names_ahead(self.frames_ahead)
-        if self.with_flow:
-            from_last = [as_rgb8(frame.transpose(1, 2, 0)) for frame in frames[self.input_size - 1 :]]
-            flows = [dis_flow(*pair) for pair in itertools.pairwise(from_last)]
-            sample["flow"] = torch.from_numpy(np.stack(flows)).squeeze(0)
-        with naming(key):
-            return self._inputs.complete(sample, clip, range(first, target, interval), rng if self.is_train else None)
 
     # --- selecting clips and frames --------------------------------------------------------------
 
@@ -242,138 +297,160 @@ class _NextFrames(Dataset[Sample]):
     def _chosen(self, dataroot: str, meta_info_file: str | None, io_backend: Mapping[str, Any] | None) -> list[Clip]:
         """Return the partition's clips in natural order of their names, videos decoded."""
         root = existing(_as_written(dataroot), "dataroot")
-        lmdbs = [f"{folder}.lmdb" for folder in self.folders if (io_backend or {}).get("type") == "lmdb"]
-        below = [root / name for name in (*lmdbs, *self.folders)]
-        place = next((path for path in below if path.exists()), root)
-        found = self.storage.clips(str(place), "dataroot")
-        by_name = named_once(found, self.own_name, root=place)
-        # if dataroot is the folder of clips itself, the lists are beside it
-        home = root.parent if place is root and root.name.removesuffix(".lmdb") in self.folders else root
-        names = set(self._names(list(by_name), home, meta_info_file, place))
-        chosen = {name: found[other] for name, other in by_name.items() if name in names}
-        log_left_out(f"partition {self.partition}", by_name, chosen, "clips")
+        clips_root = self._clips_root(root, io_backend)
+        found = self.storage.clips(str(clips_root), "dataroot")
+        paths = named_once(found, self.own_name, root=clips_root)  # below clips_root, by the name of the clip
+        lists_folder = root
+        if clips_root == root and root.name.removesuffix(".lmdb") in self.folders:
+            lists_folder = root.parent  # dataroot is the folder of clips itself, so the lists are beside it
+        names = set(self._names(list(paths), lists_folder, meta_info_file, clips_root))
+        chosen = {name: found[path] for name, path in paths.items() if name in names}
+        log_left_out(f"partition {self.partition}", paths, chosen, "clips")
         if not chosen:
             raise ValueError(
-                f"partition: expected clips of '{self.partition}' in '{place}', got none of its {len(found)}. "
+                f"partition: expected clips of '{self.partition}' in '{clips_root}', got none of its {len(found)}. "
                 f"Name them in {list_name(self.partition)} or meta_info_file."
             )
-        if (videos := sum(clip.is_video for clip in chosen.values())) > MANY_VIDEOS:
+        videos = [clip.folder for clip in chosen.values() if clip.is_video]
+        if len(videos) > MANY_VIDEOS:
             log.warning(
                 "dataroot: %d videos are decoded at full size into the cache. Faster: `vsr data prepare charades` and "
-                "`vsr data prepare humaneva` extract their frames once, as JPEG, in several processes", videos,
+                "`vsr data prepare humaneva` extract their frames once, as JPEG, in several processes", len(videos),
             )  # fmt: skip
         lengths = {name: len(clip.files) for name, clip in chosen.items() if not clip.is_video}
         require_used(lengths, {}, self._frames, omit=f"remove them from {list_name(self.partition)} or meta_info_file")
-        reserve_videos(
-            [clip.folder for clip in chosen.values() if clip.is_video],
-            whole=self._frames is None,
-            deinterlace=self._deinterlace,
-        )
+        reserve_videos(videos, whole=self._frames is None, deinterlace=self._deinterlace)
         return [self._opened(name, clip) for name, clip in chosen.items()]
 
-    def _names(self, known: list[str], home: Path, meta_info_file: str | None, place: Path) -> list[str]:
-        """Return the names in the partition."""
+    def _clips_root(self, root: Path, io_backend: Mapping[str, Any] | None) -> Path:
+        """Return the first of ``folders`` that exists in dataroot, or else dataroot itself."""
+        names = list(self.folders)
+        if io_backend and io_backend.get("type") == "lmdb":
+            names = [f"{folder}.lmdb" for folder in self.folders] + names
+        for name in names:
+            if (root / name).exists():
+                return root / name
+        return root
+
+    def _names(self, known: list[str], lists_folder: Path, meta_info_file: str | None, clips_root: Path) -> list[str]:
+        """Return those of the ``known`` names that belong to the partition."""
         if meta_info_file is not None:
             file = existing(meta_info_file, "meta_info_file")
             if not file.is_file():
                 raise ValueError(f"meta_info_file: expected a csv file, got the folder '{meta_info_file}'.")
-            return read_list(file, dict.fromkeys(known), self.own_name, root=place)
-        lists = {partition: home / list_name(partition) for partition in PARTITIONS}
-        there = [path.name for path in lists.values() if path.is_file()]
-        if not there:
-            return self._unlisted(known, home)
-        if not lists[self.partition].is_file():
-            raise FileNotFoundError(
-                f"partition: expected {list_name(self.partition)} beside {there[0]} in '{home}', got none. "
-                "Add it, or set meta_info_file."
-            )
-        return read_list(lists[self.partition], dict.fromkeys(known), self.own_name, root=place)
+        else:
+            file = lists_folder / list_name(self.partition)
+            lists = [name for name in map(list_name, PARTITIONS) if (lists_folder / name).is_file()]
+            if not lists:
+                return self._unlisted(known, lists_folder)
+            if file.name not in lists:
+                raise FileNotFoundError(
+                    f"partition: expected {file.name} beside {lists[0]} in '{lists_folder}', got none. "
+                    "Add it, or set meta_info_file."
+                )
+        return read_list(file, dict.fromkeys(known), self.own_name, root=clips_root)
 
     def _opened(self, name: str, clip: Clip) -> Clip:
-        folder, files = clip.folder, clip.files
-        if clip.is_video:  # with ``frames`` only these are decoded
-            find = frames_of_video if self._frames is None else list_frames
-            folder, files = find(clip.folder, deinterlace=self._deinterlace)
-        if twice := first_duplicate(files):
-            raise ValueError(f"{folder}: expected one image for each name, got {twice}. Remove one of them.")
-        files = files[used_range(name, len(files), None, self._frames)]
-        if clip.is_video and self._frames is not None:
-            frames_of_video(clip.folder, int(stem(files[0])), int(stem(files[-1])), deinterlace=self._deinterlace)
-        if not self._allow_gaps and not clip.is_video and (missing := gaps(files)):
-            before, after, lost = missing[0]
-            raise ValueError(
-                f"{folder}: expected frames without a gap, since intervals are counted in frames, but {after} follows "
-                f"{before}: {lost} missing; {len(missing)} gaps in total. Complete the clip, take it off the lists, or "
-                "set allow_gaps: true."
-            )
+        """Return a clip with the files of the frames that the set uses."""
+        if clip.is_video:
+            folder, files = self._decoded(name, clip.folder)
+        else:
+            folder, files = clip.folder, self._used_images(name, clip)
         shared = tuple(map(sys.intern, files))  # ten thousand clips share names such as 0000000.jpg
         return Clip(name, folder, shared, numbered=clip.numbered)
 
+    def _decoded(self, name: str, video: Path) -> tuple[Path, tuple[str, ...]]:
+        """Decode the used frames of a video into the cache; return their folder and their files."""
+        if self._frames is None:
+            return frames_of_video(video, deinterlace=self._deinterlace)
+        folder, files = list_frames(video, deinterlace=self._deinterlace)
+        used = used_range(name, len(files), None, self._frames)
+        frames_of_video(video, used.start, used.stop - 1, deinterlace=self._deinterlace)
+        return folder, files[used]
+
+    def _used_images(self, name: str, clip: Clip) -> tuple[str, ...]:
+        """Return the files of the used frames of a folder; raise ValueError if one is there twice, or missing."""
+        if twice := first_duplicate(clip.files):
+            raise ValueError(f"{clip.folder}: expected one image for each name, got {twice}. Remove one of them.")
+        files = clip.files[used_range(name, len(clip.files), None, self._frames)]
+        missing = [] if self._allow_gaps else gaps(files)
+        if missing:
+            before, after, lost = missing[0]
+            raise ValueError(
+                f"{clip.folder}: expected frames without a gap, since intervals are counted in frames, but {after} "
+                f"follows {before}: {lost} missing; {len(missing)} gaps in total. Complete the clip, take it off the "
+                "lists, or set allow_gaps: true."
+            )
+        return files
+
     def _long_enough(self, clips: list[Clip]) -> list[Clip]:
-        needed = self._steps * self.frame_interval + 1
-        several = self.frames_ahead > 1
+        """Return the clips that have enough frames for a sample; raise ValueError if none has."""
+        needed = self._intervals * self.frame_interval + 1
         kept = [clip for clip in clips if len(clip.files) >= needed]
         if not kept:
-            longest = max(clips, key=lambda clip: len(clip.files))
-            usable = (len(longest.files) - 1) // self._steps
-            ahead = f" and frames_ahead {self.frames_ahead}" * several
-            advice = f"Lower it to {usable} or less." if usable else f"Lower input_size{' or frames_ahead' * several}."
-            if not self.is_train and len(longest.files) > (self.input_size - 1) * self.frame_interval:
-                advice += " To predict frames that do not exist yet, use `vsr restore`."
-            raise ValueError(
-                f"frame_interval: expected at most {usable} with input_size {self.input_size}{ahead}: the longest "
-                f"of {len(clips)} clips, '{longest.name}', has {len(longest.files)} frames, and {needed} are needed "
-                f"for {self.frame_interval}. {advice}"
-            )
-        if short := [clip.name for clip in clips if len(clip.files) < needed]:
-            steps = "(input_size + frames_ahead - 1)" if several else "input_size"
+            raise self._too_short(clips, needed)
+        short = [clip.name for clip in clips if len(clip.files) < needed]
+        if short:
+            intervals = "(input_size + frames_ahead - 1)" if self.frames_ahead > 1 else "input_size"
             log.info(
                 "%s: skipped %d of %d clips, which have fewer than %d frames (%s x frame_interval + 1): %s",
-                self.partition, len(clips) - len(kept), len(clips), needed, steps, listed(short, 5),
+                self.partition, len(short), len(clips), needed, intervals, listed(short, 5),
             )  # fmt: skip
         return kept
 
+    def _too_short(self, clips: list[Clip], needed: int) -> ValueError:
+        """Return the error for clips that all have fewer than ``needed`` frames."""
+        longest = max(clips, key=lambda clip: len(clip.files))
+        length = len(longest.files)
+        largest_interval = (length - 1) // self._intervals
+        settings = f"input_size {self.input_size}"
+        advice = "Lower input_size."
+        if self.frames_ahead > 1:
+            settings += f" and frames_ahead {self.frames_ahead}"
+            advice = "Lower input_size or frames_ahead."
+        if largest_interval:
+            advice = f"Lower it to {largest_interval} or less."
+        has_the_inputs = length > (self.input_size - 1) * self.frame_interval
+        if has_the_inputs and not self.is_train:
+            advice += " To predict frames that do not exist yet, use `vsr restore`."
+        return ValueError(
+            f"frame_interval: expected at most {largest_interval} with {settings}: the longest of {len(clips)} clips, "
+            f"'{longest.name}', has {length} frames, and {needed} are needed for {self.frame_interval}. {advice}"
+        )
+
     def _queries(self, total: int, count: int | None) -> Sequence[int]:
-        """Return the frames t of a clip for which there are items."""
-        first, possible = (self.input_size - 1) * self.frame_interval, total - self._steps * self.frame_interval
+        """Return the queries of a clip of ``total`` frames: ``count`` of them, evenly spread, or for None all."""
+        first = (self.input_size - 1) * self.frame_interval
+        possible = total - self._intervals * self.frame_interval
         if count is None or count >= possible:
             return range(first, first + possible)
-        return [first + (2 * i + 1) * possible // (2 * count) for i in range(count)]  # the centres of equal parts
-
-    def _clip_items(self) -> list[tuple[Clip, Sequence[int]]]:
-        return list(zip(self.clips, self._items, strict=True))
-
-    def _locate(self, index: int) -> tuple[Clip, int]:
-        """Return the clip and the frame t of an item."""
-        if not 0 <= index < len(self):
-            raise IndexError(f"index: expected 0 to {len(self) - 1}, got {index}.")
-        number = int(np.searchsorted(self._ends, index, side="right"))
-        items = self._items[number]
-        return self.clips[number], items[index - int(self._ends[number]) + len(items)]
-
-    @staticmethod
-    def _key(clip: Clip, target: int) -> str:
-        return f"{clip.name}/{stem(clip.files[target])}"
+        # Divide the possible queries into ``count`` equal parts, and take the middle of each.
+        return [first + (2 * part + 1) * possible // (2 * count) for part in range(count)]
 
     # --- pixels ----------------------------------------------------------------------------------
 
     def _report_changes(self) -> None:
         """Log the resizing and the skipped frames. The defaults suit only the published sets."""
-        is_own = not self.folders
-        sizes = set()
-        for clip in self.clips[:: math.ceil(len(self.clips) / SIZED_CLIPS)]:
+        is_own = not self.folders  # the user's clips, not a published set
+        stored_sizes = set()
+        stride = math.ceil(len(self.clips) / SIZED_CLIPS)
+        for clip in self.clips[::stride]:
             with contextlib.suppress(ValueError, OSError):  # reported when the frame is read
-                sizes.add(self.storage.size(clip.path(0))[::-1])
-        if others := sorted(sizes - {self.size}):
-            before = and_more([f"{width}x{height}" for width, height in others], 3)
+                height, width = self.storage.size(clip.path(0))
+                stored_sizes.add((width, height))
+        other_sizes = sorted(stored_sizes - {self.size})
+        if other_sizes:
+            before = and_more([f"{width}x{height}" for width, height in other_sizes], 3)
             text = (
                 f"{self.partition}: frames of {before} are resized to {self.size[0]}x{self.size[1]}; W and H set this"
             )
             note_change(text, is_warning=is_own and self.size == (SIDE, SIDE))
-        if (interval := self.frame_interval) > 1:
+        interval = self.frame_interval
+        if interval > 1:
+            distance = f"up to {interval}" if self.random_interval else str(interval)
             text = (
-                f"{self.partition}: the frames of a sample are {'up to ' * self.random_interval}{interval} frames "
-                f"apart, so it skips {interval - 1} of {interval}; frame_interval: 1 takes each frame"
+                f"{self.partition}: the frames of a sample are {distance} frames apart, so it skips {interval - 1} of "
+                f"{interval}; frame_interval: 1 takes each frame"
             )
             note_change(text, is_warning=is_own and interval == INTERVAL)
 
@@ -384,34 +461,13 @@ class _NextFrames(Dataset[Sample]):
                 self.storage.size(clip.path(0))
         return self.storage.pixel_bytes
 
-    def _frame(self, path: str) -> Frame:
-        """Return a downscaled frame (H, W, c)."""
-        if self._cached:
-            return self._cached[path]
-        if self.is_train:  # the next sample comes from elsewhere
-            return self._reduced(path)
-        frame = self._recent.pop(path, None)
-        self._recent[path] = frame if frame is not None else self._reduced(path)  # now the most recent one
-        while len(self._recent) > max(1, self._keep):
-            self._recent.popitem(last=False)
-        return self._recent[path]
-
-    def _reduced(self, path: str) -> Frame:
-        frame = self.storage.read(path)
-        width, height = self.size
-        if frame.shape[:2] == (height, width):
-            return frame
-        if frame.shape[2] == 3 and frame.strides[1] == 1:  # planes of a raw LMDB, which OpenCV interleaves slowly
-            frame = cv2.merge([frame[..., channel] for channel in range(3)])  # type: ignore[assignment]
-        return in_groups(lambda image: cv2.resize(image, self.size, interpolation=cv2.INTER_AREA), frame)
-
     def _preload(self) -> None:
-        """Load all downscaled frames into memory; processes forked afterwards share them."""
+        """Load all resized frames into memory; processes forked afterwards share them."""
         paths = [clip.path(i) for clip in self.clips for i in range(len(clip.files))]
         needed = self._frame_bytes * len(paths)
         require_memory(needed, f"{len(paths)} frames")
-        make: Callable[[str], Frame] = lambda path: np.array(self._reduced(path))  # noqa: E731 (a copy: LMDBs give views)
-        self._cached = dict(zip(paths, map_files(make, paths), strict=True))
+        copies = map_files(lambda path: np.array(self._read_resized(path)), paths)  # an LMDB gives views of its file
+        self._preloaded = dict(zip(paths, copies, strict=True))
         log.info("%s: loaded %d frames into memory, %.0f MB", self.partition, len(paths), needed / 1e6)
 
 
@@ -473,6 +529,13 @@ class NextFrameDataset(_NextFrames):
 
     def _unlisted(self, names: Sequence[str], folder: Path) -> list[str]:
         return list(names)
+
+
+def _flows_to_next(frames: Sequence[Frame]) -> torch.Tensor:
+    """Compute the flows (t - 1, 2, H, W) from each of these frames (H, W, c) to the next, by DIS."""
+    pictures = [as_rgb8(frame) for frame in frames]
+    flows = [dis_flow(picture, following) for picture, following in itertools.pairwise(pictures)]
+    return torch.from_numpy(np.stack(flows))
 
 
 def _as_written(root: str) -> str:

@@ -26,7 +26,7 @@ class InputFrames:
         clips: The clips of the set.
         own_name: Returns the name of a clip, given its path below a root.
         reader: Reads their files.
-        size: (height, width) to which the frames are reduced.
+        size: (height, width) to which the frames are resized.
 
     Attributes:
         extras: The further entries.
@@ -50,7 +50,7 @@ class InputFrames:
         drawn = self.degradations.extra_names if self.degradations else []
         sized = clips if extra else ()  # reading the headers of ten thousand clips takes time
         self._clips = [ClipPair(clip.name, clip, None, reader.storage.size(clip.path(0))) for clip in sized]
-        self._items = {clip.name: item for item, clip in enumerate(self._clips)}
+        self._indices = {clip.name: index for index, clip in enumerate(self._clips)}
         self.extras = Extras(extra, self._find, self._pair, reader, drawn=drawn, cache_data=cache_data)
         self.extras.refuse_flows("type", "a data set of clips", "prediction skips and resizes frames. Set with_flow")
 
@@ -61,7 +61,7 @@ class InputFrames:
             positions: The positions of the input frames in the clip.
             rng: Generator of a training sample; None in a test, where a frame is degraded alike in all samples.
         """
-        entries = self._entries(self._items[clip.name], positions) if self._clips else {}
+        entries = self._entries(self._indices[clip.name], positions) if self._clips else {}
         if self.degradations is None:
             return with_entries(sample, entries)
         frames = dict(zip(positions, sample["lq"].numpy(), strict=True))
@@ -81,20 +81,20 @@ class InputFrames:
         gt = stacked([self.degradations.ground_truth(target) for target in targets]).squeeze(0)
         return with_entries(sample, {"lq": lq, "gt": gt}, drawn_maps(degraded), entries)
 
-    def _entries(self, item: int, positions: Sequence[int]) -> dict[str, Tensor]:
-        """Return the further entries of frames; maps are reduced like the frames."""
-        reduce = partial(cv2.resize, dsize=self.size[::-1], interpolation=cv2.INTER_AREA)
+    def _entries(self, index: int, positions: Sequence[int]) -> dict[str, Tensor]:
+        """Return the further entries of frames; maps are resized like the frames."""
+        resize = partial(cv2.resize, dsize=self.size[::-1], interpolation=cv2.INTER_AREA)
         entries = {}
         for extra in self.extras:
             if extra.factor is None:
-                entries[extra.name] = extra.of_frames(item, positions)
+                entries[extra.name] = extra.of_frames(index, positions)
                 continue
-            maps = (np.ascontiguousarray(extra.read(item, position).transpose(1, 2, 0)) for position in positions)
-            entries[extra.name] = extra.stack([in_groups(reduce, each).transpose(2, 0, 1) for each in maps])
+            maps = (np.ascontiguousarray(extra.read(index, position).transpose(1, 2, 0)) for position in positions)
+            entries[extra.name] = extra.stack([in_groups(resize, each).transpose(2, 0, 1) for each in maps])
         return entries
 
-    def _pair(self, item: int, position: int) -> Pair:
-        return self._clips[item].pair(position)
+    def _pair(self, index: int, position: int) -> Pair:
+        return self._clips[index].pair(position)
 
     def _find(self, roots: Sequence[ExtraRoot]) -> list[Clip]:
         [root] = roots

@@ -1,7 +1,12 @@
-"""REDS: 240 clips for training and 30 for validation, which BasicSR numbers from 240 to 269."""
+"""REDS: 240 clips for training and 30 for validation, which BasicSR numbers from 240 to 269.
+
+This file only chooses the clips. ``TrainClips.__getitem__`` in train_clips.py makes a sample: it draws the frames, the
+crop and the flips, and reads them.
+"""
 
 import logging
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
+from functools import partial
 from typing import Any, Literal
 
 from vsr.data.augment import GtSize
@@ -16,19 +21,24 @@ log = logging.getLogger(__name__)
 PARTITIONS = {"REDS4": (0, 11, 15, 20), "official": tuple(range(240, 270))}  # numbers of the validation clips
 
 
-def partition(name: str | None, *, take: bool) -> dict[str, Any]:
-    """Return arguments with which a ClipSet selects or excludes the clips of a partition; empty for None."""
-    if name is None:
-        return {}
-    if name not in PARTITIONS:
-        raise ValueError(f"val_partition: expected {', '.join(PARTITIONS)} or none, got {name!r}.")
+def partition_filter(val_partition: str | None, *, take: bool) -> Callable[[str], bool] | None:
+    """Return a function that says whether a set uses a clip; None without a partition, when it uses all.
 
-    clips = {f"{number:03d}" for number in PARTITIONS[name]}  # 000011 is a clip of another data set
+    Args:
+        take: Use only the validation clips. False: use all other clips.
+    """
+    if val_partition is None:
+        return None
+    if val_partition not in PARTITIONS:
+        raise ValueError(f"val_partition: expected {', '.join(PARTITIONS)} or none, got {val_partition!r}.")
+    val_clips = {f"{number:03d}" for number in PARTITIONS[val_partition]}  # 000011 is a clip of another data set
+    return partial(_is_used, val_clips, take)  # no local function, which could not be sent to a spawned worker
 
-    def kept(clip: str) -> bool:
-        return (clip.rpartition("/")[2] in clips) == take
 
-    return {"depth": 1, "partition": kept}
+def _is_used(val_clips: Collection[str], take: bool, clip: str) -> bool:
+    last_folder = clip.rpartition("/")[2]
+    is_val_clip = last_folder in val_clips
+    return is_val_clip if take else not is_val_clip
 
 
 class _REDS(TrainClips):
@@ -43,6 +53,7 @@ class _REDS(TrainClips):
         test_mode: Use only the clips of val_partition instead of excluding them.
     """
 
+    # The signature is the schema of the options, so it repeats those arguments of TrainClips that REDS takes.
     def __init__(
         self,
         *,
@@ -69,7 +80,7 @@ class _REDS(TrainClips):
         degradations: Sequence[Mapping[str, Any]] = (),
         seed: int = 0,
     ) -> None:
-        partition(val_partition, take=test_mode)
+        self._uses_clip = partition_filter(val_partition, take=test_mode)
         if test_mode and val_partition is None:
             raise ValueError("test_mode: expected val_partition with the clips to use, got none. Set it.")
         self.val_partition, self.test_mode = val_partition, test_mode
@@ -82,11 +93,10 @@ class _REDS(TrainClips):
         )  # fmt: skip
 
     def _clip_set(self, **arguments: Any) -> ClipSet:
-        kept = partition(self.val_partition, take=self.test_mode)
-        found = ClipSet(**arguments, **{"depth": 1, **kept})
-        numbers = PARTITIONS[self.val_partition] if self.val_partition and not self.test_mode else ()
-        if alike := [clip.name for clip in found.clips if clip.name.isdecimal() and int(clip.name) in numbers]:
-            log.info("val_partition: trains on %s: the clips of REDS have three digits", and_more(alike))
+        """Find the clips, name each after its last folder, and apply val_partition."""
+        found = ClipSet(**arguments, depth=1, partition=self._uses_clip)
+        if self.val_partition is not None and not self.test_mode:
+            _log_lookalikes(found, PARTITIONS[self.val_partition])
         return found
 
 
@@ -106,3 +116,11 @@ class REDSRecurrentDataset(_REDS):
     """
 
     window = False
+
+
+def _log_lookalikes(found: ClipSet, val_numbers: Sequence[int]) -> None:
+    """Log the training clips that have the number of a validation clip in another spelling, such as 11 or 000011."""
+    names = [clip.name for clip in found.clips]
+    lookalikes = [name for name in names if name.isdecimal() and int(name) in val_numbers]
+    if lookalikes:
+        log.info("val_partition: trains on %s: the clips of REDS have three digits", and_more(lookalikes))

@@ -1,4 +1,8 @@
-"""Base class of all training sets of clips: random sequences of frames, cropped and flipped consistently."""
+"""Base class of all training sets of clips: random sequences of frames, cropped and flipped consistently.
+
+A ``position`` is the number of a frame in its clip. The ``anchor`` of a sample is the position that names it: the
+centre of a window, or the first frame of a sequence.
+"""
 
 import itertools
 from collections.abc import Mapping, Sequence
@@ -8,7 +12,7 @@ import numpy as np
 from torch import Tensor
 from torch.utils.data import Dataset
 
-from vsr.data.augment import Flips, GtSize, Planes, Region, crop_size, draw_flips, draw_region, holds
+from vsr.data.augment import Flips, GtSize, Planes, Region, crop_fits, crop_size, draw_flips, draw_region
 from vsr.data.degradations.pipeline import Degradations, build_degradations, drawn_maps, neighbours_of
 from vsr.data.files.clip_flows import FLOW_BYTES, ClipFlows
 from vsr.data.files.clips import ClipSet, Deinterlace, check_seed
@@ -20,7 +24,7 @@ from vsr.data.sample import Item, Sample, index_and_draw, naming, stacked, with_
 class TrainClips(Dataset[Sample]):
     """Sequences of frames at random positions, intervals, crops and flips.
 
-    An item is ``dataset[index, draw]``: index is the number of a frame within the set, the centre or
+    A sample is ``dataset[index, draw]``: index is the number of a frame within the set, the centre or
     the first one of the sequence, and all that is random depends on (seed, draw, index) alone. ``dataset[index]``
     is draw 0.
 
@@ -72,7 +76,7 @@ class TrainClips(Dataset[Sample]):
     """
 
     is_train = True
-    window: bool  # True: the indexed frame is the centre, and only it has GT; False: it is the first, and all have GT
+    window: bool  # True: the anchor is the centre, and only it has GT; False: it is the first frame, and all have GT
     all_gt = False  # whether all frames of a window have GT, not only the centre
     even_windows = False  # whether windows may have an even number of frames, with another definition of the centre
 
@@ -113,110 +117,113 @@ class TrainClips(Dataset[Sample]):
         if not interval_list or min(interval_list) < 1:
             raise ValueError(f"interval_list: expected numbers of 1 or more, got {interval_list}.")
         self.has_gt = dataroot_gt is not None
-        self.scale, self.num_frame, self.seed = scale, num_frame, check_seed(seed)
+        self.scale = scale
+        self.num_frame = num_frame
+        self.seed = check_seed(seed)
+        self._gt_size = gt_size
         self.crop = crop_size(gt_size, scale)  # (height, width) in LQ pixels; None: whole frames
-        self.interval_list, self.random_reverse = list(interval_list), random_reverse
-        self.use_hflip, self.use_rot = use_hflip, use_rot
+        self.interval_list = list(interval_list)
+        self.random_reverse = random_reverse
+        self.use_hflip = use_hflip
+        self.use_rot = use_rot
         self.degradations, dataroot_lq = build_degradations(
             degradations, scale=scale, dataroot_gt=dataroot_gt, dataroot_lq=dataroot_lq
         )
-        if self._transposes() and self.degradations and (of_lines := self.degradations.of_lines):
-            raise ValueError(
-                f"use_rot: expected false with {of_lines}, whose lines would become columns, got true. Set it to false."
-            )
+        self._check_degradations()
+
         self.clips = self._clip_set(
             dataroot_gt=dataroot_gt, dataroot_lq=dataroot_lq, scale=scale, gt_downscale=gt_downscale,
             filename_tmpl=filename_tmpl, meta_info_file=meta_info_file, clips=clips, exclude_clips=exclude_clips,
             frames=frames, io_backend=io_backend, exact=True, allow_gaps=allow_gaps, deinterlace=deinterlace,
             for_crops=True,
         )  # fmt: skip
-        needed = self.frames_needed({"num_frame": num_frame, "interval_list": interval_list})
-        self.clips.drop_shots(needed[0], self.crop)
-        self.clips.require(*needed)
-        self._gt_size = gt_size
-        for clip in self.clips.measured:
+        fewest_frames, reason = self.frames_needed({"num_frame": num_frame, "interval_list": interval_list})
+        self.clips.drop_shots(fewest_frames, self.crop)
+        self.clips.require(fewest_frames, reason)
+        self.sample_sizes: dict[tuple[int, int], str] = {}  # each LQ size of samples, with a clip that gives it
+        for clip in self.clips.sized_clips:
             self._check_size(clip)
-        self.sample_sizes = {self.crop or clip.size: clip.name for clip in self.clips.measured}
+            self.sample_sizes[self.crop or clip.size] = clip.name
+
         self._drawn_names = self.degradations.extra_names if self.degradations else []
         self.extras = ClipExtras(extra, self.clips, drawn=self._drawn_names, cache_data=cache_data)
         if random_reverse:
             self.extras.require_order("random_reverse", "false")
         if max(interval_list) > 1:
             self.extras.require_order("interval_list", "[1]")
-        self._area = max(height * width for height, width in self.sample_sizes)  # of an LQ frame
-        gt_frames = 1 if self.window else num_frame
-        lq_bytes = self.clips.reader.lq_bytes + self.extras.bytes_per_lq_pixel
-        self.sample_bytes = self._area * (num_frame * lq_bytes + self.clips.reader.gt_bytes * gt_frames * scale**2)
         self.flows = ClipFlows(dataroot_flow, self.clips) if dataroot_flow is not None else None
-        if self.flows is not None:
-            self.sample_bytes += FLOW_BYTES * self._area * (num_frame if self.window else 2 * (num_frame - 1))
+
+        self._area = max(height * width for height, width in self.sample_sizes)  # of an LQ frame of a sample
+        self.sample_bytes = self._area * self._bytes_per_lq_pixel()
         if cache_data:
             self.clips.preload(with_gt=self.has_gt)
-
-    @staticmethod
-    def frames_needed(arguments: Mapping[str, Any]) -> tuple[int, str]:
-        """Return how many frames a clip must have with these arguments, and which of them require it."""
-        num_frame, intervals = arguments["num_frame"], arguments.get("interval_list", [1])
-        return (num_frame - 1) * max(intervals) + 1, f"num_frame {num_frame} with interval_list {intervals}"
-
-    def _transposes(self) -> bool:
-        """Return whether some samples may be transposed."""
-        return self.use_rot and (self.crop is None or self.crop[0] == self.crop[1])
-
-    def _check_size(self, clip: ClipPair) -> None:
-        if not holds(clip.size, self.crop):
-            height, width = (self.scale * side for side in clip.size)
-            raise ValueError(
-                f"gt_size: expected a crop within the GT frames of clip '{clip.name}', {height}x{width}, "
-                f"got {self._gt_size}. Lower it, or add the clip to exclude_clips."
-            )
-
-    def _clip_set(self, **arguments: Any) -> ClipSet:
-        """Find the clips; data sets with a special naming override this."""
-        return ClipSet(**arguments)
 
     def __len__(self) -> int:
         return len(self.clips)
 
-    @property
-    def clip_names(self) -> list[str]:
-        return [clip.name for clip in self.clips.clips]
-
-    @property
-    def gt_files(self) -> list[str]:
-        """The GT file of every frame."""
-        return self.clips.files()
-
     def __getitem__(self, item: Item) -> Sample:
         index, draw = index_and_draw(item)
         rng = np.random.default_rng((self.seed, draw, index))
-        clip, positions, position = self._sequence(index, rng)
+
+        clip, positions, anchor = self._sequence(index, rng)
         reverse = rng.random() < 0.5  # always drawn, so that the option does not affect the other draws
         if self.random_reverse and reverse:
             positions.reverse()
-        key = clip.key(position)
+
+        key = clip.key(anchor)
         with naming(key):
-            self._check_size(clip)  # the start may have measured only other clips
-        region = draw_region(rng, clip.size, self.crop or clip.size)
-        flips = self._flips(rng, region)
-        centre_only = self.window and not self.all_gt
-        with_gt = [self.has_gt and (frame == position or not centre_only) for frame in positions]
-        drawn: dict[str, Tensor] = {}
-        with naming(key):
+            self._check_size(clip)  # the constructor may have checked only some of the clips
+            region = draw_region(rng, clip.size, self.crop or clip.size)  # the random crop, in LQ pixels
+            flips = self._flips(rng, region)
+
+            only_centre_has_gt = self.window and not self.all_gt
+            if only_centre_has_gt:
+                with_gt = [self.has_gt and position == anchor for position in positions]
+            else:
+                with_gt = [self.has_gt] * len(positions)
+
+            maps: dict[str, Tensor] = {}  # of the values that degradations with the option extra have drawn
             if self.degradations:
-                sources = sources_of(self.degradations, clip, positions)
+                sources = affecting_frames(self.degradations, clip, positions)
                 degraded, gt = self.degradations.degrade_crop(self.clips.reader.gt, sources, clip.size, region, rng)
                 lq = [frame.lq for frame in degraded]
                 gt = list(itertools.compress(gt, with_gt))
-                drawn = drawn_maps(degraded)
+                maps = drawn_maps(degraded)
             else:
                 lq, gt = self._read(clip, positions, with_gt, region)
+
             sample = Sample(lq=stacked([flips.apply(frame) for frame in lq]), key=key)
             if gt:
-                frames = stacked([flips.apply(frame) for frame in gt])
-                sample["gt"] = frames[0] if centre_only else frames
-            self._complete(sample, clip, positions, position, region, flips)
-            return with_entries(sample, drawn, self.extras.of_frames(clip, positions, region, flips))
+                gt_frames = stacked([flips.apply(frame) for frame in gt])
+                sample["gt"] = gt_frames[0] if only_centre_has_gt else gt_frames
+            self._complete(sample, clip, positions, anchor, region, flips)
+            extras = self.extras.of_frames(clip, positions, region, flips)
+            return with_entries(sample, maps, extras)
+
+    # --- the steps of a sample -------------------------------------------------------------------
+
+    def _sequence(self, index: int, rng: np.random.Generator) -> tuple[ClipPair, list[int], int]:
+        """Return the clip of a sample, the positions of its frames, and its anchor."""
+        clip, anchor = self.clips.locate(index)
+        choice = int(rng.integers(len(self.interval_list)))
+        positions, anchor = self._positions(rng, len(clip), anchor, self.interval_list[choice])
+        return clip, positions, anchor
+
+    def _positions(self, rng: np.random.Generator, total: int, anchor: int, interval: int) -> tuple[list[int], int]:
+        """Return the positions of a sample's frames in a clip of ``total`` frames, and its anchor.
+
+        A sample that would leave the clip gets a random anchor with which it fits. Source: BasicSR's REDSDataset.
+        """
+        span = (self.num_frame - 1) * interval  # from the first frame to the last
+        before = span // 2 if self.window else 0
+        after = span - before
+        if anchor < before or anchor + after >= total:
+            anchor = int(rng.integers(before, total - after))
+        return list(range(anchor - before, anchor + after + 1, interval)), anchor
+
+    def _flips(self, rng: np.random.Generator, region: Region) -> Flips:
+        """Draw the flips, which all frames of a sample share."""
+        return draw_flips(rng, use_hflip=self.use_hflip, use_rot=self.use_rot, square=region.is_square)
 
     def _read(
         self, clip: ClipPair, positions: list[int], with_gt: list[bool], region: Region
@@ -231,48 +238,79 @@ class TrainClips(Dataset[Sample]):
                 gt.append(self.clips.reader.gt(pair, region))
         return lq, gt
 
-    def _flips(self, rng: np.random.Generator, region: Region) -> Flips:
-        return draw_flips(rng, use_hflip=self.use_hflip, use_rot=self.use_rot, square=region.is_square)
-
     def _complete(
-        self, sample: Sample, clip: ClipPair, positions: list[int], position: int, region: Region, flips: Flips
+        self, sample: Sample, clip: ClipPair, positions: list[int], anchor: int, region: Region, flips: Flips
     ) -> None:
-        """Add further entries to a sample."""
-        if self.flows is not None:
-            sample["flow"] = self._flow(self.flows, clip, positions, position, region, flips)
-
-    def _sequence(self, index: int, rng: np.random.Generator) -> tuple[ClipPair, list[int], int]:
-        """Return the clip of an item, the frames to read, and the index of the centre or first one."""
-        clip, position = self.clips.locate(index)
-        interval = self.interval_list[int(rng.integers(len(self.interval_list)))]
-        return clip, *self._positions(rng, len(clip), position, interval)
-
-    def _flow(
-        self, flows: ClipFlows, clip: ClipPair, positions: list[int], position: int, region: Region, flips: Flips
-    ) -> Tensor:
-        """Return the flows from a window's centre to each frame, or forward and backward flows of a sequence."""
+        """Add the optical flows to a sample, if the set has them. A subclass adds its own entries here."""
+        if self.flows is None:
+            return
         if self.window:
-            return flows.read(clip, [(position, frame) for frame in positions], region, flips)
-        return flows.of_sequence(clip, positions, region, flips)
+            from_centre = [(anchor, position) for position in positions]
+            sample["flow"] = self.flows.read(clip, from_centre, region, flips)
+        else:
+            sample["flow"] = self.flows.of_sequence(clip, positions, region, flips)
 
-    def _positions(self, rng: np.random.Generator, total: int, position: int, interval: int) -> tuple[list[int], int]:
-        """Return the frames of a sequence, and the position of its centre or first frame.
+    # --- the clips, and their checks -------------------------------------------------------------
 
-        A sequence that would leave the clip is moved to a random position where it fits. Source: BasicSR's REDSDataset.
-        """
-        span = (self.num_frame - 1) * interval
-        before = span // 2 if self.window else 0
-        lowest, highest = before, total - 1 - (span - before)
-        if not lowest <= position <= highest:
-            position = int(rng.integers(lowest, highest + 1))
-        first = position - before
-        return list(range(first, first + span + 1, interval)), position
+    def _clip_set(self, **arguments: Any) -> ClipSet:
+        """Find the clips; data sets with a special naming override this."""
+        return ClipSet(**arguments)
+
+    @property
+    def clip_names(self) -> list[str]:
+        return [clip.name for clip in self.clips.clips]
+
+    @property
+    def gt_files(self) -> list[str]:
+        """The GT file of every frame."""
+        return self.clips.files()
+
+    @staticmethod
+    def frames_needed(arguments: Mapping[str, Any]) -> tuple[int, str]:
+        """Return how many frames a clip must have with these arguments, and which of them require it."""
+        num_frame = arguments["num_frame"]
+        intervals = arguments.get("interval_list", [1])
+        longest_span = (num_frame - 1) * max(intervals)
+        return longest_span + 1, f"num_frame {num_frame} with interval_list {intervals}"
+
+    def _check_degradations(self) -> None:
+        """Raise ValueError if samples may be transposed, although a degradation works on the lines of a frame."""
+        if self.degradations is None or not self.degradations.of_lines:
+            return
+        may_be_square = self.crop is None or self.crop[0] == self.crop[1]
+        if self.use_rot and may_be_square:
+            raise ValueError(
+                f"use_rot: expected false with {self.degradations.of_lines}, whose lines would become columns, "
+                "got true. Set it to false."
+            )
+
+    def _check_size(self, clip: ClipPair) -> None:
+        if not crop_fits(clip.size, self.crop):
+            height, width = (self.scale * side for side in clip.size)
+            raise ValueError(
+                f"gt_size: expected a crop within the GT frames of clip '{clip.name}', {height}x{width}, "
+                f"got {self._gt_size}. Lower it, or add the clip to exclude_clips."
+            )
+
+    def _bytes_per_lq_pixel(self) -> int:
+        """Return the size of a sample in memory, divided by the area of one of its LQ frames."""
+        reader = self.clips.reader
+        lq_bytes = self.num_frame * (reader.lq_bytes + self.extras.bytes_per_lq_pixel)
+        gt_count = 1 if self.window and not self.all_gt else self.num_frame
+        gt_bytes = gt_count * reader.gt_bytes * self.scale**2
+        if self.flows is None:
+            return lq_bytes + gt_bytes
+        flow_count = self.num_frame if self.window else 2 * (self.num_frame - 1)  # a sequence has both directions
+        return lq_bytes + gt_bytes + flow_count * FLOW_BYTES
 
 
-def sources_of(degradations: Degradations, clip: ClipPair, positions: Sequence[int]) -> list[list[Pair]]:
-    """Return for each position the frames that affect its LQ."""
-    count = degradations.neighbours
-    return [[clip.pair(i) for i in neighbours_of(position, len(clip), count)] for position in positions]
+def affecting_frames(degradations: Degradations, clip: ClipPair, positions: Sequence[int]) -> list[list[Pair]]:
+    """Return for each position the frames that affect its LQ: itself, and its neighbours in a motion blur."""
+    frames = []
+    for position in positions:
+        neighbours = neighbours_of(position, len(clip), degradations.neighbours)
+        frames.append([clip.pair(neighbour) for neighbour in neighbours])
+    return frames
 
 
 def check_window(num_frame: int) -> None:

@@ -1,5 +1,6 @@
 """Data sets of general clips: folders of frames or video files, in any number, with any length and names."""
 
+import math
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -14,8 +15,8 @@ from vsr.data.files.clips import ClipSet, Deinterlace
 from vsr.data.files.extras import ClipExtras, ExtraOption
 from vsr.data.files.images import Roots
 from vsr.data.files.pairs import ClipPair, Pair
-from vsr.data.sample import Sample, naming, stacked, with_entries
-from vsr.data.sets.train_clips import TrainClips, check_window, sources_of
+from vsr.data.sample import Sample, image_tensor, naming, stacked, with_entries
+from vsr.data.sets.train_clips import TrainClips, affecting_frames, check_window
 from vsr.registry import DATASETS
 from vsr.utils.frame_indices import generate_frame_indices, shortest_clip
 
@@ -53,15 +54,20 @@ class TestClips(Dataset[Sample]):
         dataroot_flow: Roots | None = None,
         spread: bool = False,
     ) -> None:
-        self.clips, self.degradations = clips, degradations
-        self._draws = spread_draws(degradations, self.clip_names) if spread else {}
+        self.clips = clips
+        self.degradations = degradations
+        # A name seeds the degradations of a clip: its own, or the one that spread_degradations gives it.
+        self._seed_names = spread_draws(degradations, self.clip_names) if spread else {}
         self.flows = ClipFlows(dataroot_flow, clips) if dataroot_flow is not None else None
         self.has_gt = clips.clips[0].gt is not None
         drawn = degradations.extra_names if degradations else []
         self.extras = ClipExtras(extra, clips, drawn=drawn, cache_data=cache_data)
-        area = max(clip.size[0] * clip.size[1] for clip in clips.measured)
-        self._lq_bytes = area * (clips.reader.lq_bytes + self.extras.bytes_per_lq_pixel)  # of a frame, with its entries
-        self._gt_bytes = clips.reader.gt_bytes * area * clips.reader.scale**2 * self.has_gt
+
+        # The bytes of each entry of the largest frame, from which the subclasses compute sample_bytes.
+        reader = clips.reader
+        area = max(math.prod(clip.size) for clip in clips.sized_clips)
+        self._lq_bytes = area * (reader.lq_bytes + self.extras.bytes_per_lq_pixel)
+        self._gt_bytes = area * reader.scale**2 * reader.gt_bytes if self.has_gt else 0
         self._flow_bytes = area * FLOW_BYTES if self.flows else 0
         if cache_data:
             clips.preload(with_gt=self.has_gt)
@@ -78,17 +84,18 @@ class TestClips(Dataset[Sample]):
     def _inputs(self, clip: ClipPair, positions: Sequence[int], key: str) -> Sample:
         """Return a sample with the LQ and the further entries of these frames."""
         reader = self.clips.reader
-        drawn: dict[str, Tensor] = {}
+        maps: dict[str, Tensor] = {}  # of the values that degradations with the option extra have drawn
         if self.degradations:
-            sources = sources_of(self.degradations, clip, positions)
-            keys = [clip.key(i) for i in positions]
-            draw = self._draws.get(clip.name, clip.name)
-            degraded = self.degradations.degrade_whole(reader.gt, sources, clip.size, draw, keys)
+            sources = affecting_frames(self.degradations, clip, positions)
+            keys = [clip.key(position) for position in positions]
+            seed_name = self._seed_names.get(clip.name, clip.name)
+            degraded = self.degradations.degrade_whole(reader.gt, sources, clip.size, seed_name, keys)
             lq = [frame.lq for frame in degraded]
-            drawn = drawn_maps(degraded)
+            maps = drawn_maps(degraded)
         else:
-            lq = [reader.lq(clip.pair(i)) for i in positions]
-        return with_entries(Sample(lq=stacked(lq), key=key), drawn, self.extras.of_frames(clip, positions))
+            lq = [reader.lq(clip.pair(position)) for position in positions]
+        sample = Sample(lq=stacked(lq), key=key)
+        return with_entries(sample, maps, self.extras.of_frames(clip, positions))
 
     def _window(self, clip: ClipPair, centre: int, window: Sequence[int], key: str) -> Sample:
         """Return the inputs of a window, with the flows from its centre."""
@@ -98,6 +105,7 @@ class TestClips(Dataset[Sample]):
         return sample
 
     def _gt(self, pair: Pair) -> Planes:
+        """Return the GT of a frame, sharpened if a degradation does so."""
         gt = self.clips.reader.gt(pair)
         return self.degradations.ground_truth(gt) if self.degradations else gt
 
@@ -126,7 +134,7 @@ class VideoTestDataset(TestClips):
     GT that is larger than scale x LQ by less than one LQ pixel is cropped at its bottom and right.
     """
 
-    consecutive = True  # consecutive items are consecutive frames of a clip
+    consecutive = True  # consecutive samples are consecutive frames of a clip
     _has_ends = True  # whether the frames at the ends of a clip have windows, too
 
     def __init__(
@@ -153,59 +161,64 @@ class VideoTestDataset(TestClips):
         spread_degradations: bool = False,
     ) -> None:
         check_window(num_frame)
-        needed = self.frames_needed({"num_frame": num_frame, "padding": padding})
-        made, dataroot_lq = build_degradations(
-            degradations, scale=scale, dataroot_gt=dataroot_gt, dataroot_lq=dataroot_lq, keep=num_frame + 1
+        fewest_frames, reason = self.frames_needed({"num_frame": num_frame, "padding": padding})
+        keep = num_frame + 1  # frames that stay in memory, because the next window shares most of them
+        pipeline, dataroot_lq = build_degradations(
+            degradations, scale=scale, dataroot_gt=dataroot_gt, dataroot_lq=dataroot_lq, keep=keep
         )
         found = self._clip_set(
             dataroot_gt=dataroot_gt, dataroot_lq=dataroot_lq, scale=scale, gt_downscale=gt_downscale,
             filename_tmpl=filename_tmpl, meta_info_file=meta_info_file, clips=clips, exclude_clips=exclude_clips,
-            frames=frames, io_backend=io_backend, exact=False, keep=num_frame + 1, allow_gaps=allow_gaps,
+            frames=frames, io_backend=io_backend, exact=False, keep=keep, allow_gaps=allow_gaps,
             deinterlace=deinterlace,
         )  # fmt: skip
-        found.drop_shots(needed[0])
-        found.require(*needed)
+        found.drop_shots(fewest_frames)
+        found.require(fewest_frames, reason)
         super().__init__(
-            found, made, extra, cache_data=cache_data, dataroot_flow=dataroot_flow, spread=spread_degradations
+            found, pipeline, extra, cache_data=cache_data, dataroot_flow=dataroot_flow, spread=spread_degradations
         )
-        self.num_frame, self.padding = num_frame, padding
+        self.num_frame = num_frame
+        self.padding = padding
         if self.flows is not None and num_frame > 1:
             self.flows.require(found.clips, num_frame // 2, ends=self._has_ends)
         self.sample_bytes = num_frame * (self._lq_bytes + self._flow_bytes) + self._gt_bytes
 
-    @staticmethod
-    def frames_needed(arguments: Mapping[str, Any]) -> tuple[int, str]:
-        """Return the number of frames that a clip must have, and the arguments that ask for them."""
-        num_frame, padding = arguments["num_frame"], arguments.get("padding", "reflection_circle")
-        return shortest_clip(num_frame, padding), f"num_frame {num_frame} with padding {padding}"
+    def __len__(self) -> int:
+        return len(self.clips)
+
+    def __getitem__(self, index: int) -> Sample:
+        clip, centre = self._locate(index)
+        window = generate_frame_indices(centre, len(clip), self.num_frame, self.padding)
+        key = clip.key(centre)
+        with naming(key):
+            sample = self._window(clip, centre, window, key)
+            if self.has_gt:
+                sample["gt"] = self._window_gt(clip, centre, window)
+        return sample
+
+    def _locate(self, index: int) -> tuple[ClipPair, int]:
+        """Return the clip of a sample, and the position of its centre frame."""
+        return self.clips.locate(index)
+
+    def _window_gt(self, clip: ClipPair, centre: int, window: Sequence[int]) -> Tensor:
+        """Return the GT of a window: that of its centre frame, (c, s*h, s*w)."""
+        return image_tensor(self._gt(clip.pair(centre)))
 
     def _clip_set(self, **arguments: Any) -> ClipSet:
         """Find the clips; data sets with a special naming override this."""
         return ClipSet(**arguments)
 
-    def __len__(self) -> int:
-        return len(self.clips)
-
     @property
     def keys(self) -> list[str]:
-        """The key of every item."""
-        return [clip.key(i) for clip in self.clips.clips for i in range(len(clip))]
+        """The key of every sample."""
+        return [clip.key(position) for clip in self.clips.clips for position in range(len(clip))]
 
-    def __getitem__(self, index: int) -> Sample:
-        clip, position = self._locate(index)
-        window = generate_frame_indices(position, len(clip), self.num_frame, self.padding)
-        key = clip.key(position)
-        with naming(key):
-            sample = self._window(clip, position, window, key)
-            if self.has_gt:
-                sample["gt"] = self._window_gt(clip, position, window)
-        return sample
-
-    def _locate(self, index: int) -> tuple[ClipPair, int]:
-        return self.clips.locate(index)
-
-    def _window_gt(self, clip: ClipPair, position: int, window: Sequence[int]) -> Tensor:
-        return stacked([self._gt(clip.pair(position))])[0]
+    @staticmethod
+    def frames_needed(arguments: Mapping[str, Any]) -> tuple[int, str]:
+        """Return the number of frames that a clip must have, and the arguments that ask for them."""
+        num_frame = arguments["num_frame"]
+        padding = arguments.get("padding", "reflection_circle")
+        return shortest_clip(num_frame, padding), f"num_frame {num_frame} with padding {padding}"
 
 
 @DATASETS.register
