@@ -49,7 +49,6 @@ LAYERS = {
     "inference": 4,
     "runs": 4,  # low enough for vsr.weights, which finds checkpoints in run folders
     "_legacy.code_digests": 4.5,  # judges the runs from before 0.2.0
-    "_legacy.gated_identity": 4.5,  # continues the restore jobs of 0.2.0
     "weights": 5,
     "models": 6,
     "reports": 7,
@@ -57,6 +56,7 @@ LAYERS = {
     "engine": 8,
     "prepare": 8,
     "results": 8.5,
+    "_legacy.released_networks": 8.5,  # continues the restore jobs of versions up to 0.3.0
     "calls": 9,
     "jobs": 9,
     "recipes": 9,

@@ -40,6 +40,7 @@ Array = npt.NDArray[Any]
 # The methods that get the extra inputs which they name, each with the number of its usual arguments
 WINDOW_STEPS = {"extract": 1, "reconstruct": 2}
 RECURRENT_STEPS = {"encode": 1, "encode_clip": 3, "update": 4, "decode": 1}
+ARGUMENTS = "_built_with"  # the attribute in which a network of vsr keeps the arguments of its constructor
 
 
 class Network(nn.Module):
@@ -80,6 +81,21 @@ class Network(nn.Module):
     # Returns extra inputs for a batch x; the default is one channel like x.
     example_inputs: Callable[[Tensor], Mapping[str, Any]]
     frames_first: Callable[[], Any]  # Returns a function of (b, t, c, h, w), if ``forward`` has another layout.
+
+    def __init_subclass__(cls, **keywords: Any) -> None:
+        super().__init_subclass__(**keywords)
+        # `vsr restore` knows vsr's own networks by their arguments, so that anyone may tidy their code.
+        if cls.__module__.startswith("vsr.archs.") and "__init__" in vars(cls):
+            cls.__init__ = _keeping_arguments(cls.__init__)  # type: ignore[method-assign]
+
+
+def _keeping_arguments(constructor: Callable[..., None]) -> Callable[..., None]:
+    @functools.wraps(constructor)
+    def construct(network: Network, *positional: Any, **arguments: Any) -> None:
+        constructor(network, *positional, **arguments)
+        vars(network)[ARGUMENTS] = arguments  # last, to replace those of a base class
+
+    return construct
 
 
 class WindowNetwork(Network):

@@ -15,7 +15,6 @@ from vsr.archs.memory_edvr import MemoryEDVR
 from vsr.config import OffsetWatchOptions
 from vsr.inference.export import export_onnx
 from vsr.inference.features import FeatureCache
-from vsr.inference.identity import identity_of
 from vsr.models.support.offset_watch import OffsetWatch
 from vsr.ops import accelerated
 from vsr.ops.deform_conv import ModulatedDeformConv2dPack
@@ -167,14 +166,6 @@ def test_the_second_stage_takes_the_whole_alignment_of_the_first(caplog):
     loaded = fill(guided(), first, source="a.pth", strict=False)
     assert loaded == {name for name in first if not name.startswith("fusion.")}
     assert "flow_guided" not in caplog.text
-
-
-def test_an_unguided_network_has_no_trace_of_the_option():
-    # Restore jobs continue by the identity, which includes the attributes of all layers.
-    network = EDVR(**SMALL)
-    assert not network.flow_guided
-    assert "flow_guided" not in {*vars(network), *vars(EDVR), *network.extract.__wrapped__.__code__.co_names}
-    assert identity_of(network).code != identity_of(guided()).code
 
 
 def test_a_flow_without_pcd_is_refused():

@@ -10,10 +10,8 @@ import torch
 import torch.nn.functional as F
 
 import vsr
-from vsr._legacy.gated_identity import digest_in_0_2
 from vsr.archs.gated_lkvsr import CorrectedFlow
 from vsr.archs.recurrent_lkvsr import pyramid_flow
-from vsr.inference import describe_network
 from vsr.ops import accelerated
 from vsr.optim.muon import Muon
 
@@ -65,16 +63,6 @@ def test_stable_weights_are_detected_and_do_not_fade(tmp_path):
 def test_restore_jobs_leave_its_name_to_a_class_of_the_user():
     code = "import sys, vsr.jobs.job; sys.exit('vsr.archs.gated_lkvsr' in sys.modules)"
     assert subprocess.run([sys.executable, "-c", code], check=False).returncode == 0
-
-
-def test_restore_jobs_of_version_0_2_still_know_the_network():
-    network = vsr.build_network({"type": "GatedLKVSR", "num_feat": 16})
-    for parameter in network.parameters():
-        parameter.data.zero_()
-    digest = digest_in_0_2(describe_network(network))
-    assert digest != describe_network(network).identity.digest
-    if sys.version_info[:2] == (3, 11):  # with which 0.2.0 has computed this value
-        assert digest == "4ec09cad890a7815c6602bdae6c40a82"
 
 
 @pytest.mark.parametrize(("gate", "frame", "reached_by"), [("backward_gate", 0, [0, 1]), ("forward_gate", 3, [2, 3])])

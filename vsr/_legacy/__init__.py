@@ -4,8 +4,7 @@
 ``jobs`` hold functions that vsr itself no longer calls; they are imported only when a program asks for one.
 ``chunk_methods`` runs networks that users wrote for earlier versions. ``code_digests`` and ``first_frame`` judge
 edits of the code in runs from before 0.2.0. ``stored_definitions`` keeps the digests of stored results, and
-``gated_identity`` those of restored videos.
+``released_networks`` those of restored videos.
 
-One bridge lies elsewhere: ``vsr.archs.recurrent_compat`` is a base class of networks. Its code is part of their
-identity, by which stopped jobs of ``vsr restore`` continue, and only code below ``vsr.archs`` counts for that.
+One bridge lies elsewhere: ``vsr.archs.recurrent_compat`` is a base class of networks.
 """

@@ -1,39 +1,45 @@
-"""Tell networks apart by their classes and arguments, their code and their weights."""
+"""Tell networks apart by their classes and arguments, a user's code, and their weights.
+
+The code of vsr's own networks does not count, so anyone may tidy it. ``vsr.jobs.job_probe`` detects an edit of that
+code that changes the output.
+"""
 
 import dataclasses
-import dis
 import functools
-import hashlib
-import itertools
-import sys
-from collections.abc import Iterable, Iterator, Mapping
-from types import CodeType, FunctionType, MethodType
+from collections.abc import Mapping
 from typing import Any
 
-import torch
-from torch import Tensor, nn
+from torch import nn
 
-from vsr.interfaces import RECURRENT_STEPS, WINDOW_STEPS
-from vsr.utils.tensor_bytes import tensor_bytes
+from vsr.inference.contents import (
+    Contents,
+    built_in_class,
+    hash_parts,
+    hooks_of,
+    is_users,
+    methods_of,
+    nested,
+    weights_of,
+)
+from vsr.interfaces import ARGUMENTS
+from vsr.registry import parameters_of
 
-SMALL_TENSOR = 64  # elements: a plain tensor up to this size is a constant such as a mean colour, a larger one a cache
-# Attributes that do not change the result: PyTorch's bookkeeping, the mode, and the marks of ``accelerate``
-_IGNORED = frozenset({*vars(nn.Module()), "_compiled_call_impl", "_accelerated", "channels_last"})
-_RUNNING_METHODS = ("forward", "propagate", *WINDOW_STEPS, *RECURRENT_STEPS)
-_CHANGING_METHODS = frozenset({"append", "extend", "add", "pop", "clear", "setdefault", "set"})
-_PLAIN = (bool, int, float, complex, str, bytes, type(None), torch.dtype, range)
-_LIBRARIES = frozenset({"torch", "torchvision", "numpy", "einops", *sys.stdlib_module_names})
+# These attributes of ``Network`` count in place of the arguments of their names, where None stands for a usual value.
+_STATED = ("scale", "center_frame_idx", "fades")
+# The endings of arguments that only lead to weights, or to their shapes
+_SHOWN_BY_WEIGHTS = ("_path", "_pretrained", "num_out_ch")
 
 
 @dataclasses.dataclass(frozen=True)
 class NetworkIdentity:
-    """Hashes of all that decides what a network computes. They do not depend on the process, the device or the mode.
+    """Hashes that tell networks apart. They do not depend on the process, the device or the mode.
 
     Attributes:
-        architecture: The class of each layer, and its attributes that are numbers, text or containers of them.
-            Attributes that the layer changes while it runs, such as counters and caches, do not count.
-        code: The methods and hooks of the layers, and the functions and constants that these name, without comments
-            and docstrings. Of vsr only the networks count, and of PyTorch nothing. It depends on Python's version.
+        architecture: The name and the arguments of a network of vsr. Of a user's network: the class of each layer,
+            and its attributes that are numbers, text or containers of them. Attributes that the layer changes while it
+            runs, such as counters and caches, do not count.
+        code: A user's methods and hooks, and the functions and constants that these name, without comments and
+            docstrings. The code of vsr and of PyTorch does not count. It depends on Python's version.
         weights: Parameters and buffers, as in ``state_dict``.
     """
 
@@ -44,179 +50,92 @@ class NetworkIdentity:
     @property
     def digest(self) -> str:
         """A hash of the architecture, the code and the weights."""
-        return _hash([self.architecture, self.code, self.weights])
+        return hash_parts([self.architecture, self.code, self.weights])
 
 
 def identity_of(network: Any) -> NetworkIdentity:
     """Return the identity of a module, or of a function and the modules that it names."""
-    contents = _Contents()
+    contents = _UsersContents()
     contents.visit(network)
     return NetworkIdentity(
-        architecture=_hash(contents.architecture),
-        code=_hash(contents.code),
-        weights=_hash(part for module in contents.roots for part in _weights(module)),
+        architecture=hash_parts(contents.architecture),
+        code=hash_parts(contents.code),
+        weights=hash_parts(weights_of(contents.roots)),
     )
 
 
-class _Contents:
-    """Collects descriptions of everything that can be reached from a network."""
+def changed_arguments(network: nn.Module) -> dict[str, Any]:
+    """Return the arguments of a network of vsr that are not at their default, so that new arguments may be added."""
+    kind = built_in_class(type(network))
+    if kind is None or ARGUMENTS not in vars(network):
+        return {}
+    describe = Contents().describe  # which makes no difference between a list and a tuple
+    defaults = {name: describe(parameter.default) for name, parameter in parameters_of(kind).items()}
+    return {name: value for name, value in vars(network)[ARGUMENTS].items() if describe(value) != defaults.get(name)}
 
-    def __init__(self) -> None:
-        self.architecture: list[str] = []
-        self.code: list[str] = []
-        self.roots: list[nn.Module] = []  # modules that are no layers of another one
-        self._seen: dict[int, object] = {}  # holds each object, so that its id is not used again
-        self._ignored: dict[type, frozenset[str]] = {}  # attributes, by class
 
-    def visit(self, value: Any) -> None:
-        """Describe a module, a function or a class, once."""
-        if id(value) in self._seen:
-            return
-        if isinstance(value, nn.Module):
-            self._visit_network(value)
-            return
-        self._seen[id(value)] = value
-        if isinstance(value, FunctionType):
-            self._visit_function(value)
-        elif isinstance(value, MethodType):
-            self.visit(value.__self__)
-            self.visit(value.__func__)
-        elif isinstance(value, functools.partial):
-            self.architecture.append(self._describe([value.func, value.args, value.keywords]))
-        elif isinstance(value, staticmethod | classmethod):
-            self.visit(value.__func__)
-        elif isinstance(value, property):
-            self.visit(value.fget)
-        elif isinstance(value, type):
-            self._visit_class(value)
-        elif callable(value) and _is_network_code(type(value).__module__):
-            self.architecture.append(self._describe(getattr(value, "__dict__", {})))
-            self.visit(type(value))
+class _UsersContents(Contents):
+    """Describes what a user has chosen or written, and leaves out how vsr builds its own layers."""
 
-    def _visit_network(self, network: nn.Module) -> None:
-        self.roots.append(network)
-        layers = dict(network.named_modules())
-        self._seen.update({id(layer): layer for layer in layers.values()})
+    def counts(self, module: str) -> bool:
+        return is_users(module)
+
+    def visit_layers(self, layers: Mapping[str, nn.Module]) -> None:
+        built_by_vsr: set[str] = set()
         for path, layer in layers.items():
-            kind = type(layer)
-            if kind not in self._ignored:
-                self._ignored[kind] = _IGNORED | _state_of(kind)
-            attributes = {name: value for name, value in vars(layer).items() if name not in self._ignored[kind]}
-            hooks = [*layer._forward_pre_hooks.values(), *layer._forward_hooks.values()]
-            self.architecture.append(f"{path} {kind.__qualname__} {self._describe([attributes, hooks])}")
-            self.visit(kind)
+            if path and _is_built_by_vsr(path, layers, built_by_vsr):
+                built_by_vsr.add(path)
+            name, attributes = self._chosen(layer, is_built_by_vsr=path in built_by_vsr)
+            hooks = hooks_of(layer)
+            if name or attributes or hooks:
+                self.add_layer(path, name, attributes, hooks)
+            self.visit(type(layer))
 
-    def _visit_class(self, kind: type) -> None:
-        for base in kind.__mro__:
-            if not _is_network_code(base.__module__):
-                continue
-            # A constructor counts by the attributes that it has set.
-            members = {name: member for name, member in vars(base).items() if name[:2] != "__" or name == "__call__"}
-            self.code.append(self._describe(members))
+    def _chosen(self, layer: nn.Module, *, is_built_by_vsr: bool) -> tuple[str, dict[str, Any]]:
+        """Return the name of a layer's class, or '' if that does not count, and the attributes that count."""
+        kind = type(layer)
+        attributes = self.attributes_of(layer)
+        is_users_class = is_users(kind.__module__)
+        if built_in_class(kind) is None and (is_users_class or not is_built_by_vsr):
+            return kind.__qualname__, attributes
 
-    def _visit_function(self, function: FunctionType) -> None:
-        self.visit(getattr(function, "__wrapped__", None))
-        if not _is_network_code(function.__globals__.get("__name__", "")):
-            return
-        codes = list(_nested(function.__code__))
-        for code in codes:
-            constants = [value for value in code.co_consts if not isinstance(value, CodeType)]
-            if function.__doc__ is not None and constants[:1] == [function.__doc__]:
-                constants[0] = None
-            self.code.append(f"{code.co_code.hex()} {code.co_names} {self._describe(constants)}")
-        named = {name: function.__globals__.get(name) for code in codes for name in code.co_names}
-        named |= zip(function.__code__.co_freevars, map(_content, function.__closure__ or ()), strict=True)
-        changed = _changed_by(function)
-        constants_named = {name: value for name, value in named.items() if name not in changed}
-        self.code.append(self._describe([function.__defaults__, function.__kwdefaults__, constants_named]))
-
-    def _describe(self, value: Any, depth: int = 0) -> str:
-        """Return plain values as text; visit what is code or a network. Other objects count by their class."""
-        if isinstance(value, _PLAIN):
-            return repr(value)
-        if isinstance(value, Tensor):
-            is_constant = value.numel() <= SMALL_TENSOR and not value.is_meta
-            return repr(value.flatten().tolist()) if is_constant else "Tensor"
-        if depth > 8:  # a container may contain itself
-            return "..."
-        if isinstance(value, Mapping):
-            entries = {self._describe(key, depth + 1): entry for key, entry in value.items()}
-            return str([(key, self._describe(entries[key], depth + 1)) for key in sorted(entries)])
-        if isinstance(value, list | tuple):
-            return f"[{', '.join(self._describe(entry, depth + 1) for entry in value)}]"
-        if isinstance(value, set | frozenset):
-            return str(sorted(self._describe(entry, depth + 1) for entry in value))
-        if isinstance(value, nn.Module):
-            self.visit(value)
-            return "Module"
-        if callable(value) or isinstance(value, classmethod | property):
-            self.visit(value)
-            return str(getattr(value, "__name__", type(value).__name__))
-        if _is_network_code(type(value).__module__) and hasattr(value, "__dict__"):  # such as a network's options
-            return self._describe(vars(value), depth + 1)
-        return type(value).__name__
+        named = _named_by_user(kind)
+        chosen = {name: value for name, value in attributes.items() if name in named or _is_users_function(value)}
+        is_whole_network = ARGUMENTS in vars(layer) and not is_built_by_vsr
+        if is_whole_network:
+            chosen[ARGUMENTS] = _settings(layer)
+        return (kind.__qualname__ if is_users_class or is_whole_network else ""), chosen
 
 
-def _is_network_code(module: str) -> bool:
-    """Return whether code may be a user's or a network's. An update of a library does not make another network."""
-    package = module.partition(".")[0]
-    if package == "vsr":
-        return module.startswith("vsr.archs.") and not module.startswith("vsr.archs.fast")
-    return package not in _LIBRARIES
+def _is_built_by_vsr(path: str, layers: Mapping[str, nn.Module], built_by_vsr: set[str]) -> bool:
+    """Return whether vsr's code has put a layer in its place; ``built_by_vsr`` has the answers for its ancestors."""
+    parent_path, _, name = path.rpartition(".")
+    parent = type(layers[parent_path])
+    if built_in_class(parent) is not None:
+        return name not in _named_by_user(parent)
+    return parent_path in built_by_vsr and not is_users(parent.__module__)  # a container, such as nn.Sequential
 
 
-def _state_of(kind: type) -> set[str]:
-    """Return the attributes that a layer of this class changes in ``forward``, or in the methods that this calls."""
-    state: set[str] = set()
-    waiting = list(_RUNNING_METHODS)
-    seen = set(waiting)
-    while waiting:
-        name = waiting.pop()
-        for base in kind.__mro__:
-            method = vars(base).get(name)
-            if not isinstance(method, FunctionType) or not _is_network_code(base.__module__):
-                continue
-            state |= _changed_by(method)
-            called = set(method.__code__.co_names) - seen
-            seen |= called
-            waiting += called
-    return state
+def _settings(network: nn.Module) -> dict[str, Any]:
+    """Return what decides about the output of a network of vsr, besides its code and its weights."""
+    arguments = changed_arguments(network)
+    settings = {name: value for name, value in arguments.items() if not name.endswith(_SHOWN_BY_WEIGHTS)}
+    return settings | {name: getattr(network, name, None) for name in _STATED}
 
 
-def _changed_by(function: FunctionType) -> set[str]:
-    """Return the attributes and outer variables that a function assigns, or changes by a method such as ``append``."""
-    changed = set()
-    for code in _nested(function.__code__):
-        for first, second in itertools.pairwise(dis.get_instructions(code)):
-            is_assigned = first.opname in ("STORE_ATTR", "STORE_GLOBAL", "STORE_DEREF")
-            is_changed = second.opname in ("LOAD_ATTR", "LOAD_METHOD") and second.argval in _CHANGING_METHODS
-            if (is_assigned or is_changed) and isinstance(first.argval, str):
-                changed.add(first.argval)
-    return changed
+def _named_by_user(kind: type) -> set[str]:
+    """Return the attributes and layers that the user's part of a class defines, sets or reads."""
+    names: set[str] = set()
+    for base in kind.__mro__:
+        if not is_users(base.__module__):
+            continue
+        names.update(vars(base))
+        for method in methods_of(base):
+            for code in nested(method.__code__):
+                names.update(code.co_names)
+    return names
 
 
-def _nested(code: CodeType) -> Iterator[CodeType]:
-    yield code
-    for constant in code.co_consts:
-        if isinstance(constant, CodeType):
-            yield from _nested(constant)
-
-
-def _content(cell: Any) -> Any:
-    try:
-        return cell.cell_contents
-    except ValueError:  # a variable that is not assigned yet
-        return None
-
-
-def _weights(network: nn.Module) -> Iterator[Any]:
-    for heading, _, content in tensor_bytes(network.state_dict()):
-        yield heading
-        yield content
-
-
-def _hash(parts: Iterable[Any]) -> str:
-    digest = hashlib.blake2b(digest_size=16)
-    for part in parts:
-        digest.update(f"{part}\n".encode(errors="backslashreplace") if isinstance(part, str) else part)
-    return digest.hexdigest()
+def _is_users_function(value: Any) -> bool:
+    function = value.func if isinstance(value, functools.partial) else value
+    return callable(function) and is_users(getattr(function, "__module__", None) or "builtins")

@@ -89,9 +89,14 @@ class ArraySegments:
 
         results.create()
         self._origin = results.origin(clip.path)
-        identity = short_hash((results.job_hash.value, self._origin.stored()["sha256"]))
-        self.work = WorkFolder(folder_beside(target), identity, self._origin)
+        job_hash = results.job_hash
+        self.work = WorkFolder(folder_beside(target), self._folder_name(job_hash.value), self._origin, job_hash.probe)
+        if self.work.others():
+            self.work.take_over(set(map(self._folder_name, job_hash.earlier)))
         self.features: Path | None = self.work.path / "features"
+
+    def _folder_name(self, job_hash: str) -> str:
+        return short_hash((job_hash, self._origin.stored()["sha256"]))
 
     @contextlib.contextmanager
     def running(self) -> Iterator[None]:

@@ -255,7 +255,7 @@ def _pipe_sink(job: RestoreJob, clip: Clip, target: Path, size: tuple[int, int],
 def _picture_hash(job: RestoreJob, whole: Clip) -> JobHash:
     if find_excerpt(whole, job.options).begin is None:
         return job.clip_hash
-    return dataclasses.replace(job.clip_hash, earlier=frozenset())  # earlier versions began one frame later
+    return dataclasses.replace(job.clip_hash, find_earlier=frozenset)  # earlier versions began one frame later
 
 
 def _picture_sink(

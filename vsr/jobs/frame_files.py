@@ -213,7 +213,8 @@ class FrameSequence:
         if self._sources and self._has_work:
             content = self._results.origin(self._sources[0]).stored()["sha256"]
         identity = short_hash((self._results.job_hash.value, content))
-        self.work = WorkFolder(temporary_beside(folder / f"{self.names[0]}.locks"), identity, None)
+        root = temporary_beside(folder / f"{self.names[0]}.locks")
+        self.work = WorkFolder(root, identity, None, self._results.job_hash.probe)
         self.features: Path | None = self.work.path / "features"
 
     def _check_missing(self) -> bool:

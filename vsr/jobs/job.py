@@ -7,12 +7,14 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Self
 
+from vsr._legacy.released_networks import computes_as_released, released_digests
 from vsr.inference import AnyNetwork, NetworkDescriptor, Settings, describe_network
 from vsr.interfaces import NetworkSpec, name_of
 from vsr.jobs.default_weights import WeightsChoice
 from vsr.jobs.extra_inputs import ExtraInputs
 from vsr.jobs.feed import Feed, Trial
 from vsr.jobs.job_hash import JobHash, earlier_hashes, hash_job
+from vsr.jobs.job_probe import JobProbe
 from vsr.jobs.options import FileOptions, stated_bands
 from vsr.jobs.picture_files import NPY, PictureFiles, holds_bands
 from vsr.jobs.predicting import Predictor, predicts
@@ -139,6 +141,8 @@ class RestoreJob:
         """Note that an input has proved readable, and that work on it begins."""
         if self.choice:
             self.choice.record()
+        if self._probe:
+            self._probe.stored()  # now, and not in a thread that writes results while the networks run
 
     @functools.cached_property
     def clip_hash(self) -> JobHash:
@@ -168,21 +172,22 @@ class RestoreJob:
         if self.options.extra:
             of_inputs["extra"] = self.extras.identity
         changed, named = changed | of_inputs, named | of_inputs
-        earlier = earlier_hashes([each.network for each in self.networks], named, perhaps_named)
+        networks = [each.network for each in self.networks]
+
+        def find_earlier() -> frozenset[str]:
+            hashes = {hash_job(digests, changed) for digests in released_digests(networks)}
+            # Earlier versions recorded no probe.
+            if not computes_as_released(networks):
+                return frozenset()
+            return earlier_hashes(networks, named, perhaps_named) | hashes
+
         value = hash_job([each.identity.digest for each in self.networks], changed)
-        earlier |= {hash_job(list(map(_earlier_digest, self.networks)), changed)} - {value}
         is_fallback = self.choice is not None and self.choice.is_fallback
-        return JobHash(value, earlier, is_fallback)
+        return JobHash(value, find_earlier, is_fallback, self._probe)
 
-
-def _earlier_digest(descriptor: NetworkDescriptor) -> str:
-    """Return the digest that a network had in 0.2.0."""
-    if type(descriptor.network).__module__ != "vsr.archs.gated_lkvsr":
-        return descriptor.identity.digest
-    # Only here: the import registers networks whose names a user's classes may have.
-    from vsr._legacy.gated_identity import digest_in_0_2
-
-    return digest_in_0_2(descriptor)
+    @functools.cached_property
+    def _probe(self) -> JobProbe | None:
+        return JobProbe.of([each.network for each in self.networks])
 
 
 def leading_spec(specs: Iterable[NetworkSpec]) -> NetworkSpec:

@@ -3,16 +3,18 @@
 Results and segments on users' disks are named by these hashes, so their values must not change.
 """
 
+import functools
 import hashlib
 import itertools
 import json
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
 from torch import nn
 
 from vsr.inference import AnyNetwork
+from vsr.jobs.job_probe import JobProbe, StoredProbe
 from vsr.utils.provenance import short_digest
 from vsr.utils.tensor_bytes import tensor_bytes
 
@@ -40,33 +42,47 @@ class JobHash:
 
     Args:
         value: What is recorded with new results.
-        earlier: The values under which earlier versions of vsr may have recorded the same job.
+        find_earlier: Returns ``earlier``. That takes time, so it is called only if a record has another value.
         is_fallback: The user has not chosen the weights: they are used because the default ones could not be fetched.
+        probe: Detects an edit of vsr's own networks, which does not change the value; None: the job runs none of them.
     """
 
     value: str
-    earlier: frozenset[str] = frozenset()
+    find_earlier: Callable[[], frozenset[str]] = frozenset
     is_fallback: bool = False
+    probe: JobProbe | None = None
 
     @classmethod
     def of(cls, given: "JobHash | str") -> "JobHash":
         return given if isinstance(given, JobHash) else cls(given)
 
+    @functools.cached_property
+    def earlier(self) -> frozenset[str]:
+        """The values under which earlier versions of vsr may have recorded the same job."""
+        return self.find_earlier()
+
     @property
     def is_excerpt(self) -> bool:
         return EXCERPT in self.value
 
-    def matches(self, recorded: str) -> bool:
-        return recorded == self.value or recorded in self.earlier
+    def matches(self, recorded: str, probe: StoredProbe | None = None) -> bool:
+        """Return whether the job that has recorded this value and this probe gives the results of this one."""
+        if recorded != self.value:
+            return recorded in self.earlier
+        return self.probe is None or self.probe.agrees_with(probe)
 
     def has_weights_of(self, recorded: str) -> bool:
         """Return whether a recorded job had the same first network, whatever its options."""
-        return self.matches(recorded) or recorded[:_WEIGHTS_DIGITS] == self.value[:_WEIGHTS_DIGITS]
+        weights = recorded[:_WEIGHTS_DIGITS]
+        return self.value.startswith(weights) or any(value.startswith(weights) for value in self.earlier)
 
     def extended(self, word: object) -> "JobHash":
         """Return the hash of the same job with one more option."""
-        earlier = frozenset(f"{value} {word}" for value in self.earlier)
-        return replace(self, value=f"{self.value} {word}", earlier=earlier)
+
+        def find_earlier() -> frozenset[str]:
+            return frozenset(f"{value} {word}" for value in self.earlier)
+
+        return replace(self, value=f"{self.value} {word}", find_earlier=find_earlier)
 
 
 def hash_job(digests: Sequence[str], changed: Mapping[str, Any]) -> str:

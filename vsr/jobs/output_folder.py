@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from vsr.jobs.job_hash import EXCERPT, JobHash
+from vsr.jobs.job_probe import StoredProbe
 from vsr.jobs.origins import PIPE, FileId, Origin, StoredOrigin, file_id
 from vsr.utils.files import atomic_write, sha256, temporary_beside
 from vsr.utils.provenance import current_sha256
@@ -21,7 +22,7 @@ from vsr.utils.trash import remove
 
 log = logging.getLogger(__name__)
 
-RECORD = ".vsr-results.jsonl"  # in the folder: a line per written file, and one with the file '' for default weights
+RECORD = ".vsr-results.jsonl"  # in the folder: a line per written file; default weights and probes have the file ''
 LATE = 10  # seconds; a file without a digest has been changed if it is this much newer than the record
 
 
@@ -36,6 +37,7 @@ class Entry:
         size: The size of the file, in bytes.
         modified: The time of the last change, in nanoseconds.
         dates: The size and the date of each source.
+        probe: The 'code' of the job's probe, which has a line of its own.
     """
 
     size: int
@@ -44,6 +46,7 @@ class Entry:
     sha256: str | None = None
     origins: list[StoredOrigin] | None = None
     dates: list[list[int]] | None = None
+    probe: str | None = None
 
     @classmethod
     def of_line(cls, line: dict[str, Any]) -> "Entry":
@@ -54,6 +57,7 @@ class Entry:
             sha256=line.get("sha256"),
             origins=line.get("from"),
             dates=line.get("sources"),
+            probe=line.get("probe"),
         )
 
     def line(self, name: str) -> dict[str, Any]:
@@ -64,6 +68,7 @@ class Entry:
             "sha256": self.sha256,
             "made_by": self.job_hash,
             "from": self.origins,
+            "probe": self.probe,
         }
 
     def has_content_of(self, origins: Sequence[Origin]) -> bool:
@@ -129,7 +134,8 @@ class ResultFolder:
         self._inputs = inputs
         self._known: dict[str, list[Entry]] = {}  # by file, newest last
         self._default_weights: dict[str, str] = {}  # by command
-        self._read = 0  # bytes of the record that are in these two
+        self._probes: dict[str | None, StoredProbe] = {}  # by their 'code'
+        self._read = 0  # bytes of the record that are in these three
         self._reading = threading.Lock()
         self._began = time.time()
         self._temporary: dict[Path, list[Path]] = {}  # by folder, as found before the first write there
@@ -145,7 +151,7 @@ class ResultFolder:
         if entry is None:
             return False
         origins = list(map(self.origin, sources))
-        if not self.job_hash.matches(entry.job_hash_for(origins)):
+        if not self.job_hash.matches(entry.job_hash_for(origins), self._probes.get(entry.probe)):
             return False
         has_replaced_its_source = _is_among(self.folder / name, origins)
         return has_replaced_its_source or entry.has_content_of(origins)
@@ -237,8 +243,19 @@ class ResultFolder:
     def _admit(self, name: str, sources: Sequence[Path], status: os.stat_result, digest: str) -> None:
         """Record a file: without a record it is the user's."""
         origins = [self.origin(source).stored() for source in sources]
-        entry = Entry(status.st_size, self.job_hash.value, status.st_mtime_ns, digest, origins)
+        probe = self._record_probe()
+        entry = Entry(status.st_size, self.job_hash.value, status.st_mtime_ns, digest, origins, probe=probe)
         self._append(entry.line(name))
+
+    def _record_probe(self) -> str | None:
+        """Record the job's probe, once for all its files; return its 'code', or None if the job has no probe."""
+        probe = self.job_hash.probe
+        if probe is None:
+            return None
+        self._read_records()
+        if probe.code not in self._probes:
+            self._append({"file": "", "probe": probe.stored()})
+        return probe.code
 
     def _append(self, line: dict[str, Any]) -> None:
         with (self.folder / RECORD).open("a", encoding="utf-8") as file:
@@ -322,6 +339,8 @@ class ResultFolder:
         if line["file"]:
             entry = Entry.of_line(line)
             self._known.setdefault(line["file"], []).append(entry)
+        elif "probe" in line:
+            self._probes[line["probe"]["code"]] = line["probe"]
         else:
             self._default_weights[line["job"]] = line["weights"]
 

@@ -55,7 +55,8 @@ class Segments:
             plan.target.parent, self._job_hash.extended(self._plan_hash), overwrite=True
         )
         self._origin = self._results.origin(plan.source.path)
-        self.work = WorkFolder(folder_beside(plan.target), self._folder_name(self._job_hash.value), self._origin)
+        name = self._folder_name(self._job_hash.value)
+        self.work = WorkFolder(folder_beside(plan.target), name, self._origin, self._job_hash.probe)
         self.folder = self.work.path
         self.features: Path | None = self.folder / "features"
 
@@ -65,16 +66,12 @@ class Segments:
         Args:
             named_by_dates: Also one whose folder is named by the size and date of the source.
         """
-        others = self.work.others()
-        if not others or self._origin.is_pipe:
+        if not self.work.others() or self._origin.is_pipe:
             return
         names = set(map(self._folder_name, self._job_hash.earlier))
         if named_by_dates:
             names.update(map(self._folder_name_by_dates, (self._job_hash.value, *self._job_hash.earlier)))
-        for other in others:
-            if other.name in names:
-                with contextlib.suppress(OSError):  # this job has begun, or another process has taken it
-                    other.rename(self.folder)
+        self.work.take_over(names)
 
     def report_others(self) -> None:
         """Log why the segments of other jobs are not used."""

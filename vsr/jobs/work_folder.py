@@ -5,19 +5,21 @@ import json
 import logging
 import re
 import uuid
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from pathlib import Path
 
 from filelock import FileLock, Timeout
 
+from vsr.jobs.job_probe import JobProbe
 from vsr.jobs.names import lengthened
-from vsr.jobs.origins import Origin
+from vsr.jobs.origins import Origin, short_hash
 from vsr.utils.files import atomic_write
 from vsr.utils.trash import remove_tree
 
 log = logging.getLogger(__name__)
 
 SOURCE = "source.json"  # in the folder of a job: its StoredOrigin
+NETWORKS = "networks.json"  # in the folder of a job: its StoredProbe
 PROBE = 0.5  # seconds for which a lock must be held by a running job; others only hold it to test it
 _OF_A_JOB = re.compile(r"[0-9a-f]{16}")
 
@@ -41,12 +43,23 @@ class WorkFolder:
         root: Has a folder for each job. Other files in it are the user's.
         identity: 16 hexadecimal digits that identify the source, the weights and the options.
         origin: The source, if it is known.
+        probe: That of the job's hash. After an edit that changes the output, the job gets another folder.
     """
 
-    def __init__(self, root: Path, identity: str, origin: Origin | None) -> None:
+    def __init__(self, root: Path, identity: str, origin: Origin | None, probe: JobProbe | None = None) -> None:
         self.root = root
-        self.path = root / identity
         self._origin = origin
+        self._probe = probe
+        self.path = root / identity
+        while self._is_of_other_code():
+            self.path = root / short_hash(self.path.name)
+
+    def take_over(self, names: Collection[str]) -> None:
+        """Continue a stopped job whose folder has one of these names, as an earlier version gave them."""
+        for other in self.others():
+            if other.name in names:
+                with contextlib.suppress(OSError):  # this job has begun, or another process has taken it
+                    other.rename(self.path)
 
     @contextlib.contextmanager
     def running(self, result: Path) -> Iterator[None]:
@@ -54,7 +67,7 @@ class WorkFolder:
         if self.root.is_file():
             raise ValueError(f"{self.root}: expected a folder for unfinished work, got a file. Move it away.")
         with self._locked():
-            if any(map(_is_running, self.others())):
+            if any(map(_is_running, self.others())) or self._is_of_other_code():
                 raise ValueError(
                     f"{result}: expected no other job for it, got a running one with other weights, options or input. "
                     "Wait for it, or choose another output."
@@ -62,6 +75,9 @@ class WorkFolder:
             if self._origin and not (self.path / SOURCE).exists():
                 with contextlib.suppress(FileNotFoundError), atomic_write(self.path / SOURCE, "w") as file:
                     json.dump(self._origin.stored(), file)
+            if self._probe and not (self.path / NETWORKS).exists():
+                with contextlib.suppress(FileNotFoundError), atomic_write(self.path / NETWORKS, "w") as file:
+                    json.dump(self._probe.stored(), file)
             yield
 
     def others(self) -> list[Path]:
@@ -96,6 +112,18 @@ class WorkFolder:
             for lock in self.root.glob(f"{'[0-9]' * 8}.lock"):  # earlier versions kept those of frames there
                 lock.unlink()
             self.root.rmdir()
+
+    def _is_of_other_code(self) -> bool:
+        """Return whether the work in the folder was done by networks that computed something else."""
+        if self._probe is None:
+            return False
+        try:
+            stored = json.loads((self.path / NETWORKS).read_bytes())
+        except OSError:  # no job has begun there
+            return False
+        except ValueError:
+            return True
+        return not self._probe.agrees_with(stored)
 
     def _locked(self) -> contextlib.AbstractContextManager[object]:
         lock = FileLock(self.path / f"running-{uuid.uuid4().hex}.lock")
