@@ -138,8 +138,9 @@ def _report(error: BaseException) -> int:
         )
         log.debug("the traceback of it", exc_info=error)
         dist.wait_for_root_cause()
-        # It was on another machine, or torchrun would have ended this one by now.
-        dist.report_to_launcher(f"another process has ended, or does not answer within dist.timeout: {_plain(error)}")
+        if not dist.sigterm_received:  # it was on another machine, or torchrun would have ended this one by now
+            cause = "another process has ended, or does not answer within dist.timeout"
+            dist.report_to_launcher(f"{cause}: {_plain(error)}")
         return 1
     dist.report_to_launcher(_plain(error))
     if isinstance(error, failures.MachineLeftError):
