@@ -20,6 +20,18 @@ def test_a_network_is_described_at_the_size_asked_for(capsys: pytest.CaptureFixt
     assert "MiB in addition to weights" in lines["peak"]
 
 
+def test_nafssr_is_also_counted_as_its_authors_count(capsys: pytest.CaptureFixture[str]) -> None:
+    assert info.main(["-opt", "train/NAFSSR/nafssr_t_x4", "--size", "180", "320"]) == 0
+    out = capsys.readouterr().out
+    assert "multiply-adds  98.9" in out
+    assert "authors' code  84.819 G" in out  # PyTorch's FlopCounterMode on the authors' network, halved
+
+
+def test_a_network_without_attention_between_views_has_one_count(capsys: pytest.CaptureFixture[str]) -> None:
+    assert info.main(["NAFNetSR", "--size", "16", "16"]) == 0
+    assert "authors' code" not in capsys.readouterr().out
+
+
 def test_the_network_of_an_option_file_is_described(capsys: pytest.CaptureFixture[str]) -> None:
     assert info.main(["-opt", str(ROOT / "options/demo/edvr_bunny_x4.yml"), "--size", "16", "16"]) == 0
     out = capsys.readouterr().out

@@ -233,13 +233,24 @@ def _describe_costs(network: nn.Module, cost: Complexity) -> dict[str, str]:
         "output": str(cost.output),
         "parameters": _describe_parameters(network),
         "multiply-adds": f"{cost.macs / 1e9:.3f} G ({parts})",
-        "activations": f"{cost.activations / 1e6:.2f} M",
     }
+    if repeated := _repeated_macs(network, cost):
+        lines["authors' code"] = (
+            f"{(cost.macs - repeated) / 1e9:.3f} G multiply-adds, to compare with papers. It stores the scores of the "
+            "attention, which vsr computes twice"
+        )
+    lines["activations"] = f"{cost.activations / 1e6:.2f} M"
     if cost.frames > 1:
         lines["a frame"] = f"{cost.macs / cost.frames / 1e9:.3f} G multiply-adds"
     if cost.memory is not None:
         lines["peak memory"] = f"{cost.memory / 2**20:.1f} MiB in addition to weights and input, float32, CPU"
     return lines
+
+
+def _repeated_macs(network: nn.Module, cost: Complexity) -> int:
+    """Return the multiply-adds that the network states to spend beyond its authors' code."""
+    count = getattr(network, "repeated_macs", None)
+    return count(*cost.inputs[0][-2:]) if count else 0
 
 
 def main(arguments: Sequence[str] | None = None) -> int:

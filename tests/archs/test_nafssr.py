@@ -186,13 +186,12 @@ class Doubled(nn.Module):
         return 2 * x
 
 
-def test_a_block_is_dropped_for_whole_samples_and_strengthened_otherwise() -> None:
+def test_a_block_is_dropped_for_a_whole_batch_and_strengthened_otherwise() -> None:
     torch.manual_seed(0)
-    drop, x = StochasticDepth(Doubled(), drop_rate=0.25, views=2), torch.ones(2000, 1, 2, 2)
-    out = drop(x)  # x, or x + x / 0.75
-    values = out[:, 0, 0, 0]
-    assert torch.equal(out, values.view(-1, 1, 1, 1).expand_as(out))
-    assert torch.equal(values[:1000], values[1000:])  # both views of a sample alike
+    drop, x = StochasticDepth(Doubled(), drop_rate=0.25), torch.ones(8, 1, 2, 2)
+    out = torch.stack([drop(x) for _ in range(1000)])  # x, or x + x / 0.75
+    values = out[:, 0, 0, 0, 0]
+    assert torch.equal(out, values.view(-1, 1, 1, 1, 1).expand_as(out))  # as in NAFSSR_arch.py of NAFNet
     kept = values > 1
     torch.testing.assert_close(values[kept], torch.full_like(values[kept], 1 + 1 / 0.75))
     assert torch.equal(values[~kept], torch.ones_like(values[~kept]))

@@ -1,5 +1,6 @@
 """train.fit_batch: the recipe's samples and gradient on any processes and memory."""
 
+import functools
 import logging
 import re
 
@@ -8,6 +9,7 @@ import torch
 from kit import assert_same_run, history, run
 from tiny_networks import WindowNet
 
+from vsr.archs.nafssr import StochasticDepth
 from vsr.config import load_options
 from vsr.engine.planning.batch_fitting import batch_candidates
 from vsr.engine.planning.size_schedule import phases_of
@@ -117,6 +119,22 @@ def test_mixup_is_named_only_if_the_batch_differs(tiny, memory, caplog):
         memory.most = 2
         train(load_options(tiny, mixup), fresh=True)
     assert "batches of 2 instead of 4 change Mixup" in caplog.text
+
+
+@pytest.mark.parametrize("rate", [0, 0.1])
+def test_a_drop_path_that_is_drawn_once_a_batch_depends_on_its_size(rate, tiny, memory, caplog, monkeypatch):
+    init = WindowNet.__init__
+
+    @functools.wraps(init)
+    def with_drop_path(network, **arguments):
+        init(network, **arguments)
+        network.drop = StochasticDepth(torch.nn.Identity(), drop_rate=rate)
+
+    monkeypatch.setattr(WindowNet, "__init__", with_drop_path)
+    memory.most = 2
+    with caplog.at_level(logging.WARNING):
+        train(load_options(tiny, [*FIT, "train.total_iter=1", "datasets.val=null"]))
+    assert ("batches of 2 instead of 4 change the drop path of network_g" in caplog.text) == (rate > 0)
 
 
 def test_a_sample_that_does_not_fit_gets_other_advice(tiny, memory):

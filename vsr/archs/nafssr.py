@@ -63,7 +63,8 @@ class SCAM(nn.Module):
                 self.r_proj2(right),
             )
         )
-        # scaled by c ** -0.5, the default of torch
+        # The scores are scaled by c ** -0.5, the default of torch. Those of one view are the other's, transposed: the
+        # official code computes them once and stores them, and here each view computes them again.
         found_left = F.scaled_dot_product_attention(query_left, query_right, value_right).permute(0, 3, 1, 2)
         found_right = F.scaled_dot_product_attention(query_right, query_left, value_left).permute(0, 3, 1, 2)
         return left + found_left * self.beta, right + found_right * self.gamma
@@ -95,25 +96,27 @@ class NAFBlockSR(nn.Module):
 class StochasticDepth(nn.Module):
     """Randomly drop a residual block in training, and scale up its output otherwise.
 
-    Stochastic depth (Huang et al., ECCV 2016), drawn for each sample, once for both views. (The official code
-    draws once per batch, so that whole blocks get no gradient.)
+    Stochastic depth (Huang et al., ECCV 2016), drawn once for the whole batch, as in the official code. A dropped block
+    still runs: its parameters then get a gradient of 0, as they do there, and the host never waits for the draw.
 
     Args:
         module: The block.
         drop_rate: Probability of dropping it.
-        views: n.
+        views: Not needed; earlier versions took n.
     """
 
-    def __init__(self, module: nn.Module, *, drop_rate: float, views: int) -> None:
+    def __init__(self, module: nn.Module, *, drop_rate: float, views: int | None = None) -> None:
         super().__init__()
-        self.module, self.drop_rate, self.views = module, drop_rate, views
+        self.module = module
+        self.drop_rate = drop_rate
 
     def forward(self, x: Tensor) -> Tensor:
         out: Tensor = self.module(x)
         if not self.training or self.drop_rate == 0:
             return out
-        kept = torch.rand(len(x) // self.views, 1, 1, 1, device=x.device) >= self.drop_rate
-        return x + (out - x) * (kept / (1 - self.drop_rate)).to(x.dtype).repeat(self.views, 1, 1, 1)
+        is_kept = torch.rand((), device=x.device) >= self.drop_rate
+        factor = is_kept / (1 - self.drop_rate)
+        return x + (out - x) * factor.to(x.dtype)
 
 
 @NETWORKS.register
@@ -125,7 +128,7 @@ class NAFNetSR(Network):
         width: Feature channels (c).
         num_blks: Blocks.
         img_channel: Channels of a view.
-        drop_path_rate: Stochastic depth: probability of skipping a block in a training step, see ``StochasticDepth``.
+        drop_path_rate: Stochastic depth: probability of skipping a block for a whole batch in training.
         drop_out_rate: Dropout probability of the blocks' branches.
         fusion_from, fusion_to: First and last block, from 0, after which the views exchange features; -1: none.
         dual: The input has two views, left and right, on its channels.
@@ -179,7 +182,6 @@ class NAFNetSR(Network):
                         drop_out_rate=drop_out_rate,
                     ),
                     drop_rate=drop_path_rate,
-                    views=self.views,
                 )
                 for fusion in fused
             )
@@ -200,6 +202,11 @@ class NAFNetSR(Network):
         detail = self.up(self.body(self.intro(views)))
         base = F.interpolate(x, scale_factor=self.scale, mode="bilinear", align_corners=False)
         return torch.cat(detail.chunk(self.views), 1) + base
+
+    def repeated_macs(self, height: int, width: int) -> int:
+        """Return the multiply-adds for one pair of this size that the official code saves; see ``SCAM.exchange``."""
+        channels = [fusion.beta.numel() for fusion in self.modules() if type(fusion) is SCAM]
+        return height * width * width * sum(channels)
 
 
 @NETWORKS.register

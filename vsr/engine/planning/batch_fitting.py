@@ -11,6 +11,7 @@ import torch
 from torch import Tensor
 from torch.nn.modules.batchnorm import _BatchNorm
 
+from vsr.archs.nafssr import StochasticDepth
 from vsr.engine.guards.memory import memory_advice, trial_step
 from vsr.engine.planning.size_schedule import Phase
 from vsr.engine.steps import StepBatches
@@ -265,6 +266,8 @@ def _parts_that_see_the_batch(model: RestorationModel) -> list[str]:
         for name, network in model.trained_networks().items()
         if any(isinstance(module, _BatchNorm) for module in network.modules())
     ]
+    if any(isinstance(module, StochasticDepth) and module.drop_rate for module in model.network_g.modules()):
+        parts.append("the drop path of network_g, which is drawn once a batch")
     parts += [type(augment).__name__ for augment in model.batch_augments if augment.mixes]
     if model.options.training.relativistic:
         parts.append("the relativistic GAN loss")
