@@ -42,17 +42,23 @@ def generate_frame_indices(index: int, total: int, num_frame: int, padding: str 
     shortest_clip(num_frame, padding)
     if not 0 <= index < total:
         raise ValueError(f"index: expected 0 to {total - 1}, the frames of the clip, got {index}.")
-    half, last = num_frame // 2, total - 1
+    half = num_frame // 2
+    last = total - 1
     indices = []
     for i in range(index - half, index + half + 1):
-        before = {"replicate": 0, "reflection": -i, "reflection_circle": index + half - i, "circle": num_frame + i}
-        after = {
-            "replicate": last,
-            "reflection": 2 * last - i,
-            "reflection_circle": index - half - (i - last),
-            "circle": i - num_frame,
-        }
-        indices.append(before[padding] if i < 0 else after[padding] if i > last else i)
+        if i < 0:
+            before = {"replicate": 0, "reflection": -i, "reflection_circle": index + half - i, "circle": num_frame + i}
+            indices.append(before[padding])
+        elif i > last:
+            after = {
+                "replicate": last,
+                "reflection": 2 * last - i,
+                "reflection_circle": index - half - (i - last),
+                "circle": i - num_frame,
+            }
+            indices.append(after[padding])
+        else:
+            indices.append(i)
     if min(indices) < 0 or max(indices) > last:
         raise ValueError(
             f"padding: expected a clip long enough for windows of num_frame {num_frame} with {padding!r}, "
