@@ -14,7 +14,7 @@ from typing import Any
 import vsr.registry
 from vsr.config import annotations
 from vsr.config.annotations import MismatchError
-from vsr.config.dialects.hints import advice
+from vsr.config.dialects.hints import advice, advice_on_noise
 from vsr.config.dump import to_data
 from vsr.config.fields import rest_of
 from vsr.config.reader import Mark, Node, one, plain, show
@@ -177,7 +177,8 @@ class Checker:
             return Component(type=name, args=args)
         if name not in table.names():
             if not self._missing:  # its module may register the name
-                hint = self._unregistered(table_name, name) or suggest(name, table.names()) + self.how_to_load()
+                hint = self._unregistered(table_name, name) or advice_on_noise(node)
+                hint = hint or suggest(name, table.names()) + self.how_to_load()
                 self.add(node.where("type"), f"expected the name of {one(table.kind)}, got {show(name)}.{hint}")
             return INVALID
         entry = self.entry(table, name, node.where("type"))

@@ -13,6 +13,7 @@ from vsr.config.dialects.basicsr import MODEL_TYPES, refuse_absent, translate
 from vsr.config.dialects.dependent import move_down
 from vsr.config.dialects.edvr_2019 import gpus_of_2019
 from vsr.config.dialects.fmanet_cfg import CFG_ADVICE, is_cfg
+from vsr.config.doubtful import warn_of_doubtful
 from vsr.config.dump import to_data
 from vsr.config.from_python import Overrides, override_texts, read_dict
 from vsr.config.missing_sets import requiring_named_roots, without_missing_sets
@@ -77,6 +78,7 @@ def read_options(
         problems[-1] += CFG_ADVICE
     if problems:
         raise OptionError(problems) from checker.cause
+    warn_of_doubtful(root)
     options = requiring_named_roots(find_demo_data(options), texts)
     return in_own_folder(options, root), root
 

@@ -7,6 +7,7 @@ from typing import Any
 
 from vsr.config.dump import to_data
 from vsr.config.schema import ArrayOptions, Component, DatasetOptions, Options
+from vsr.data.degradations.building import warn_of_doubtful_stages
 from vsr.data.files.reading import reading_as
 from vsr.data.fingerprint import compared
 from vsr.data.grey import GreyDataset, with_grey_noise
@@ -50,6 +51,7 @@ def build_dataset(
         ValueError, FileNotFoundError: The data set's constructor has failed. The message names the section.
     """
     if isinstance(options, Mapping):
+        warn_of_doubtful_stages(options.get("degradations") or (), color)
         try:
             options = _section_of(options)
         except ValueError as error:

@@ -17,6 +17,7 @@ from vsr.data.files.affixes import Affixes, find_affixes
 from vsr.data.files.folders import walk
 from vsr.inference import NetworkDescriptor
 from vsr.interfaces import name_of
+from vsr.jobs.extra_levels import check_level, levels_of
 from vsr.jobs.extra_values import ExtraValues
 from vsr.jobs.feed import Extra, ExtraFrames, Feed, Trial, of_pair
 from vsr.jobs.names import absolute
@@ -82,17 +83,26 @@ class ExtraFolder:
 class ExtraInputs:
     """The extra inputs that a user has given, by name: numbers, files and folders.
 
+    Args:
+        weights: Those of the first network, if the caller has named them.
+
     Raises:
         FileNotFoundError, ValueError: One does not exist or no network takes it, or a required one is missing.
     """
 
-    def __init__(self, given: Mapping[str, object], networks: Sequence[NetworkDescriptor]) -> None:
+    def __init__(
+        self, given: Mapping[str, object], networks: Sequence[NetworkDescriptor], weights: str | Path | None = None
+    ) -> None:
         self._networks = networks
+        self._levels = levels_of(networks[0].network, weights)
+        for further in networks[1:]:
+            self._levels |= levels_of(further.network)
         _check_names(given, networks)
         self.numbers: dict[str, float] = {}
         self.paths: dict[str, Path] = {}
         for name, value in given.items():
             if (number := _as_number(name, value)) is not None:
+                check_level(name, number, self._levels)
                 self.numbers[name] = number
             else:
                 self.paths[name] = _as_path(name, value)
@@ -136,6 +146,8 @@ class ExtraInputs:
         """Return the extra inputs of frames of this size, whose first one has the entry ``first`` of the values."""
         extras: dict[str, Extra] = {}
         for name, of_name in values.items():
+            if name in self._levels:
+                check_level(name, next(of_name.stored(first, first + 1)), self._levels)
             of_clips = any(net.spec.temporal != "image" for net in self._networks if name in net.spec.extra_inputs)
             extras[name] = of_name.for_frames(size, self._factors(name), first=first, of_clips=of_clips)
         return extras

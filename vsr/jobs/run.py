@@ -16,6 +16,7 @@ from vsr.inference import AnyNetwork, Precision, Settings, Tiling
 from vsr.inference import restore as restore_frames
 from vsr.interfaces import Array
 from vsr.jobs.clip_files import restore_source
+from vsr.jobs.extra_levels import check_level, levels_of
 from vsr.jobs.extras import Extras
 from vsr.jobs.file_values import OF_ARRAYS, with_file_values
 from vsr.jobs.inputs import COMPARED, Found, Inputs
@@ -107,12 +108,18 @@ def restore(
             or an option is invalid.
     """
     loaded = _load_if_name(network, device)
+    weights = None
+    if loaded is not network:
+        weights = network if isinstance(network, str) else Path(cast(Path, network))
     if not isinstance(frames, str | Path):
         if output is not None:
             raise ValueError(f"output: expected none for frames in memory, got {output}. Name the input's file, too.")
         of_arrays = {name: more.pop(name) for name in OF_ARRAYS if name in more and name not in extra_inputs_of(loaded)}
         options = FileOptions(**of_arrays)
         options.warn_of_other_ranges([loaded])
+        levels = levels_of(loaded, weights) if more else {}
+        for name, value in more.items():
+            check_level(name, value, levels)
         if predicts(loaded):
             if tile or tiling or self_ensemble:
                 raise ValueError(
@@ -140,8 +147,8 @@ def restore(
     then = more.pop("then", ())
     if not isinstance(then, list | tuple):
         then = [then]
-    if loaded is not network:
-        more["weights"] = network if isinstance(network, str) else Path(cast(Path, network))
+    if weights is not None:
+        more["weights"] = weights
     job = RestoreJob.of(loaded, settings, then=[_load_if_name(further, device) for further in then], **more)
     return run_job(job, Inputs([frames], output))
 

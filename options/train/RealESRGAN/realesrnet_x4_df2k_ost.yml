@@ -38,7 +38,7 @@ datasets:
     name: Set14
     type: PairedImageDataset
     dataroot_gt: datasets/Set14/GTmod12
-    degradations: [{type: RandomBlur}, {type: Resize}, {type: Noise, noise_range: [1, 15]}, {type: JPEG}]
+    degradations: [{type: RandomBlur}, {type: Resize}, {type: Noise, gaussian_noise_prob: 0.5, noise_range: [1, 15]}, {type: JPEG}]
 
 network_g:
   type: RRDBNet

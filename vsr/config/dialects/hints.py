@@ -6,6 +6,27 @@ from typing import Any
 _FLOAT16 = ("use_fp16", "fp16", "use_half")
 _AMP = ("use_amp", "amp", "mixed_precision", *_FLOAT16)
 _BFLOAT16 = ("amp_bf16", "bfloat16", "bf16", "use_bf16")
+_SIGMA = ("sigma", "sigma_range", "sigma_test", "noise_level", "noise_sigma", "noise_std")
+_SIGMA_OF_A_STAGE = (*_SIGMA, "std", "level")
+_GAUSSIAN_NOISE = ("GaussianNoise", "GaussNoise", "RandomGaussianNoise", "AWGN")  # types of other programs
+
+
+def gaussian_noise(sigma: Any) -> str:
+    """Return the degradation for plain Gaussian noise of this standard deviation or this range, as YAML."""
+    ends = list(sigma) if isinstance(sigma, list | tuple) else [sigma, sigma]
+    if len(ends) != 2 or not all(isinstance(end, int | float) for end in ends):
+        ends = [25, 25]
+    if max(ends) < 1:  # as a share of white
+        ends = [255 * end for end in ends]
+    return f"{{type: Noise, gaussian_noise_prob: 1, gray_noise_prob: 0, noise_range: [{ends[0]:g}, {ends[1]:g}]}}"
+
+
+def advice_on_noise(stage: Mapping[str, Any]) -> str:
+    """Return how to write a degradation that is a wrong guess at Gaussian noise, after a space; '' for any other."""
+    sigma = next((stage[key] for key in _SIGMA_OF_A_STAGE if key in stage), None)
+    if stage.get("type") in _GAUSSIAN_NOISE or (stage.get("type") == "Noise" and sigma is not None):
+        return f" Plain Gaussian noise is {gaussian_noise(sigma)}, on a scale of 0 to 255."
+    return ""
 
 
 def _of_lq(value: Any, scale: int) -> str:
@@ -63,7 +84,7 @@ _OF_SETS: dict[str, Callable[[Any, int], str]] = {
     **dict.fromkeys(("rotate", "rot"), _as("use_rot")),
     **dict.fromkeys(("shuffle", "dataloader_shuffle"), _text("no option: training sets are always shuffled")),
     "n_channels": _text("color: gray, at the top of the file, for one channel"),
-    **dict.fromkeys(("sigma", "sigma_range", "noise_level"), _text("degradations: [{type: Noise ...}]")),
+    **dict.fromkeys(_SIGMA, lambda value, _: f"degradations: [{gaussian_noise(value)}], on a scale of 0 to 255"),
     **dict.fromkeys(
         ("gt_sizes", "mini_batch_sizes", "iters"), _text("one gt_size and batch_size_per_gpu for all steps")
     ),
@@ -124,6 +145,8 @@ def advice(path: str, value: Any, scale: Any, beside: Mapping[str, Any] | None =
     ``beside`` is the section that holds the key.
     """
     section, key = path.partition(".")[0], path.rpartition(".")[2]
+    if ".degradations" in path.rpartition(".")[0] and key in _SIGMA_OF_A_STAGE:  # a blur has a sigma, too
+        return advice_on_noise(beside or {})
     if key in (*_AMP, *_BFLOAT16) and not section.startswith("network"):
         return f" In vsr it is {_precision(beside or {key: value})}."
     found = None if section.startswith("network") else _OF_RUNS.get(path, _OF_RUNS.get(key))

@@ -18,6 +18,7 @@ from vsr.data.batch_augment import BatchAugment, check_same_channels
 from vsr.data.checks import check_prob
 from vsr.data.degradations.base import Rng, Size, Stage
 from vsr.data.degradations.blur import USM, BlurDown, GaussianBlur, RandomBlur, SincFilter
+from vsr.data.degradations.building import build_stage
 from vsr.data.degradations.filters import luminance_weights
 from vsr.data.degradations.kernels import BlockBlur, Shape, kernel_of, padded
 from vsr.data.degradations.stages import (
@@ -33,7 +34,7 @@ from vsr.data.degradations.stages import (
 )
 from vsr.data.files.reading import current_reading
 from vsr.data.grey import luma as luma_of
-from vsr.registry import BATCH_AUGMENTS, DEGRADATIONS
+from vsr.registry import BATCH_AUGMENTS
 from vsr.utils.devices import uploaded
 from vsr.utils.resize import taps
 
@@ -56,7 +57,7 @@ class Degrade(BatchAugment):
     """
 
     def __init__(self, *, stages: Sequence[Mapping[str, Any]], prob: float = 1.0) -> None:
-        self.stages: list[Stage] = [DEGRADATIONS.build(stage) for stage in stages]
+        self.stages: list[Stage] = [build_stage(stage) for stage in stages]
         for stage in ungrouped(self.stages):
             if isinstance(stage, RandomResize) and stage.drift:
                 raise ValueError("stages: expected RandomResize with drift: 0, as a batch has one size. Remove drift.")

@@ -19,9 +19,9 @@ from torch import Tensor
 from vsr.data.augment import Planes, Region
 from vsr.data.degradations.base import Image, Rng, Size, Stage
 from vsr.data.degradations.blur import USM, FrameAverage
+from vsr.data.degradations.building import build_stage
 from vsr.data.degradations.filters import resized
 from vsr.data.degradations.stages import SEED_IN_TRAINING, Shuffle, check_colours, extra_names
-from vsr.registry import DEGRADATIONS
 
 Root = TypeVar("Root", str | None, str | list[str] | None)
 Frame = TypeVar("Frame", bound=Hashable)  # whatever names a frame for the function that reads it
@@ -74,7 +74,7 @@ class Degradations:
         self.stages: list[Stage] = []
         for number, option in enumerate(options):
             try:
-                self.stages.append(DEGRADATIONS.build(option))
+                self.stages.append(build_stage(option))
             except ValueError as error:
                 raise ValueError(f"degradations[{number}]: {error}") from error
         # These two kinds of degradations process the frames as they are read, before all others.

@@ -8,6 +8,7 @@ import numpy as np
 from vsr.data.checks import check_extra_name, check_prob, check_range, check_shares
 from vsr.data.degradations.base import DriftingStage, Image, Rng, Size, Stage
 from vsr.data.degradations.blur import USM, FrameAverage
+from vsr.data.degradations.building import build_stage
 from vsr.data.degradations.filters import CV2_MODES, jpeg, poisson_noise, resized
 from vsr.data.files.reading import require_rgb
 from vsr.registry import DEGRADATIONS
@@ -252,7 +253,7 @@ class Shuffle(Stage):
     def __init__(self, *, groups: Sequence[Sequence[Mapping[str, Any]]], prob: float = 1.0, vary: bool = False) -> None:
         if len(groups) < 2 or not all(groups):
             raise ValueError(f"groups: expected two lists of degradations or more, got {len(groups)}.")
-        self.groups: list[list[Stage]] = [[DEGRADATIONS.build(stage) for stage in group] for group in groups]
+        self.groups: list[list[Stage]] = [[build_stage(stage) for stage in group] for group in groups]
         stages = [stage for group in self.groups for stage in group]
         self.of_clip = any(stage.of_clip for stage in stages)
         self.of_lines = any(stage.of_lines for stage in stages)

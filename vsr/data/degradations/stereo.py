@@ -1,6 +1,7 @@
 """Make the LQ of stereo pairs: both views are degraded alike, but each has its own noise."""
 
 import copy
+import logging
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
@@ -8,6 +9,8 @@ from vsr.data.augment import Planes, Region
 from vsr.data.degradations.base import Rng, Size
 from vsr.data.degradations.pipeline import Degradations, Degraded, build_degradations
 from vsr.data.files.pairs import Pair
+
+log = logging.getLogger(__name__)
 
 ReadGt = Callable[[Pair, Region | None], Planes]  # the GT of a view, within a region that is given in LQ pixels
 DegradedViews = tuple[list[Degraded], list[Planes]]  # LQ and GT, of the left and the right view
@@ -21,6 +24,8 @@ class StereoDegradations(Degradations):
         if self.neighbours:
             raise ValueError("degradations: expected degradations of single images, got FrameAverage. Remove it.")
         for stage in self.stages:
+            if stage.vary:
+                log.info("degradations: ignored vary of %s, as both views get the same values", type(stage).__name__)
             stage.vary = False
 
     def crop_views(self, read: ReadGt, pair: Sequence[Pair], regions: Sequence[Region], rng: Rng) -> DegradedViews:

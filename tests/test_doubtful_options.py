@@ -1,0 +1,83 @@
+"""Numbers in the wrong unit, and defaults that dilute what a file states."""
+
+import logging
+
+import numpy as np
+import pytest
+import torch
+import yaml
+from kit import ROOT
+
+import vsr
+from vsr.config.doubtful import warn_of_doubtful
+from vsr.config.reader import read_file
+from vsr.data import degrade
+from vsr.jobs.extra_levels import levels_of
+
+PLAIN = "{type: Noise, gaussian_noise_prob: 1, gray_noise_prob: 0, noise_range: [15, 15]}"
+
+
+@pytest.fixture
+def log(caplog, monkeypatch):
+    monkeypatch.setattr(logging.getLogger("vsr"), "propagate", True)
+    caplog.set_level(logging.WARNING, "vsr")
+    return caplog
+
+
+@pytest.mark.parametrize(
+    ("stage", "warning"),
+    [
+        ("{type: Noise, noise_range: [15, 15]}", f"no effect. For plain Gaussian noise write {PLAIN}"),
+        ("{type: Noise, poisson_scale_range: [1, 2]}", "half of the samples get Gaussian noise"),
+        ("{type: Noise, gaussian_noise_prob: 1}", "40% of the samples get grey noise"),
+        (PLAIN.replace("15", "0.2"), "so 0.2 is tiny. Did you mean 51?"),
+        ("{type: VideoCompression, bitrate: [500, 2000]}", "is in bits per second"),
+        ("{type: Shuffle, groups: [[{type: JPEG}], [{type: Noise, noise_range: [5, 9]}]]}", "Poisson noise"),
+        ("{type: Noise}", ""),
+        ("{type: Noise, gaussian_noise_prob: 0.5, noise_range: [15, 15]}", ""),
+        (PLAIN, ""),
+    ],
+)
+def test_doubtful_degradations_get_a_warning(tiny, log, stage, warning):
+    vsr.load_options(tiny, [f"datasets.train.degradations=[{stage}]"])
+    assert warning in log.text
+    assert len(log.records) == bool(warning)
+
+
+def test_a_momentum_as_ema_decay_gets_a_warning(tiny, log):
+    vsr.load_options(tiny, {"train.ema_decay": 0.001})
+    assert "If it is a momentum, write 0.999" in log.text
+
+
+def test_no_recipe_gets_a_warning(log):
+    for file in (ROOT / "options").rglob("*.yml"):
+        if "Noise" in file.read_text(encoding="utf-8"):
+            warn_of_doubtful(read_file(file))
+    assert not log.text
+
+
+@pytest.mark.parametrize("stage", ["{type: Noise, sigma: 15}", "{type: GaussianNoise, std: 15}"])
+def test_sigma_leads_to_plain_gaussian_noise(tiny, stage):
+    with pytest.raises(ValueError, match="Plain Gaussian noise") as in_file:
+        vsr.load_options(tiny, [f"datasets.train.degradations=[{stage}]"])
+    grey = torch.full((3, 96, 96), 0.5)
+    with pytest.raises(ValueError, match="Plain Gaussian noise") as in_python:
+        degrade(grey, [yaml.safe_load(stage)], scale=1)
+    assert PLAIN in str(in_file.value)
+    assert PLAIN in str(in_python.value)
+    noise = 255 * (degrade(grey, [yaml.safe_load(PLAIN)], scale=1, seed=0)["lq"] - grey)
+    assert (noise[0] - noise[1]).std() == pytest.approx(15 * 2**0.5, rel=0.05)
+
+
+@pytest.mark.parametrize("level", [30, torch.tensor([30.0]), np.full((5, 1, 8, 8), 30.0)])
+def test_a_noise_level_of_30_is_refused(level):
+    network = vsr.build_network({"type": "FastDVDnet", "num_feat": 4})
+    with pytest.raises(ValueError, match=r"noise_map: expected a value from 0 to 1.*give 0.1176"):
+        vsr.restore(network, torch.rand(5, 3, 8, 8), noise_map=level)
+
+
+def test_a_run_shows_which_inputs_are_levels(tmp_path):
+    stages = [{"type": "Noise", "gaussian_noise_prob": 1, "extra": "sigma"}, {"type": "GaussianBlur", "extra": "blur"}]
+    (tmp_path / "options.yml").write_text(yaml.safe_dump({"datasets": {"train": {"degradations": stages}}}))
+    assert list(levels_of(torch.nn.Identity(), tmp_path)) == ["sigma"]
+    assert not levels_of(torch.nn.Identity())

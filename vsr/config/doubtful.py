@@ -1,0 +1,98 @@
+"""Warn of valid options that hardly anybody means: a number in another unit, or a default that dilutes a value."""
+
+import logging
+from collections.abc import Iterator, Mapping
+from typing import Any, NamedTuple
+
+from vsr.config.dialects.hints import gaussian_noise
+from vsr.config.reader import Mark, Node
+
+log = logging.getLogger(__name__)
+
+LEAST_EMA_DECAY = 0.1  # OpenMMLab's momentum is 1 - decay
+
+
+class Unit(NamedTuple):
+    """The unit of an argument. A value between 0 and ``least`` is probably in a unit ``factor`` times as large."""
+
+    words: str
+    least: float
+    factor: float
+
+
+_LEVELS = Unit("levels from 0 to 255", least=1, factor=255)
+_UNITS = {  # by the type and the argument
+    ("Noise", "noise_range"): _LEVELS,
+    ("AnalogTape", "noise"): _LEVELS,
+    ("FastDVDnet", "default_noise"): _LEVELS,
+    ("USM", "threshold"): _LEVELS,
+    ("SharpenGT", "threshold"): _LEVELS,
+    ("VideoCompression", "bitrate"): Unit("bits per second", least=10_000, factor=1000),
+}
+
+
+def warn_of_doubtful(root: Node) -> None:
+    """Warn of such options in a file, before its defaults are filled in."""
+    for mark, component in _components(root, root.mark):
+        for doubt in doubts_about(component, color=str(root.get("color", "rgb"))):
+            log.warning("%s: %s", mark, doubt)
+    train = root.get("train")
+    decay = train.get("ema_decay") if isinstance(train, Node) else None
+    if isinstance(train, Node) and isinstance(decay, float) and 0 < decay < LEAST_EMA_DECAY:
+        log.warning(
+            "%s: %g averages almost nothing: it is the share that the average keeps in a step. If it is a momentum, "
+            "write %g", train.where("ema_decay"), decay, 1 - decay,
+        )  # fmt: skip
+
+
+def doubts_about(component: Mapping[str, Any], color: str = "rgb") -> Iterator[str]:
+    """Yield the warnings for ``{"type": ..., **arguments}``, which holds only what the user has written."""
+    kind = component.get("type")
+    if kind == "Noise":
+        yield from _of_noise(component, color)
+    for name, value in component.items():
+        unit = _UNITS.get((str(kind), name))
+        largest = _largest(value)
+        is_faint_on_purpose = unit is _LEVELS and color == "bands"  # such data have more than 8 bits
+        if unit and 0 < largest < unit.least and not is_faint_on_purpose:
+            meant = largest * unit.factor
+            yield f"{name} of {kind} is in {unit.words}, so {largest:g} is tiny. Did you mean {meant:.10g}?"
+
+
+def _of_noise(noise: Mapping[str, Any], color: str) -> Iterator[str]:
+    """Yield where Real-ESRGAN's defaults mix other noise into the stated one."""
+    has_sigma = "noise_range" in noise
+    has_factor = "poisson_scale_range" in noise
+    if "gaussian_noise_prob" not in noise and has_sigma and not has_factor:
+        yield (
+            "half of the samples get Poisson noise, on which noise_range has no effect. For plain Gaussian noise write "
+            f"{gaussian_noise(noise['noise_range'])}. To keep the mixture, add gaussian_noise_prob: 0.5"
+        )
+    elif "gaussian_noise_prob" not in noise and has_factor and not has_sigma:
+        yield (
+            "half of the samples get Gaussian noise, on which poisson_scale_range has no effect. For Poisson noise "
+            "alone add gaussian_noise_prob: 0, and to keep the mixture gaussian_noise_prob: 0.5"
+        )
+    elif noise.get("gaussian_noise_prob") in (0, 1) and "gray_noise_prob" not in noise and color != "gray":
+        yield (
+            "40% of the samples get grey noise, which is the same in all channels. For noise in each channel add "
+            "gray_noise_prob: 0, and to keep the mixture gray_noise_prob: 0.4"
+        )
+
+
+def _largest(value: Any) -> float:
+    """Return the largest number of a range, or a single number; 0 for anything else."""
+    values = value if isinstance(value, list | tuple) else [value]
+    return max((each for each in values if isinstance(each, int | float)), default=0)
+
+
+def _components(value: Any, mark: Mark) -> Iterator[tuple[Mark, Node]]:
+    """Yield each mapping with a ``type``, at any depth."""
+    if isinstance(value, Node):
+        if "type" in value:
+            yield mark, value
+        for key, entry in value.items():
+            yield from _components(entry, value.where(key))
+    elif isinstance(value, list):
+        for number, entry in enumerate(value):
+            yield from _components(entry, entry.mark if isinstance(entry, Node) else mark.below(number))

@@ -1,0 +1,37 @@
+"""Build a degradation from its option, and answer the usual wrong guesses at its arguments."""
+
+import functools
+import logging
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+from vsr.config.dialects.hints import advice_on_noise
+from vsr.config.doubtful import doubts_about
+from vsr.data.degradations.base import Stage
+from vsr.registry import DEGRADATIONS
+
+log = logging.getLogger(__name__)
+
+
+def build_stage(option: Mapping[str, Any]) -> Stage:
+    """Build ``{"type": name, **arguments}``; raise ValueError if the type or an argument is wrong."""
+    try:
+        stage: Stage = DEGRADATIONS.build(option)
+    except ValueError as error:
+        if advice := advice_on_noise(option):
+            raise ValueError(f"{error}{advice}") from error
+        raise
+    return stage
+
+
+def warn_of_doubtful_stages(options: Iterable[Any], color: str) -> None:
+    """Give a program that passes degradations as dicts the warnings that an option file gets."""
+    for option in options:
+        if isinstance(option, Mapping):
+            for doubt in doubts_about(option, color):
+                _warn_once(doubt)
+
+
+@functools.cache
+def _warn_once(doubt: str) -> None:
+    log.warning("degradations: %s", doubt)
