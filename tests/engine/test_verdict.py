@@ -13,6 +13,7 @@ from runs_in_parts import interrupted
 from vsr.config import dump_options, load_options
 from vsr.engine.train import train
 from vsr.models.support.corrected_recipes import keep_as_begun
+from vsr.weights.of_run import run_weights
 
 RECIPES = Path(__file__).parents[2] / "options" / "train"
 
@@ -64,6 +65,13 @@ def test_a_fine_tuning_that_does_harm_ends_with_a_warning(tmp_path, caplog) -> N
     assert re.search(
         r"\(\+.*of step 1; .*with the last weights, of step 3.*gained nothing", verdict(caplog).getMessage()
     )
+
+
+def test_sharpened_gt_is_no_failure_and_gives_the_last_weights(tmp_path, caplog) -> None:
+    train(tuning(tmp_path, 1.0, "train.optim_g.weight_decay=0.1", "train.batch_augment=[{type: SharpenGT, radius: 3}]"))
+    assert verdict(caplog).levelname == "INFO"
+    assert "SharpenGT trades such metrics for texture" in verdict(caplog).getMessage()
+    assert run_weights(tmp_path / "run/models").name == "net_g_3.pth"
 
 
 def test_a_run_of_fmanet_keeps_the_rate_that_it_began_with() -> None:

@@ -379,7 +379,9 @@ def test_deblurring_names_its_blurs_and_validates_on_no_sharp_clip(capsys) -> No
         images(f"data/val/clip{seed}", pan(seed, 2))
     _, train, val = new("data", None, "deblur", kind="frames")
     assert {"MotionBlur", "RandomBlur"} < {type(stage).__name__ for stage in train.degradations.stages}
-    assert "motion blur, lens blur, compression" in capsys.readouterr().out
+    assert (
+        "motion blur, compression and slight noise; expect no gain on frames that are out of" in capsys.readouterr().out
+    )
     assert max(cv2.PSNR(val[i]["lq"].numpy(), val[i]["gt"].numpy()) for i in range(8)) < 40
 
 

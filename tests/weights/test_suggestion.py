@@ -1,4 +1,4 @@
-"""Better weights are named for strongly compressed videos only."""
+"""Better weights are named for videos that are too compressed for the chosen ones."""
 
 from itertools import islice
 from pathlib import Path
@@ -37,4 +37,5 @@ def test_strong_compression_is_detected(tmp_path: Path, frames, codec, pixels, o
         file.mux(stream.encode())
     for weights in ("basicvsr_reds4", tmp_path / "BasicVSR_REDS4.pth"):
         assert ("--weights realbasicvsr_x4" in (better_weights(video, weights) or "")) == strong
+    assert ("builtin_live_x4" in (better_weights(video, "builtin_clean_x4") or "")) == (codec != "ffv1")
     assert better_weights(video, "realbasicvsr_x4") is better_weights(video, "mine.pth") is None

@@ -185,7 +185,7 @@ def chain_for(job: RestoreJob, source: Path, feed: Feed | None = None) -> Chain:
     weights = job.options.weights
     if source.suffix.lower() in ARRAY_SUFFIXES:
         return Chain(job.networks, job.settings, feed=feed)
-    if weights and len(job.networks) == 1 and source.is_file():
+    if weights and source.is_file():
         advice = better_weights(source, weights)
         if advice:
             log.warning("%s", advice)

@@ -14,6 +14,7 @@ from vsr.runs.folder import best_weights, is_of_run, numbered_weights, root_of
 
 log = logging.getLogger(__name__)
 
+SHARPEN_GT = "SharpenGT"
 # By their names, so that a user's own classes count, too, and nothing has to be imported.
 _TEXTURE_LOSS = re.compile(r"(?i:perceptual|lpips|dists|vgg|contextual)|GAN")
 _PERCEPTUAL_METRIC = re.compile(r"(?i:lpips|dists|niqe|musiq|iqa|brisque|ntire|(^|_)fid($|_))")
@@ -36,9 +37,9 @@ def run_weights(models: Path) -> Path | None:
         return best
     if trades_metric_for_texture(options, selected.get("metric")):
         log.info(
-            "%s: using the last weights, of step %d: a GAN or perceptual loss trades %s, which has selected %s, for "
-            "texture. val.best.metric names a metric to select by",
-            root, step, selected.get("metric") or "the metric", names.BEST_WEIGHTS,
+            "%s: using the last weights, of step %d: %s trades %s, which has selected %s, for texture. "
+            "val.best.metric names a metric to select by",
+            root, step, source_of_texture(options), selected.get("metric") or "the metric", names.BEST_WEIGHTS,
         )  # fmt: skip
         return newest
     if selected.get("step") == 0:
@@ -51,20 +52,28 @@ def run_weights(models: Path) -> Path | None:
 
 
 def trades_metric_for_texture(options: Mapping[str, Any], metric: str | None) -> bool:
-    """Return whether a run's losses are meant to worsen the metric that selects its best weights by default.
+    """Return whether a run's losses or targets are meant to worsen the metric that selects its best weights by default.
 
     Args:
         options: The options of the run, as plain data. They may be from another version.
         metric: The name of the metric in val.metrics; None: the first one.
     """
-    losses = [loss for loss in _section(options, "train", "losses").values() if isinstance(loss, Mapping)]
-    kinds = [str(loss.get("type")) for loss in losses if loss.get("loss_weight") != 0]
-    adds_texture = bool(options.get("network_d")) or any(map(_TEXTURE_LOSS.search, kinds))
-    if not adds_texture or _section(options, "val", "best").get("metric"):
+    if not source_of_texture(options) or _section(options, "val", "best").get("metric"):
         return False
     metrics = _section(options, "val", "metrics")
     name = str(metric or next(iter(metrics), ""))
     return not _PERCEPTUAL_METRIC.search(str(_section(metrics, name).get("type", name)))
+
+
+def source_of_texture(options: Mapping[str, Any]) -> str:
+    """Return the part of a training that gives up PSNR for a crisper picture, in words; '' if it has none."""
+    losses = [loss for loss in _section(options, "train", "losses").values() if isinstance(loss, Mapping)]
+    kinds = [str(loss.get("type")) for loss in losses if loss.get("loss_weight") != 0]
+    if options.get("network_d") or any(map(_TEXTURE_LOSS.search, kinds)):
+        return "a GAN or perceptual loss"
+    augments = _section(options, "train").get("batch_augment") or ()
+    sharpens = any(isinstance(augment, Mapping) and augment.get("type") == SHARPEN_GT for augment in augments)
+    return SHARPEN_GT if sharpens else ""
 
 
 def warn_of_starting_weights(file: Path) -> None:

@@ -1,4 +1,4 @@
-"""Measure the compression of a video, and suggest better published weights if it is strong."""
+"""Measure the compression of a video, and suggest published weights that suit it better."""
 
 import contextlib
 from itertools import islice
@@ -10,6 +10,7 @@ import av
 from vsr.media.reader import open_stream
 from vsr.weights.published import TABLE
 
+ONLY_FOR_CLEAN = "builtin_clean_x4"  # it falls below Lanczos even at CRF 18
 _PACKETS = 30  # from the middle of the video: many begin in black
 # x264's mean quantiser is its CRF plus 4.5, for still and moving scenes. From CRF 26 on, networks that were trained on
 # clean frames gain almost nothing.
@@ -29,9 +30,14 @@ class Compression(NamedTuple):
 
 
 def better_weights(video: Path, weights: str | Path) -> str | None:
-    """Return a line for the log if the video is strongly compressed, but published ``weights`` expect clean input."""
-    used = (entry for name, entry in TABLE.items() if str(weights) == name or Path(weights).name == entry.file)
-    if not any(entry.purpose.startswith("clean") for entry in used):
+    """Return a line for the log if the video is too compressed for published ``weights`` that expect clean input."""
+    used = [name for name, entry in TABLE.items() if str(weights) == name or Path(weights).name == entry.file]
+    if ONLY_FOR_CLEAN in used and (codec := _lossy_codec(video)):
+        return (
+            f"{video}: is compressed ({codec}), but {ONLY_FOR_CLEAN} is only for clean frames that were reduced by "
+            "bicubic interpolation. On other video it draws halos and false lines. Better: --weights builtin_live_x4"
+        )
+    if not any(TABLE[name].purpose.startswith("clean") for name in used):
         return None
     if (compression := compression_of(video)) is None or not compression.strong:
         return None
@@ -39,6 +45,17 @@ def better_weights(video: Path, weights: str | Path) -> str | None:
         f"{video}: is strongly compressed ({compression.sign}), but these weights were trained on clean frames. "
         "Better: --weights realbasicvsr_x4 to enlarge, or basicvsrpp_decompress to keep the size"
     )
+
+
+def _lossy_codec(video: Path) -> str | None:
+    """Return the name of a video's codec, unless that is lossless, or is H.264 that loses nearly nothing."""
+    with open_stream(video) as (_, stream):
+        codec = stream.codec_context.codec
+        name: str = codec.canonical_name
+        is_lossy = codec.lossy
+    if not is_lossy or (name == "h264" and compression_of(video) is None):
+        return None
+    return name
 
 
 def compression_of(video: Path) -> Compression | None:

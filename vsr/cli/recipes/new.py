@@ -30,7 +30,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--data", required=True, metavar="FOLDER", help="a video, or a folder of videos or images")
     parser.add_argument(
         "--task", required=True, choices=TASKS,
-        help="what the network shall learn; without pairs, deblur learns motion blur, lens blur and compression",
+        help="what the network shall learn; without pairs, deblur learns motion blur and compression, not defocus",
     )  # fmt: skip
     start = parser.add_mutually_exclusive_group()
     start.add_argument(

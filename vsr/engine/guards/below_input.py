@@ -64,11 +64,13 @@ def warn_if_below_input(
         return
     if found is None or stop.asked() or not found.is_far_worse:
         return
+    sharpens = any(augment.type == "SharpenGT" for augment in model.options.training.batch_augment)
     log.warning(
         "the last weights are far WORSE than the input: PSNR on %s is %.2f dB, and %.2f dB with %s. The run has "
-        "diverged, or was too short. Look at the losses%s in the log; lower train.optim_g.lr, or train longer",
+        "diverged, or was too short. Look at the losses%s in the log; lower train.optim_g.lr, or train longer%s",
         found.data, found.restored, found.input, "bicubic upsampling" if model.enlarges > 1 else "the input itself",
         " and offsets" if model.offsets.names else "",
+        ". SharpenGT costs PSNR, too: compare the pictures" if sharpens else "",
     )  # fmt: skip
 
 

@@ -20,7 +20,7 @@ from vsr.runs.validations import StartValue, ValidationState
 from vsr.utils.files import atomic_write
 from vsr.utils.trash import remove
 from vsr.weights.load import fill, read_weights
-from vsr.weights.of_run import trades_metric_for_texture
+from vsr.weights.of_run import SHARPEN_GT, source_of_texture, trades_metric_for_texture
 
 log = logging.getLogger(__name__)
 
@@ -102,12 +102,16 @@ def log_verdict(best: BestWeights, state: ValidationState) -> None:
         text += ". Tensors that the checkpoint lacked were untrained at the start"
 
     sign = 1 if higher_is_better else -1
-    if trades_metric_for_texture(to_data(best.model.options), metric):
+    options = to_data(best.model.options)
+    source = source_of_texture(options)
+    if trades_metric_for_texture(options, metric):
         log.info(
-            "%s. A GAN or perceptual loss trades such metrics for texture: compare the pictures. Other commands use "
-            "the last weights",
+            "%s. %s trades such metrics for texture: compare the pictures. Other commands use the last weights",
             text,
+            source[0].upper() + source[1:],
         )
+    elif source == SHARPEN_GT:
+        log.info("%s. %s makes the result crisper than GT: compare the pictures", text, source)
     elif state.best and state.best.step > 0 and sign * (state.best.value - start) > 0:
         log.info("%s", text)
     else:

@@ -40,7 +40,7 @@ from vsr.prepare.recipe.split import (
     room_for_frames,
     usable_items,
 )
-from vsr.prepare.recipe.tasks import DAMAGE, SCALES, degradations_for
+from vsr.prepare.recipe.tasks import DAMAGE, LEARNED, SCALES, degradations_for
 from vsr.registry import NETWORKS
 from vsr.utils.devices import device_name
 from vsr.utils.files import atomic_write
@@ -184,7 +184,12 @@ def _advice(whole: Material, chosen: Chosen, task: str, frames: int) -> Iterator
         scan = f"vsr data scan {shlex.quote(root.removesuffix('.lmdb'))}"
         yield f"if the clips have cuts or bars, run `{scan}`, and this command again with --force"
     if whole.scale is None:
-        yield f"the network learns to undo {DAMAGE[task]}"
+        yield f"the network learns to undo {LEARNED[task]}"
+    if whole.scale is None and chosen.weights in BUILT_IN.values():
+        yield (
+            f"{chosen.weights} has learned such damage already, so this fine-tuning gains little: at most 0.06 dB in "
+            "our runs at x4. It pays with real pairs (--lq), or with degradations that are like your material"
+        )
     if task == "denoise" and whole.scale is None and (text := noise_warning(sample_pictures(whole))):
         yield f"warning: {text}"
     if chosen.option["type"] == "LKVSR" and whole.scale is not None:

@@ -7,6 +7,10 @@ DAMAGE = {  # the degradations in words
     "deblur": "motion blur, lens blur, compression and slight noise",
     "decompress": "compression",
 }
+# What a network learns to undo. The lens blur of deblur only varies the samples: short trainings gained nothing on it.
+LEARNED = DAMAGE | {
+    "deblur": "motion blur, compression and slight noise; expect no gain on frames that are out of focus"
+}
 _GRAIN = "{type: Noise, prob: 0.5, noise_range: [1, 5], poisson_scale_range: [0.05, 0.5]}"
 
 
