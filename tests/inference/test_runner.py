@@ -48,7 +48,9 @@ def test_the_plan_is_logged_once_and_does_not_depend_on_the_order_of_segments(ca
     runner = Runner(network, Settings())
     with caplog.at_level(logging.INFO, "vsr"):
         got = [list(runner.segment(clip, *span)) for span in ((0, 100), (100, 118))][1]
-    assert caplog.messages == ["frames of 1x1: restoring them whole, up to 60 at a time, 20 of them as context"]
+    fading, plan = caplog.messages
+    assert fading.startswith("Sums: its features fade by 0.2 in each frame")
+    assert plan == "frames of 1x1: restoring them whole, up to 60 at a time, 20 of them as context"
     torch.testing.assert_close(got, list(Runner(network, Settings()).segment(clip, 100, 118)), rtol=0, atol=0)
 
 

@@ -27,6 +27,7 @@ class PreparedNetwork:
 
     def __init__(self, network: AnyNetwork, settings: Settings) -> None:
         self._settings = settings
+        self._logged_precision = "float32"
         compiles = settings.compile and isinstance(network, nn.Module)
         if compiles and isinstance(network, nn.Module) and (own := _copy_of(network)) is not None:
             network = own  # a twin shares the layers that have hooks, and these must not stay compiled
@@ -41,6 +42,9 @@ class PreparedNetwork:
         precision = self._settings.precision
         if precision == "auto":
             precision = fast_precision(self.twin, x.device)
+            if precision != self._logged_precision:
+                self._logged_precision = precision
+                log.info("precision: auto has chosen %s, which is faster here than float32", precision)
         tiling = self._settings.tiling
         may_shrink = tiling is not None and tiling.shrink  # only then an error for lack of memory helps
         try:

@@ -2,6 +2,7 @@
 
 import dataclasses
 import itertools
+import logging
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any, Protocol
@@ -16,8 +17,10 @@ from vsr.inference.plan import Planner
 from vsr.inference.prepared import PreparedNetwork
 from vsr.inference.settings import AnyNetwork
 from vsr.inference.tiles import Mosaic
-from vsr.interfaces import Chunk, RecurrentNetwork
+from vsr.interfaces import Chunk, RecurrentNetwork, name_of
 from vsr.propagation import is_backward
+
+log = logging.getLogger(__name__)
 
 STRONGER_FADES = (0.4, 0.7, 1.0)  # with the last one no feature reaches the next frame
 
@@ -51,6 +54,17 @@ def stabilized(network: AnyNetwork, fade: float | None = None) -> AnyNetwork:
         for part in _fading_copies(stable, network):
             part.fade = max(part.fade, fade)
     return stable
+
+
+def log_stabilizing(stable: AnyNetwork, network: AnyNetwork) -> None:
+    """Log how the ``stabilized`` form of a network differs from the network, if it does."""
+    fades = [part.fade for part in _fading_copies(stable, network)]
+    if stable is network or (fades and not max(fades)):
+        return
+    how = f"its features fade by {max(fades):g} in each frame" if fades else "it runs in its form stabilized()"
+    log.info(
+        "%s: %s, so that errors cannot grow in a long video; --exact runs it as it was trained", name_of(network), how
+    )
 
 
 def stronger_fades(network: AnyNetwork) -> list[float]:

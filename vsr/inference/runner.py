@@ -26,6 +26,7 @@ from vsr.inference.recurrent import (
     States,
     bytes_of,
     forward_states,
+    log_stabilizing,
     stabilized,
     stronger_fades,
 )
@@ -380,7 +381,10 @@ class Runner:
     def _use(self, *, stabilize: bool, fade: float | None = None) -> None:
         """Choose the form of the network that runs: as it is, or ``stabilized`` with its own fade or another one."""
         if (stabilize, fade) not in self._forms:
-            self._forms[stabilize, fade] = PreparedNetwork(stabilized(self._on_device, fade), self.settings)
+            stable = stabilized(self._on_device, fade)
+            if fade is None:  # a stronger one has its own warning
+                log_stabilizing(stable, self._on_device)
+            self._forms[stabilize, fade] = PreparedNetwork(stable, self.settings)
         self._prepared = self._forms[stabilize, fade]
         if self.temporal == "clip" and self.descriptor.mode is RunMode.LOOP:
             self._loop = LoopRunner(self._prepared, self._planner)

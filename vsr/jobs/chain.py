@@ -2,6 +2,7 @@
 
 import dataclasses
 import functools
+import logging
 import math
 import time
 from collections import deque
@@ -25,6 +26,8 @@ from vsr.media.pictures import Picture
 from vsr.reports.pages.comparison import Frames
 from vsr.utils.background import working_ahead
 from vsr.utils.levels import check_finite, extremes_sum, to_levels
+
+log = logging.getLogger(__name__)
 
 AHEAD = 8  # maximum number of frames queued for restoring or writing
 FLOAT_BITS = 32  # of a sink that takes frames with any bands, not rounded
@@ -63,6 +66,7 @@ class Chain:
         self.networks = list(networks)
         self.settings = settings
         self._bicubic_share = bicubic_share
+        self._has_logged_grey = False
         self.runners: list[Runner] = []
         self._meters: list[_Meter] = []
         tiling = settings.tiling or Tiling(shrink=True)
@@ -130,6 +134,7 @@ class Chain:
             for number, frame in zip(segment, last.restore(segment), strict=True):
                 frame = resize(frame[None], *size)[0]
                 if number in tensors.grey:
+                    self._log_grey(number)
                     frame = _luma(frame)
                 if bits == FLOAT_BITS:
                     picture = _to_floats(frame[:1] if tensors.has_one_band else frame)
@@ -141,6 +146,11 @@ class Chain:
                 yield picture
 
         return last.meter.timed(rounded())
+
+    def _log_grey(self, number: int) -> None:
+        if not self._has_logged_grey:
+            self._has_logged_grey = True
+            log.info("frame %d has no colour: the results of all such frames are made grey, too", number + 1)
 
 
 @dataclass(frozen=True)

@@ -1,6 +1,7 @@
 """Restore a photo or a stereo pair: grey or colour, with alpha, in 8 or 16 bits."""
 
 import dataclasses
+import logging
 import math
 from collections.abc import Sequence
 from typing import Literal, Unpack
@@ -21,6 +22,8 @@ from vsr.media.photo_files import Photo, Pixels
 from vsr.utils.levels import check_finite
 from vsr.utils.memory import free_memory
 from vsr.utils.progress import size_text
+
+log = logging.getLogger(__name__)
 
 Alpha = Literal["network", "bicubic"]
 
@@ -106,6 +109,7 @@ class PhotoRestorer:
         self._runners = Chain(job.networks, settings).runners
         self._size = job.options.size
         self._alpha = job.options.alpha
+        self._logged_ways: set[str] = set()
         self._self_ensemble = settings.self_ensemble
         self._scale = math.prod(network.spec.scale or 1 for network in job.networks)
 
@@ -151,6 +155,7 @@ class PhotoRestorer:
             colours, opacity = colours.split([channels - 1, 1], 1)
             colours = torch.stack([_fill_hidden(*view) for view in zip(colours, opacity, strict=True)])
 
+        self._log_other_channels(len(photos), colours.shape[1])
         colours = self._through_networks(colours, feed)
         scale = colours.shape[-1] // width
         shape = (*self._size.of_result(height, width, scale), channels)
@@ -165,6 +170,19 @@ class PhotoRestorer:
                 alpha = self._through_networks(opacity, feed)
             _round_into([result[..., -1:] for result in results], _within_neighbours(alpha, opacity))
         return [dataclasses.replace(old, pixels=new) for new, old in zip(results, photos, strict=True)]
+
+    def _log_other_channels(self, views: int, channels: int) -> None:
+        """Log once how a photo is restored whose channels are not those of the network."""
+        spec = self._runners[0].spec
+        wanted = spec.input_channels // (views if spec.is_stereo else 1)
+        way = ""
+        if channels == 1 and wanted > 1:
+            way = "grey photos stay grey: their result is the mean of the network's channels"
+        elif wanted == 1 and channels > 1:
+            way = "the network takes one channel, so it restores each channel of a colour photo separately"
+        if way and way not in self._logged_ways:
+            self._logged_ways.add(way)
+            log.info("%s", way)
 
     def _restore_arrays(self, photos: Sequence[Photo], views: Tensor, feed: Feed) -> list[Photo]:
         height, width = views.shape[-2:]
