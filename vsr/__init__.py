@@ -50,6 +50,7 @@ from vsr._legacy import finder as _finder
 __version__ = "0.3.1.dev0"
 
 if TYPE_CHECKING:
+    from vsr.calls import load_run as load_run
     from vsr.calls import test as test
     from vsr.calls import train as train
     from vsr.config import load_options as load_options
@@ -71,6 +72,7 @@ _finder.install()
 _LAZY = {
     "train": "vsr.calls",
     "test": "vsr.calls",
+    "load_run": "vsr.calls",
     "TrainResult": "vsr.results",
     "TestResult": "vsr.results",
     "Validated": "vsr.engine.validating.callback",
@@ -120,6 +122,7 @@ __all__ = [
     "list_networks",
     "load_network",
     "load_options",
+    "load_run",
     "restore",
     "test",
     "train",

@@ -1,19 +1,24 @@
-"""``vsr.train`` and ``vsr.test``: the commands as functions, which leave the program's settings as they were."""
+"""``vsr.train``, ``vsr.test`` and ``vsr.load_run``. They leave the program's settings as they were."""
 
 import atexit
 import contextlib
 import logging
+import os
 import re
 import threading
 import time
 from collections.abc import Iterator
 from pathlib import Path
+from typing import Any
 
 import torch
 
 from vsr.config import Options, load_options
+from vsr.config.dump import to_data
 from vsr.config.from_python import DICT, Overrides, budget_overrides, override_texts
 from vsr.config.load import Source
+from vsr.config.sections.datasets import validation_keys
+from vsr.config.stored import unchecked_options
 from vsr.engine import test as testing
 from vsr.engine import train as training
 from vsr.engine.all_stages import RecipeStage, read_stages, train_all_stages
@@ -22,18 +27,20 @@ from vsr.engine.stages import check_repeated_test
 from vsr.engine.validating.callback import CallbackFunction, check_callback
 from vsr.guesses import OF_TEST, OF_TRAIN, with_hints
 from vsr.processes import dist, logs, slurm
-from vsr.results import TestResult, TrainResult, history_of
+from vsr.results import TestResult, TrainResult, history_of, metrics_of
 from vsr.runs.checkpoints import step_of
-from vsr.runs.folder import read_log, run_root
-from vsr.runs.names import LOG, MODELS, REPORT
+from vsr.runs.folder import best_weights, has_started, is_test, newest_weights, read_log, run_root
+from vsr.runs.names import LOG, MODELS, OPTIONS, REPORT
+from vsr.runs.status import status_of
 from vsr.utils.devices import keeping_denormals
 from vsr.utils.precision import keeping_tf32
 from vsr.utils.seeds import keeping_random_state
-from vsr.weights.find import Named
+from vsr.weights.find import Named, not_found
+from vsr.weights.hub import refuse_imports
 from vsr.weights.of_run import run_weights
-from vsr.weights.tested import names_weights, options_for_weights
+from vsr.weights.tested import names_weights, options_for_weights, options_in
 
-__all__ = ["TestResult", "TrainResult", "test", "train"]
+__all__ = ["TestResult", "TrainResult", "load_run", "test", "train"]
 
 log = logging.getLogger(__name__)
 
@@ -115,18 +122,60 @@ def _overrides_of(name: str | None, seed: int | None) -> list[str]:
 def _result_of_run(options: Options) -> TrainResult:
     """Read the result from the run folder, which only rank 0 is sure to see."""
     root = run_root(options)
-    found = None
-    if dist.is_main():
-        weights = run_weights(root / MODELS)
-        assert weights is not None, "a finished run has weights"
-        found = str(weights), step_of(weights), history_of(read_log(root / LOG))
-    file, step, history = dist.broadcast_json(found)
-    metrics = {
-        entry["val"]: {name: value for name, value in entry.items() if name not in ("step", "val")}
-        for entry in history
-        if entry["step"] == step and entry.get("val")
-    }
-    return TrainResult(folder=root, weights=Path(file), step=step, metrics=metrics, options=options, history=history)
+    stored = dist.broadcast_json(_stored_in(root, options) if dist.is_main() else None)
+    return TrainResult(folder=root, options=options, **stored)
+
+
+def _stored_in(root: Path, options: Options) -> dict[str, Any]:
+    """Return those fields of a ``TrainResult`` that a run folder with weights holds, as plain data."""
+    weights = run_weights(root / MODELS)
+    assert weights is not None, "the run has weights"
+    step = step_of(weights)
+    entries = list(read_log(root / LOG))
+    sets = [options.datasets[key].name or key for key in validation_keys(options.datasets)]
+    metrics = metrics_of(entries, step, sets)
+    if options.val.metrics and (missing := [name for name in sets if name not in metrics]):
+        log.warning(
+            "metrics: lacks %s, on which the weights of step %s were not validated. vsr.test(run) measures them",
+            ", ".join(missing), step,
+        )  # fmt: skip
+    return {"weights": str(weights), "step": step, "metrics": metrics, "history": history_of(entries)}
+
+
+def load_run(folder: str | Path) -> TrainResult:
+    """Return the result of an earlier training, as ``vsr.train`` has returned it.
+
+    It trains nothing and writes nothing. It needs neither the data nor the code of the run. A run that is not finished
+    gives its weights and its history so far, with a warning.
+
+    Args:
+        folder: The run folder, such as 'experiments/mine'.
+
+    Raises:
+        FileNotFoundError: The folder holds no run, or the run has no weights.
+    """
+    root = Path(folder).expanduser()
+    if not has_started(root) or is_test(root):
+        advice = not_found(root) if not root.exists() else "Name a folder in experiments/."
+        raise FileNotFoundError(f"{root}: expected the folder of a training run, with its {OPTIONS}. {advice}")
+    if not best_weights(root / MODELS) and not newest_weights(root / MODELS):
+        raise FileNotFoundError(f"{root}: expected weights in {MODELS}/, found none. Train the run, or copy them.")
+    options = _options_of_run(root / OPTIONS)
+    status = status_of(root)
+    with logs.shown():
+        if not status.finished:
+            log.warning("%s: %s; the result is that so far", root, status.why_unfinished)
+        return TrainResult(folder=root, options=options, **_stored_in(root, options))
+
+
+def _options_of_run(file: Path) -> Options:
+    try:
+        refuse_imports(file)
+        with logs.muted(logging.WARNING):  # the training has logged the same
+            return load_options(file)
+    except (ValueError, OSError) as error:
+        log.debug("%s: read as it is stored, since today's code does not take it: %s", file, error)
+        return unchecked_options(file)
 
 
 @with_hints(OF_TEST)
@@ -137,7 +186,7 @@ def test(options: Source | TrainResult, overrides: Overrides = (), *, weights: N
 
     Args:
         options: The path of an option file, the name of a recipe, a dict with the keys of such a file, or the result
-            of ``load_options``. Or the result of ``train``, to test that run.
+            of ``load_options``. Or a run folder or the result of ``train``, to test that run.
         overrides: Changes of the options: ``{"val.save_img": False}``, or ``["val.save_img=false"]``.
         weights: A checkpoint, a run folder, the result of ``train``, a published name or an address. None: the weights
             of the run, if the options have a section ``train``, and else path.pretrain_network_g.
@@ -146,9 +195,10 @@ def test(options: Source | TrainResult, overrides: Overrides = (), *, weights: N
         ValueError, OSError: The options, the data or the weights have a mistake, which the message names.
     """
     if isinstance(options, TrainResult):
-        if weights is None and options.folder != run_root(options.options):  # another run has its name now
-            weights = options.weights
-        options = options.options
+        if weights is None and not _stands_for_its_run(options):
+            weights = os.fspath(options)
+        options = to_data(options.options)  # ``load_run`` may have left them unchecked
+    options = options_in(options)
     with _as_a_guest():
         texts = override_texts(overrides)
         if weights is not None:
@@ -171,6 +221,16 @@ def test(options: Source | TrainResult, overrides: Overrides = (), *, weights: N
 
 
 test.__test__ = False  # type: ignore[attr-defined]  # as for TestResult
+
+
+def _stands_for_its_run(result: TrainResult) -> bool:
+    """Return whether the options of a result still lead to its weights: the run may have continued or moved."""
+    root = run_root(result.options)
+    if result.folder.resolve() != root.resolve():
+        return False
+    with logs.muted(logging.WARNING):  # the test logs its choice
+        present = run_weights(result.folder / MODELS)
+    return present in (None, result.weights)  # None: only rank 0 sees the folder
 
 
 @contextlib.contextmanager

@@ -20,6 +20,7 @@ OF_VSR: Hints = {
     "load load_model load_weights load_checkpoint from_pretrained": "vsr.load_network builds a checkpoint's network",
     "create_model create_network": "vsr.build_network builds a network",
     "list_models": "vsr.list_networks names the networks",
+    "open_run get_run read_run load_result load_experiment": "vsr.load_run opens the folder of an earlier run",
     "load_config": "vsr.load_options reads an option file",
     "register NETWORKS DATASETS LOSSES METRICS MODELS": "The registries are in vsr.registry",
     "psnr ssim calculate_psnr calculate_ssim": "vsr.metrics has calculate_psnr and calculate_ssim",

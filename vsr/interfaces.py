@@ -419,6 +419,13 @@ def with_defaults(thing: object, interface: type[T], **defaults: Any) -> T:
     return cast(T, _View(thing, interface, defaults))
 
 
+def viewed(view: object) -> object:
+    """Return the object behind the result of ``with_defaults``; any other object itself."""
+    while isinstance(view, _View):
+        view = view._thing
+    return view
+
+
 def temporal_of(network: object) -> Temporal:
     """Return ``temporal`` of a video network; without this attribute 'window' if it has a ``num_frame``."""
     return spec_of(network).temporal

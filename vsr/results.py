@@ -1,13 +1,14 @@
 """What ``vsr.train`` and ``vsr.test`` return."""
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from vsr.config import Options
 from vsr.guesses import OF_TEST_RESULT, OF_TRAIN_RESULT, no_attribute
-from vsr.runs.places import Place
+from vsr.runs.origin import read_origin
+from vsr.runs.places import REPLACED, Content, Place
 from vsr.utils.records import Record
 
 _NOT_IN_HISTORY = ("keys", "origin", "best_again")  # of log.jsonl: they are no values of one step
@@ -29,33 +30,54 @@ class FollowedPath:
         vars(result)[self._name] = Place.of(Path(path))
 
 
+class FollowedWeights(FollowedPath):
+    """A field of a result that stays the path of the same weights, also when their run continues."""
+
+    def __get__(self, result: object, _: type | None = None) -> Path:
+        path = super().__get__(result)
+        content: Content | None = vars(result).get("_content")  # earlier versions have pickled results without it
+        return content.find(path) if content else path
+
+    def __set__(self, result: object, path: Path) -> None:
+        super().__set__(result, path)
+        vars(result)["_content"] = Content.of(Path(path))
+
+
 @dataclass(frozen=True, kw_only=True)
 class TrainResult:
     """A finished training run. It serves wherever weights are asked for.
 
-    If a later run takes its name with ``fresh=True``, ``folder`` and ``weights`` follow it into its archive.
+    If a later run takes its name with ``fresh=True``, ``folder`` and ``weights`` follow it into its archive. If the run
+    continues and finds better weights, ``weights`` becomes the checkpoint of ``step``. Without such a file, the result
+    no longer serves as weights.
 
     Args:
         folder: The run folder.
         weights: The checkpoint that ``vsr.test`` and ``vsr.restore`` take from this folder: the best one by
             validation, or else the last one.
         step: The step of these weights; None if it is unknown.
-        metrics: The validation results of these weights, by the name of the set and then of the metric; empty without
-            a validation set. A value that is not finite is None.
+        metrics: The validation results of these weights, by the name of the set and then of the metric; only those
+            that were measured on the sets and by the metrics of ``options``. A value that is not finite is None.
         options: The options of the run, with the overrides.
         history: The logged steps and validations in their order, for ``pandas.DataFrame``. Each dict has ``step``; that
             of a step has the losses and ``lr``, and that of a validation the metrics, and its set's name in ``val``.
     """
 
     folder: FollowedPath = FollowedPath()
-    weights: FollowedPath = FollowedPath()
+    weights: FollowedWeights = FollowedWeights()
     step: int | None
     metrics: dict[str, dict[str, float | None]]
     options: Options = field(repr=False)
     history: list[dict[str, Any]] = field(default_factory=list, repr=False)
 
     def __fspath__(self) -> str:
-        return str(self.weights)
+        weights = self.weights
+        if weights.stem.endswith(REPLACED):
+            raise ValueError(
+                f"{self.folder}: expected the weights of step {self.step}, but the run has continued, and has replaced "
+                "them. Use its newer result. To keep weights, copy them before a run continues."
+            )
+        return str(weights)
 
     if not TYPE_CHECKING:  # which then still finds a mistyped name
 
@@ -78,7 +100,7 @@ class TestResult:
     __test__ = False  # for pytest, in programs that import this name
 
     folder: FollowedPath = FollowedPath()
-    weights: FollowedPath = FollowedPath()
+    weights: FollowedWeights = FollowedWeights()
     metrics: dict[str, dict[str, float]]
     report: FollowedPath = FollowedPath()
     records: dict[str, list[Record]] = field(repr=False)
@@ -103,3 +125,37 @@ def history_of(entries: Iterable[dict[str, Any]]) -> list[dict[str, Any]]:
             history += [earlier for earlier in of_this_step if earlier.get("val") != entry["val"]]
         history.append({name: value for name, value in entry.items() if name not in _NOT_IN_HISTORY})
     return history
+
+
+def metrics_of(
+    entries: Iterable[dict[str, Any]], step: int | None, sets: Collection[str]
+) -> dict[str, dict[str, float | None]]:
+    """Return the validation results of a step from a log.jsonl, by the name of the set and then of the metric.
+
+    A value counts only if it was measured as in the newest validation: the sets or the metrics may have changed.
+    """
+    newest: dict[str, dict[str, Any]] = {}
+    of_step: dict[str, list[dict[str, Any]]] = {name: [] for name in sets}
+    for entry in entries:
+        if entry.get("val") not in sets:
+            continue
+        newest[entry["val"]] = entry
+        of_step[entry["val"]] += [each for each in (entry.get("best_again"), entry) if each and each["step"] == step]
+
+    metrics: dict[str, dict[str, float | None]] = {}
+    for name, candidates in of_step.items():
+        for entry in candidates:
+            values = {key: value for key, value in entry.items() if _is_present_value(key, entry, newest[name])}
+            if values:
+                metrics[name] = metrics.get(name, {}) | values
+    return metrics
+
+
+def _is_present_value(key: str, entry: dict[str, Any], newest: dict[str, Any]) -> bool:
+    if key in ("step", "val", *_NOT_IN_HISTORY) or key not in newest:
+        return False
+    then = read_origin(entry.get("origin"))
+    now = read_origin(newest.get("origin"))
+    if then is None or now is None:  # earlier versions stored none
+        return then is now
+    return then.definition(key) == now.definition(key)

@@ -306,8 +306,8 @@ def test_single_runs_of_a_sweep_leave_a_table_that_knows_the_others(one_run):
 def test_a_caption_names_an_edited_file_of_a_built_in_network(one_run, monkeypatch):
     edit("x.yml", "type: OwnNet", "type: DnCNN, in_nc: 3, out_nc: 3, nc: 4, nb: 3")
     one_run.sweep()
-    text_of = code._text_of
-    monkeypatch.setattr(code, "_text_of", lambda name, path: text_of(name, path) + "\nX = 1" * name.endswith("dncnn"))
+    text_of = code.text_of
+    monkeypatch.setattr(code, "text_of", lambda name, path: text_of(name, path) + "\nX = 1" * name.endswith("dncnn"))
     monkeypatch.setattr(prober, "vsr_digest", lambda: "edited")
     one_run.table()
     assert "unchecked since the edit of vsr/archs/dncnn.py" in one_run.text

@@ -1,7 +1,7 @@
 """Test a network on every test set of an option file: metrics, pictures and a report in results/NAME.
 
-If the option file has a section train, vsr tests the checkpoint of that training run. With --weights, any option file
-measures any run.
+If the option file has a section train, vsr tests the checkpoint of that training run; -opt also takes the run folder.
+With --weights, any option file measures any run.
 
 examples:
   vsr test -opt demo/edvr_bunny_x4
@@ -44,8 +44,9 @@ def run(given: argparse.Namespace) -> int:
         from vsr.cli import launch
         from vsr.engine.stages import check_repeated_test
         from vsr.engine.test import measure_restored, test
-        from vsr.weights.tested import names_weights, options_for_weights
+        from vsr.weights.tested import names_weights, options_for_weights, options_in
 
+    given.opt = options_in(given.opt)
     with launch.reporting() as outcome:
         if given.weights is not None:
             load = functools.partial(options_for_weights, weights=given.weights)

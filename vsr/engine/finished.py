@@ -21,7 +21,7 @@ from vsr.models.support.corrected_recipes import keep_as_begun
 from vsr.processes import dist, logs
 from vsr.processes.rendezvous import SharedError
 from vsr.runs.checks import last_good_sources, read_checks
-from vsr.runs.code import all_sources, changed_lines, present_code, reached_code
+from vsr.runs.code import all_sources, changed_lines, reached_code, user_sources
 from vsr.runs.differences import STARTING_WEIGHTS, Difference, changed_code, code_difference, differences
 from vsr.runs.folder import newest_weights, read_options, run_root
 from vsr.runs.identity import TRAINING, Identity, as_trained, read_identity, start_of
@@ -85,7 +85,10 @@ def _judge(asked: Options, launch: Launch) -> str | None:
         # A sweep may have found that the run also counts for later options or code.
         found = [list(_changes(each, begun, status, launch)) for each in read_checks(root).versions(trained)]
     changes = [*min(found, key=len), *_of_code(root, trained, begun)]
-    if not changes or (not launch.force and any(change.key in BUDGET_KEYS for change in changes)):
+    if not changes:
+        _warn_of_unused(root, trained, asked, status)
+        return None
+    if not launch.force and any(change.key in BUDGET_KEYS for change in changes):
         return None  # the plan refuses another budget
 
     described = "; ".join(map(str, changes))
@@ -97,7 +100,10 @@ def _judge(asked: Options, launch: Launch) -> str | None:
             f"experiment another name (--set name=NAME), or start over with --fresh, which archives this run. If the "
             f"change does not matter, --force takes the run as it is.{lines}"
         )
-    log.warning("--force: no step is left, so the run stays as it was trained, although %s", described)
+    log.warning(
+        "--force: no step is left, so the run stays as it was trained, although %s. To train that, choose another "
+        "name, or start over with --fresh", described,
+    )  # fmt: skip
     data = to_data(asked)
     text = _text(as_trained(trained.options, data))
     try:
@@ -108,6 +114,22 @@ def _judge(asked: Options, launch: Launch) -> str | None:
             "start over with --fresh."
         ) from error
     return text
+
+
+def _warn_of_unused(root: Path, trained: Identity, asked: Options, status: Status) -> None:
+    """Warn of what the caller may expect to be trained, although the run counts as the one that is asked for."""
+    stated_steps = (trained.options.get("train") or {}).get("total_iter", asked.training.total_iter)
+    if status.stopped_early and asked.training.total_iter > stated_steps:
+        advice = "add --force, or force=True in Python" if status.stopped_by_callback else f"change {EARLY_STOP}"
+        log.warning(
+            "train.total_iter: nothing is trained, as the run has stopped early at step %d. To continue, %s",
+            status.step, advice,
+        )  # fmt: skip
+    if user_sources(asked):
+        log.warning(
+            "%s: nothing is trained, as this run is finished. vsr cannot see a changed value that your code reads "
+            "from a variable or a file. If you have changed one, choose another name, or start over with --fresh", root,
+        )  # fmt: skip
 
 
 def _text(options: Mapping[str, Any]) -> str:
@@ -208,6 +230,5 @@ def _of_code(root: Path, trained: Identity, asked: Options) -> list[Difference]:
         edited = [label for label in edited if label in used]
     if edited:
         return [code_difference(f"the code of {and_more(edited, 4)}", "was edited")]
-    # A loop may set a global name of the user's, or make a class from a variable.
-    agrees = network_agrees(root, trained, asked, build_network, always=bool(present_code(asked)))
+    agrees = network_agrees(root, trained, asked, build_network)
     return [changed_code(NETWORK)] if agrees is False and not is_kept_for(root, asked) else []

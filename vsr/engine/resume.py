@@ -105,7 +105,8 @@ def start_from(
     if "data" not in state and (note := note_on_earlier_bd(to_data(options))):
         log.warning("%s", note)
     if dist.is_main():
-        _compare_data(state.get("data", {}), folder.data, int(state["draw"]))
+        has_steps = step < model.options.training.total_iter
+        _compare_data(state.get("data", {}), folder.data, int(state["draw"]), has_steps=has_steps)
     log.info("continuing after step %d: %s", step, path)
 
 
@@ -154,7 +155,7 @@ def _alike(now: Mapping[str, Any], before: Mapping[str, Any]) -> bool:
     return {name: value.shape for name, value in now.items()} == {n: value.shape for n, value in before.items()}
 
 
-def _compare_data(before: Mapping[str, Any], now: Mapping[str, Any], draw: int) -> None:
+def _compare_data(before: Mapping[str, Any], now: Mapping[str, Any], draw: int, *, has_steps: bool) -> None:
     """Warn if data sets have changed since the state; ``before`` is empty in states of earlier versions."""
     for key in now.keys() & before.keys():
         change = compare_inventories(before[key], now[key])
@@ -162,6 +163,8 @@ def _compare_data(before: Mapping[str, Any], now: Mapping[str, Any], draw: int) 
             continue
         if key != "train":
             effect = "Its results are not comparable with earlier ones, by which the best weights so far were chosen"
+        elif not has_steps:
+            effect = "Nothing is trained, as the run is finished. To train on them, choose another name, or --fresh"
         elif change.resized:
             effect = (
                 f"The run continues with sample {draw} of a new order, that of the changed set: in this epoch "

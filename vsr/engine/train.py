@@ -110,7 +110,7 @@ def _train(run: StartedRun, folder: RunFolder, recorder: RunRecorder, launch: La
     step = plan.start
     recorder.begin(has_steps=step < plan.last_step)
     with (
-        closing(StopRequest()) as stop,
+        StopRequest() as stop,
         closing(BadSamples(folder.root / BAD_SAMPLES, options.datasets["train"].max_bad_samples)) as bad_samples,
         closing(TrainLog(options.logger, folder.root, step, plan.last_step)) as progress,
         breaking_silence(progress.signs_of_life.what_is_going_on),
@@ -149,11 +149,12 @@ def _train(run: StartedRun, folder: RunFolder, recorder: RunRecorder, launch: La
 
         steps.close()  # the workers free their memory
         validation.callback.raise_error()  # now that the state is saved
-        if outcome is Outcome.STOPPED:
-            stop.leave(folder.root, step)
         if outcome is Outcome.FINISHED:
             validation.conclude(data.dataset)
             recorder.finish(step, data.remaining[-1].sample, model.device)
+        if stop.asked():  # also during these last measurements
+            stop.leave(folder.root, step)
+            return Outcome.STOPPED
     if outcome is Outcome.FINISHED:  # after the log has closed its progress bar
         _finish(run, folder, step)
     return outcome

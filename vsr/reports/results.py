@@ -190,6 +190,8 @@ def format_table(
     baseline: Sequence[Record] | None = None,
     beside: str = "bicubic",
     lower: Collection[str] = (),
+    *,
+    explained: bool = True,
 ) -> str:
     """Return a table of the means of each clip or step ahead, and the total, with each metric's definition.
 
@@ -198,6 +200,7 @@ def format_table(
         baseline: The same frames without the network; adds their means, and the gain over them.
         beside: Kind of the baseline, a key of BESIDE.
         lower: The metrics whose gain is a lower value.
+        explained: Whether the definitions stand below the table.
 
     Returns:
         Lines of at most 100 columns, except for the heading and the definitions. Metrics that do not fit
@@ -209,7 +212,9 @@ def format_table(
         shown = [*steps, shown[-1]]
     columns = dict.fromkeys([*names, *definitions])
     heading = f"{name}: {how(records, columns)}{how_beside(baseline, columns, beside)}"
-    return "\n".join([heading, *_explained(shown, names, definitions, beside if baseline is not None else None)])
+    compared = beside if baseline is not None else None
+    lines = _explained(shown, names, definitions, compared) if explained else _blocks(shown, names, compared)
+    return "\n".join([heading, *lines])
 
 
 def format_alone(

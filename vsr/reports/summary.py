@@ -91,9 +91,13 @@ class Results:
         """The totals as a row of a table of several sets."""
         return set_row(self.name, self.records, self.baseline, self.reference, self.lower)
 
-    def table(self) -> str:
+    def table(self, *, explained: bool = True) -> str:
         """Return the table for the screen, and below it the other baselines and the comparison with ``alone``."""
-        tables = [format_table(self.name, self.records, self.definitions, self.baseline, self.beside, self.lower)]
+        tables = [
+            format_table(
+                self.name, self.records, self.definitions, self.baseline, self.beside, self.lower, explained=explained
+            )
+        ]
         if others := {name: self.baselines[name] for name in self.others if self.baselines[name]}:
             tables.append(format_others(others, self.definitions))
         if self.alone is not None:

@@ -2,6 +2,7 @@
 
 import contextlib
 import logging
+from collections.abc import Collection
 from pathlib import Path
 
 import torch
@@ -40,6 +41,11 @@ def step_of(path: Path, state: ValidationState | None = None) -> int | None:
         state = state or read_state(root)
     if state and state.best and state.weights in (None, *digests):  # earlier versions stored no digest
         return state.best.step
+    return validated_step(root, digests)
+
+
+def validated_step(root: Path, digests: Collection[str]) -> int | None:
+    """Return the step at which a run has validated weights with one of these digests; None if it has not."""
     for entry in read_log(root / names.LOG):
         origin = read_origin(entry.get("origin"))
         if origin and origin.weights in digests:

@@ -29,6 +29,7 @@ from torch.utils._pytree import tree_leaves
 from vsr import registry
 from vsr.config import Options
 from vsr.config.dump import to_data
+from vsr.runs.loaded_text import text_of
 from vsr.runs.origin import DIGITS, digest_of
 
 log = logging.getLogger(__name__)
@@ -46,15 +47,9 @@ _NOT_THE_USERS = frozenset({"vsr", "torch", *sys.stdlib_module_names}) - {"__mai
 _READ_BY_OTHERS = stat.S_IRGRP | stat.S_IROTH
 _DEFINITIONS = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef)
 
-# By the name of a loaded module: its __spec__, which a reload replaces, and its text.
-_texts: dict[str, tuple[object, str]] = {}
-
 
 def user_sources(options: Options) -> dict[str, str]:
-    """Return the user's files that the options lead to: ``imports``, those of the named classes, and their imports.
-
-    The text of a loaded module is that of the first call: the user may edit it for the next run while this one trains.
-    """
+    """Return the user's files that the options lead to: ``imports``, those of the named classes, and their imports."""
     entries = named_entries(options)
     waiting = [*options.imports, *(kind.__module__ for kind in entries), *_modules_of_fork(options.basicsr)]
     packages = {name.partition(".")[0] for name in waiting}  # these count even if they are installed
@@ -72,7 +67,7 @@ def user_sources(options: Options) -> dict[str, str]:
                 sources[f"{name}.py"] = NO_FILE + "".join(map(_methods_of, _with_helpers(own)))
         elif package in packages or not any(part.endswith("-packages") for part in path.parts):
             module = f"{name}.__init__" if path.name == "__init__.py" else name
-            text = sources[f"{module.replace('.', '/')}.py"] = _text_of(name, path)
+            text = sources[f"{module.replace('.', '/')}.py"] = text_of(name, path)
             waiting += [name.rpartition(".")[0], *_imports_in(text, module.rpartition(".")[0])]
     return dict(sorted(sources.items()))
 
@@ -85,7 +80,7 @@ def network_sources(options: Options) -> dict[str, str]:
         name = waiting.pop()
         file = f"{name.replace('.', '/')}.py"
         if name.startswith("vsr.archs.") and file not in sources and (path := _file_of(name)):
-            sources[file] = _text_of(name, path)
+            sources[file] = text_of(name, path)
             waiting += _imports_in(sources[file], name.rpartition(".")[0])
     return dict(sorted(sources.items()))
 
@@ -126,16 +121,6 @@ def reached_code(options: Options, part: Any) -> dict[str, str]:
             return {label: digest_of(texts) for label, texts in found.items()}
         labels = set(found)
         words.update(word for texts in found.values() for word in re.findall(r"\w+", " ".join(texts)))
-
-
-def read_texts_again() -> None:
-    """Forget the texts of the loaded modules, in a process that lets new processes run them."""
-    _texts.clear()
-
-
-def has_all_files(options: Options) -> bool:
-    """Return whether the text shows every edit; that of a notebook does not."""
-    return not any(text.startswith(NO_FILE) for text in user_sources(options).values())
 
 
 @functools.cache
@@ -300,18 +285,6 @@ def _file_of(name: str) -> Path | None:
             file = spec.origin
             places = list(spec.submodule_search_locations or ())
     return Path(file) if isinstance(file, str) and file.endswith(".py") and Path(file).is_file() else None
-
-
-def _text_of(name: str, path: Path) -> str:
-    spec = getattr(sys.modules.get(name), "__dict__", {}).get("__spec__")
-    if name in sys.modules and name in _texts and _texts[name][0] is spec:
-        return _texts[name][1]
-    text = ""
-    with contextlib.suppress(OSError, SyntaxError, ValueError):
-        text = importlib.util.decode_source(path.read_bytes())
-    if name in sys.modules:
-        _texts[name] = (spec, text)
-    return text
 
 
 def _functions_of(entry: Any) -> list[FunctionType]:

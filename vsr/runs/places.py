@@ -1,4 +1,4 @@
-"""Follow the folder of a run or a test when a later one takes its name, and it is archived."""
+"""Follow a folder when a later run or test takes its name, and follow weights when their run continues."""
 
 import contextlib
 import uuid
@@ -7,7 +7,10 @@ from pathlib import Path
 from typing import Self
 
 from vsr.runs import names
-from vsr.runs.folder import has_started
+from vsr.runs.checkpoints import checkpoint_digests, validated_step
+from vsr.runs.folder import has_started, is_of_run, root_of
+
+REPLACED = "_was_replaced"  # in the path of weights that their run no longer has
 
 
 def write_id(root: Path) -> None:
@@ -51,6 +54,44 @@ class Place:
         if self.root.exists():  # the files there are another run's
             return self.root.with_name(f"{self.root.name}_was_deleted") / self.inside
         return self.path
+
+
+@dataclass(frozen=True)
+class Content:
+    """What a run's checkpoint has held. The run replaces its best weights when it continues.
+
+    Args:
+        stamp: The size and the time of the file. While they stay, it is not read again.
+        digests: Those of its weights.
+    """
+
+    stamp: tuple[int, int]
+    digests: frozenset[str]
+
+    @classmethod
+    def of(cls, path: Path) -> Self | None:
+        """Return the content of a checkpoint; None if it lies in no run folder that this process sees."""
+        if not is_of_run(path) or not path.is_file():
+            return None
+        return cls(_stamp(path), frozenset(checkpoint_digests(path)))
+
+    def find(self, path: Path) -> Path:
+        """Return ``path`` while it has this content, else the checkpoint of that step, else a path without a file."""
+        if not path.is_file() or self._is_in(path):
+            return path
+        step = validated_step(root_of(path), self.digests)
+        of_step = path.with_name(names.weights_name(step or 0))
+        if of_step.is_file() and self._is_in(of_step):
+            return of_step
+        return path.with_stem(path.stem + REPLACED)
+
+    def _is_in(self, path: Path) -> bool:
+        return _stamp(path) == self.stamp or checkpoint_digests(path) == self.digests
+
+
+def _stamp(path: Path) -> tuple[int, int]:
+    status = path.stat()
+    return status.st_size, status.st_mtime_ns
 
 
 def _read_id(root: Path) -> str:

@@ -30,7 +30,7 @@ from vsr.weights.layouts import as_mapping, describe_state, find_discriminator, 
 from vsr.weights.mismatch import compare, random_share
 from vsr.weights.network_probe import warn_of_edited_network
 from vsr.weights.of_run import warn_of_starting_weights
-from vsr.weights.trained_network import warn_of_other_network
+from vsr.weights.trained_network import warn_of_other_network, warn_of_unused_model_class
 from vsr.weights.trained_with import PARTS_FROM, TrainedWith, stored_with, trained_with
 
 log = logging.getLogger(__name__)
@@ -115,6 +115,7 @@ def load_network(
     fill(network, weights, source=str(path), fold_rgb=True)
     if isinstance(options, Options):
         warn_of_other_network(path, options)
+        warn_of_unused_model_class(path, options)
         warn_of_edited_network(path, options, build_network)
     if option["type"] not in NETWORKS.table:
         state_size_multiple(network, option)

@@ -1,7 +1,6 @@
 """Probe what the code of a network computes, and warn if the weights of a run get other code than they had."""
 
 import contextlib
-import io
 import logging
 import math
 import warnings
@@ -26,9 +25,9 @@ from vsr.runs.code import (
     changed_lines,
     edited_definitions,
     edited_files,
-    has_all_files,
     present_code,
     read_sources,
+    user_sources,
     vsr_digest,
 )
 from vsr.runs.folder import best_weights, is_of_run, newest_weights, root_of
@@ -52,12 +51,13 @@ OTHER_DEVICE = 1e-2  # share of an output that the kernels of another kind of de
 
 @contextlib.contextmanager
 def unnoticed() -> Iterator[None]:
-    """Compute in this block with seed 0 and without TF32; leave no trace on the screen, in logs or random numbers."""
+    """Compute in this block with seed 0 and without TF32; leave no trace in logs or random numbers.
+
+    What the user's code prints stays on the screen: it may be the prompt of a debugger.
+    """
     with seeded(0), tf32(False), logs.muted(logging.ERROR), dist.alone(), dist.hidden(), warnings.catch_warnings():
         warnings.simplefilter("ignore")
-        printed = io.StringIO()  # what the user's code prints here would look like steps of the run
-        with contextlib.redirect_stdout(printed), contextlib.redirect_stderr(printed):
-            yield
+        yield
 
 
 @torch.no_grad()
@@ -118,12 +118,10 @@ def device_of(basis: Basis) -> torch.device:
     return torch.device("cpu") if basis.device == "cpu" else choose_device(None)
 
 
-def network_agrees(
-    root: Path, trained: Identity, options: Options, build: Build, *, always: bool = False
-) -> bool | None:
+def network_agrees(root: Path, trained: Identity, options: Options, build: Build) -> bool | None:
     """Return whether network_g gives the outputs that the run in a folder has stored; None: that cannot be checked.
 
-    Nothing is computed unless the user's files or vsr have changed, or ``always`` is set.
+    Equal text proves nothing for the user's code: a loop may set a variable that it reads, or make its class anew.
     """
     checks = read_checks(root)
     versions = [trained] if checks.overruled else [trained, *checks.accepted]  # a sweep may have probed it later
@@ -132,7 +130,7 @@ def network_agrees(
     if probe is None:
         return None
     has_same_text = (probe.basis.code, probe.basis.vsr) == (digest_of(present_code(options)), vsr_digest())
-    if has_same_text and has_all_files(options) and not always:
+    if has_same_text and not user_sources(options):
         return True
 
     # The run's own arguments first: a test may set others on purpose. But the class may have been renamed since.
@@ -191,9 +189,11 @@ def warn_of_edited_network(weights: Path, options: Options, build: Build) -> Cod
 
     agrees = network_agrees(root, trained, options, build)
     if agrees is False:
+        lines = changed_lines(last_good, sources)
+        advice = "undo the edit" if lines else "give it the class, and the values of variables, that it had then"
         log.warning(
             "%s: was trained with other code: network_g computes something else now, so these are not the run's "
-            "results. To get those, undo the edit%s", weights, changed_lines(last_good, sources),
+            "results. To get those, %s%s", weights, advice, lines,
         )  # fmt: skip
     elif agrees is None and unseen:
         log.warning(

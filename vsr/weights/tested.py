@@ -1,22 +1,24 @@
 """Let any option file measure any weights in their own network, and name the runs that it could measure."""
 
 import contextlib
-import inspect
 import logging
 import os
 import re
 import shlex
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import Any, cast
+from typing import Any, TypeVar
 
 from vsr import registry
 from vsr.config import OptionError, Options, load_options
-from vsr.config.dump import to_data
+from vsr.config.dialects.renames import is_own
+from vsr.config.dump import flatten, to_data
 from vsr.config.load import Source
+from vsr.config.own_sections import own_sections
+from vsr.config.schema import ArrayOptions
 from vsr.interfaces import spec_of
 from vsr.processes import logs
-from vsr.runs.folder import is_of_run, is_test, newest_weights, read_options, root_of, run_root
+from vsr.runs.folder import has_started, is_of_run, is_test, newest_weights, read_options, root_of, run_root
 from vsr.runs.identity import as_trained, read_identity
 from vsr.runs.names import MEASURED, MODELS, OPTIONS
 from vsr.runs.origin import listed
@@ -26,18 +28,48 @@ from vsr.utils.text import and_more
 from vsr.weights.find import Named, find_weights
 from vsr.weights.hub import refuse_imports
 from vsr.weights.load import build_network, find_option, load_network
-from vsr.weights.trained_network import changes_since_run, described, is_within, warn_of_other_network
+from vsr.weights.trained_network import (
+    base_of_vsr,
+    changes_since_run,
+    described,
+    is_within,
+    restores_in_own_way,
+    warn_of_other_network,
+)
 
 log = logging.getLogger(__name__)
 
+Given = TypeVar("Given", bound=Source)
+
+_OF_THE_MODEL_CLASS = ("model_type", "basicsr", "extra")
 # A run's options that say what its weights compute. Data sets, metrics and tiles stay those of the test.
-OF_THE_RUN = ("model_type", "basicsr", "extra", "color", "arrays")
+OF_THE_RUN = (*_OF_THE_MODEL_CLASS, "color", "arrays")
 _OF_THE_RESULT = ("network_g", "scale", "prediction", *OF_THE_RUN)
 _FOR_ANY_IMAGE_NETWORK = {"ImageModel", "VideoModel", "StereoModel"}
-_RESTORING = ("restore", "restored", "arranged", "prepare", "extra_inputs_of")  # methods of a model class
+# What --weights replaces by definition, or with a line of its own.
+_OF_OTHER_WEIGHTS = (
+    "network_g",
+    "network_d",
+    "train",
+    "datasets.train",
+    "imports",
+    "path.pretrain_network_g",
+    "path.pretrain_network_d",
+)
 MOST_NAMED_RUNS = 3
 _NAMES_WEIGHTS = re.compile(r"pretrain_(network|model)_g\s*[=:]", re.IGNORECASE)
 _OF_NETWORK = re.compile(r"\s*network_g\s*[.:=]")
+
+
+def options_in(source: Given) -> Given | str:
+    """Return the option file of the run or the test in a folder; any other source as it is."""
+    if (
+        isinstance(source, str | Path)
+        and os.path.isdir(folder := os.path.expanduser(source))
+        and has_started(Path(folder))
+    ):
+        return os.path.join(folder, OPTIONS)
+    return source
 
 
 def names_weights(source: Source, overrides: Sequence[str]) -> bool:
@@ -69,13 +101,15 @@ def options_for_weights(source: Source, overrides: Sequence[str], weights: Named
     data["datasets"].pop("train", None)
 
     stated = data["network_g"]
-    if (of_run := _options_beside(checkpoint)) is not None:
+    has_own_class = is_own(registry.MODELS, of_test.model_type)  # now: the run may load a fork
+    of_run = _options_beside(checkpoint)
+    if of_run is not None:
         if of_run.scale != of_test.scale:
             raise ValueError(
                 f"--weights: expected weights for scale {of_test.scale}, as in the test, got {weights} for scale "
                 f"{of_run.scale}. Choose a test for that scale."
             )
-        _take_from_run(data, of_run)
+        _take_from_run(data, of_run, keeps_class=has_own_class)
     elif not any(map(_OF_NETWORK.match, overrides)):
         data["network_g"] = _fitting_network(stated, checkpoint)
     if data["network_g"] != stated:
@@ -84,16 +118,39 @@ def options_for_weights(source: Source, overrides: Sequence[str], weights: Named
 
     try:
         with logs.muted(logging.INFO):  # the overrides were logged above
-            return load_options(data, [text for text in overrides if not _is_of_training(text)])
+            options = load_options(data, [text for text in overrides if not _is_of_training(text)])
     except OptionError as error:
         raise OptionError([f"--weights: {weights} does not fit these options:", *error.problems]) from error
+    _log_choices(options, of_test, of_run)
+    return options
+
+
+def _log_choices(used: Options, of_test: Options, of_run: Options | None) -> None:
+    """Log each option that the weights have replaced in a test, and each that the test keeps against their run."""
+    if taken := _differences(used, of_test, list(to_data(used))):
+        log.info("--weights: to fit these weights, the test takes %s", taken)
+    if of_run and (kept := _differences(used, of_run, OF_THE_RUN)):
+        loses_own_way = used.model_type != of_run.model_type and restores_in_own_way(of_run.model_type)
+        level = logging.WARNING if loses_own_way else logging.INFO
+        log.log(level, "--weights: the test differs from the run of these weights: it has %s", kept)
+
+
+def _differences(used: Options, other: Options, sections: Sequence[str]) -> str:
+    """Return 'color: gray instead of rgb' for each option in these sections that differs; '' if there is none."""
+    now = dict(flatten(to_data(used)))
+    before = dict(flatten(to_data(other)))
+    keys = [key for key in {**now, **before} if is_within(key, sections) and not is_within(key, _OF_OTHER_WEIGHTS)]
+    changed = [key for key in keys if now.get(key, "{}") != before.get(key, "{}")]  # an empty section states nothing
+    return "; ".join(
+        f"{key.removeprefix('extra.')}: {now.get(key, 'null')} instead of {before.get(key, 'null')}" for key in changed
+    )
 
 
 def with_trained_network(options: Options, weights: Path, overrides: Sequence[str] = ()) -> Options:
     """Return the options of a test with the network that a run's weights were trained in, and log what that changes.
 
-    The file of the run itself gets that network, but for what ``overrides`` set on purpose. Any other file keeps its
-    own network, with a warning.
+    The file of the run itself gets that network, but for what ``overrides`` set on purpose, and for a model class of
+    the user's with its options. Any other file keeps its own network, with a warning.
     """
     if not is_of_run(weights):
         return options
@@ -103,7 +160,10 @@ def with_trained_network(options: Options, weights: Path, overrides: Sequence[st
         return options
     changes = changes_since_run(weights, options, _OF_THE_RESULT)
     of_result = [text for text in overrides if is_within(_key_of(text), _OF_THE_RESULT)]
-    unasked = [change for change in changes if not is_within(change.key, list(map(_key_of, of_result)))]
+    asked = list(map(_key_of, of_result))
+    if is_own(registry.MODELS, options.model_type):
+        asked += _OF_THE_MODEL_CLASS
+    unasked = [change for change in changes if not is_within(change.key, asked)]
     if unasked:
         try:
             options = _as_in_run(options, root_of(weights), of_result)
@@ -118,7 +178,10 @@ def with_trained_network(options: Options, weights: Path, overrides: Sequence[st
 def _as_in_run(options: Options, root: Path, overrides: Sequence[str]) -> Options:
     stated = to_data(options)
     trained = read_identity(root).options
-    data = as_trained(trained, stated) | {"path": stated["path"]}  # which names the weights to test
+    kept = ["path", "manual_seed"]  # which name the weights to test, and draw the test sets
+    if is_own(registry.MODELS, options.model_type):
+        kept += _OF_THE_MODEL_CLASS
+    data = as_trained(trained, stated) | {key: stated[key] for key in kept}
     data["imports"] = list(dict.fromkeys([*stated["imports"], *data["imports"]]))
     if data["network_g"]["type"] != stated["network_g"]["type"]:
         data["network_g"] = trained["network_g"]
@@ -157,15 +220,26 @@ def _options_beside(checkpoint: Path) -> Options | None:
     return None
 
 
-def _take_from_run(data: dict[str, Any], options: Options) -> None:
-    """Put the network of a run into the options of a test, with all that says what its output means."""
+def _take_from_run(data: dict[str, Any], options: Options, *, keeps_class: bool) -> None:
+    """Put the network of a run into the options of a test, with all that says what its output means.
+
+    Args:
+        keeps_class: The test's model class is the user's. It may be the very method that is to be measured.
+    """
     run = to_data(options)
     stated, trained = data["network_g"], run["network_g"]
     if stated["type"] == f"{trained['type']}Local":  # the same weights, with the pooling that suits whole images
         trained = {key: trained.get(key, value) for key, value in stated.items()} | {"type": stated["type"]}
-    if _needs_class_of_test(options, data["model_type"]):
-        run["model_type"] = data["model_type"]
-    data |= {key: run[key] for key in OF_THE_RUN}
+    if keeps_class:
+        data["basicsr"] = data["basicsr"] or run["basicsr"]
+        data["extra"] = _sections_of_own_class(data, run)
+    else:
+        if _needs_class_of_test(options, data["model_type"]):
+            run["model_type"] = data["model_type"]
+        data |= {key: run[key] for key in _OF_THE_MODEL_CLASS}
+    data["color"] = run["color"]
+    defaults = to_data(ArrayOptions())
+    data["arrays"] = run["arrays"] | {key: value for key, value in data["arrays"].items() if value != defaults[key]}
     data["network_g"] = trained
     data["imports"] = list(dict.fromkeys([*data["imports"], *run["imports"]]))
     if options.val.weights == "raw":
@@ -175,17 +249,24 @@ def _take_from_run(data: dict[str, Any], options: Options) -> None:
         data["prediction"] = (data["prediction"] or {}) | {"test_type": test_type}
 
 
+def _sections_of_own_class(test: Mapping[str, Any], run: Mapping[str, Any]) -> Any:
+    """Return ``extra`` of a test whose model class is the user's. The run supplies the keys that it omits."""
+    sections = dict(test["extra"] or {})
+    read = own_sections(test["model_type"])
+    for name, of_run in (run["extra"] or {}).items():
+        if name in read or run["model_type"] == test["model_type"]:
+            stated = sections.get(name, of_run)
+            sections[name] = of_run | stated if isinstance(of_run, dict) and isinstance(stated, dict) else stated
+    return sections or test["extra"]
+
+
 def _needs_class_of_test(run: Options, of_test: str) -> bool:
     """Return whether a network of single images was trained on another kind of data than the test has.
 
     Images, frames and the views of a pair are all the same to it, unless the run's class restores in a way of its own.
     """
-    classes = inspect.getmro(cast(type, registry.MODELS.get(run.model_type)))
-    of_user = [kind for kind in classes if not kind.__module__.startswith("vsr.")]
-    base = next((kind.__name__ for kind in classes if kind not in of_user), None)
-    if base == of_test or not {base, of_test} <= _FOR_ANY_IMAGE_NETWORK:
-        return False
-    if any(method in vars(kind) for kind in of_user for method in _RESTORING):
+    base = base_of_vsr(run.model_type)
+    if base == of_test or not {base, of_test} <= _FOR_ANY_IMAGE_NETWORK or restores_in_own_way(run.model_type):
         return False
     with logs.muted(logging.WARNING), on_meta():
         spec = spec_of(build_network(run.network_g))

@@ -14,7 +14,8 @@ class MetricOptions:
     """One metric. Each metric is a column in the table of results."""
 
     metric: Component = component("METRICS", "measurement", rest=True)
-    # Whether 'higher' or 'lower' values of the metric are better. null: as the metric defines it.
+    # Whether 'higher' or 'lower' values of the metric are better. null: as the metric defines it. If your own metric
+    # does not, higher values count as better, and the run warns.
     better: str | None = option(None, "measurement")
 
 
@@ -25,8 +26,8 @@ class BestOptions:
     # Key in datasets of the validation set that selects the best weights. null: the first validation set.
     set: str | None = option(None, "measurement")
     # Name in val.metrics of the metric that selects the best weights. null: the first metric. With null, other commands
-    # use the last weights of a run that has a GAN or perceptual loss, unless the first metric is perceptual. A
-    # prediction that trains with L1Loss alone selects by its own metric, loss.
+    # use the last weights of a run that has a GAN, a perceptual loss or SharpenGT, unless the first metric is
+    # perceptual. A prediction that trains with L1Loss alone selects by its own metric, loss.
     metric: str | None = option(None, "measurement")
 
 
@@ -53,7 +54,8 @@ class ValOptions:
     # Precision of validation and tests. Published results use float32.
     precision: Literal["float32", "tf32", "bfloat16", "float16"] = option("float32", "measurement")
     # Number of neighbouring samples of equal size that are restored together. Small samples keep a GPU busy only in
-    # batches. The values may differ in their last digits. Whole clips are always restored one at a time.
+    # batches. The values may differ in their last digits, and by more if the network mixes the samples of a batch, as
+    # by their mean. Whole clips are always restored one at a time.
     batch_size: int = option(1, "speed", least=1)
     # Save all restored frames. null: tests save them, and validations during training do not.
     save_img: bool | None = option(None, "logs", basicsr=True, in_step=True)

@@ -12,7 +12,8 @@ from vsr.config.fields import key_of, trait_of
 from vsr.config.sections.val import ValOptions
 from vsr.config.traits import top_level
 from vsr.engine.evaluation.sets import LoadedSet
-from vsr.interfaces import Metric, spec_of
+from vsr.interfaces import Metric, spec_of, viewed
+from vsr.metrics.base import ImageMetric, OnHost
 from vsr.models.restoration import RestorationModel
 from vsr.models.support.own_code import replaces
 from vsr.registry import DATASETS, METRICS, parameters_of
@@ -182,3 +183,27 @@ def higher_is_better(options: Options, model: RestorationModel, name: str) -> bo
     if option is not None and option.better is not None:
         return option.better == "higher"
     return bool(model.metrics[name].higher_is_better)
+
+
+def warn_of_assumed_directions(model: RestorationModel, selecting: str | None) -> None:
+    """Log the user's metrics that count as 'higher is better' only by default; warn if one selects the best weights."""
+    for name, metric in model.metrics.items():
+        option = model.options.val.metrics.get(name)
+        is_stated = option is not None and (option.better is not None or option.metric.type in METRICS.table)
+        if is_stated or _states_direction(viewed(metric)):
+            continue
+        effect = ", and the best weights are those with the highest value" if name == selecting else ""
+        log.log(
+            logging.WARNING if name == selecting else logging.INFO,
+            "val.metrics.%s: states no direction, so a higher value counts as better%s. Add better: lower, or better: "
+            "higher", name, effect,
+        )  # fmt: skip
+
+
+def _states_direction(metric: object) -> bool:
+    """Return whether a metric sets ``higher_is_better`` itself, or inherits from a metric of vsr."""
+    if "higher_is_better" in getattr(metric, "__dict__", ()):
+        return True
+    classes = [kind for kind in type(metric).__mro__ if kind not in (Metric, ImageMetric, OnHost)]
+    of_vsr = ("vsr.metrics.", "vsr.models.")
+    return any("higher_is_better" in vars(kind) or kind.__module__.startswith(of_vsr) for kind in classes)

@@ -9,7 +9,7 @@ import time
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 from types import FrameType
-from typing import Any, TypeVar
+from typing import Any, Self, TypeVar
 
 from vsr.processes import dist, machines
 from vsr.processes.failures import MachineLeftError
@@ -29,6 +29,8 @@ class StopRequest:
     Schedulers send SIGTERM and SIGUSR1 before they take the machine back, a closed terminal sends SIGHUP (on Windows
     SIGBREAK), Ctrl-C sends SIGINT; a second Ctrl-C does not wait for the end of the step. Only the main thread of a
     program can install handlers; in another thread no signal is recorded.
+
+    As a context manager, it lets no Ctrl-C get lost: its block ends with KeyboardInterrupt, whatever else happens.
     """
 
     def __init__(self) -> None:
@@ -40,6 +42,17 @@ class StopRequest:
                 # faulthandler.register) could not be restored.
                 if signal.getsignal(number) not in (signal.SIG_IGN, None):
                     self._before[number] = signal.signal(number, self._note)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, _kind: object, error: BaseException | None, _traceback: object) -> None:
+        self.close()
+        if self._noted != signal.SIGINT or isinstance(error, KeyboardInterrupt):
+            return
+        if error is not None:  # the caller's loop might catch it, and start its next training
+            log.warning("after Ctrl-C: %s: %s", type(error).__name__, error)
+        raise KeyboardInterrupt from error
 
     def _note(self, number: int, _: FrameType | None) -> None:
         if number == signal.SIGINT and self._noted == signal.SIGINT:

@@ -15,10 +15,11 @@ from vsr.engine.probing.prober import Prober, attempt
 from vsr.engine.probing.recording import text_of_measurement
 from vsr.engine.sweeps.processes import variables_of_free_gpu
 from vsr.runs.checks import read_checks
-from vsr.runs.code import all_sources, present_code, reached_code, read_texts_again, vsr_digest
+from vsr.runs.code import all_sources, present_code, reached_code, vsr_digest
 from vsr.runs.differences import differences
 from vsr.runs.folder import best_weights, newest_weights, run_root
 from vsr.runs.identity import Identity, Start, read_identity, start_of
+from vsr.runs.loaded_text import read_texts_again
 from vsr.runs.names import MODELS
 from vsr.runs.origin import digest_of
 from vsr.runs.probe import STEP, Basis, Probe

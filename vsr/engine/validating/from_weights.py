@@ -87,7 +87,7 @@ def _validate(options: Options, folder: RunFolder, step: int, device: torch.devi
     if dist.is_main():
         recorder.notice_measuring(has_steps=False)
     dist.wait_for_all()
-    with closing(StopRequest()) as stop, closing(TrainLog(options.logger, folder.root, step, step)) as progress:
+    with StopRequest() as stop, closing(TrainLog(options.logger, folder.root, step, step)) as progress:
         Validation(options, model, sets, folder, progress, stop).catch_up(step)
         if stop.asked():
             stop.leave(folder.root, step)

@@ -11,6 +11,7 @@ import numpy as np
 
 from vsr.config import Options
 from vsr.config.sections.datasets import validation_keys
+from vsr.engine.evaluation.definitions import warn_of_assumed_directions
 from vsr.engine.evaluation.evaluate import evaluate, save_outputs
 from vsr.engine.evaluation.frame_pictures import frame_writer, pictures_of
 from vsr.engine.evaluation.methods import network_of
@@ -71,6 +72,7 @@ class Validation:
         self._is_unwritten = False  # True: storing it has failed, so the file is outdated
         self._last: tuple[LoadedSet, Results] | None = None  # of the set that selects the best weights
         self._first_frames: dict[str, tuple[str, np.ndarray]] = {}  # key and picture by set, for TensorBoard
+        self._explained: list[object] = []  # the columns of the tables so far
         if options.val.metrics and options.datasets.keys() == {"train"}:
             log.warning("val.metrics: nothing is measured, as there is no validation set. Add datasets.val")
 
@@ -102,7 +104,7 @@ class Validation:
         results = self._best.comparable(state, val_set, results)
         if val_set is self._best.selecting_set:
             self._last = (val_set, results)
-        log.info("step %d\n%s", step, results.table())
+        self._log_table(results, step)
 
         self._show_first_frame(val_set, step)
         save_outputs(self.model, val_set, functools.partial(self._writer, step=step), stop=self.stop)
@@ -162,6 +164,9 @@ class Validation:
             self.progress.guarded("the starting weights", verdict.keep_starting_weights, self.model, self.folder.root)
         elif not self.sets and self._best.file.exists() and start < self._train.total_iter:
             log.warning("%s: is not updated without a validation set, but other commands prefer it", self._best.file)
+
+        if self.sets:
+            warn_of_assumed_directions(self.model, self._best.selection.metric)
 
         was_interrupted = state.step is None or state.step < start
         if state.step is not None and state.step > start:  # the run was rolled back, or resumes from an earlier state
@@ -225,7 +230,10 @@ class Validation:
         self.stopped_at = dist.broadcast_json(self._state.stopped_at)
         rule = self.options.val.early_stop
         if self.stopped_at and self._state.by_callback:
-            log.info("stopped early at step %d by a callback. To continue, pass force=True", self.stopped_at)
+            log.info(
+                "stopped early at step %d by a callback. To continue, add --force, or force=True in Python",
+                self.stopped_at,
+            )
         elif self.stopped_at and rule:
             set_name, metric = self._best.selection
             log.info(
@@ -235,6 +243,13 @@ class Validation:
             )  # fmt: skip
 
     # ---------------------------------------------------------------- logs and pictures
+
+    def _log_table(self, results: Results, step: int) -> None:
+        """Log the table of a set. Only the first table with these columns explains them."""
+        columns = (dict(results.definitions), None if results.baseline is None else results.beside)
+        log.info("step %d\n%s", step, results.table(explained=columns not in self._explained))
+        if columns not in self._explained:
+            self._explained.append(columns)
 
     def _log_totals(self, results: Results, step: int, remeasured: Remeasured | None) -> None:
         """Write the totals of a set to log.jsonl and the trackers."""

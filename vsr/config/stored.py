@@ -1,0 +1,25 @@
+"""Read the options.yml of a run whose classes have been edited, renamed or deleted since."""
+
+from collections.abc import Iterable
+from pathlib import Path
+from typing import Any
+
+from vsr.config.check import Checker
+from vsr.config.own_folder import in_own_folder
+from vsr.config.reader import Mark, Node, plain, read_file
+from vsr.config.schema import Component, Options
+from vsr.registry import Registry
+
+
+class _AsStored(Checker):
+    """Keeps the arguments of each component as they are written, and needs none of their classes."""
+
+    def _component(self, table: Registry, table_name: str, node: Node, mark: Mark, ignore: Iterable[str] = ()) -> Any:
+        arguments = {key: plain(value) for key, value in node.items() if key not in ("type", *ignore)}
+        return Component(type=str(node.get("type")), args=arguments)
+
+
+def unchecked_options(file: Path) -> Options:
+    """Return the complete options that a run has written. Nothing is imported, and nothing is checked."""
+    root = read_file(file)
+    return in_own_folder(_AsStored().options(root), root)
