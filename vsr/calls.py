@@ -194,21 +194,23 @@ def test(options: Source | TrainResult, overrides: Overrides = (), *, weights: N
     Raises:
         ValueError, OSError: The options, the data or the weights have a mistake, which the message names.
     """
+    texts = override_texts(overrides)
+    source: Source
     if isinstance(options, TrainResult):
-        if weights is None and not _stands_for_its_run(options):
+        source = to_data(options.options)  # ``load_run`` may have left them unchecked
+        if weights is None and not names_weights(source, texts) and not _stands_for_its_run(options):
             weights = os.fspath(options)
-        options = to_data(options.options)  # ``load_run`` may have left them unchecked
-    options = options_in(options)
+    else:
+        source = options_in(options)
     with _as_a_guest():
-        texts = override_texts(overrides)
         if weights is not None:
-            tested = testing.run_test(options_for_weights(options, texts, weights), named=True, overrides=texts)
+            tested = testing.run_test(options_for_weights(source, texts, weights), named=True, overrides=texts)
         else:
-            loaded = load_options(options, texts, kind="test")
-            if isinstance(options, str | Path):
-                check_repeated_test(Path(options), loaded)
+            loaded = load_options(source, texts, kind="test")
+            if isinstance(source, str | Path):
+                check_repeated_test(Path(source), loaded)
             # Loaded options do not show whether an override has named their weights.
-            named = names_weights(options, texts) or (None if isinstance(options, Options) else False)
+            named = names_weights(source, texts) or (None if isinstance(source, Options) else False)
             tested = testing.run_test(loaded, named=named, overrides=texts)
     sets = tested.sets.values()
     return TestResult(

@@ -9,6 +9,7 @@ If vsr has the network itself (SwinIR, HAT, SPAN, ESRGAN ...), use that one.
 """
 
 import importlib
+import logging
 from collections.abc import Mapping
 from typing import Any, cast
 
@@ -16,6 +17,8 @@ import torch
 from torch import Tensor, nn
 
 from vsr.registry import NETWORKS, suggest
+
+log = logging.getLogger(__name__)
 
 _TRANSFORMER = {
     "embed_dim": 180,
@@ -141,6 +144,7 @@ def _make_plain(network: Any) -> None:
     """Make a network map an image to an image, like spandrel's own call, and train all parameters that it uses."""
     name = type(network).__name__
     if name == "DRUNet" or getattr(network, "mode", None) == "FDnCNN":
+        log.info("%s: gets the noise level %.0f of 255 with every image, as in spandrel", name, 255 * _NOISE)
         network.register_forward_pre_hook(_add_noise_level)
     if name in ("FBCNN", "MMRRDBNet_test"):
         network.register_forward_hook(_take_first)

@@ -9,6 +9,7 @@ from vsr.config.reader import Mark, Node
 
 log = logging.getLogger(__name__)
 
+DEFAULT_CRF = [18, 35]  # of VideoCompression; the options.yml of a run states it beside any bitrate
 LEAST_EMA_DECAY = 0.1  # OpenMMLab's momentum is 1 - decay
 
 
@@ -50,6 +51,14 @@ def doubts_about(component: Mapping[str, Any], color: str = "rgb") -> Iterator[s
     kind = component.get("type")
     if kind == "Noise":
         yield from _of_noise(component, color)
+    if kind == "RandomBlur" and "sinc_prob" not in component and _is_one_value(component.get("blur_sigma")):
+        yield (
+            "RandomBlur also draws kernels of other shapes, and sinc filters, on which blur_sigma has no effect. For "
+            "one Gaussian blur use GaussianBlur with sigma. To keep the mixture, add sinc_prob: 0.1"
+        )
+    crf = component.get("crf_range") if kind == "VideoCompression" else None
+    if isinstance(crf, list | tuple) and list(crf) != DEFAULT_CRF and component.get("bitrate"):
+        yield "crf_range has no effect, as bitrate replaces it. Remove one of them"
     for name, value in component.items():
         unit = _UNITS.get((str(kind), name))
         largest = _largest(value)
@@ -78,6 +87,10 @@ def _of_noise(noise: Mapping[str, Any], color: str) -> Iterator[str]:
             "40% of the samples get grey noise, which is the same in all channels. For noise in each channel add "
             "gray_noise_prob: 0, and to keep the mixture gray_noise_prob: 0.4"
         )
+
+
+def _is_one_value(ends: Any) -> bool:
+    return isinstance(ends, list | tuple) and len(ends) == 2 and ends[0] == ends[1]
 
 
 def _largest(value: Any) -> float:

@@ -7,7 +7,7 @@ import re
 import shlex
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from vsr import registry
 from vsr.config import OptionError, Options, load_options
@@ -39,8 +39,6 @@ from vsr.weights.trained_network import (
 
 log = logging.getLogger(__name__)
 
-Given = TypeVar("Given", bound=Source)
-
 _OF_THE_MODEL_CLASS = ("model_type", "basicsr", "extra")
 # A run's options that say what its weights compute. Data sets, metrics and tiles stay those of the test.
 OF_THE_RUN = (*_OF_THE_MODEL_CLASS, "color", "arrays")
@@ -61,15 +59,12 @@ _NAMES_WEIGHTS = re.compile(r"pretrain_(network|model)_g\s*[=:]", re.IGNORECASE)
 _OF_NETWORK = re.compile(r"\s*network_g\s*[.:=]")
 
 
-def options_in(source: Given) -> Given | str:
+def options_in(source: Source) -> Source:
     """Return the option file of the run or the test in a folder; any other source as it is."""
-    if (
-        isinstance(source, str | Path)
-        and os.path.isdir(folder := os.path.expanduser(source))
-        and has_started(Path(folder))
-    ):
-        return os.path.join(folder, OPTIONS)
-    return source
+    if not isinstance(source, str | Path):
+        return source
+    folder = os.path.expanduser(source)
+    return os.path.join(folder, OPTIONS) if os.path.isdir(folder) and has_started(Path(folder)) else source
 
 
 def names_weights(source: Source, overrides: Sequence[str]) -> bool:
