@@ -21,7 +21,7 @@ from torch.nn.modules.module import _global_forward_hooks, _global_forward_pre_h
 from torch.utils.data import Dataset
 
 from vsr import propagation
-from vsr.network_io import check_taken, extras_for
+from vsr.network_io import Extras, check_taken, extras_for
 from vsr.network_io import example_extras as example_extras
 from vsr.network_io import has_frames as has_frames
 from vsr.network_io import outputs_of as outputs_of
@@ -35,6 +35,7 @@ from vsr.propagation import Features as Features
 
 T = TypeVar("T")
 Extract = TypeVar("Extract", bound=Callable[..., list[Tensor]])
+Forward = TypeVar("Forward", bound=Callable[..., Tensor])
 Array = npt.NDArray[Any]
 
 # The methods that get the extra inputs which they name, each with the number of its usual arguments
@@ -98,18 +99,32 @@ def _keeping_arguments(constructor: Callable[..., None]) -> Callable[..., None]:
     return construct
 
 
+def cacheable(forward: Forward) -> Forward:
+    """Mark a ``forward`` that only runs ``extract`` and ``reconstruct``, so that inference may run these in its place.
+
+    vsr compares both ways on small frames first, and calls ``forward`` if they differ.
+    """
+    vars(forward)["cacheable"] = forward  # not True, which ``functools.wraps`` would copy to a wrapper
+    return forward
+
+
+def is_cacheable(forward: Callable[..., Any]) -> bool:
+    """Return whether a function has the mark of ``cacheable``."""
+    return getattr(forward, "cacheable", None) is forward
+
+
 class WindowNetwork(Network):
     """Restores a frame from the window around it. Define ``extract`` and ``reconstruct``, not ``forward``.
 
-    Neighbouring windows share frames, so inference extracts each frame only once. A network with its own ``forward``,
-    or with hooks, gets every window through ``forward`` instead.
+    Neighbouring windows share frames, so inference extracts each frame only once. A network with hooks, or with its
+    own ``forward`` that is not ``cacheable``, gets every window through ``forward`` instead.
 
     Both methods get the ``extra_inputs`` that they name as further arguments: ``extract`` with an entry for each of its
     frames, ``reconstruct`` as ``forward`` got them.
     """
 
     temporal = "window"
-    flow_guided: bool = False  # Whether the network aligns by a flow between the frames; see ``frames_if_guided``.
+    flow_guided: bool = False  # Whether the network aligns by a flow, for which ``extract`` also returns the frames.
 
     def extract(self, frames: Tensor) -> list[Tensor]:
         """Map frames (n, c, h, w), each by itself, to their features: tensors of n entries each."""
@@ -119,20 +134,32 @@ class WindowNetwork(Network):
         """Map the features of windows, tensors (b, t, ...), and their centre frames (b, c, h, w) to the output."""
         raise NotImplementedError
 
+    @cacheable
     def forward(self, x: Tensor, **extras: Any) -> Tensor:
         """Map windows (b, num_frame, c, h, w) to one frame each, (b, c, s*h, s*w)."""
-        channels = getattr(self, "num_in_ch", None)
-        if x.dim() != 5 or x.shape[1] != self.num_frame or channels not in (None, x.shape[2]):
-            expected = f"(b, {self.num_frame}, {channels or 'c'}, h, w)"
-            raise ValueError(f"x: expected {expected}, got {tuple(x.shape)}.")
-        if extras:
-            check_taken(self, extras, WINDOW_STEPS)
-        for_extract = extras_for(self.extract, extras, after=1)
-        of_frames = {name: _for_each_frame(entry, x) for name, entry in for_extract.items()}
-        features = self.extract(x.flatten(0, 1), **of_frames)
+        check_windows(self, x)
+        for_extract, for_reconstruct = extras_of_steps(self, x, extras)
+        features = self.extract(x.flatten(0, 1), **for_extract)
         pyramid = [level.unflatten(0, x.shape[:2]) for level in features]
         center = x[:, getattr(self, "center_frame_idx", self.num_frame // 2)]
-        return self.reconstruct(pyramid, center, **extras_for(self.reconstruct, extras, after=2))
+        return self.reconstruct(pyramid, center, **for_reconstruct)
+
+
+def check_windows(network: WindowNetwork, x: Tensor) -> None:
+    """Raise ValueError unless x is (b, num_frame, c, h, w), with the channels that the network states."""
+    channels = getattr(network, "num_in_ch", None)
+    if x.dim() != 5 or x.shape[1] != network.num_frame or channels not in (None, x.shape[2]):
+        expected = f"(b, {network.num_frame}, {channels or 'c'}, h, w)"
+        raise ValueError(f"x: expected {expected}, got {tuple(x.shape)}.")
+
+
+def extras_of_steps(network: WindowNetwork, x: Tensor, extras: Extras) -> tuple[Extras, Extras]:
+    """Return the extra inputs that ``extract`` names, for the b*t frames of x, and those that ``reconstruct`` names."""
+    if extras:
+        check_taken(network, extras, WINDOW_STEPS)
+    of_windows = extras_for(network.extract, extras, after=1)
+    of_frames = {name: _for_each_frame(entry, x) for name, entry in of_windows.items()}
+    return of_frames, extras_for(network.reconstruct, extras, after=2)
 
 
 class AdjustableLevels:
@@ -146,7 +173,7 @@ class AdjustableLevels:
 def frames_if_guided(extract: Extract) -> Extract:
     """Decorate ``extract``: its levels pass ``adjust_level``, and in a ``flow_guided`` network the frames follow them.
 
-    Written into the method, this would change the identity of the network, by which restore jobs continue.
+    No network of vsr uses it. Users' copies of edvr.py from earlier versions do.
     """
 
     @functools.wraps(extract)

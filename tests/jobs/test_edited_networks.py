@@ -18,6 +18,7 @@ import vsr
 from vsr._legacy.released_networks import released_digests
 from vsr.archs import edvr
 from vsr.archs.blocks import ResidualBlockNoBN
+from vsr.inference import RunMode, describe_network
 from vsr.inference.identity import identity_of
 from vsr.jobs import array_clips, clips, job, video
 from vsr.jobs.job import RestoreJob
@@ -233,3 +234,9 @@ def test_the_probe_is_recorded_once_for_all_files(tmp_path):
     restore_files(filled(Blocks()), photos, "out")
     lines = map(json.loads, (tmp_path / "out" / RECORD).read_text().splitlines())
     assert sorted(line["file"] for line in lines) == ["", "a.png", "b.png"]
+
+
+@pytest.mark.parametrize(("added", "mode"), [("", RunMode.CACHED_WINDOWS), (".clamp(0, 1)", RunMode.CALLED)])
+def test_an_edit_of_forward_takes_effect_in_place_of_the_cached_features(edited, added, mode):
+    kind = edited("**for_reconstruct)", f"**for_reconstruct){added}")
+    assert describe_network(built(kind)).mode is mode

@@ -13,7 +13,7 @@ import logging
 import lzma
 import pkgutil
 import sys
-from collections import defaultdict
+from collections import ChainMap, defaultdict
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -295,11 +295,17 @@ class _ReleasedContents(Contents):
         definition = self._definitions[key]
         left_out = new_names.union(definition.state)
         attributes = {name: value for name, value in self.attributes_of(layer).items() if name not in left_out}
+        values = ChainMap(*(dict(self._definitions[base].values) for base in definition.bases))
         removed = set(definition.assigned) - self._assigned(type(layer), is_built_in) - vars(layer).keys()
-        for name in sorted(removed & definition.values.keys()):
-            value = self._choose((key, name), [*definition.values[name], None])  # None: only some layers had it
+        for name in sorted(removed & values.keys()):
+            value = self._choose((key, name), [*values[name], None])  # None: only some layers had it
             if value is not None:
                 attributes[name] = _RemovedValue(*value)
+        for name in sorted(attributes.keys() & values.keys()):
+            was_never_false = all(text != "False" for text, _ in values[name])
+            # The release may have set a switch only if it was on, as EDVR did with ``flow_guided``.
+            if attributes[name] is False and was_never_false and self._choose((key, name), [True, False]):
+                del attributes[name]
         return attributes
 
     def _released_bases(self, kind: type) -> list[type | str]:

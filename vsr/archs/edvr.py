@@ -2,6 +2,8 @@
 
 Shapes: b batch, t frames of the window, c feature channels, h w size of the features at level 1.
 A pyramid is a list of three levels: (h, w), (h/2, w/2), (h/4, w/4).
+
+The way of a window begins in ``EDVR.forward``, near the end of this file.
 """
 
 from collections.abc import Sequence
@@ -21,7 +23,7 @@ from vsr.archs.blocks import (
 )
 from vsr.archs.head import OutputLayers
 from vsr.archs.matching_flow import matching_flow
-from vsr.interfaces import AdjustableLevels, WindowNetwork, frames_if_guided
+from vsr.interfaces import AdjustableLevels, WindowNetwork, cacheable, check_windows, extras_of_steps
 from vsr.ops.deform_conv import ModulatedDeformConv2dPack
 from vsr.ops.pooling import padded_avg_pool
 from vsr.ops.warp import flow_warp
@@ -55,7 +57,9 @@ def chosen_scale(scale: int | None, *, keeps_size: str = "", kept: bool = False)
     if not kept and scale not in (2, 3, 4, None):
         advice = f" To keep the size, set {keeps_size}." if keeps_size and scale == 1 else ""
         raise ValueError(f"scale: expected 2, 3 or 4, got {scale}.{advice}")
-    return scale or (1 if kept else 4)
+    if scale is None:
+        return 1 if kept else 4
+    return scale
 
 
 class PCDAlignment(nn.Module):
@@ -71,8 +75,11 @@ class PCDAlignment(nn.Module):
 
     def __init__(self, *, num_feat: int = 64, deformable_groups: int = 8) -> None:
         super().__init__()
-        self.offset_conv1, self.offset_conv2, self.offset_conv3 = nn.ModuleDict(), nn.ModuleDict(), nn.ModuleDict()
-        self.dcn_pack, self.feat_conv = nn.ModuleDict(), nn.ModuleDict()
+        self.offset_conv1 = nn.ModuleDict()
+        self.offset_conv2 = nn.ModuleDict()
+        self.offset_conv3 = nn.ModuleDict()
+        self.dcn_pack = nn.ModuleDict()
+        self.feat_conv = nn.ModuleDict()
         for level in ("l3", "l2", "l1"):  # the order of official checkpoints
             self.offset_conv1[level] = conv(2 * num_feat, num_feat)
             self.offset_conv2[level] = conv(num_feat if level == "l3" else 2 * num_feat, num_feat)
@@ -88,21 +95,43 @@ class PCDAlignment(nn.Module):
 
     def forward(self, neighbour: Sequence[Tensor], reference: Sequence[Tensor]) -> Tensor:
         """Return the neighbour's features, aligned: (b, c, h, w) from two pyramids of it."""
-        level = "l3"
-        offset = lrelu(self.offset_conv1[level](torch.cat((neighbour[2], reference[2]), 1)))
-        offset = lrelu(self.offset_conv2[level](offset))
-        aligned = lrelu(self.dcn_pack[level](neighbour[2], offset))
+        flows = self._guiding_flows(neighbour, reference)
+
+        offset = lrelu(self.offset_conv1["l3"](_pair(neighbour[2], reference[2], flows[2])))
+        offset = lrelu(self.offset_conv2["l3"](offset))
+        aligned = lrelu(self._deform("l3", neighbour[2], offset, flows[2]))
+
         for level, i in (("l2", 1), ("l1", 0)):
-            coarse = upsample(offset) * 2  # a pixel of the coarse level is two of this one
-            offset = lrelu(self.offset_conv1[level](torch.cat((neighbour[i], reference[i]), 1)))
-            offset = lrelu(self.offset_conv2[level](torch.cat((offset, coarse), 1)))
+            coarse_offset = upsample(offset) * 2  # a pixel of the coarse level is two of this one
+            offset = lrelu(self.offset_conv1[level](_pair(neighbour[i], reference[i], flows[i])))
+            offset = lrelu(self.offset_conv2[level](torch.cat((offset, coarse_offset), 1)))
             offset = lrelu(self.offset_conv3[level](offset))
-            aligned = torch.cat((self.dcn_pack[level](neighbour[i], offset), upsample(aligned)), 1)
+            aligned = torch.cat((self._deform(level, neighbour[i], offset, flows[i]), upsample(aligned)), 1)
             aligned = self.feat_conv[level](aligned)
             if level != "l1":
                 aligned = lrelu(aligned)
+
+        # The cascade
         offset = lrelu(self.cas_offset_conv1(torch.cat((aligned, reference[0]), 1)))
-        return lrelu(self.cas_dcnpack(aligned, lrelu(self.cas_offset_conv2(offset))))
+        offset = lrelu(self.cas_offset_conv2(offset))
+        return lrelu(self.cas_dcnpack(aligned, offset))
+
+    def _guiding_flows(self, neighbour: Sequence[Tensor], reference: Sequence[Tensor]) -> Sequence[Tensor | None]:
+        """Return for each level the flow to which its offsets are added. The paper has none; see GuidedPCDAlignment."""
+        return None, None, None
+
+    def _deform(self, level: str, features: Tensor, offset: Tensor, flow: Tensor | None) -> Tensor:
+        """Apply the deformable convolution of a level."""
+        if flow is None:
+            return self.dcn_pack[level](features, offset)
+        return self.dcn_pack[level](features, offset, flow)
+
+
+def _pair(neighbour: Tensor, reference: Tensor, flow: Tensor | None) -> Tensor:
+    """Return the features of both frames at one level, in which PCD finds the offsets: (b, 2c, h, w)."""
+    if flow is not None:  # the offsets correct the flow, so they are found in features that it has moved already
+        neighbour = flow_warp(neighbour, flow)
+    return torch.cat((neighbour, reference), 1)
 
 
 class GuidedPCDAlignment(PCDAlignment):
@@ -123,28 +152,12 @@ class GuidedPCDAlignment(PCDAlignment):
         for layer in self.feat_conv.values():
             _start_as_identity(layer, gain=1)
 
-    def forward(self, neighbour: Sequence[Tensor], reference: Sequence[Tensor]) -> Tensor:
-        """Return the neighbour's features, aligned: (b, c, h, w) from two pyramids, each followed by its frames."""
-        flow = matching_flow(F.avg_pool2d(reference[3], self.reduction), F.avg_pool2d(neighbour[3], self.reduction))
-        flows = [F.avg_pool2d(flow, 2**i) / 2**i for i in range(3)]
-        # The offsets correct the flow, so they are found in features that it has moved already.
-        pairs = [torch.cat((flow_warp(neighbour[i], flows[i]), reference[i]), 1) for i in range(3)]
-
-        level = "l3"
-        offset = lrelu(self.offset_conv1[level](pairs[2]))
-        offset = lrelu(self.offset_conv2[level](offset))
-        aligned = lrelu(self.dcn_pack[level](neighbour[2], offset, flows[2]))
-        for level, i in (("l2", 1), ("l1", 0)):
-            coarse = upsample(offset) * 2
-            offset = lrelu(self.offset_conv1[level](pairs[i]))
-            offset = lrelu(self.offset_conv2[level](torch.cat((offset, coarse), 1)))
-            offset = lrelu(self.offset_conv3[level](offset))
-            aligned = torch.cat((self.dcn_pack[level](neighbour[i], offset, flows[i]), upsample(aligned)), 1)
-            aligned = self.feat_conv[level](aligned)
-            if level != "l1":
-                aligned = lrelu(aligned)
-        offset = lrelu(self.cas_offset_conv1(torch.cat((aligned, reference[0]), 1)))
-        return lrelu(self.cas_dcnpack(aligned, lrelu(self.cas_offset_conv2(offset))))
+    def _guiding_flows(self, neighbour: Sequence[Tensor], reference: Sequence[Tensor]) -> list[Tensor]:
+        """Return the flow at each level. Here each pyramid has its frames as a fourth entry; see ``EDVR.extract``."""
+        reference_frames = F.avg_pool2d(reference[3], self.reduction)
+        neighbour_frames = F.avg_pool2d(neighbour[3], self.reduction)
+        flow = matching_flow(reference_frames, neighbour_frames)
+        return [F.avg_pool2d(flow, step) / step for step in (1, 2, 4)]
 
 
 @torch.no_grad()
@@ -266,10 +279,12 @@ class AlignedFeatures(nn.Module):
     # Fast path: _align in fast/edvr.py
     def _align(self, pyramid: Sequence[Tensor]) -> Tensor:
         """Move all frames of a window's pyramid of (b, t, c, ...) levels onto the centre: (b, t, c, h, w)."""
-        frames = [level.flatten(0, 1) for level in pyramid]  # all frames as one batch, each beside its reference
-        reference = [level[:, self.center_frame_idx, None].expand_as(level).flatten(0, 1) for level in pyramid]
-        aligned: Tensor = self.pcd_align(frames, reference).reshape(pyramid[0].shape)
-        return aligned
+        # All frames form one batch, in which each has a copy of the centre frame as its reference.
+        neighbours = [level.flatten(0, 1) for level in pyramid]
+        centers = [level[:, self.center_frame_idx, None].expand_as(level) for level in pyramid]
+        references = [level.flatten(0, 1) for level in centers]
+        aligned: Tensor = self.pcd_align(neighbours, references)
+        return aligned.reshape(pyramid[0].shape)
 
 
 @NETWORKS.register
@@ -318,8 +333,12 @@ class EDVR(AlignedFeatures, OutputLayers, AdjustableLevels, WindowNetwork):
         check_positive(num_feat=num_feat, num_frame=num_frame, deformable_groups=deformable_groups)
         _check(num_feat, num_frame, deformable_groups, center, hr_in, with_predeblur)
         check_counts(num_extract_block=num_extract_block, num_reconstruct_block=num_reconstruct_block)
-        self.num_in_ch, self.num_out_ch, self.with_predeblur = num_in_ch, num_out_ch, with_predeblur
-        self.num_frame, self.center_frame_idx = num_frame, center
+        self.num_in_ch = num_in_ch
+        self.num_out_ch = num_out_ch
+        self.num_frame = num_frame
+        self.center_frame_idx = center
+        self.with_predeblur = with_predeblur
+        self.flow_guided = flow_guided
         self.scale = chosen_scale(scale, keeps_size="hr_in: true", kept=hr_in)
         self.size_multiple = 16 if hr_in else 4
         self.min_size = self.size_multiple
@@ -331,39 +350,67 @@ class EDVR(AlignedFeatures, OutputLayers, AdjustableLevels, WindowNetwork):
             self.conv_first = conv(num_in_ch, num_feat)
         self._add_features(num_feat, num_extract_block, deformable_groups)
         if flow_guided:
-            self.flow_guided = True
             self.pcd_align = GuidedPCDAlignment(
                 num_feat=num_feat, deformable_groups=deformable_groups, reduction=4 if hr_in else 1
             )
-        self.fusion = (
-            TSAFusion(num_feat=num_feat, num_frame=num_frame, center_frame_idx=center)
-            if with_tsa
-            else conv(num_frame * num_feat, num_feat, 1)
-        )
+        self.fusion: nn.Module
+        if with_tsa:
+            self.fusion = TSAFusion(num_feat=num_feat, num_frame=num_frame, center_frame_idx=center)
+        else:
+            self.fusion = conv(num_frame * num_feat, num_feat, 1)
         self.reconstruction = residual_blocks(num_reconstruct_block, num_feat)
         self.add_output_layers(num_feat, 4 if hr_in else self.scale, num_out_ch)
 
-    @frames_if_guided
+    # To restore a video, vsr calls ``extract`` once for each frame and then ``reconstruct``, if that gives this result.
+    @cacheable
+    def forward(self, x: Tensor, **extras: Any) -> Tensor:
+        """Map windows (b, t, num_in_ch, H, W) to their restored centre frames (b, num_out_ch, scale*H, scale*W)."""
+        check_windows(self, x)
+        for_extract, for_reconstruct = extras_of_steps(self, x, extras)  # only a subclass has extra inputs
+        levels = self.extract(x.flatten(0, 1), **for_extract)
+        pyramid = [level.unflatten(0, x.shape[:2]) for level in levels]
+        return self.reconstruct(pyramid, x[:, self.center_frame_idx], **for_reconstruct)
+
     def extract(self, frames: Tensor) -> list[Tensor]:
         """Map frames (n, num_in_ch, H, W) to their pyramid: [(n, c, h, w), (n, c, h/2, w/2), (n, c, h/4, w/4)]."""
-        multiple, size = self.size_multiple, tuple(frames.shape[2:])
-        if any(side < multiple or side % multiple for side in size):
-            raise ValueError(f"x: expected sides that are multiples of {multiple}, got {size}. Pad the frames.")
-        first = self.conv_1x1(self.predeblur(frames)) if self.with_predeblur else lrelu(self.conv_first(frames))
-        return self._pyramid(first)
+        _check_sides(frames, self.size_multiple)
+        levels = self._pyramid(self._first_features(frames))
+        pyramid = [self.adjust_level(level, index) for index, level in enumerate(levels)]
+        if self.flow_guided:
+            return [*pyramid, frames]  # GuidedPCDAlignment finds its flow in the frames
+        return pyramid
+
+    def adjust_level(self, level: Tensor, index: int) -> Tensor:
+        """Hook for subclasses: change the features (n, c, h, w) of one level, but not their shape. 0 is the finest."""
+        return level
 
     def reconstruct(self, pyramid: Sequence[Tensor], center: Tensor) -> Tensor:
         """Restore the centre frame (b, num_in_ch, H, W) from the window's pyramid of (b, t, c, ...) levels."""
-        return self._enlarge(self._fuse(self._align(pyramid)), center)
+        fused = self._fuse(self._align(pyramid))
+        return self._enlarge(fused, center)
+
+    def _first_features(self, frames: Tensor) -> Tensor:
+        """Map frames (n, num_in_ch, H, W) to (n, c, h, w)."""
+        if self.with_predeblur:
+            return self.conv_1x1(self.predeblur(frames))
+        return lrelu(self.conv_first(frames))
 
     def _fuse(self, aligned: Tensor) -> Tensor:
         """Make one feature map (b, c, h, w) of those of all frames (b, t, c, h, w)."""
-        fused: Tensor = self.fusion(aligned if isinstance(self.fusion, TSAFusion) else aligned.flatten(1, 2))
-        return fused
+        if isinstance(self.fusion, TSAFusion):
+            return self.fusion(aligned)
+        return self.fusion(aligned.flatten(1, 2))
 
     def _enlarge(self, fused: Tensor, center: Tensor) -> Tensor:
         """Turn fused features (b, c, h, w) into what is added to the centre frame (b, num_in_ch, H, W), and add it."""
-        return self.upsample(self.reconstruction(fused)) + bilinear_base(center, self.num_out_ch, self.scale)
+        detail = self.upsample(self.reconstruction(fused))  # sub-pixel convolutions, in head.py
+        return detail + bilinear_base(center, self.num_out_ch, self.scale)
+
+
+def _check_sides(frames: Tensor, multiple: int) -> None:
+    size = tuple(frames.shape[2:])
+    if any(side < multiple or side % multiple for side in size):
+        raise ValueError(f"x: expected sides that are multiples of {multiple}, got {size}. Pad the frames.")
 
 
 def _check(

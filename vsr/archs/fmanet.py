@@ -151,9 +151,10 @@ class NetD(_Net):
         """
         features, fused, flows = self.refine(to_frames(x), None, None)
         kernels = per_frame(self.d_conv, self.regrouped(fused))
-        known = (features, kernels, per_frame(self.f_conv, flows), flows, per_frame(self.a_conv, features))
-        features, kernels, image_flow, flows, sharp = (to_clip(frames, self.num_seq) for frames in known)
-        return features, kernels, image_flow, flows, sharp
+        image_flow = per_frame(self.f_conv, flows)
+        sharp = per_frame(self.a_conv, features)
+        t = self.num_seq
+        return to_clip(features, t), to_clip(kernels, t), to_clip(image_flow, t), to_clip(flows, t), to_clip(sharp, t)
 
 
 class NetR(_Net):
@@ -204,15 +205,18 @@ class NetR(_Net):
         """
         frames = to_frames(torch.cat((x, features), 1))
         degradation = to_frames(self.d_conv(kernels))
-        features, fused, flows = self.refine(frames, per_frame(self.f_conv1, to_frames(flows)), degradation)
+        flows = per_frame(self.f_conv1, to_frames(flows))
+        features, fused, flows = self.refine(frames, flows, degradation)
         warped = self._onto_center(x, flows)
         restored = self.filtered(warped, fused) + self.detail(lrelu(self.res_conv1(fused)))
-        return restored, warped, to_clip(per_frame(self.a_conv, features), self.num_seq)
+        sharp = to_clip(per_frame(self.a_conv, features), self.num_seq)
+        return restored, warped, sharp
 
     def _onto_center(self, x: Tensor, flows: Tensor) -> Tensor:
         """Warp the frames of x by an initial flow, and then by one that was refined using the result."""
         t = self.num_seq
-        warped = to_frames(image_warp(x, to_clip(per_frame(self.f_conv2, flows), t))[1])
+        initial = per_frame(self.f_conv2, flows)
+        warped = to_frames(image_warp(x, to_clip(initial, t))[1])
         center = to_frames(x[:, :, t // 2 : t // 2 + 1].expand_as(x))
         refined = per_frame(self.f_conv3, torch.cat((flows, warped, center), 1))
         return image_warp(x, to_clip(refined, t))[1]
@@ -345,8 +349,10 @@ class FMANet(Network):
 
     def input_shapes(self, size: tuple[int, int]) -> tuple[tuple[int, ...], ...]:
         """Return the input shapes of ``forward`` for one sample of this height and width; in stage 1 including y."""
-        x = (1, self.in_channels, self.num_seq, *size)
-        return (x, (*x[:3], *(self.scale * side for side in size))) if self.stage == 1 else (x,)
+        height, width = size
+        x = (1, self.in_channels, self.num_seq, height, width)
+        y = (1, self.in_channels, self.num_seq, self.scale * height, self.scale * width)
+        return (x, y) if self.stage == 1 else (x,)
 
     def frames_first(self) -> "CenterFrame":
         """Return this network in the layout of window networks: (b, t, channels, h, w) -> the restored frame."""
@@ -373,38 +379,38 @@ class CenterFrame(nn.Module):
         ValueError: The network is in stage 1, which does not restore.
     """
 
-    def __new__(cls, network: FMANet | None = None) -> "CenterFrame":
-        # Not in ``forward``: its code is part of FMA-Net's identity, by which stopped jobs of `vsr restore` continue.
-        return super().__new__(_CenterFrameWithExtras if spec_of(network).extra_inputs else cls)
-
     def __init__(self, network: FMANet) -> None:
         super().__init__()
         if network.stage == 1:
             raise ValueError("stage: expected 2 for restoring frames, got 1, which only learns the degradation.")
         self.network = network
-        self.kind, self.temporal, self.checkpointed = network.kind, network.temporal, network.checkpointed
-        self.size_multiple, self.min_size, self.scale = network.size_multiple, network.min_size, network.scale
-        self.num_in_ch, self.num_frame, self.channels_last = network.in_channels, network.num_seq, network.channels_last
         spec = spec_of(network)
-        self.extra_inputs, self.flow_inputs = spec.extra_inputs, spec.flow_inputs
+        self.kind = network.kind
+        self.temporal = network.temporal
+        self.num_in_ch = network.in_channels
+        self.num_frame = network.num_seq
+        self.scale = network.scale
+        self.size_multiple = network.size_multiple
+        self.min_size = network.min_size
+        self.checkpointed = network.checkpointed
+        self.channels_last = network.channels_last
+        self.extra_inputs = spec.extra_inputs
+        self.flow_inputs = spec.flow_inputs
         self.train(network.training)
 
-    def forward(self, x: Tensor) -> Tensor:
+    def forward(self, x: Tensor, **extras: Any) -> Tensor:
         if x.dim() != 5 or x.shape[1:3] != (self.num_frame, self.num_in_ch):
             raise ValueError(f"x: expected (b, {self.num_frame}, {self.num_in_ch}, h, w), got {tuple(x.shape)}.")
-        outputs: dict[str, Tensor] = self.network(x.transpose(1, 2))
-        return outputs["output"]
-
-
-class _CenterFrameWithExtras(CenterFrame):
-    def example_inputs(self, x: Tensor) -> dict[str, Any]:
-        examples = example_extras(self.network, x.transpose(1, 2))
-        clips = [name for name, entry in examples.items() if isinstance(entry, Tensor) and entry.dim() == 5]
-        return examples | {name: examples[name].transpose(1, 2) for name in clips}
-
-    def forward(self, x: Tensor, **extras: Any) -> Tensor:
         outputs: dict[str, Tensor] = self.network(x.transpose(1, 2), **channels_first(extras, x))
         return outputs["output"]
+
+    def example_inputs(self, x: Tensor) -> dict[str, Any]:
+        """Return the network's examples of its extra inputs, with the frames first as in x."""
+        examples = example_extras(self.network, x.transpose(1, 2))
+        for name, entry in examples.items():
+            if isinstance(entry, Tensor) and entry.dim() == 5:
+                examples[name] = entry.transpose(1, 2)
+        return examples
 
 
 def _check(numbers: dict[str, int], us_kernel_size: int, scale: int, stage: int) -> None:

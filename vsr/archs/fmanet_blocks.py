@@ -238,8 +238,12 @@ class FRMABlock(nn.Module):
         else:
             flows = flows + per_frame(self.conv_f, torch.cat((centers, flows, multi_flow_warp(features, flows)), 1))
         warped = self.stacked(multi_flow_warp(features, flows))
-        refined: Tensor = self.conv_Fw(warped if fused is None else torch.cat((fused, warped), 1))
-        degradation = None if kernels is None else self.conv_KD(self.stacked(per_frame(self.rdb_KD, kernels)))
+        if fused is not None:
+            warped = torch.cat((fused, warped), 1)
+        refined: Tensor = self.conv_Fw(warped)
+        degradation = None
+        if kernels is not None:
+            degradation = self.conv_KD(self.stacked(per_frame(self.rdb_KD, kernels)))
         for block in self.multi_attn_block:
             refined = block(refined, center, degradation)
         return features, refined, flows

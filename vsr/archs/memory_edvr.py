@@ -4,6 +4,8 @@ There is no publication of this network, and no weights: its variants are those 
 names and sizes are known. The mathematics is an interpretation, after end-to-end memory networks
 (``vsr.ops.memory_reads``): the query is the centre frame's features at level 1, the slots are the frames' features,
 aligned by PCD if it is used, and the result is fused with the features before the reconstruction.
+
+``forward`` and ``extract`` are EDVR's. The memory enters in ``MemoryEDVR.reconstruct``.
 """
 
 from collections.abc import Mapping, Sequence
@@ -11,7 +13,7 @@ from typing import Annotated, Any, ClassVar
 
 from torch import Tensor, nn
 
-from vsr.archs.blocks import ResidualBlockNoBN
+from vsr.archs.blocks import ResidualBlockNoBN, option_of
 from vsr.archs.edvr import EDVR, PCDAlignment
 from vsr.archs.memory_fusion import Memory
 from vsr.archs.memory_patches import pixpatch
@@ -31,7 +33,7 @@ class MemoryEDVR(EDVR):
             memory follows motion, and no compiled code is needed. None: true, or the value of the named variant.
     """
 
-    checkpointed: tuple[type[nn.Module], ...] = (ResidualBlockNoBN, PCDAlignment, Memory)
+    checkpointed: tuple[type[nn.Module], ...] = (ResidualBlockNoBN, PCDAlignment, Memory, pixpatch)
     variant: ClassVar[dict[str, Any]] = {"num_feat": 64, "with_pcd": True, "memory": {"type": "pixwise", "crop": 3}}
 
     def __init__(
@@ -52,8 +54,12 @@ class MemoryEDVR(EDVR):
         with_pcd: bool | None = None,
         flow_guided: bool = False,
     ) -> None:
-        num_feat = self.variant["num_feat"] if num_feat is None else num_feat
-        with_pcd = self.variant["with_pcd"] if with_pcd is None else with_pcd
+        if num_feat is None:
+            num_feat = self.variant["num_feat"]
+        if with_pcd is None:
+            with_pcd = self.variant["with_pcd"]
+        if memory is None:
+            memory = self.variant["memory"]
         if flow_guided and not with_pcd:
             raise ValueError("flow_guided: expected with_pcd: true beside it, as the flow guides PCD, got false.")
         super().__init__(
@@ -72,25 +78,26 @@ class MemoryEDVR(EDVR):
         )
         self.with_pcd = with_pcd
         if not with_pcd:
-            for part in ("conv_l2_1", "conv_l2_2", "conv_l3_1", "conv_l3_2", "pcd_align"):
-                delattr(self, part)
-            if not with_tsa and not with_predeblur:
-                self.size_multiple = self.min_size = 1  # no remaining layer halves the size
-        kind = self.variant["memory"] if memory is None else memory
-        option = {"type": kind} if isinstance(kind, str) else kind
+            del self.conv_l2_1, self.conv_l2_2, self.conv_l3_1, self.conv_l3_2, self.pcd_align
+        halves_size = with_pcd or with_tsa or with_predeblur
+        if not halves_size:
+            self.size_multiple = 1
+            self.min_size = 1
+        option = option_of(memory)
         self.memory = MEMORIES.build(option, channels=num_feat, slots=num_frame, center=self.center_frame_idx)
-        # Not in the class's tuple: that is part of the hash by which restore jobs with other memories continue.
-        if isinstance(self.memory, pixpatch):
-            self.checkpointed = (*self.checkpointed, pixpatch)
 
     def _pyramid(self, first: Tensor) -> list[Tensor]:
-        return super()._pyramid(first) if self.with_pcd else [self.feature_extraction(first)]
+        if self.with_pcd:
+            return super()._pyramid(first)
+        return [self.feature_extraction(first)]  # only PCD reads the coarser levels
 
     def reconstruct(self, pyramid: Sequence[Tensor], center: Tensor) -> Tensor:
         """Restore the centre frame (b, num_in_ch, H, W) from the window's pyramid of (b, t, c, ...) levels."""
-        first = pyramid[0]
-        frames = self._align(pyramid) if self.with_pcd else first
-        fused = self.memory(self._fuse(frames), first[:, self.center_frame_idx], frames)
+        level1 = pyramid[0]
+        slots = self._align(pyramid) if self.with_pcd else level1
+        fused = self._fuse(slots)
+        query = level1[:, self.center_frame_idx]
+        fused = self.memory(fused, query, slots)
         return self._enlarge(fused, center)
 
 

@@ -65,51 +65,73 @@ class Memory(nn.Module):
         check_positive(mem_dim=mem_dim, hops=hops)
         if fusion not in ("add", "concat"):
             raise ValueError(f"fusion: expected 'add' or 'concat', got {fusion!r}.")
-        self.slots = [slot for slot in range(slots) if slot != center or not exclude_center]
+        self.slots = list(range(slots))
+        if exclude_center:
+            self.slots = [slot for slot in self.slots if slot != center]
         if not self.slots:
             raise ValueError("exclude_center: expected false, as the memory has no other frame, got true.")
-        self.read, self.hops, self.fusion = read, hops, fusion
-        self.normalizes, self.encodes_time = norm, temporal_encoding
-        self.embed_q, self.embed_k, self.embed_v = (nn.Conv2d(channels, mem_dim, 1) for _ in range(3))
+        self.read = read
+        self.hops = hops
+        self.fusion = fusion
+        self.normalizes = norm
+        self.encodes_time = temporal_encoding
+
+        self.embed_q = nn.Conv2d(channels, mem_dim, 1)
+        self.embed_k = nn.Conv2d(channels, mem_dim, 1)
+        self.embed_v = nn.Conv2d(channels, mem_dim, 1)
         # Start with equal weights: with independent projections, the initial weights would be unrelated to similarity.
         self.embed_k.load_state_dict(self.embed_q.state_dict())
         if norm:
             self.log_temperature = nn.Parameter(torch.tensor(math.log(10.0)))
         if temporal_encoding:
-            self.temporal_k, self.temporal_v = (
-                nn.Parameter(0.1 * torch.randn(len(self.slots), mem_dim, 1, 1)) for _ in range(2)
-            )
-        self.out = nn.Conv2d(mem_dim if fusion == "add" else channels + mem_dim, channels, 1)
-        with torch.no_grad():
-            self.out.weight.zero_()
-            self.out.bias.zero_()  # type: ignore[union-attr]
-            if fusion == "concat":
-                self.out.weight[:, :channels, 0, 0] = torch.eye(channels, device=self.out.weight.device)
+            self.temporal_k = nn.Parameter(0.1 * torch.randn(len(self.slots), mem_dim, 1, 1))
+            self.temporal_v = nn.Parameter(0.1 * torch.randn(len(self.slots), mem_dim, 1, 1))
+        self.out = _fusion_layer(fusion, channels, mem_dim)
 
     def forward(self, features: Tensor, query: Tensor, slots: Tensor) -> Tensor:
         """Return the features (b, c, h, w), extended by what ``look_up`` reads for ``query``."""
         found, _ = self.look_up(query, slots)
         found = found.to(features.dtype)
-        return features + self.out(found) if self.fusion == "add" else self.out(torch.cat((features, found), 1))
+        if self.fusion == "add":
+            return features + self.out(found)
+        return self.out(torch.cat((features, found), 1))
 
     def look_up(self, query: Tensor, slots: Tensor) -> tuple[Tensor, Tensor]:
-        """Read for a query (b, c, h, w) from slots (b, m, c, h, w); return the result of the last hop, and its
-        weights."""
+        """Read for a query (b, c, h, w) from slots (b, m, c, h, w); return the last hop's result and weights."""
         if len(self.slots) < slots.shape[1]:
             slots = torch.stack([slots[:, slot] for slot in self.slots], 1)
         q = self.embed_q(query)
-        k, v = (embed(slots.flatten(0, 1)).unflatten(0, slots.shape[:2]) for embed in (self.embed_k, self.embed_v))
+        k = self.embed_k(slots.flatten(0, 1)).unflatten(0, slots.shape[:2])
+        v = self.embed_v(slots.flatten(0, 1)).unflatten(0, slots.shape[:2])
         if self.encodes_time:
-            k, v = k + self.temporal_k, v + self.temporal_v
+            k = k + self.temporal_k
+            v = v + self.temporal_v
         scale = None
         if self.normalizes:
             k = _unit(k, 2)
             scale = self.log_temperature.float().exp().clamp(1, 100)
-        found, weights = self.read(q if scale is None else _unit(q, 1), k, v, scale=scale)
+
+        def hop(q: Tensor) -> tuple[Tensor, Tensor]:
+            if self.normalizes:
+                q = _unit(q, 1)
+            return self.read(q, k, v, scale=scale)
+
+        found, weights = hop(q)
         for _ in range(self.hops - 1):
             q = q + found
-            found, weights = self.read(q if scale is None else _unit(q, 1), k, v, scale=scale)
+            found, weights = hop(q)
         return found, weights
+
+
+@torch.no_grad()
+def _fusion_layer(fusion: Fusion, channels: int, mem_dim: int) -> nn.Conv2d:
+    """Return the convolution ``out``, with weights that ignore the memory and leave the features as they are."""
+    layer = nn.Conv2d(mem_dim if fusion == "add" else channels + mem_dim, channels, 1)
+    for parameter in layer.parameters():
+        parameter.zero_()
+    if fusion == "concat":
+        layer.weight[:, :channels, 0, 0] = torch.eye(channels, device=layer.weight.device)
+    return layer
 
 
 def _unit(x: Tensor, dim: int) -> Tensor:
@@ -138,9 +160,17 @@ class pixsim(Memory):  # noqa: N801
         if crop != 0:
             raise ValueError(f"crop: expected 0, as pixsim weighs whole frames, got {crop}. Or take pixwise.")
         super().__init__(
-            channels=channels, slots=slots, center=center, read=read_similarity, mem_dim=mem_dim, norm=norm,
-            fusion=fusion, hops=hops, exclude_center=exclude_center, temporal_encoding=temporal_encoding,
-        )  # fmt: skip
+            channels=channels,
+            slots=slots,
+            center=center,
+            read=read_similarity,
+            mem_dim=mem_dim,
+            norm=norm,
+            fusion=fusion,
+            hops=hops,
+            exclude_center=exclude_center,
+            temporal_encoding=temporal_encoding,
+        )
 
 
 @MEMORIES.register
@@ -167,9 +197,17 @@ class pixwise(Memory):  # noqa: N801
     ) -> None:
         check_crop(crop)
         super().__init__(
-            channels=channels, slots=slots, center=center, read=partial(read_neighbourhood, crop=crop), mem_dim=mem_dim,
-            norm=norm, fusion=fusion, hops=hops, exclude_center=exclude_center, temporal_encoding=temporal_encoding,
-        )  # fmt: skip
+            channels=channels,
+            slots=slots,
+            center=center,
+            read=partial(read_neighbourhood, crop=crop),
+            mem_dim=mem_dim,
+            norm=norm,
+            fusion=fusion,
+            hops=hops,
+            exclude_center=exclude_center,
+            temporal_encoding=temporal_encoding,
+        )
 
 
 @MEMORIES.register
@@ -207,9 +245,17 @@ class pixsentence(Memory):  # noqa: N801
         check_positive(key_stride=key_stride)
         read = partial(read_everywhere, per_sentence=per_sentence, chunk=chunk, key_stride=key_stride)
         super().__init__(
-            channels=channels, slots=slots, center=center, read=read, mem_dim=mem_dim, norm=norm, fusion=fusion,
-            hops=hops, exclude_center=exclude_center, temporal_encoding=temporal_encoding,
-        )  # fmt: skip
+            channels=channels,
+            slots=slots,
+            center=center,
+            read=read,
+            mem_dim=mem_dim,
+            norm=norm,
+            fusion=fusion,
+            hops=hops,
+            exclude_center=exclude_center,
+            temporal_encoding=temporal_encoding,
+        )
 
 
 @MEMORIES.register

@@ -15,6 +15,7 @@ are those of the original experiments, the mathematics is an interpretation:
 
 import itertools
 from collections.abc import Sequence
+from functools import partial
 from typing import Literal, overload
 
 import torch
@@ -36,8 +37,11 @@ class ConvPair(nn.Sequential):
 
     def __init__(self, into: int, out: int) -> None:
         super().__init__(
-            nn.Conv2d(into, out, 3, padding=1), nn.ReLU(), nn.Conv2d(out, out, 3, padding=1), nn.ReLU()
-        )  # fmt: skip
+            nn.Conv2d(into, out, 3, padding=1),
+            nn.ReLU(),
+            nn.Conv2d(out, out, 3, padding=1),
+            nn.ReLU(),
+        )
 
 
 class ResidualStage(nn.Sequential):
@@ -69,6 +73,13 @@ class UNetDown(nn.Module):
         return x, features
 
 
+def _steps_up(channels: Sequence[int]) -> list[tuple[int, int]]:
+    """Return for each level of a decoder the channels that it gets from below, and its own."""
+    levels = channels[1:]
+    below = [*levels[1:], levels[-1]]  # the bottleneck has the channels of the last level
+    return list(zip(below, levels, strict=True))
+
+
 class UNetUp(nn.Module):
     """Levels of upsampling by 2 (nearest, then a convolution) and two convolutions; the last one makes the picture.
 
@@ -80,18 +91,16 @@ class UNetUp(nn.Module):
 
     def __init__(self, channels: Sequence[int], extra: Sequence[int], num_out_ch: int) -> None:
         super().__init__()
-        below = [*channels[2:], channels[-1]]
-        self.enlargements = nn.ModuleList(
-            nn.Conv2d(into, c, 3, padding=1) for into, c in zip(below, channels[1:], strict=True)
-        )
+        self.enlargements = nn.ModuleList(nn.Conv2d(into, out, 3, padding=1) for into, out in _steps_up(channels))
         self.levels = nn.ModuleList(ConvPair(c + more, c) for c, more in zip(channels[1:], extra, strict=True))
         self.last = nn.Conv2d(channels[1], num_out_ch, 3, padding=1)
 
-    def forward(self, x: Tensor, beside: Sequence[Sequence[Tensor]]) -> Tensor:
-        """Decode the bottleneck (b, channels[-1], h, w) with the additional features of each level."""
-        for level, enlargement, more in reversed(list(zip(self.levels, self.enlargements, beside, strict=True))):
-            x = F.relu(enlargement(F.interpolate(x, scale_factor=2, mode="nearest")))
-            x = level(torch.cat((x, *more), 1))
+    def forward(self, x: Tensor, skips: Sequence[Sequence[Tensor]]) -> Tensor:
+        """Decode the bottleneck (b, channels[-1], h, w) with what the skip connection of each level brings."""
+        for index in reversed(range(len(self.levels))):
+            x = F.interpolate(x, scale_factor=2, mode="nearest")
+            x = F.relu(self.enlargements[index](x))
+            x = self.levels[index](torch.cat((x, *skips[index]), 1))
         out: Tensor = self.last(x)
         return out
 
@@ -102,8 +111,8 @@ class ResNetDown(nn.Module):
     def __init__(self, channels: Sequence[int]) -> None:
         super().__init__()
         self.first = nn.Conv2d(channels[0], channels[1], 3, padding=1)
-        into = (channels[1], *channels[1:-1])
-        self.stages = nn.ModuleList(ResidualStage(i, c, stride=2) for i, c in zip(into, channels[1:], strict=True))
+        widths = (channels[1], *channels[1:])  # after ``first``, and after each stage
+        self.stages = nn.ModuleList(ResidualStage(into, out, stride=2) for into, out in itertools.pairwise(widths))
 
     def forward(self, x: Tensor) -> tuple[Tensor, list[Tensor]]:
         x = F.relu(self.first(x))
@@ -117,11 +126,10 @@ class ResNetUp(nn.Module):
 
     def __init__(self, channels: Sequence[int], num_out_ch: int) -> None:
         super().__init__()
-        below = [*channels[2:], channels[-1]]
-        self.stages = nn.ModuleList(ResidualStage(i, c, stride=1) for i, c in zip(below, channels[1:], strict=True))
+        self.stages = nn.ModuleList(ResidualStage(into, out, stride=1) for into, out in _steps_up(channels))
         self.last = nn.Conv2d(channels[1], num_out_ch, 3, padding=1)
 
-    def forward(self, x: Tensor, beside: Sequence[Sequence[Tensor]]) -> Tensor:
+    def forward(self, x: Tensor, skips: Sequence[Sequence[Tensor]]) -> Tensor:
         for stage in reversed(self.stages):
             x = stage(F.interpolate(x, scale_factor=2, mode="nearest"))
         out: Tensor = self.last(x)
@@ -148,31 +156,33 @@ class StaticMemory(nn.Module):
     """
 
     def __init__(
-        self, channels: int, *, embed_size: int, memory_size: int, hops: int, read: str, embedding: str, pad: int,
-        flat2d: int, size: tuple[int, int] | None,
-    ) -> None:  # fmt: skip
+        self,
+        channels: int,
+        *,
+        embed_size: int,
+        memory_size: int,
+        hops: int,
+        read: str,
+        embedding: str,
+        pad: int,
+        flat2d: int,
+        size: tuple[int, int] | None,
+    ) -> None:
         super().__init__()
-        self.memory_size, self.hops, self.read, self.crop = memory_size, hops, read, 2 * pad + 1
+        self.memory_size = memory_size
+        self.hops = hops
+        self.read = read
+        self.crop = 2 * pad + 1
 
-        def embed() -> nn.Module:
-            if embedding == "FC":
-                assert size is not None
-                linear = nn.Linear(channels * size[0] * size[1], embed_size)
-                return nn.Sequential(nn.Flatten(), linear, nn.Unflatten(1, (embed_size, 1, 1)))
-            kernel = 3 if embedding == "Conv" else 1
-            return nn.Conv2d(channels, embed_size, kernel, padding=kernel // 2)
-
-        self.embed_q = embed()
+        self.embed_q = _embedding(embedding, channels, embed_size, size)
         if hops:
-            self.embed_k, self.embed_v = embed(), embed()
-        self.flat = nn.Conv2d(embed_size, embed_size, 3, stride=flat2d, padding=1) if flat2d and hops else nn.Identity()
-        width = embed_size * (2 if hops else 1)
-        if embedding == "FC":
-            assert size is not None
-            linear = nn.Linear(width, channels * size[0] * size[1])
-            self.out: nn.Module = nn.Sequential(nn.Flatten(), linear, nn.Unflatten(1, (channels, *size)))
-        else:
-            self.out = nn.Conv2d(width, channels, 1)
+            self.embed_k = _embedding(embedding, channels, embed_size, size)
+            self.embed_v = _embedding(embedding, channels, embed_size, size)
+        self.flat: nn.Module = nn.Identity()
+        if flat2d and hops:
+            self.flat = nn.Conv2d(embed_size, embed_size, 3, stride=flat2d, padding=1)
+        result_size = 2 * embed_size if hops else embed_size  # the query, and what the last hop has read
+        self.out = _output_layer(embedding, result_size, channels, size)
 
     def forward(self, query: Tensor, sentences: Tensor) -> tuple[Tensor, list[Tensor]]:
         """Read for features (b, c, h, w) from those of sentences (b, s, c, h, w).
@@ -181,25 +191,34 @@ class StaticMemory(nn.Module):
             (b, c, h, w), and the weights of each hop: (b, memory_size) for pixsim; else (b, memory_size, h, w), for
             pixwise summed over the positions around each pixel.
         """
-        first = u = self.embed_q(query)
+        first = self.embed_q(query)
         if not self.hops:
-            return self.out(u), []
-        sentences = sentences[:, -self.memory_size :]
-        count, empty = sentences.shape[1], self.memory_size - sentences.shape[1]
-        flat = sentences.flatten(0, 1)
-        k, v = (embed(flat).unflatten(0, (-1, count)) for embed in (self.embed_k, self.embed_v))
-        mask = None
-        if empty:
-            k, v = (F.pad(slots, (0, 0) * 3 + (0, empty)) for slots in (k, v))
-            mask = torch.arange(self.memory_size, device=k.device).expand(k.shape[0], -1) < count
-        if self.read == "pixsim":
-            k = self.flat(k.flatten(0, 1)).unflatten(0, (-1, self.memory_size))
-        weights, o = [], u
+            return self.out(first), []
+        k, v, mask = self._write(sentences)
+        u = first
+        weights = []
         for _ in range(self.hops):
-            o, found = self._read(u, k, v, mask)
-            weights.append(found)
+            o, hop_weights = self._read(u, k, v, mask)
+            weights.append(hop_weights)
             u = u + o
         return self.out(torch.cat((first, o), 1)), weights
+
+    def _write(self, sentences: Tensor) -> tuple[Tensor, Tensor, Tensor | None]:
+        """Return the keys and the values of all slots, and which slots are filled (b, memory_size); None: all."""
+        sentences = sentences[:, -self.memory_size :]
+        filled = sentences.shape[1]
+        images = sentences.flatten(0, 1)
+        k = self.embed_k(images).unflatten(0, (-1, filled))
+        v = self.embed_v(images).unflatten(0, (-1, filled))
+        mask = None
+        if filled < self.memory_size:
+            empty_slots = (0, 0, 0, 0, 0, 0, 0, self.memory_size - filled)  # F.pad begins with the last axis
+            k = F.pad(k, empty_slots)
+            v = F.pad(v, empty_slots)
+            mask = torch.arange(self.memory_size, device=k.device).expand(k.shape[0], -1) < filled
+        if self.read == "pixsim":
+            k = self.flat(k.flatten(0, 1)).unflatten(0, (-1, self.memory_size))
+        return k, v, mask
 
     def _read(self, u: Tensor, k: Tensor, v: Tensor, mask: Tensor | None) -> tuple[Tensor, Tensor]:
         if self.read == "pixsim":
@@ -208,6 +227,26 @@ class StaticMemory(nn.Module):
             return read_everywhere(u, k, v, mask=mask)
         o, weights = read_neighbourhood(u, k, v, crop=self.crop, mask=mask)
         return o, weights.sum(2)
+
+
+def _embedding(embedding: str, channels: int, embed_size: int, size: tuple[int, int] | None) -> nn.Module:
+    """Return a layer that maps features to queries, keys or values; see ``StaticMemory``."""
+    if embedding == "FC":
+        assert size is not None
+        linear = nn.Linear(channels * size[0] * size[1], embed_size)
+        return nn.Sequential(nn.Flatten(), linear, nn.Unflatten(1, (embed_size, 1, 1)))
+    if embedding == "Conv":
+        return nn.Conv2d(channels, embed_size, 3, padding=1)
+    return nn.Conv2d(channels, embed_size, 1)
+
+
+def _output_layer(embedding: str, result_size: int, channels: int, size: tuple[int, int] | None) -> nn.Module:
+    """Return the layer that maps the result of a memory back to features."""
+    if embedding == "FC":
+        assert size is not None
+        linear = nn.Linear(result_size, channels * size[0] * size[1])
+        return nn.Sequential(nn.Flatten(), linear, nn.Unflatten(1, (channels, *size)))
+    return nn.Conv2d(result_size, channels, 1)
 
 
 @NETWORKS.register
@@ -239,7 +278,9 @@ class MemoryPrediction(Network):
             hops: 0, and is the baseline that sees the same frames as a memory does.
     """
 
-    kind, temporal, scale = "prediction", "window", 1
+    kind = "prediction"
+    temporal = "window"
+    scale = 1
     checkpointed = (ConvPair, ResidualStage)
 
     def __init__(
@@ -266,46 +307,54 @@ class MemoryPrediction(Network):
         stack_frames: bool = False,
     ) -> None:
         super().__init__()
-        check_positive(
-            input_size=input_size, memory_size=memory_size, embed_size=embed_size, num_out_ch=num_out_ch,
-            channels=min(channels, default=0),
-        )  # fmt: skip
+        check_positive(input_size=input_size, memory_size=memory_size, embed_size=embed_size, num_out_ch=num_out_ch)
+        check_positive(channels=min(channels, default=0))
         check_counts(hops=hops, pad=pad, flat2d=flat2d, H=H, W=W)
-        if not 0 <= motion < float("inf"):
-            raise ValueError(f"motion: expected a factor from 0 up, got {motion}.")
         _check_parts(encoder, channels, noskip, read, embedding, flat2d)
-        if QSsep and not hops:
-            raise ValueError("QSsep: expected false for hops 0, which use no sentences, got true.")
-        if stack_frames and hops:
-            raise ValueError(f"hops: expected 0 with stack_frames, which replaces the memory, got {hops}. Set it to 0.")
+        _check_frames(motion, hops, QSsep, stack_frames)
         levels = len(channels) - 1
         frames_at_once = min(input_size, memory_size) if stack_frames else 1
-        self.num_in_ch, self.num_out_ch, self.num_frame = channels[0], num_out_ch, input_size
+        self.num_in_ch = channels[0]
+        self.num_out_ch = num_out_ch
+        self.num_frame = input_size
         self.used = memory_size if hops else frames_at_once  # number of frames used: the last ones
-        self.motion, self.stack_frames = motion, stack_frames
-        self.fixed_size = H, W  # 0: any size
+        self.motion = motion
+        self.stack_frames = stack_frames
         self.noskip = tuple(noskip)
-        self.size_multiple = self.min_size = 2**levels
+        self.fixed_size = H, W  # 0: any size
+        self.size_multiple = 2**levels
+        self.min_size = self.size_multiple
         self._check_size(embedding)
-        unet = encoder == "unet_conv"
-        seen = [frames_at_once * channels[0] * (2 if motion else 1), *channels[1:]]
-        self.encoder = UNetDown(seen) if unet else ResNetDown(seen)
-        self.query_encoder = (UNetDown(seen) if unet else ResNetDown(seen)) if QSsep else None
-        skips = [level for level in range(1, levels + 1) if not noskip[level - 1]]
-        places = [*(skips if multi and hops else []), levels + 1]
-        self.mem_net = nn.ModuleDict(
-            {
-                _name(level, levels): StaticMemory(
-                    channels[min(level, levels)],
-                    embed_size=max(1, embed_size * channels[min(level, levels)] // channels[-1]),
-                    memory_size=memory_size, hops=hops, read=read, embedding=embedding, pad=pad, flat2d=flat2d,
-                    size=(H // 2 ** (level - 1), W // 2 ** (level - 1)) if embedding == "FC" else None,
-                )
-                for level in places
-            }
-        )  # fmt: skip
-        extra = [c * (1 + (level in places)) if level in skips else 0 for level, c in enumerate(channels[1:], start=1)]
-        self.decoder = UNetUp(channels, extra, num_out_ch) if unet else ResNetUp(channels, num_out_ch)
+
+        frame_channels = 2 * channels[0] if motion else channels[0]
+        encoder_channels = [frames_at_once * frame_channels, *channels[1:]]
+        down = UNetDown if encoder == "unet_conv" else ResNetDown
+        self.encoder = down(encoder_channels)
+        self.query_encoder = down(encoder_channels) if QSsep else None
+
+        memory = partial(
+            StaticMemory, memory_size=memory_size, hops=hops, read=read, embedding=embedding, pad=pad, flat2d=flat2d
+        )
+        self.mem_net = nn.ModuleDict()
+        skip_channels = []  # what the skip connection of each level adds to the decoder's features
+        for index, width in enumerate(channels[1:]):
+            if noskip[index]:
+                skip_channels.append(0)
+            elif multi and hops:
+                level_embed_size = max(1, embed_size * width // channels[-1])
+                size = (H // 2**index, W // 2**index)
+                self.mem_net[_level_name(index)] = memory(width, embed_size=level_embed_size, size=size)
+                skip_channels.append(2 * width)  # the query's features, and the memory's result
+            else:
+                skip_channels.append(width)
+        bottleneck_size = (H // 2**levels, W // 2**levels)
+        self.mem_net[BOTTLENECK] = memory(channels[-1], embed_size=embed_size, size=bottleneck_size)
+
+        self.decoder: UNetUp | ResNetUp
+        if encoder == "unet_conv":
+            self.decoder = UNetUp(channels, skip_channels, num_out_ch)
+        else:
+            self.decoder = ResNetUp(channels, num_out_ch)
         _scale_weights(self)
         if zero_last:
             for parameter in self.decoder.last.parameters():
@@ -326,28 +375,34 @@ class MemoryPrediction(Network):
         if self.motion:
             before = torch.cat((x[:, :1], x[:, :-1]), 1)
             x = torch.cat((x, self.motion * (x - before)), 2)
-        used = x[:, -self.used :]
-        if self.stack_frames:
-            used = used.flatten(1, 2)[:, None]  # (b, 1, frames * c, h, w)
-        count = used.shape[1]
-        bottom, features = self.encoder(used.flatten(0, 1))
-        bottom, features = bottom.unflatten(0, (-1, count)), [f.unflatten(0, (-1, count)) for f in features]
+        bottom, levels = self._encode(x[:, -self.used :])
         if self.query_encoder is None:
-            query, of_query = bottom[:, -1], [f[:, -1] for f in features]
+            query_bottom = bottom[:, -1]
+            query_levels = [level[:, -1] for level in levels]
         else:
-            query, of_query = self.query_encoder(x[:, -1])
+            query_bottom, query_levels = self.query_encoder(x[:, -1])
+
         weights: Weights = {}
-        beside: list[list[Tensor]] = []
-        for level, noskip in enumerate(self.noskip, start=1):
-            more = [] if noskip else [of_query[level - 1]]
-            name = _name(level, len(self.noskip))
+        skips = []
+        for index, noskip in enumerate(self.noskip):
+            skip = [] if noskip else [query_levels[index]]
+            name = _level_name(index)
             if name in self.mem_net:
-                read, weights[name] = self.mem_net[name](of_query[level - 1], features[level - 1])
-                more.append(read)
-            beside.append(more)
-        read, weights[BOTTLENECK] = self.mem_net[BOTTLENECK](query, bottom)
-        out = self.decoder(read, beside)
+                result, weights[name] = self.mem_net[name](query_levels[index], levels[index])
+                skip.append(result)
+            skips.append(skip)
+        result, weights[BOTTLENECK] = self.mem_net[BOTTLENECK](query_bottom, bottom)
+        out = self.decoder(result, skips)
         return (out, weights) if with_weights else out
+
+    def _encode(self, frames: Tensor) -> tuple[Tensor, list[Tensor]]:
+        """Map frames (b, s, c, h, w) to the features of the bottleneck and of each level, all (b, s, ...)."""
+        if self.stack_frames:
+            frames = frames.flatten(1, 2)[:, None]  # one sentence: (b, 1, s * c, h, w)
+        sentences = frames.shape[1]
+        bottom, levels = self.encoder(frames.flatten(0, 1))
+        bottom = bottom.unflatten(0, (-1, sentences))
+        return bottom, [level.unflatten(0, (-1, sentences)) for level in levels]
 
     def _check_size(self, embedding: str) -> None:
         if embedding == "FC" and not all(self.fixed_size):
@@ -381,8 +436,18 @@ def _scale_weights(network: MemoryPrediction) -> None:
             nn.init.zeros_(layer.bias)
 
 
-def _name(level: int, levels: int) -> str:
-    return BOTTLENECK if level > levels else f"level{level}"
+def _level_name(index: int) -> str:
+    return f"level{index + 1}"
+
+
+def _check_frames(motion: float, hops: int, has_query_encoder: bool, stack_frames: bool) -> None:
+    """Raise ValueError for invalid choices of what the encoder gets."""
+    if not 0 <= motion < float("inf"):
+        raise ValueError(f"motion: expected a factor from 0 up, got {motion}.")
+    if has_query_encoder and not hops:
+        raise ValueError("QSsep: expected false for hops 0, which use no sentences, got true.")
+    if stack_frames and hops:
+        raise ValueError(f"hops: expected 0 with stack_frames, which replaces the memory, got {hops}. Set it to 0.")
 
 
 def _check_parts(

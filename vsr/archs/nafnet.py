@@ -224,7 +224,9 @@ class UNet(Network):
             features = down(features)
         features = self.middle_blks(features)
         for decoder, up in zip(self.decoders, self.ups, strict=True):
-            features = decoder(self.enlarge(up, features, self.skip(len(skips) - 1, skips.pop())))
+            level = len(skips) - 1
+            features = self.enlarge(up, features, self.skip(level, skips.pop()))
+            features = decoder(features)
         return (self.ending(features) + image)[..., :height, :width]
 
 

@@ -23,6 +23,7 @@ from vsr.interfaces import (
     RecurrentNetwork,
     WindowNetwork,
     example_extras,
+    is_cacheable,
     is_called_plainly,
     outputs_of,
     spec_of,
@@ -45,7 +46,7 @@ _verdicts: dict[Hashable, bool | None] = {}
 
 def extracts_once(network: object) -> TypeGuard[WindowNetwork]:
     """Return whether a ``FeatureCache`` computes what calling the network does, and no hook would notice."""
-    if not isinstance(network, WindowNetwork) or type(network).forward is not WindowNetwork.forward:
+    if not isinstance(network, WindowNetwork) or not is_cacheable(type(network).forward):
         return False
     if not is_called_plainly(network) or any(is_hooked(layer) for layer in network.modules()):
         return False
