@@ -45,7 +45,7 @@ def test_a_table_the_fingerprint_and_all_problems_are_printed(option_file: Path)
     assert lines[0].split() == ["set", "type", "clips", "images", "GT", "LQ", "storage", "decoded", "ok"]
     assert lines[1].split() == ["val", "PairedImageDataset", "-", "30", "16x16", "8x8", "disk", "60", "yes"]
     assert "val: v1-30-16x16-8x8-" in good.stdout
-    assert lines[-1] == "all ok"
+    assert lines[-1].startswith("all ok: checked the names and headers of all files, and decoded ")
     for i in range(25):
         (option_file.parent / "lq" / f"{i:02d}.png").unlink()
     bad = run("-opt", str(option_file))

@@ -8,6 +8,7 @@ from typing import Any
 from vsr.config.dump import to_data
 from vsr.config.schema import ArrayOptions, Component, DatasetOptions, Options
 from vsr.data.degradations.building import warn_of_doubtful_stages
+from vsr.data.files.folders import note_change
 from vsr.data.files.reading import reading_as
 from vsr.data.fingerprint import compared
 from vsr.data.grey import GreyDataset, with_grey_noise
@@ -15,6 +16,7 @@ from vsr.data.known_files import known_files, parts_of
 from vsr.data.known_sets import with_advice
 from vsr.data.loading.bad_samples import ReplacingDataset
 from vsr.data.named_files import note_places
+from vsr.data.pairing.own_lq import own_lq_warning
 from vsr.data.plain import completed
 from vsr.interfaces import DataSet, with_defaults
 from vsr.network_spec import flow_inputs_of
@@ -106,8 +108,9 @@ def build_dataset(
 def dataset_of(options: Options, key: str, section: DatasetOptions | None = None) -> Any:
     """Build the data set ``key`` of an option file, or another ``section`` in its place; see ``build_dataset``."""
     network = options.network_g.type
-    return build_dataset(
-        section or options.datasets[key],
+    section = section or options.datasets[key]
+    dataset = build_dataset(
+        section,
         scale=options.scale,
         seed=options.manual_seed,
         key=key,
@@ -115,6 +118,9 @@ def dataset_of(options: Options, key: str, section: DatasetOptions | None = None
         arrays=options.arrays,
         flows=flow_inputs_of(NETWORKS.get(network)) if network in NETWORKS.names() else (),
     )
+    if text := own_lq_warning(options, key, section, dataset):
+        note_change(f"datasets.{key}: {text}", is_warning=True)
+    return dataset
 
 
 def _kind_advice(name: str, *, train: bool) -> str:

@@ -9,6 +9,7 @@ from vsr.config.effects import differences
 from vsr.config.sections.datasets import validation_keys
 from vsr.config.traits import keys_that_decide
 from vsr.data.files.listing import quick_start
+from vsr.data.files.scenes import clips_as_begun
 from vsr.data.inventory import inventories
 from vsr.data.overlap import shared_frames
 from vsr.data.pairing.misnamed import warn_of_misnamed_truth
@@ -21,7 +22,7 @@ from vsr.engine.guards.sanity_checks import warn_of_idle_steps, warn_of_random_f
 from vsr.engine.guards.unreached import warn_of_unreached
 from vsr.engine.machines.checks import check_data, check_model
 from vsr.engine.planning.plan import Launch, RunPlan, plan_run
-from vsr.engine.resume import find_state, start_from
+from vsr.engine.resume import clips_of_state, find_state, start_from
 from vsr.engine.run_folder import RunFolder
 from vsr.engine.states import set_aside
 from vsr.engine.steps import StepBatches
@@ -54,7 +55,7 @@ class StartedRun:
 def start_run(options: Options, folder: RunFolder, launch: Launch) -> StartedRun:
     """Plan the run of an option file, build it, and load its newest state or its starting weights."""
     found = find_state(options, folder)
-    with quick_start():  # a trial of the speed builds the data sets, too
+    with quick_start(), clips_as_begun(clips_of_state(found)):  # a trial of the speed builds the data sets, too
         plan = plan_run(options, folder.root, found, launch)
         folder.budget = plan.budget
         if found is not None:

@@ -10,7 +10,8 @@ from typing import Any, NamedTuple
 
 from vsr.config import Options
 from vsr.data.files.listing import quick_start
-from vsr.data.loading.bad_samples import BadSamples
+from vsr.data.files.scenes import begun_clips, clips_as_begun
+from vsr.data.loading.bad_samples import BadSamples, with_advice_on_bad_samples
 from vsr.data.loading.loader import batch_bytes, build_train_loader
 from vsr.data.loading.sampler import TrainSampler
 from vsr.data.loading.worker_count import advice_for_slow_data
@@ -55,6 +56,7 @@ class StepBatches:
         self.summed_terms: list[str] = []
         self._options = options
         self._draw = draw
+        self._begun_clips = begun_clips()  # for the sets of later phases
         self._fits_batch = options.training.fit_batch
         self.phases = phases_of(options)
         remaining = [phase for phase in self.phases if phase.last > start]
@@ -77,7 +79,9 @@ class StepBatches:
         if self._fits_batch:  # the batch is not chosen yet, and may become as small as this
             phase = phase.with_batch(1)
         self._check_loader(phase, dataset)
-        return {name: value for name, value in dataset[0, 0].items() if name != "replaced"}
+        with with_advice_on_bad_samples(phase.section.on_bad_sample):
+            sample = dataset[0, 0]
+        return {name: value for name, value in sample.items() if name != "replaced"}
 
     def _check_loader(self, phase: Phase, dataset: Any) -> None:
         build_train_loader(dataset, phase.section, self._sampler(phase, dataset, self._steps(phase)), pin_memory=False)
@@ -205,7 +209,8 @@ class StepBatches:
         sampler = self._sampler(phase, self.dataset, steps)
         sampler.period = period
         pin_memory = model.device.type == "cuda"
-        with closing(build_train_loader(self.dataset, phase.section, sampler, pin_memory=pin_memory)) as loader:
+        loader = build_train_loader(self.dataset, phase.section, sampler, pin_memory=pin_memory)
+        with closing(loader), with_advice_on_bad_samples(phase.section.on_bad_sample):
             yield from grouped(bad.watched(loader), sampler.per_step)
 
     def _enter(self, phase: Phase, sample: Batch) -> None:
@@ -213,7 +218,7 @@ class StepBatches:
         self._phase = phase
         self.dataset = None  # with cache_data, two sets may not fit
         empty_cache()  # the blocks that the GPU's allocator keeps have the old sizes
-        with quick_start():
+        with quick_start(), clips_as_begun(self._begun_clips):
             self.dataset = phase.dataset(self._options)
         dist.wait_for_all()
 

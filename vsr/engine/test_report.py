@@ -105,6 +105,8 @@ class Report:
     def show(self, test_set: LoadedSet, results: Results) -> None:
         """Log the table of a set, and what the user should know to read it."""
         log.info("\n%s", results.table())
+        if part := test_set.measured_part():
+            log.info("datasets.%s: measured %s", test_set.key, part)
         subject = self._subject
         if subject.weights:
             self._published.append(_compare_with_published(self._model, test_set, results))
@@ -145,6 +147,8 @@ class Report:
         shown = _facts(
             model, self._subject, self._results, {test_set.name: test_set.fingerprint for test_set in self._sets}
         )
+        if parts := [f"{each.name}: {part}" for each in self._sets if (part := each.measured_part())]:
+            shown["Measured"] = ". ".join(parts)
         if any(self._published):
             shown["Published"] = ". ".join(filter(None, self._published))
         write_report(root / REPORT, title=model.options.name, facts=shown, sets=self._results)

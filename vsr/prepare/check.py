@@ -26,6 +26,7 @@ from vsr.data.fingerprint import Image, differs, fingerprint, images_of, spread
 from vsr.data.known_files import known_files, parts_of
 from vsr.data.pairing.misnamed import misnamed_truth
 from vsr.data.pairing.noisy_truth import noisy_truth
+from vsr.data.pairing.own_lq import OWN_LQ
 from vsr.data.pairing.report import compare_pairs, compare_rows, describe
 from vsr.data.sets.train_clips import TrainClips
 from vsr.data.sets.video import TestClips
@@ -56,7 +57,8 @@ class SetCheck:
         images: Number of images (GT and LQ count as one), or of frames in a set of clips.
         gt: Height x width of GT, 'N sizes' or 'none'.
         lq: The same for LQ; 'made' if it is made from GT.
-        decoded: Number of decoded images.
+        files: Number of the files of GT and LQ.
+        decoded: Number of decoded files.
         fingerprint: See ``vsr.data.fingerprint``; None: the set cannot be read.
         problems: Errors that would stop a run or affect its result.
         notes: Unusual properties.
@@ -73,6 +75,7 @@ class SetCheck:
     fingerprint: str | None = None
     problems: list[str] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
+    files: int = 0
 
     @property
     def ok(self) -> bool:
@@ -152,7 +155,7 @@ def _check_set(
         except (ValueError, OSError, ImportError) as error:
             result.problem(str(error).removeprefix(f"datasets.{key}: "))
             images = search(section, options.scale, train=key == "train", tell=result.problem)
-    result.notes += skipped
+    result.notes += [f"warning: {note}" if OWN_LQ in note else note for note in skipped]
     digests = _check_images(images, section, result, options, full=full) if images else {}
     if dataset is not None and images and result.ok:
         result.fingerprint = fingerprint(dataset)
@@ -304,6 +307,7 @@ def _check_sizes(
 ) -> dict[str, tuple[int, int]]:
     """Compare the sizes in the headers; return them by file, without files that cannot be read."""
     result.images = len(images)
+    result.files = sum(len(image.files) for image in images)
     sizes: dict[str, tuple[int, int]] = {}
     arguments = section.dataset.args
     gt_size = None if arguments.get("enlarge_small") else arguments.get("gt_size")

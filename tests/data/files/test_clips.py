@@ -73,7 +73,7 @@ def test_clips_and_frames_can_be_chosen(gt: Path, choice: dict[str, Any], expect
         ({"exclude_clips": ["x"]}, "exclude_clips: expected .*, got 'x'"),
         ({"exclude_clips": ["2", "10", "b"]}, "leave none"),
         ({"clips": []}, "leave none"),
-        ({"frames": [0, 3]}, r"frames: expected .* the 3 frames of clip '2' \(0 to 2; -1 is the last\), got \[0, 3\]"),
+        ({"frames": [3, 3]}, r"frames: expected .* the 3 frames of clip '2' \(0 to 2; -1 is the last\), got \[3, 3\]"),
         ({"frames": [2, 1]}, "frames: expected"),
         ({"frames": [0]}, r"frames: expected \[first, last\], got \[0\]"),
         ({"frames": [-9, 1]}, r"expected 9 or more frames for frames \[-9, 1\], all 3 clips have fewer"),

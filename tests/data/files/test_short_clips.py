@@ -33,8 +33,9 @@ def test_all_clips_that_lack_frames_of_a_list_or_of_the_option_are_named() -> No
     with pytest.raises(ValueError, match=r'meta_info_file: .* 2 of 3 clips have fewer .*\["b", "c"\]$'):
         require_used(lengths, {"a": 100, "b": 100, "c": 100}, None)
     with pytest.raises(
-        ValueError, match=r"100 or more frames for frames \[0, 99\], 2 of 3 .*: 40 to 50. Change frames"
+        ValueError, match=r"61 or more frames for frames \[60, 99\], 2 of 3 .*: 40 to 50. Change frames"
     ):
-        require_used(lengths, {}, [0, 99])
+        require_used(lengths, {}, [60, 99])
+    require_used(lengths, {}, [0, 99])  # the range may end beyond a clip
     with pytest.raises(ValueError, match=r"60 or more frames for frames \[-60, -1\], 2 of 3"):
         require_used(lengths, {}, [-60, -1])

@@ -12,9 +12,10 @@ from vsr.config import load_options
 from vsr.config.reader import OptionError
 from vsr.config.schema import Component, DatasetOptions
 from vsr.data.build import build_dataset
-from vsr.data.loading.bad_samples import REPLACEMENTS, SHOWN, BadSamples, ReplacingDataset
+from vsr.data.loading.bad_samples import REPLACEMENTS, SHOWN, BadSamples, ReplacingDataset, with_advice_on_bad_samples
 from vsr.data.loading.loader import build_train_loader
 from vsr.data.loading.sampler import TrainSampler
+from vsr.data.sample import naming
 from vsr.engine.train import train
 from vsr.media.images import write_image
 
@@ -175,3 +176,14 @@ def test_a_run_continues_past_a_bad_frame_and_resumes_exactly(tiny: Path, clips:
 def test_validation_skips_nothing(tiny: Path) -> None:
     with pytest.raises(OptionError, match=r"datasets\.val\.on_bad_sample=skip: expected stop, got skip"):
         load_options(tiny, ["datasets.val.on_bad_sample=skip"])
+
+
+def test_the_error_of_a_sample_names_the_check_and_the_option() -> None:
+    with (
+        pytest.raises(ValueError, match=r"a\.png: cut off\. `vsr data check -opt FILE --full` .*on_bad_sample: skip"),
+        with_advice_on_bad_samples("stop"),
+        naming("clip/a"),
+    ):
+        raise ValueError("a.png: cut off.")
+    with pytest.raises(ValueError, match=r"^timeout$"), with_advice_on_bad_samples("stop"):
+        raise ValueError("timeout")

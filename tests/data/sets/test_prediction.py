@@ -561,9 +561,9 @@ def test_any_clips_are_a_set_and_parts_of_one_clip_are_several(tmp_path: Path, w
     )
     assert shared_frames(train, NextFrameDataset(partition="val", **given)) != ""  # without frames: the whole clips
     with pytest.raises(
-        ValueError, match=r"expected 21 or more frames for frames \[0, 20\], all 2 clips have fewer: 20"
+        ValueError, match=r"expected 21 or more frames for frames \[20, 29\], all 2 clips have fewer: 20"
     ):
-        NextFrameDataset(partition="val", frames=[0, 20], **given)
+        NextFrameDataset(partition="val", frames=[20, 29], **given)
 
 
 def test_all_clips_that_lack_the_frames_asked_for_are_named_at_once(tmp_path: Path, write_clip: Any) -> None:
@@ -571,10 +571,10 @@ def test_all_clips_that_lack_the_frames_asked_for_are_named_at_once(tmp_path: Pa
         write_clip("clips", name, count=count, size=(16, 24), names=[f"{i:06d}" for i in range(count)])
     with pytest.raises(
         ValueError,
-        match=r"expected 16 or more frames for frames \[0, 15\], 2 of 3 clips have fewer: 12 to 14\. Change frames, or "
-        r'remove them from val_list.csv or meta_info_file: \["b", "c"\]',
+        match=r"expected 16 or more frames for frames \[15, 19\], 2 of 3 clips have fewer: 12 to 14\. "
+        r'Change frames, or remove them from val_list.csv or meta_info_file: \["b", "c"\]',
     ):
-        NextFrameDataset(dataroot=str(tmp_path / "clips"), partition="val", frames=[0, 15], **SMALL)
+        NextFrameDataset(dataroot=str(tmp_path / "clips"), partition="val", frames=[15, 19], **SMALL)
 
 
 def test_a_root_is_found_in_other_capitals(humaneva: Path) -> None:

@@ -46,8 +46,22 @@ def run(given: argparse.Namespace) -> int:
     else:
         print("\n".join([*table(results), *(line for result in results for line in details(result, given.most))]))
         wrong = sum(len(result.problems) for result in results)
-        print(f"\nproblems: {wrong}" if wrong else "\nall ok")
+        print(f"\nproblems: {wrong}" if wrong else f"\n{verdict(results, full=given.full)}")
     return 0 if all(result.ok for result in results) else 1
+
+
+def verdict(results: "Sequence[SetCheck]", *, full: bool) -> str:
+    """Return the last line for sets without problems, which says what was checked."""
+    checked = "all ok: checked the names and headers of all files"
+    if unread := [result.key for result in results if not result.images]:
+        if len(unread) == len(results):
+            return "all ok: the sets can be built. They do not list their files, so none was checked"
+        checked += f" but those of {', '.join(unread)}"
+    decoded = sum(result.decoded for result in results)
+    if full or all(result.decoded >= result.files for result in results):
+        return f"{checked}, and decoded all {decoded}"
+    files = sum(result.files for result in results)
+    return f"{checked}, and decoded {decoded} of {files}. Another one may be damaged: --full decodes all"
 
 
 def table(results: "Sequence[SetCheck]") -> list[str]:

@@ -172,7 +172,7 @@ class FoundClips:
     def _full_names(self, names: Iterable[str] | None, known: Collection[str]) -> list[str] | None:
         if names is None:
             return None
-        if len(self._roots) == 1:
+        if not self._roots[0].label:
             return list(names)
         return list(
             dict.fromkeys(full for name in spelled_as(names, known) for full in self._in_each_root(name, known))

@@ -26,8 +26,8 @@ from vsr.data.files.names import (
 )
 from vsr.data.files.pairs import Bars, ClipPair, Pair, PairReader
 from vsr.data.files.roots import Clip, stem
-from vsr.data.files.scenes import scene_ranges
-from vsr.data.files.short_clips import require_frames, require_used
+from vsr.data.files.scenes import doubtful_times, scenes_of_clip
+from vsr.data.files.short_clips import note_early_ends, require_frames, require_used
 from vsr.data.files.shots import Shot
 from vsr.data.files.spelling import keyed_as
 from vsr.data.files.stored_video import StoredVideo
@@ -55,6 +55,7 @@ class ClipSet:
 
     Attributes:
         videos: The video file of each folder with decoded frames.
+        stored_frames: The number of frames that the selected clips have, of which options may use fewer.
         sized_clips: The clips whose sizes are known: all, or at the start of a run some of a large, uniform set.
 
     Raises:
@@ -84,6 +85,7 @@ class ClipSet:
         allow_gaps: bool = False,
         most: int | None = None,
         deinterlace: Deinterlace | None = None,
+        root_name_level: int = 0,
         for_crops: bool = False,
     ) -> None:
         check_roots(dataroot_gt, dataroot_lq, scale)
@@ -97,16 +99,23 @@ class ClipSet:
         self._most = most
         self._deinterlace = deinterlace
         self._for_crops = for_crops and not self.storage.keeps_bands  # arrays.range applies before gt_downscale
-        self.roots = pair_roots(dataroot_gt, dataroot_lq)
+        self.roots = pair_roots(dataroot_gt, dataroot_lq, root_name_level)
         found = FoundClips(self.roots, self.storage, depth)
         selected = found.select(meta_info_file, clips, exclude_clips, partition)
         self._unlike = found.renamed  # paired clips and frames whose names differ, for the log
         self._look_ahead(selected, frames, is_listed=meta_info_file is not None)
         self.clips: list[ClipPair] = []
+        self.stored_frames = 0
+        self._doubts: list[str] = []  # about folders that may have several scenes
+        self._ending_early: list[str] = []  # clips that end before the range of the option frames
         for clip in selected:
             self.clips += self._open(clip, frames)
         self._count()
         self._read_sizes()
+        if self._doubts:
+            others = f" (also {amount(len(self._doubts) - 1, 'other folder')})" if len(self._doubts) > 1 else ""
+            note_change(f"{self._doubts[0]}{others}. allow_gaps: true ends this warning", is_warning=True)
+        note_early_ends(self._ending_early, frames)
         if self._unlike:
             log_pairs("dataroot_lq", self._unlike)
         shortened = [clip.name for clip in selected if clip.count and clip.count < len(clip.versions[-1].files)]
@@ -147,13 +156,19 @@ class ClipSet:
         """Return the used frames of a clip, or its shots."""
         is_part = bool(clip.shots) or any(limit is not None for limit in (clip.count, frames, self._most))
         whole = self._paired(clip.name, clip.gt, clip.lq, part=is_part)
+        self.stored_frames += sum(len(shot.frames) for shot in clip.shots) or len(whole)
         if clip.first_frame is not None:
             whole = _from_frame(whole, clip.first_frame)
         if clip.shots:
             return self._shots(whole, clip.shots, frames)
         used = used_range(clip.name, len(whole), clip.count, frames)
-        if not self._allow_gaps and (scenes := scene_ranges(whole.main.files)):
-            return self._scenes(whole, scenes, used)
+        if frames is not None and frames[-1] >= used.stop:
+            self._ending_early.append(clip.name)
+        if not self._allow_gaps:
+            if scenes := scenes_of_clip(clip.name, whole.main.files):
+                return self._scenes(whole, scenes, used)
+            if doubt := doubtful_times(whole.main.files):
+                self._doubts.append(f"{whole.main.folder}: {doubt}")
         return [self._clip(whole, used, part=is_part)]
 
     def _scenes(self, whole: ClipPair, scenes: Sequence[range], used: slice) -> list[ClipPair]:
@@ -391,7 +406,7 @@ def check_seed(seed: int) -> int:
 
 
 def used_range(name: str, total: int, count: int | None, frames: Sequence[int] | None) -> slice:
-    """Return the range of frames selected by the meta file's count and ``frames`` [first, last]."""
+    """Return the frames that the meta file's count and ``frames`` [first, last] select; last may be too high."""
     if count is not None:
         if not 1 <= count <= total:
             raise ValueError(
@@ -403,9 +418,10 @@ def used_range(name: str, total: int, count: int | None, frames: Sequence[int] |
     if len(frames) != 2:
         raise ValueError(f"frames: expected [first, last], got {list(frames)}.")
     first, last = (position + total if position < 0 else position for position in frames)
-    if not 0 <= first <= last < total:
+    last = min(last, total - 1)
+    if not 0 <= first <= last:
         raise ValueError(
-            f"frames: expected [first, last] within the {total} frames of clip '{name}' "
+            f"frames: expected [first, last] that begins within the {total} frames of clip '{name}' "
             f"(0 to {total - 1}; -1 is the last), got {list(frames)}."
         )
     return slice(first, last + 1)

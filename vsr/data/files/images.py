@@ -379,12 +379,15 @@ class RootPair(NamedTuple):
         return name.removeprefix(f"{self.label}/") if self.label else name
 
 
-def pair_roots(dataroot_gt: Roots | None, dataroot_lq: Roots | None) -> list[RootPair]:
+def pair_roots(dataroot_gt: Roots | None, dataroot_lq: Roots | None, name_level: int = 0) -> list[RootPair]:
     """Pair the roots of GT with those of LQ.
 
     One GT root may go with several of LQ. Labels are the folder names of the GT roots (of the LQ roots if there is no
-    GT, or pairs share it) if they are distinct, else their numbers.
+    GT, or pairs share it) if they are distinct, else their numbers. With ``name_level`` they are the names of the
+    folders that many levels above, also for a single pair.
     """
+    if name_level < 0:
+        raise ValueError(f"root_name_level: expected 0 or more, got {name_level}.")
     gt = list_roots(dataroot_gt) if dataroot_gt is not None else []
     lq = list_roots(dataroot_lq) if dataroot_lq is not None else []
     if len(gt) == 1 and len(lq) > 1:
@@ -396,12 +399,13 @@ def pair_roots(dataroot_gt: Roots | None, dataroot_lq: Roots | None) -> list[Roo
     pairs = list(itertools.zip_longest(gt, lq))  # with None for a side that has no roots
     if len(pairs) == 1:
         [(gt_root, lq_root)] = pairs
-        return [RootPair(gt_root, lq_root, "", None)]
-    labels = _labels(gt, lq)
+        label = _names_above([absolute(gt_root or lq_root)], name_level)[0] if name_level else ""
+        return [RootPair(gt_root, lq_root, label, None)]
+    labels = _labels(gt, lq, name_level)
     return [RootPair(gt_root, lq_root, labels[number], number) for number, (gt_root, lq_root) in enumerate(pairs)]
 
 
-def _labels(gt: Sequence[str], lq: Sequence[str]) -> list[str]:
+def _labels(gt: Sequence[str], lq: Sequence[str], name_level: int) -> list[str]:
     """Return the label of each of several pairs of roots; raise ValueError if neither side has distinct roots."""
     count = max(len(gt), len(lq))
     folders = [existing(root, f"dataroot_gt[{number}]") for number, root in enumerate(gt)]
@@ -412,8 +416,22 @@ def _labels(gt: Sequence[str], lq: Sequence[str]) -> list[str]:
         raise ValueError(f"{name}: expected each root once, got {', '.join(gt or lq)}. To sample one more often, "
                          "mix data sets by weight: type MixedDataset.")  # fmt: skip
     names = [folder.stem if folder.is_file() else folder.name.removesuffix(".lmdb") for folder in folders]
+    if name_level:
+        names = _names_above(folders, name_level)
     if len(set(names)) < count:
         return [str(number) for number in range(count)]
+    return names
+
+
+def _names_above(roots: Sequence[Path], level: int) -> list[str]:
+    """Return the name of the folder ``level`` above each root; if some are equal, with those above: day1_walk."""
+    above = [root.parts[1:-level] for root in roots]
+    if not all(above):
+        raise ValueError(f"root_name_level: expected a folder {level} levels above {roots[0]}, got none. Lower it.")
+    for length in range(1, max(map(len, above)) + 1):
+        names = ["_".join(parts[-length:]) for parts in above]
+        if len(set(names)) == len(roots):
+            break
     return names
 
 

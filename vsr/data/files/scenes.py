@@ -1,10 +1,15 @@
-"""Find scenes that share a folder and differ by their names: scene1_Frame200.png, scene2_Frame200.png ..."""
+"""Find scenes that share a folder and differ by their names: scene1_Frame200.png, scene2_Frame200.png ...
 
+The last number of a name counts the frames, and what stands before it names the scene. Times name no scenes.
+"""
+
+import contextlib
 import itertools
 import posixpath
 import re
 import statistics
-from collections.abc import Sequence
+from collections.abc import Collection, Iterator, Sequence
+from contextvars import ContextVar
 
 from vsr.data.files.roots import stem
 from vsr.data.files.time_stamps import times_of
@@ -13,13 +18,61 @@ SHORTEST = 3  # frames of a typical scene; smaller groups are rather views or va
 DATE_AND_TIME = len("yymmddhhmm")  # digits
 _COUNTER = re.compile(r"\d+\D*$")
 _DECIMAL_OR_TIMECODE = re.compile(r"(\d[.,]\d{1,3}|(?<!\d)\d\d?\D\d\d\D\d\d(\D\d{1,3})?)\D*$")
+_JOINED_NUMBERS = re.compile(r"(\d+(?:\D\d+)*)")
+# A long run of digits, three pairs of them, or a number with a decimal point.
+_LIKE_A_TIME = re.compile(r"\d{6}|(?<!\d)\d\d?\D\d\d\D\d\d(?!\d)|\d[.,]$")
+
+_begun: ContextVar[Collection[str] | None] = ContextVar("begun", default=None)
 
 
 def scene_ranges(files: Sequence[str]) -> list[range]:
-    """Return the positions of each scene among the files of a folder, which are in order; empty unless it has several.
+    """Return the positions of each scene among the ordered files of a folder; empty unless it has several."""
+    scenes = _by_names(files)
+    return [] if scenes and _may_be_times(files, scenes) else scenes
 
-    The last number of a name counts the frames, and what stands before it names the scene. Times name no scenes.
+
+def doubtful_times(files: Sequence[str]) -> str:
+    """Return a warning if a folder stays whole only because its names may be times; else ''."""
+    scenes = _by_names(files)
+    if not scenes or not _may_be_times(files, scenes):
+        return ""
+    return (
+        f"names such as {files[0]} and {files[scenes[1].start]} may be times, so the folder is one clip. If they show "
+        "several scenes, move each into a folder of its own, or run `vsr data scan`"
+    )
+
+
+@contextlib.contextmanager
+def clips_as_begun(names: Collection[str] | None) -> Iterator[None]:
+    """Let the data sets of this block divide their folders as a resumed run has, whichever version began it.
+
+    Args:
+        names: The names of the clips in its state; empty: the state is older than any division. None: a new run.
     """
+    token = _begun.set(names)
+    try:
+        yield
+    finally:
+        _begun.reset(token)
+
+
+def begun_clips() -> Collection[str] | None:
+    """Return the argument of the present ``clips_as_begun``."""
+    return _begun.get()
+
+
+def scenes_of_clip(name: str, files: Sequence[str]) -> list[range]:
+    """Return ``scene_ranges``, or the scenes with which a resumed run has trained on the clip of this name."""
+    begun = begun_clips()
+    if begun is None:
+        return scene_ranges(files)
+    scenes = _by_names(files)  # version 0.3.0 took all of these, and 0.2.0 none
+    if any(f"{name}@{scene.start}" in begun for scene in scenes):
+        return scenes
+    return [] if name in begun or not begun else scene_ranges(files)
+
+
+def _by_names(files: Sequence[str]) -> list[range]:
     if len(files) < 2 * SHORTEST:
         return []
     suffix = _suffix(files)
@@ -48,3 +101,14 @@ def _are_times(names: Sequence[str]) -> bool:
         return True
     is_long = sum(map(str.isdecimal, names[0])) >= DATE_AND_TIME
     return any(times.is_certain or is_long for times in times_of(names))
+
+
+def _may_be_times(files: Sequence[str], scenes: Sequence[range]) -> bool:
+    """Return whether the names of the scenes differ only in numbers, of which one looks like a time."""
+    suffix = _suffix(files)
+    pieces = [_JOINED_NUMBERS.split(_scene(files[scene.start], suffix)) for scene in scenes]  # text and numbers in turn
+    if len({tuple(each[::2]) for each in pieces}) > 1:
+        return False
+    first = pieces[0]
+    varying = [at for at in range(1, len(first), 2) if any(each[at] != first[at] for each in pieces)]
+    return any(_LIKE_A_TIME.search(first[at] + first[at + 1]) for at in varying)

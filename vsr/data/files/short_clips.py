@@ -3,6 +3,9 @@
 import json
 from collections.abc import Collection, Mapping, Sequence
 
+from vsr.data.files.folders import note_change
+from vsr.utils.text import and_more
+
 NAMED = 200  # clips named in a message; the others are counted
 OMIT = "exclude them by exclude_clips"
 
@@ -59,9 +62,17 @@ def require_used(
     if frames is None or len(frames) != 2:
         return
     used = {name: counts.get(name) or length for name, length in lengths.items()}
-    needed = max(place + 1 if place >= 0 else -place for place in frames)
+    first, last = frames
+    needed = max(first + 1, -first, -last)  # the range may end beyond a clip
     if sum(length < needed for length in used.values()) > 1:
         require_frames(used, needed, f"frames {list(frames)}", change="Change frames", omit=omit)
+
+
+def note_early_ends(names: Collection[str], frames: Sequence[int] | None) -> None:
+    """Log the clips that end before the last of ``frames``."""
+    if names:
+        text = f"frames {frames}: these clips are shorter, and are used to their end: {and_more(names)}"
+        note_change(text, is_warning=False)
 
 
 def listed(names: Collection[str], most: int = NAMED) -> str:

@@ -1,7 +1,9 @@
 """Replace unreadable training samples by others: ``on_bad_sample: skip``."""
 
+import contextlib
 import json
 import logging
+import re
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from pathlib import Path
@@ -16,6 +18,22 @@ log = logging.getLogger(__name__)
 
 REPLACEMENTS = 10  # attempts per sample; if all fail, more than a few files are damaged
 SHOWN = 20  # errors that are logged individually
+_OF_A_SAMPLE = re.compile(r"(^|: )sample ", re.MULTILINE)  # as ``naming`` begins an error
+
+
+@contextlib.contextmanager
+def with_advice_on_bad_samples(on_bad_sample: str) -> Iterator[None]:
+    """Add to the error of a training sample how to find the other bad files, and how to train in spite of them."""
+    try:
+        yield
+    except (ValueError, OSError) as error:
+        if on_bad_sample == "skip" or not _OF_A_SAMPLE.search(str(error)):
+            raise
+        kind = next(kind for kind in (FileNotFoundError, OSError, ValueError) if isinstance(error, kind))
+        raise kind(
+            f"{str(error).rstrip().rstrip('.')}. `vsr data check -opt FILE --full` finds all bad files, and "
+            "datasets.train.on_bad_sample: skip draws other samples in their place."
+        ) from error
 
 
 class ReplacingDataset(Wrapper):

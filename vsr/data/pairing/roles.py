@@ -76,6 +76,11 @@ def role_of(name: str) -> Role:
     return Role(side, split, frozenset(variant), frozenset(others))
 
 
+def mentions_a_split(name: str) -> bool:
+    """Return whether a name has the word of a split, also within another word: sep_trainlist."""
+    return any(word in name.lower() for word in _SPLIT_OF)
+
+
 def _words(name: str) -> list[str]:
     return re.findall(r"[^\W_]+", _MARK.sub(r"_\1_", name).lower())
 

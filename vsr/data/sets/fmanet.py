@@ -91,6 +91,7 @@ class FMANetDataset(TrainClips):
         allow_gaps: bool = False,
         deinterlace: Deinterlace | None = None,
         degradations: Sequence[Mapping[str, Any]] = (),
+        root_name_level: int = 0,
         seed: int = 0,
     ) -> None:
         if num_frame < 3:
@@ -108,7 +109,7 @@ class FMANetDataset(TrainClips):
             num_frame=num_frame, gt_size=gt_size, use_hflip=use_hflip, use_rot=False, gt_downscale=gt_downscale,
             filename_tmpl=filename_tmpl, meta_info_file=meta_info_file, clips=clips, exclude_clips=exclude_clips,
             frames=frames, cache_data=cache_data, io_backend=io_backend, allow_gaps=allow_gaps,
-            extra=extra, degradations=degradations, seed=seed, deinterlace=deinterlace,
+            extra=extra, degradations=degradations, seed=seed, deinterlace=deinterlace, root_name_level=root_name_level,
         )  # fmt: skip
         self.use_vflip = use_vflip
         self.find_flow = find_flow
@@ -120,7 +121,7 @@ class FMANetDataset(TrainClips):
                     dataroot_gt=dataroot_gt, dataroot_lq=dataroot_lq_sharp, scale=scale, gt_downscale=gt_downscale,
                     filename_tmpl=filename_tmpl, meta_info_file=meta_info_file, clips=clips,
                     exclude_clips=exclude_clips, frames=frames, io_backend=io_backend, exact=True,
-                    allow_gaps=allow_gaps, deinterlace=deinterlace,
+                    allow_gaps=allow_gaps, deinterlace=deinterlace, root_name_level=root_name_level,
                 )  # fmt: skip
             self._sharp_by_name = {clip.name: clip for clip in self.sharp.clips}
             if cache_data:
@@ -213,6 +214,7 @@ class FMANetTestDataset(VideoTestDataset):
         deinterlace: Deinterlace | None = None,
         degradations: Sequence[Mapping[str, Any]] = (),
         spread_degradations: bool = False,
+        root_name_level: int = 0,
     ) -> None:
         self._uses_clip = partition_filter(val_partition, take=True)
         self._has_ends = padding != "drop"
@@ -224,6 +226,7 @@ class FMANetTestDataset(VideoTestDataset):
             meta_info_file=meta_info_file, clips=clips, exclude_clips=exclude_clips, frames=frames,
             cache_data=cache_data, io_backend=io_backend, allow_gaps=allow_gaps, degradations=degradations,
             deinterlace=deinterlace, dataroot_flow=dataroot_flow, extra=extra, spread_degradations=spread_degradations,
+            root_name_level=root_name_level,
         )  # fmt: skip
         if gt_frames not in ("centre", "all"):
             raise ValueError(f"gt_frames: expected 'centre' or 'all', got {gt_frames!r}.")

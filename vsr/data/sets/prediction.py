@@ -32,7 +32,7 @@ from vsr.data.files.names import first_duplicate, gaps, log_left_out
 from vsr.data.files.pairs import Pair, PairReader, require_memory
 from vsr.data.files.reading import current_reading
 from vsr.data.files.roots import Clip, existing, stem
-from vsr.data.files.short_clips import listed, require_used
+from vsr.data.files.short_clips import listed, note_early_ends, require_used
 from vsr.data.files.video_cache import frames_of_video, list_frames, reserve_videos
 from vsr.data.sample import Item, Sample, index_and_draw, naming, stacked
 from vsr.data.sets.prediction_inputs import InputFrames
@@ -319,6 +319,8 @@ class _NextFrames(Dataset[Sample]):
             )  # fmt: skip
         lengths = {name: len(clip.files) for name, clip in chosen.items() if not clip.is_video}
         require_used(lengths, {}, self._frames, omit=f"remove them from {list_name(self.partition)} or meta_info_file")
+        if self._frames:
+            note_early_ends([name for name, length in lengths.items() if length <= self._frames[-1]], self._frames)
         reserve_videos(videos, whole=self._frames is None, deinterlace=self._deinterlace)
         return [self._opened(name, clip) for name, clip in chosen.items()]
 

@@ -60,7 +60,8 @@ class TrainClips(Dataset[Sample]):
             that name in every root.
         exclude_clips: Names of the clips to exclude.
         frames: [first, last]: the range of frames to use in each clip. Frames are counted from 0, the last frame is
-            included, and negative numbers count from the end: -1 is the last frame of a clip. null: all frames.
+            included, and negative numbers count from the end: -1 is the last frame of a clip. A shorter clip is used to
+            its end. null: all frames.
         cache_data: Cache the decoded frames in memory (RAM).
         io_backend: How the frames are stored. {type: disk}: as files. {type: lmdb}: each dataroot is an LMDB.
         allow_gaps: Accept clips with missing frames, such as a clip whose frames are numbered 7, 8, 10. Also take
@@ -68,6 +69,8 @@ class TrainClips(Dataset[Sample]):
         deinterlace: How video files are deinterlaced: auto, off, frames, fields or film, as in `vsr restore`. null:
             videos that are marked as interlaced are deinterlaced, and each frame gives one picture.
         degradations: Degradations that make LQ from GT, instead of bicubic downscaling.
+        root_name_level: Name each root after the folder this many levels above it: 1 names the clips of [a/sharp,
+            b/sharp] a and b. 0: after its own folder.
         seed: Random seed of the run.
 
     Raises:
@@ -108,6 +111,7 @@ class TrainClips(Dataset[Sample]):
         allow_gaps: bool = False,
         deinterlace: Deinterlace | None = None,
         degradations: Sequence[Mapping[str, Any]] = (),
+        root_name_level: int = 0,
         seed: int = 0,
     ) -> None:
         if self.window and not self.even_windows:
@@ -135,7 +139,7 @@ class TrainClips(Dataset[Sample]):
             dataroot_gt=dataroot_gt, dataroot_lq=dataroot_lq, scale=scale, gt_downscale=gt_downscale,
             filename_tmpl=filename_tmpl, meta_info_file=meta_info_file, clips=clips, exclude_clips=exclude_clips,
             frames=frames, io_backend=io_backend, exact=True, allow_gaps=allow_gaps, deinterlace=deinterlace,
-            for_crops=True,
+            for_crops=True, root_name_level=root_name_level,
         )  # fmt: skip
         fewest_frames, reason = self.frames_needed({"num_frame": num_frame, "interval_list": interval_list})
         self.clips.drop_shots(fewest_frames, self.crop)

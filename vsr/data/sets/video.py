@@ -130,6 +130,7 @@ class VideoTestDataset(TestClips):
         extra, scale, gt_downscale, filename_tmpl, meta_info_file, clips, exclude_clips: Same meaning as in
             VideoTrainDataset.
         frames, cache_data, io_backend, allow_gaps, deinterlace, degradations: Same meaning as in VideoTrainDataset.
+        root_name_level: Same meaning as in VideoTrainDataset.
 
     GT that is larger than scale x LQ by less than one LQ pixel is cropped at its bottom and right.
     """
@@ -159,6 +160,7 @@ class VideoTestDataset(TestClips):
         deinterlace: Deinterlace | None = None,
         degradations: Sequence[Mapping[str, Any]] = (),
         spread_degradations: bool = False,
+        root_name_level: int = 0,
     ) -> None:
         check_window(num_frame)
         fewest_frames, reason = self.frames_needed({"num_frame": num_frame, "padding": padding})
@@ -170,7 +172,7 @@ class VideoTestDataset(TestClips):
             dataroot_gt=dataroot_gt, dataroot_lq=dataroot_lq, scale=scale, gt_downscale=gt_downscale,
             filename_tmpl=filename_tmpl, meta_info_file=meta_info_file, clips=clips, exclude_clips=exclude_clips,
             frames=frames, io_backend=io_backend, exact=False, keep=keep, allow_gaps=allow_gaps,
-            deinterlace=deinterlace,
+            deinterlace=deinterlace, root_name_level=root_name_level,
         )  # fmt: skip
         found.drop_shots(fewest_frames)
         found.require(fewest_frames, reason)
@@ -233,6 +235,7 @@ class VideoRecurrentTestDataset(TestClips):
         extra, scale, gt_downscale, filename_tmpl, meta_info_file, clips, exclude_clips: Same meaning as in
             VideoTrainDataset.
         frames, cache_data, io_backend, allow_gaps, deinterlace, degradations: Same meaning as in VideoTrainDataset.
+        root_name_level: Same meaning as in VideoTrainDataset.
 
     The method ``frame`` reads a long clip frame by frame.
     """
@@ -258,6 +261,7 @@ class VideoRecurrentTestDataset(TestClips):
         deinterlace: Deinterlace | None = None,
         degradations: Sequence[Mapping[str, Any]] = (),
         spread_degradations: bool = False,
+        root_name_level: int = 0,
     ) -> None:
         if num_frame != -1 and num_frame < 1:
             raise ValueError(f"num_frame: expected 1 or more, or -1 for all, got {num_frame}.")
@@ -268,7 +272,7 @@ class VideoRecurrentTestDataset(TestClips):
             dataroot_gt=dataroot_gt, dataroot_lq=dataroot_lq, scale=scale, gt_downscale=gt_downscale,
             filename_tmpl=filename_tmpl, meta_info_file=meta_info_file, clips=clips, exclude_clips=exclude_clips,
             frames=frames, io_backend=io_backend, exact=False, allow_gaps=allow_gaps,
-            most=num_frame if num_frame > 0 else None, deinterlace=deinterlace,
+            most=num_frame if num_frame > 0 else None, deinterlace=deinterlace, root_name_level=root_name_level,
         )  # fmt: skip
         found.drop_shots(num_frame)
         found.require(*self.frames_needed({"num_frame": num_frame}))

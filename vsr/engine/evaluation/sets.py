@@ -169,6 +169,23 @@ class LoadedSet:
             lead=lead,
         )
 
+    def measured_part(self) -> str:
+        """Describe which part of the frames of its clips is measured; '': all."""
+        arguments = self.section.dataset.args
+        clips = getattr(self.dataset, "clips", None)
+        limits = [f"frames: {arguments['frames']}"] if arguments.get("frames") else []
+        if not isinstance(clips, ClipSet):
+            return f"only a part of each clip, by {limits[0]}" if limits else ""
+        used = len(clips) - len(self.left_out)
+        if used >= clips.stored_frames:
+            return ""
+        if hasattr(self.dataset, "frame") and arguments.get("num_frame", -1) > 0:
+            limits.append(f"num_frame: {arguments['num_frame']}")
+        if self.left_out:
+            limits.append(f"val.crop_frames: {self.options.val.crop_frames}")
+        cause = " and ".join(limits) or "meta_info_file"
+        return f"only {used} of the {clips.stored_frames} frames of its clips; the rest is left out by {cause}"
+
     def after_gaps(self) -> Collection[str]:
         """Return the keys of the frames whose predecessors are missing."""
         clips = getattr(self.dataset, "clips", None)

@@ -44,4 +44,4 @@ def _on_validation_files(options: Options) -> Options:
 
 def _selects_files(argument: str) -> bool:
     trait = trait_at(f"datasets.train.{argument}")
-    return trait.locates == "recorded" or trait.decides == "files"
+    return trait.locates == "recorded" or trait.decides == "files" or argument == "root_name_level"

@@ -65,6 +65,8 @@ def _paired_clips(lq_root: str, gt_root: str) -> dict[str, tuple[Clip, Clip]]:
     gt = DiskStorage().clips(gt_root, "GT")
     if role_of(absolute(gt_root).stem).side == LQ:
         log.warning("%s: becomes GT, but is named like LQ. The order of the arguments is LQ GT OUT", gt_root)
+    if absolute(lq_root).resolve() == absolute(gt_root).resolve():
+        log.warning("%s: is both LQ and GT, so the pairs will have nothing to restore. Name two editions", gt_root)
     if len(gt) == 1:
         gt = dict.fromkeys(lq, *gt.values())
     if missing := [name for name in lq if name not in gt]:
