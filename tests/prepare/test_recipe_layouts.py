@@ -1,6 +1,7 @@
 """`vsr recipes new` takes the pairs and the split of the usual layouts, and LQ or a test set is never GT unnoticed."""
 
 import logging
+import zlib
 from pathlib import Path
 
 import cv2
@@ -32,6 +33,7 @@ def write(pattern, seeds, reduced=1, frames=4):
         for number, frame in enumerate(pan(seed, frames)):
             path = Path("data", pattern.format(clip=seed, frame=number) + ".png")
             path.parent.mkdir(parents=True, exist_ok=True)
+            frame[0, 0] = list(zlib.crc32(pattern.encode()).to_bytes(4, "big")[:3])  # LQ is no copy of GT
             cv2.imwrite(str(path), frame[::reduced, ::reduced])
 
 
@@ -91,6 +93,7 @@ def test_pairs_and_split_are_taken(layout, kind):
     said, train, val = new(kind=kind)
     assert [train, val] == wanted
     assert ("validation uses the test set" in said) == held_out.startswith("test")
+    assert ("test" in load_options("mine.yml").datasets) == held_out.startswith("test")
 
 
 @pytest.mark.parametrize(

@@ -112,10 +112,11 @@ def _row(label: str, frames: Sequence[Planes], detail: Region) -> Frame:
         parts.append(cv2.resize(part, (side, side), interpolation=cv2.INTER_NEAREST))
     gap = np.full((side, _GAP, 3), 32, np.uint8)
     strip = np.concatenate([piece for part in parts for piece in (part, gap)], 1)
-    return np.concatenate((_title(label, strip.shape[1]), strip))
+    return np.concatenate((title_bar(label, strip.shape[1]), strip))
 
 
-def _title(label: str, width: int) -> Frame:
+def title_bar(label: str, width: int) -> Frame:
+    """Return a dark strip with a text."""
     title = np.full((_LABEL, width, 3), 32, np.uint8)
     cv2.putText(title, label, (6, _LABEL - 7), cv2.FONT_HERSHEY_SIMPLEX, 0.5, (235,) * 3, 1, cv2.LINE_AA)
     return title
@@ -127,7 +128,7 @@ def check_sheet_file(file: Path, clip: str) -> None:
         raise ValueError(f"{file}: expected a place outside the clip {clip}, got one in it. Choose another --output.")
     if not file.exists():
         return
-    title = _title("original", ZOOM * DETAIL)
+    title = title_bar("original", ZOOM * DETAIL)
     with contextlib.suppress(ValueError):  # not an image
         corner = read_image(file)[:_LABEL, : title.shape[1]]
         if corner.shape == title.shape and cv2.absdiff(corner, title).max() < 64:  # JPEG changes it a little

@@ -3,11 +3,16 @@
     vsr recipes new mine.yml --data film.mp4 --task x4
     vsr recipes new mine.yml --data film.mp4 --task x4 --from basicvsr_reds4
     vsr recipes new mine.yml --data photos/ --task denoise
+    vsr recipes new mine.yml --data 'clips/*/sharp' --lq 'clips/*/dark' --task denoise
 
 --data names your high-quality material. If that folder has subfolders such as gt and lq (or hr and lr, sharp and blur,
 target and input), at any depth, vsr uses them as pairs. If it has train, and val or test, vsr uses that split.
 Otherwise vsr keeps some clips or photos for validation. If the list of `vsr data scan` is beside the data, vsr uses
 that list. From long videos vsr takes excerpts, and it reports everything that it does not use.
+
+If the folder holds several versions of the same pictures, such as dark copies or masks, vsr does not guess which is
+the ground truth. It prints a command for each likely reading. A pattern in quotes selects folders, videos or photos,
+and vsr takes all that it matches. FILE_pairs.png shows some of the pairs that were taken.
 
 For x2 and x4 on videos or frames, the file fine-tunes vsr's built-in weights.
 
@@ -27,7 +32,9 @@ TASKS = ("x2", "x3", "x4", "denoise", "deblur", "decompress")
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("file", type=Path, metavar="FILE", help="the new option file; the run is named after it")
-    parser.add_argument("--data", required=True, metavar="FOLDER", help="a video, or a folder of videos or images")
+    parser.add_argument(
+        "--data", required=True, metavar="FOLDER", help="a video, a folder of videos or images, or a pattern"
+    )
     parser.add_argument(
         "--task", required=True, choices=TASKS,
         help="what the network shall learn; without pairs, deblur learns motion blur and compression, not defocus",

@@ -6,6 +6,7 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
+from typing import NamedTuple
 
 from vsr.data.files.folders import noted, walk
 from vsr.data.files.images import Storage
@@ -14,7 +15,7 @@ from vsr.data.files.scenes import scene_ranges
 from vsr.data.fingerprint import spread
 from vsr.data.pairing.roles import pairs_among
 from vsr.media.reader import estimated_frames
-from vsr.prepare.recipe.layout import Part
+from vsr.prepare.recipe.parts import Part
 from vsr.prepare.scan.cuts import UNLIKE, difference, thumbnail
 from vsr.utils.parallel_map import map_files
 
@@ -22,6 +23,13 @@ FRAMES_PER_PHOTO = 25  # a second of video shows about as much as a photo
 SAMPLED_FOLDERS = 24  # from which the kind of a large library is guessed
 JUDGED_FOLDERS = 500  # of clips, up to which each one is looked at even if the sample has no photos
 COMPARED_PAIRS = 5  # of neighbouring images in a folder
+
+
+class Content(NamedTuple):
+    """The names of the images in each folder, in order, and the videos; the paths are absolute."""
+
+    folders: Mapping[Path, Sequence[str]]
+    videos: Sequence[Path]
 
 
 @dataclass(frozen=True)
@@ -40,19 +48,27 @@ class Guess:
     has_named_pairs: bool = False
 
 
-def guess_kind(part: Part, storage: Storage, kind: str | None = None) -> Guess:
-    """Decide between clips and photos by how much there is of each.
-
-    Args:
-        kind: The user's choice: 'photos'; 'videos', with the folders that look like frames; or 'frames', with all.
-    """
+def content_of(part: Part, storage: Storage) -> Content:
+    """Return the images and videos in the GT of a part."""
     folders: dict[Path, Sequence[str]] = {}
     videos: list[Path] = []
     for root in map(absolute, part.gt):
         images, in_root = ({}, [root]) if root.is_file() else _content(root, storage)
         folders |= {folder: names for folder, names in images.items() if not part.skips(folder)}
         videos += [video for video in in_root if not part.skips(video)]
-    if not part.lq and _has_named_pairs(folders):  # only a list of photos can pair them
+    return Content(folders, videos)
+
+
+def guess_kind(part: Part, content: Content, storage: Storage, kind: str | None = None) -> Guess:
+    """Decide between clips and photos by how much there is of each.
+
+    Args:
+        kind: The user's choice: 'photos'; 'videos', with the folders that look like frames; or 'frames', with all.
+    """
+    folders, videos = content
+    if part.photos:  # only a list of photos can select them
+        return Guess("photos", frozenset(), ())
+    if not part.lq and _has_named_pairs(folders):  # the same holds for pairs that share a folder
         return Guess("photos", frozenset(), videos, has_named_pairs=True)
     if kind == "photos":
         return Guess("photos", frozenset(), videos)
@@ -71,6 +87,18 @@ def guess_kind(part: Part, storage: Storage, kind: str | None = None) -> Guess:
     if photo_folders or len(folders) <= JUDGED_FOLDERS:
         photo_folders |= _photo_folders(storage, folders, list(folders.keys() - set(sample)))
     return Guess("clips", photo_folders, videos)
+
+
+def used_as_gt(part: Part, content: Content, guess: Guess) -> Content:
+    """Return the content without what cannot become GT of this kind."""
+    folders, videos = content
+    if guess.has_named_pairs:
+        return Content({folder: gt for folder, names in folders.items() if (gt := list(pairs_among(names)))}, ())
+    if guess.kind == "photos":
+        return Content(folders, ())
+    roots = set(map(absolute, part.gt))
+    clips = folders.keys() - roots  # data sets do not search their subfolders
+    return Content({folder: names for folder, names in folders.items() if folder.parent not in clips}, videos)
 
 
 def _content(path: Path, storage: Storage) -> tuple[dict[Path, Sequence[str]], list[Path]]:

@@ -17,26 +17,12 @@ from vsr.data.files.folders import noted, walk
 from vsr.data.files.roots import absolute, holds_lmdb, in_order
 from vsr.data.pairing.roles import GT, LQ, NAMED_LIKE, TEST, TRAIN, VAL, Role, folders_named, misleading_name, role_of
 from vsr.prepare.recipe.left_out import LeftOut
-from vsr.utils.text import some
+from vsr.prepare.recipe.parts import Part, with_validation
+from vsr.prepare.recipe.readings import Reading, UnclearTruthError, in_all_folders
+from vsr.utils.text import amount, some
 
+SHOWN_FOLDERS = 12  # in an error
 HasScale = Callable[[Path, Path], bool]  # whether a root of GT and one of LQ have the scale of the task
-
-
-@dataclass(frozen=True)
-class Part:
-    """The roots for training or for validation, as the user has spelled their beginnings.
-
-    Attributes:
-        lq: One for each of ``gt``; empty: there is no LQ.
-        skipped: Folders and videos within ``gt`` that must not be used, as absolute paths.
-    """
-
-    gt: Sequence[Path]
-    lq: Sequence[Path] = ()
-    skipped: frozenset[Path] = frozenset()
-
-    def skips(self, path: Path) -> bool:
-        return bool(self.skipped) and not self.skipped.isdisjoint((path, *path.parents))
 
 
 @dataclass
@@ -46,6 +32,7 @@ class _Folder:
     path: Path
     role: Role
     has_images: bool = False
+    files: int = 0  # its own images and videos
     children: dict[str, "_Folder"] = field(default_factory=dict)
 
     def all(self) -> Iterator["_Folder"]:
@@ -69,7 +56,7 @@ class _Choice(NamedTuple):
 
 
 def find_parts(data: str, lq: str | None, has_scale: HasScale, left_out: LeftOut) -> list[Part]:
-    """Return the roots for training, and those for validation if the folder has such.
+    """Return the roots for training, and those for validation and test if the folder has such.
 
     Args:
         lq: The root of LQ; or one of several kinds of LQ within ``data``.
@@ -89,12 +76,17 @@ def find_parts(data: str, lq: str | None, has_scale: HasScale, left_out: LeftOut
     splits = _split_folders(top)
     roots = _training(top, pairs, splits)
     parts = [_part(roots, data, has_scale)]
-    if roots != [top.path] and (held_out := _held_out(roots, pairs, splits, left_out)):
-        parts.append(_part(held_out, data, has_scale))
-    _report_unused(top, parts, left_out)
+    for split in (VAL, TEST):
+        if held_out := _held_out(top, roots, pairs.get(split, ()), splits.get(split, ()), split):
+            parts += _optional_part(held_out, split, data, has_scale, parts, left_out)
+    if lq is not None:
+        parts = [_within_given_lq(part, parts, Path(lq)) for part in parts]
+    _check_unused(top, parts, left_out, has_given_lq=lq is not None)
     used = [root for part in parts for root in (*part.gt, *part.lq)]
-    meanings = ([LQ, VAL, TEST], [LQ])
-    parts = [_skipping(part, top, these, used, left_out) for part, these in zip(parts, meanings, strict=False)]
+    parts = [_skipping(part, top, [LQ, VAL, TEST] if part.split == TRAIN else [LQ], used, left_out) for part in parts]
+    if roots != [top.path]:  # a folder among the clips is too little to validate on
+        parts = with_validation(parts, left_out)
+    parts = [replace(part, found_in=top.path, has_given_lq=lq is not None) for part in parts]
     for doubt in dict.fromkeys(filter(None, (misleading_name(absolute(root)) for root in parts[0].gt))):
         left_out.remarks.append(f"warning: the network learns from --data as GT, but {doubt}")
     return parts
@@ -110,9 +102,13 @@ def _tree(root: Path) -> _Folder:
             if any(name == "rejected" or name.endswith("_scan") for name in below):  # of vsr data align and scan
                 continue
             if images or holds_lmdb(folder):
-                _added(top, below).has_images = True
+                added = _added(top, below)
+                added.has_images = True
+                added.files = len(images)
             for video in in_order(videos):
-                _added(top, (*below, video)).role = role_of(Path(video).stem)
+                added = _added(top, (*below, video))
+                added.role = role_of(Path(video).stem)
+                added.files = 1
     return top
 
 
@@ -182,12 +178,25 @@ def _with_given_lq(top: _Folder, choices: Sequence[_Choice], lq: Path) -> list[_
     return [_Choice(_Root(top.path, Role()), [_Root(lq, Role())])]
 
 
+def _within_given_lq(part: Part, parts: Sequence[Part], lq: Path) -> Part:
+    """Return a part with the subfolder that --lq names in one root, such as RGB in Blur/RGB, if all roots have it."""
+    named = absolute(lq)
+    above = [absolute(root) for each in parts for root in each.lq if absolute(root) in named.parents]
+    if not above:
+        return part
+    below = named.relative_to(above[0])
+    if not all((root / below).exists() for root in (*part.gt, *part.lq)):
+        return part
+    return replace(part, gt=[root / below for root in part.gt], lq=[root / below for root in part.lq])
+
+
 def _all_lq(top: _Folder, choice: _Choice) -> list[_Root]:
     """Return the partners of GT, and the other LQ beside them."""
     beside = top
     for name in Path(os.path.commonpath([choice.gt.path, choice.lq[0].path])).relative_to(top.path).parts:
         beside = beside.children[name]
-    inherited = Role(split=choice.gt.role.split)
+    names_its_split = any(role_of(name).split for name in choice.gt.path.relative_to(beside.path).parts)
+    inherited = Role(split="" if names_its_split else choice.gt.role.split)  # LQ does not belong to GT_test
     roots = [root for child in _children(beside) if child.role.side == LQ for root in _unwrapped(child, inherited)]
     gt = choice.gt.role
     return [root for root in roots if root.role.split == gt.split and root.role.others >= gt.others]
@@ -224,15 +233,16 @@ def _part(found: Sequence[_Choice] | Sequence[Path], data: str, has_scale: HasSc
 
 def _refuse_lq_without_gt(top: _Folder) -> None:
     """Raise ValueError for a folder of LQ beside just one other, which may be its GT, or another version of it."""
-    for folder in top.all():
+    for folder in sorted(top.all(), key=lambda folder: _is_held_out(top, folder.path)):
         lq = [child.path.as_posix() for child in _children(folder) if child.role.side == LQ]
         others = [child for child in _children(folder) if child.role.side != LQ]
         is_plain = any(child.role.side == LQ and child.role.is_only_a_role for child in folder.children.values())
         if lq and len(others) == 1 and (is_plain or any(others[0].path.stem in Path(each).stem for each in lq)):
-            gt = others[0].path.as_posix()
+            gt = others[0].path
+            all_gt, all_lq = (shlex.quote(in_all_folders(top.path, path)) for path in (gt, Path(lq[0])))
             raise ValueError(
-                f"--data: expected a folder named like GT beside {lq[0]}, got {gt}. For pairs, rename it to gt, or "
-                f"give --data {shlex.quote(gt)} --lq {shlex.quote(lq[0])}; to make LQ from it, give only that --data."
+                f"--data: expected a folder named like GT beside {lq[0]}, got {gt.as_posix()}. For pairs, rename it to "
+                f"gt, or give --data {all_gt} --lq {all_lq}; to make LQ from it, give only that --data."
             )
 
 
@@ -275,22 +285,42 @@ def _training(
 
 
 def _held_out(
+    top: _Folder,
     training: Sequence[_Choice] | Sequence[Path],
-    pairs: Mapping[str, list[_Choice]],
-    splits: Mapping[str, list[Path]],
-    left_out: LeftOut,
+    pairs: Sequence[_Choice],
+    folders: Sequence[Path],
+    split: str,
 ) -> Sequence[_Choice] | Sequence[Path]:
-    """Return the pairs or the roots for validation: those named like it, or else those named like a test set."""
-    for split in (VAL, TEST):
-        needs_pairs = isinstance(training[0], _Choice)
-        found = pairs.get(split) or ([] if needs_pairs else splits.get(split, []))
-        if found and found != training:
-            if split == TEST:
-                left_out.remarks.append(
-                    "validation uses the test set, which then selects the best weights. To avoid that, add a folder val"
-                )
-            return found
-    return []
+    """Return the pairs, or else the folders, that are named like a split and can serve for it."""
+    if training == [top.path]:  # among clips, my_test may be any clip
+        plain = [path for path in folders if role_of(path.stem).is_only_a_role]
+        has_more = any(not _is_held_out(top, each.path) for each in _with_data(top))
+        return pairs or plain if split == TEST and has_more else []
+    needs_pairs = isinstance(training[0], _Choice)
+    found = pairs or ([] if needs_pairs else folders)
+    return [] if found == training else found
+
+
+def _optional_part(
+    found: Sequence[_Choice] | Sequence[Path],
+    split: str,
+    data: str,
+    has_scale: HasScale,
+    before: Sequence[Part],
+    left_out: LeftOut,
+) -> list[Part]:
+    """Return the part for validation or test; nothing for an unclear test set that the training does not need."""
+    try:
+        return [replace(_part(found, data, has_scale), split=split)]
+    except ValueError as error:
+        if before[-1].split != VAL:
+            raise
+        left_out.without_test(error)
+        return []
+
+
+def _is_held_out(top: _Folder, path: Path) -> bool:
+    return any(role_of(Path(name).stem).split in (VAL, TEST) for name in path.relative_to(top.path).parts)
 
 
 def _with_data(top: _Folder) -> Iterator[_Folder]:
@@ -300,18 +330,53 @@ def _with_data(top: _Folder) -> Iterator[_Folder]:
 # --- what is not used ----------------------------------------------------------------------------
 
 
-def _report_unused(top: _Folder, parts: Sequence[Part], left_out: LeftOut) -> None:
+def _check_unused(top: _Folder, parts: Sequence[Part], left_out: LeftOut, *, has_given_lq: bool) -> None:
+    """Report the folders outside the roots; raise UnclearTruthError if others were preferred to one named like GT."""
     roots = [root for part in parts for root in (*part.gt, *part.lq)]
     used = set(roots)
     above = {folder for root in roots for folder in root.parents}
 
-    def unused(folder: _Folder) -> Iterator[str]:
+    def unused(folder: _Folder) -> Iterator[_Folder]:
         if folder.path in above and folder.path not in used:
             yield from itertools.chain.from_iterable(map(unused, _children(folder)))
         elif folder.path not in used:
-            yield folder.path.relative_to(top.path).as_posix()
+            yield folder
 
-    left_out.add("folder", "outside the chosen GT and LQ", unused(top))
+    folders = list(unused(top))
+    left_out.add("folder", "outside the chosen GT and LQ", (_below(top, folder.path) for folder in folders))
+    named_gt = [
+        each.path
+        for folder in folders
+        for each in folder.all()
+        if each.role.side == GT and not _is_held_out(top, each.path)
+    ]
+    if not named_gt or has_given_lq:
+        return
+    training = parts[0].gt
+    if any(role_of(name).side == GT for root in training for name in root.relative_to(top.path).parts):
+        names = some([_below(top, path) for path in named_gt])
+        left_out.remarks.append(f"warning: left out {names}, although named like GT. --data and --lq select it")
+        return
+    raise _preferred_to_gt(top, named_gt[0], training[0])
+
+
+def _preferred_to_gt(top: _Folder, gt: Path, training: Path) -> UnclearTruthError:
+    seen = []
+    for child in _children(top):
+        seen.append(f"{child.path.as_posix()}: {amount(sum(each.files for each in child.all()), 'file')}")
+    all_gt = in_all_folders(top.path, gt)
+    gt_name, other = gt.as_posix(), training.as_posix()
+    readings = [
+        Reading(f"{gt_name} is GT, {other} its LQ", gt_name, other),
+        Reading(f"only {gt_name} is GT", all_gt),
+        Reading(f"only {other} is GT", other),
+    ]
+    problem = f"expected one folder of GT for training, got {gt_name}, which is named like GT, and {other}"
+    return UnclearTruthError(problem, seen[:SHOWN_FOLDERS], readings)
+
+
+def _below(top: _Folder, path: Path) -> str:
+    return path.relative_to(top.path).as_posix()
 
 
 def _skipping(part: Part, top: _Folder, meanings: Sequence[str], used: Sequence[Path], left_out: LeftOut) -> Part:
@@ -327,7 +392,7 @@ def _skipping(part: Part, top: _Folder, meanings: Sequence[str], used: Sequence[
                 paths = [path for name in named if absolute(path := leaves.get(name, root / name)) not in skipped]
                 skipped |= set(map(absolute, paths))
                 reason = f"named like {NAMED_LIKE[meaning]}. To use such data as GT, rename them"
-                left_out.add("folder", reason, (path.relative_to(top.path).as_posix() for path in paths))
+                left_out.add("folder", reason, (_below(top, path) for path in paths))
             elif named:  # nothing else is there, so the user has meant them
                 shown = some([name.as_posix() for name in named])
                 left_out.remarks.append(f"warning: all GT is named like {NAMED_LIKE[meaning]}: {shown}")

@@ -17,7 +17,12 @@ class LeftOut:
     def add(self, noun: str, reason: str, names: Iterable[str]) -> None:
         self.names[noun, reason] += names
 
+    def without_test(self, error: ValueError) -> None:
+        """Record why the test set cannot be used. The training does not need it."""
+        reason = str(error).removeprefix("--data: ").removeprefix("--task: ")
+        self.remarks.append(f"warning: left out the test set: {reason}")
+
     def lines(self) -> Iterator[str]:
-        for (noun, reason), names in self.names.items():
-            if names:
+        for (noun, reason), found in self.names.items():
+            if names := list(dict.fromkeys(found)):  # the test set may serve for validation, too
                 yield f"left out {amount(len(names), noun)} ({some(names, 5)}): {reason}"

@@ -4,8 +4,9 @@ import contextlib
 import os
 import re
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from itertools import islice
 from pathlib import Path
 from typing import Any
 
@@ -16,19 +17,21 @@ from vsr.data.files.images import Roots, RootStorage, Storage, pair_roots
 from vsr.data.files.name_lists import check_list_names, list_lines
 from vsr.data.files.names import first_duplicate, gaps, paired_names
 from vsr.data.files.roots import Clip, absolute, existing, holds_lmdb, stem
-from vsr.data.files.scenes import scene_ranges
+from vsr.data.files.scenes import doubtful_times, scene_ranges
 from vsr.data.files.shots import Shot, check_unchanged, read_shots
 from vsr.data.files.spelling import keyed_as, spelled_as
 from vsr.data.files.video_cache import BYTES_A_DEEP_PIXEL, BYTES_A_PIXEL, video_length
 from vsr.data.files.video_decoding import video_pictures
 from vsr.data.fingerprint import spread
 from vsr.data.pairing.noisy_truth import SAMPLED, reduced
-from vsr.data.pairing.roles import pairs_among
+from vsr.data.pairing.roles import TEST, TRAIN, VAL, pairs_among
 from vsr.media.images import Frame
 from vsr.media.reader import is_deep
-from vsr.prepare.recipe.kinds import Guess, guess_kind
-from vsr.prepare.recipe.layout import Part, find_parts
+from vsr.prepare.recipe.kinds import Guess, content_of, guess_kind, used_as_gt
+from vsr.prepare.recipe.layout import find_parts
 from vsr.prepare.recipe.left_out import LeftOut
+from vsr.prepare.recipe.parts import Part, is_pattern, named_by_clips, parts_by_patterns
+from vsr.prepare.recipe.versions import check_pool
 from vsr.prepare.scan.folder import DEINTERLACE, LIST, scan_folder
 from vsr.utils.parallel_map import map_files
 from vsr.utils.provenance import FolderRecord
@@ -50,6 +53,7 @@ class Item:
         size: The size of the GT, without bars.
         clip: The clip that it is, or is a part of; None for a photo.
         shot: The frames of a shot and their region in that clip.
+        lq_clip: The LQ of that clip.
         partners: The names of a photo's LQ files.
         frame_bytes: What one of its frames, GT and LQ, takes in the cache of decoded videos.
     """
@@ -59,6 +63,7 @@ class Item:
     size: Size
     clip: Clip | None = None
     shot: Shot | None = None
+    lq_clip: Clip | None = None
     partners: tuple[str, ...] = ()
     frame_bytes: float = 0
 
@@ -74,6 +79,7 @@ class Material:
         unusable: Clips of GT that the data set must not open.
         has_unpaired_lq: LQ has clips that GT has not.
         has_scenes: Some items are scenes that share a folder. Only a list can select them.
+        split: TRAIN, VAL or TEST.
     """
 
     kind: str
@@ -84,6 +90,7 @@ class Material:
     unusable: Sequence[str] = ()
     has_unpaired_lq: bool = False
     has_scenes: bool = False
+    split: str = TRAIN
 
     @property
     def has_shots(self) -> bool:
@@ -103,9 +110,10 @@ class Material:
 def find_material(
     data: str, lq: str | None, left_out: LeftOut, *, kind: str | None = None, scale: int | None = None
 ) -> list[Material]:
-    """Return what a video, a folder or an LMDB holds; or what its folders for training and validation hold.
+    """Return what a video, a folder or an LMDB holds; or what its folders for training, validation and test hold.
 
     Args:
+        data, lq: Paths, or patterns such as data/*/rgb.
         left_out: Collects what cannot be used.
         kind: See ``guess_kind``; None: guess.
         scale: That of the task, which chooses among several folders of LQ.
@@ -114,18 +122,31 @@ def find_material(
         FileNotFoundError: It does not exist.
         ValueError: It has no usable videos or images, its layout is ambiguous, or its scan is outdated.
     """
-    existing(data, "--data")
-    if lq is not None:
-        existing(lq, "--lq")
-        lq = os.path.expanduser(lq)
+    for given, argument in ((data, "--data"), (lq, "--lq")):
+        if given is not None and not is_pattern(given):
+            existing(given, argument)
+    data = os.path.expanduser(data)
+    lq = lq and os.path.expanduser(lq)
 
     def has_scale(gt_root: Path, lq_root: Path) -> bool:
         return scale is None or _usual_scale([(_first_size(gt_root), _first_size(lq_root))]) == scale
 
-    found = []
-    for part in find_parts(os.path.expanduser(data), lq, has_scale, left_out):
-        found.append(_material(part, kind, left_out))
-        kind = found[0].kind  # validation is of the kind of training
+    if is_pattern(data) or is_pattern(lq):
+        parts = parts_by_patterns(data, lq, left_out)
+    else:
+        parts = find_parts(data, lq, has_scale, left_out)
+    found: list[Material] = []
+    for part in named_by_clips(parts):
+        if found and found[-1].split == VAL and part.gt == parts[1].gt:  # validation uses the test set
+            found.append(replace(found[-1], split=TEST))
+            continue
+        try:
+            found.append(replace(_material(part, kind, left_out), split=part.split))
+        except ValueError as error:
+            if part.split != TEST:
+                raise
+            left_out.without_test(error)
+        kind = found[0].kind  # the other sets are of the kind of training
     return found
 
 
@@ -148,7 +169,9 @@ def _shown(roots: Sequence[Path]) -> str:
 
 def _material(part: Part, kind: str | None, left_out: LeftOut) -> Material:
     storage = RootStorage()  # finds no arrays, as the recipes are made for pictures
-    guess = guess_kind(part, storage, kind)
+    content = content_of(part, storage)
+    guess = guess_kind(part, content, storage, kind)
+    check_pool(part, used_as_gt(part, content, guess), storage, left_out)
     if guess.kind == "photos":
         left_out.add(
             "video", "--kind videos trains on them instead of the photos", (video.name for video in guess.videos)
@@ -189,8 +212,9 @@ def _photos(storage: Storage, part: Part, guess: Guess, left_out: LeftOut) -> Ma
     sizes = _photo_sizes(storage, part.gt, "--data", part, left_out)
     if part.lq:
         lq = _common_folder(part.lq)
-        lq_sizes = _photo_sizes(storage, part.lq, "--lq", Part(part.lq), left_out)
-        partners = _partners_by_root(part, sizes, lq_sizes)
+        of_lq = Part(part.lq, photos=dict.fromkeys(filter(None, part.photos.values())))
+        lq_sizes = _photo_sizes(storage, part.lq, "--lq", of_lq, left_out)
+        partners = (_given_partners if part.photos else _partners_by_root)(part, sizes, lq_sizes)
     elif guess.has_named_pairs:
         lq, lq_sizes, partners = gt, sizes, pairs_among(sizes)
     else:
@@ -215,7 +239,15 @@ def _common_folder(roots: Sequence[Path]) -> Path:
     return Path(os.path.commonpath(roots))
 
 
-def _partners_by_root(part: Part, gt: Iterable[str], lq: Iterable[str]) -> dict[str, list[str]]:
+def _given_partners(part: Part, gt: Collection[str], lq: Collection[str]) -> dict[str, list[str]]:
+    """Return ``Part.photos`` by their names in the roots, as far as they are among these."""
+    gt_root, lq_root = absolute(part.gt[0]), absolute(part.lq[0])
+    lq_names = {lq_root / name: name for name in lq}
+    partners = {name: part.photos[gt_root / name] for name in gt}
+    return {name: [lq_names[path]] for name, path in partners.items() if path in lq_names}
+
+
+def _partners_by_root(part: Part, gt: Collection[str], lq: Collection[str]) -> dict[str, list[str]]:
     """Return ``_partners`` within each pair of roots, for names that begin in the common folders."""
     partners = {}
     for (gt_start, gt_names), (lq_start, lq_names) in zip(_by_root(part.gt, gt), _by_root(part.lq, lq), strict=True):
@@ -303,7 +335,8 @@ def _clips(storage: Storage, part: Part, guess: Guess, left_out: LeftOut) -> Mat
             "of their own, to train on the videos."
         )
     arguments: dict[str, Any] = {"dataroot_gt": _option(part.gt), "dataroot_lq": _option(part.lq)}
-    clips, lq_clips = _found_clips(storage, arguments["dataroot_gt"], arguments["dataroot_lq"])
+    arguments["root_name_level"] = part.name_level or None
+    clips, lq_clips = _found_clips(storage, part)
     scan = _read_scan(gt, clips, left_out) if len(part.gt) == 1 else None
     if scan is not None:
         shown = scan.file if os.path.isabs(gt) else Path(os.path.relpath(scan.file))
@@ -327,6 +360,8 @@ def _clips(storage: Storage, part: Part, guess: Guess, left_out: LeftOut) -> Mat
                 versions[name] = _versions(storage, clip, lq_clips.get(name), scan)
             except ValueError as error:
                 left_out.add("clip", str(error), [name])
+    doubts = (f"warning: {name}: {doubt}" for name in versions if (doubt := doubtful_times(clips[name].files)))
+    left_out.remarks += islice(doubts, 1) if scan is None else ()
     unpaired_lq = [name for name in lq_clips if name not in clips]
     left_out.add("clip", f"no name in {gt} matches", unpaired_lq)
 
@@ -344,10 +379,10 @@ def _clips(storage: Storage, part: Part, guess: Guess, left_out: LeftOut) -> Mat
     return Material(kind, items, arguments, scale, storage, unusable, bool(unpaired_lq), has_scenes)
 
 
-def _found_clips(storage: Storage, gt: Roots, lq: Roots | None) -> tuple[dict[str, Clip], dict[str, Clip]]:
+def _found_clips(storage: Storage, part: Part) -> tuple[dict[str, Clip], dict[str, Clip]]:
     """Return the clips of GT and of LQ, with the names that a data set gives them."""
     try:
-        found = FoundClips(pair_roots(gt, lq), storage, depth=None)
+        found = FoundClips(pair_roots(_option(part.gt), _option(part.lq), part.name_level), storage, depth=None)
     except ValueError as error:
         raise ValueError(str(error).replace("dataroot_gt", "--data", 1).replace("dataroot_lq", "--lq", 1)) from error
     return {name: replace(clip, name=name) for name, clip in found.gt.items()}, found.lq
@@ -428,18 +463,19 @@ def sample_pictures(material: Material) -> Iterator[Frame]:
 def _items(name: str, versions: Sequence[_Version], scan: _Scan | None) -> list[Item]:
     """Return a clip as one item, or the shots that a scan or the names of its frames show."""
     gt = versions[0]
+    lq = versions[1].clip if len(versions) > 1 else None
     frame_bytes = sum(version.frame_bytes for version in versions)
     if gt.scenes:
         shots = [Shot(gt.frames, size, scene, Region(0, 0, *size)) for scene, size in gt.scenes.items()]
-        return [Item(shot.name(name), len(shot.frames), shot.size, gt.clip, shot) for shot in shots]
+        return [Item(shot.name(name), len(shot.frames), shot.size, gt.clip, shot, lq) for shot in shots]
     if scan is None:
         whole = Shot(gt.frames, gt.size, range(gt.frames), Region(0, 0, *gt.size))
-        return [Item(name, gt.frames, gt.size, gt.clip, whole, frame_bytes=frame_bytes)]
+        return [Item(name, gt.frames, gt.size, gt.clip, whole, lq, frame_bytes=frame_bytes)]
     items = []
     for shot in scan.shots[name]:
         shot.check_length(name, gt.frames)
         shot.check_size(name, gt.size)
         region = shot.region_in(gt.size)
         size = region.height, region.width
-        items.append(Item(shot.name(name), len(shot.frames), size, gt.clip, shot, frame_bytes=frame_bytes))
+        items.append(Item(shot.name(name), len(shot.frames), size, gt.clip, shot, lq, frame_bytes=frame_bytes))
     return items

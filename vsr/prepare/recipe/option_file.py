@@ -3,6 +3,7 @@
 import contextlib
 import itertools
 import math
+import os
 import re
 import shlex
 import statistics
@@ -17,10 +18,10 @@ import yaml
 
 from vsr.config.dump import TextDumper
 from vsr.config.rules import plain_name
-from vsr.data.files.images import list_roots
 from vsr.data.files.shots import scanned_line
 from vsr.data.loading.worker_count import workers_in_shared_memory
 from vsr.data.pairing.noisy_truth import noise_warning
+from vsr.data.pairing.roles import TEST, TRAIN, VAL
 from vsr.prepare.recipe.left_out import LeftOut
 from vsr.prepare.recipe.material import Item, Material, find_material, sample_pictures
 from vsr.prepare.recipe.network import (
@@ -31,6 +32,9 @@ from vsr.prepare.recipe.network import (
     fitting_sizes,
     frames_for_stability,
 )
+from vsr.prepare.recipe.pair_sheet import pair_sheet, sheet_file
+from vsr.prepare.recipe.parts import fixed_folder
+from vsr.prepare.recipe.readings import UnclearTruthError
 from vsr.prepare.recipe.split import (
     Split,
     decoded_bytes,
@@ -39,7 +43,9 @@ from vsr.prepare.recipe.split import (
     frames_cache,
     room_for_frames,
     usable_items,
+    whole_test_set,
 )
+from vsr.prepare.recipe.taken import taken_lines, unused_lists
 from vsr.prepare.recipe.tasks import DAMAGE, LEARNED, SCALES, degradations_for
 from vsr.registry import NETWORKS
 from vsr.utils.devices import device_name
@@ -47,7 +53,7 @@ from vsr.utils.files import atomic_write
 from vsr.utils.memory import free_memory
 from vsr.utils.precision import half_precision
 from vsr.utils.progress import size_text
-from vsr.utils.text import amount, some
+from vsr.utils.text import amount
 
 LARGE = 800  # side in pixels from which GT is halved, if LQ is made from it
 KEPT_SHARE = 0.75  # of the frames: at least these lie in clips that are long enough for a sample
@@ -57,6 +63,7 @@ _FMANET_WEIGHTS = {"output": 1.0, "lr_warp": 0.1, "R_TA": 0.1, "recon": 0.1, "hr
 _FMANET_LOSSES = {name: {"type": "L1Loss", "loss_weight": weight} for name, weight in _FMANET_WEIGHTS.items()}
 _NOTES = {
     "meta_info_file": "the shots or photos to use",
+    "root_name_level": "names the clips after the folder this many levels above each root",
     "gt_downscale": "halves GT, which hides its own noise and compression",
     "exclude_clips": "for validation, or not usable",
     "frames": "first and last frame of each clip; -1 is its last",
@@ -88,7 +95,7 @@ def write_recipe(
     force: bool = False,
     new_network: bool = False,
 ) -> list[str]:
-    """Write an option file, and the lists of photos or excerpts beside it; return a summary.
+    """Write an option file, and beside it lists of photos or excerpts and a picture of pairs; return a summary.
 
     Args:
         data, lq, kind: See ``find_material``.
@@ -108,8 +115,11 @@ def write_recipe(
     _check_free(file, None, force=force)
     scale = SCALES[task]
     left_out = LeftOut()
-    found = find_material(data, lq, left_out, kind=kind, scale=scale)
-    _check_pairs(found, task)
+    try:
+        found = find_material(data, lq, left_out, kind=kind, scale=scale)
+    except UnclearTruthError as error:
+        raise ValueError(error.with_commands(file, task)) from error
+    found = _with_fitting_pairs(found, task, left_out)
     texts: dict[Path, list[str]] = {}  # the lines of each file
     found = _with_lists_of_scenes(found, file, texts)
     photos = found[0].kind == "photos"
@@ -121,7 +131,7 @@ def write_recipe(
     types = _types(chosen, found[0])
     found = _halved_if_large(found, chosen)
     whole = found[0]
-    given_val = found[1] if len(found) > 1 else None
+    given = {part.split: part for part in found}
     file_scale = scale * whole.arguments.get("gt_downscale", 1)  # pixels of the GT files in one of LQ
     sizes = _sizes(whole, chosen, file_scale, _longest_sample(found), device)
     side = sizes.crop * file_scale
@@ -137,9 +147,13 @@ def write_recipe(
             f"all frames would take about {size_text(int(needed))}, so {listing} names {amount(len(parts), 'excerpt')} "
             "from all over the videos. For more, set $VSR_CACHE_GB to twice their size"
         )
-    split = divided(whole, given_val, side, frames, left_out)
+    split = divided(whole, given.get(VAL), side, frames, left_out)
+    if TEST in given:
+        least_side = side if types.val == "PhotoClipTestDataset" else file_scale
+        least_frames = frames if types.val == "FMANetTestDataset" else 1
+        split = replace(split, test=whole_test_set(given[TEST], least_side, least_frames, left_out))
     if whole.kind == "photos":
-        for name, part in (("train", split.train), ("val", split.val)):
+        for name, part in split.sets.items():
             listing = file.with_name(f"{file.stem}_{name}.txt")
             part.arguments["meta_info_file"] = listing.as_posix()
             texts[listing] = [line for photo in part.items for line in _photo_lines(photo)]
@@ -155,12 +169,17 @@ def write_recipe(
         *_datasets(split, types, sizes, task, device),
         *_training(chosen, steps, device),
     ]
-    _write_all(texts, force=force)
+    top = fixed_folder(os.path.expanduser(data))
+    sheet = sheet_file(file, top)
+    stages = degradations_for(task, video=types.model != "ImageModel")
+    _write_all({sheet: pair_sheet(split.sets, stages, scale), **_encoded(texts)}, force=force)
     return [
         _found_line(split, guessed=kind is None and not Path(data).is_file()),
-        *_roots_lines(split, data),
+        *taken_lines(split),
+        f"look at {sheet} before you train: it shows some pairs of GT and LQ",
         *left_out.lines(),
-        *notes,
+        *unused_lists(top, found),
+        *dict.fromkeys(notes),
         f"{chosen.option['type']}, {steps} steps, batch {sizes.batch}, for {device_name(device)}",
     ]
 
@@ -168,8 +187,9 @@ def write_recipe(
 def _with_lists_of_scenes(found: Sequence[Material], file: Path, texts: dict[Path, list[str]]) -> list[Material]:
     """Return the parts with a list where scenes share a folder, so that options can name them; add it to ``texts``."""
     parts = []
-    for name, part in zip(("scenes", "val_scenes"), found, strict=False):
+    for part in found:
         if part.has_scenes:
+            name = "scenes" if part.split == TRAIN else f"{part.split}_scenes"
             listing = file.with_name(f"{file.stem}_{name}.txt")
             texts[listing] = list(_shot_lines(part.items, listing))
             part = replace(part.using(part.items, meta_info_file=listing.as_posix()), unusable=())
@@ -208,9 +228,12 @@ def _check_free(path: Path, content: bytes | None, *, force: bool) -> None:
         raise FileExistsError(f"{path}: expected no such file, found one. Choose another name, or add --force.")
 
 
-def _write_all(texts: Mapping[Path, Sequence[str]], *, force: bool) -> None:
+def _encoded(texts: Mapping[Path, Sequence[str]]) -> dict[Path, bytes]:
+    return {path: "".join(f"{line}\n" for line in lines).encode() for path, lines in texts.items()}
+
+
+def _write_all(contents: Mapping[Path, bytes], *, force: bool) -> None:
     """Write files; none gets its name before all are on the disk, so a full disk leaves the old ones together."""
-    contents = {path: "".join(f"{line}\n" for line in lines).encode() for path, lines in texts.items()}
     for path, content in contents.items():
         _check_free(path, content, force=force)
     with contextlib.ExitStack() as stack:
@@ -219,6 +242,18 @@ def _write_all(texts: Mapping[Path, Sequence[str]], *, force: bool) -> None:
             file = stack.enter_context(atomic_write(path))
             file.write(content)
             file.flush()
+
+
+def _with_fitting_pairs(found: Sequence[Material], task: str, left_out: LeftOut) -> list[Material]:
+    """Apply ``_check_pairs``; return the parts without a test set that fails it."""
+    needed = [part for part in found if part.split != TEST]
+    _check_pairs(needed, task)
+    try:
+        _check_pairs(found, task)
+    except ValueError as error:
+        left_out.without_test(error)
+        return needed
+    return list(found)
 
 
 def _check_pairs(found: Sequence[Material], task: str) -> None:
@@ -264,7 +299,8 @@ def _sizes(whole: Material, chosen: Chosen, file_scale: int, frames: int, device
 
 def _longest_sample(found: Sequence[Material]) -> int:
     """Return the most frames that a sample of a network for clips may have. It takes several short clips whole."""
-    train, *given_val = found
+    train = found[0]
+    given_val = [part for part in found if part.split == VAL]
     if train.kind == "photos":
         return sys.maxsize
     lengths = sorted((item.frames for item in train.items), reverse=True)
@@ -315,14 +351,6 @@ def _found_line(split: Split, *, guessed: bool) -> str:
         found += " (if they are frames, add --kind frames)"
     val = f"the ends of {len(split.val.items)}" if split.shares_clips else len(split.val.items)
     return f"found {found}; {train.noun}s for training: {len(train.items)}, for validation: {val}"
-
-
-def _roots_lines(split: Split, data: str) -> Iterator[str]:
-    """Yield the folders that were taken for GT and LQ, unless that is just --data."""
-    for name, part in (("training", split.train), ("validation", split.val)):
-        gt, lq = (part.arguments[key] for key in ("dataroot_gt", "dataroot_lq"))
-        if lq is not None or gt != Path(data).expanduser().as_posix():
-            yield f"{name}: GT {some(list_roots(gt), 2)}; LQ {some(list_roots(lq), 2) if lq else 'made from it'}"
 
 
 def _flow(value: Any) -> str:
@@ -381,23 +409,30 @@ def _datasets(split: Split, types: _Types, sizes: Sizes, task: str, device: torc
         "num_worker_per_gpu": "auto",
         "cache_data": True if device.type != "cpu" and _fits_into_memory(split.train, scale) else None,
     }
-    val = {"type": types.val, **split.val.arguments}
-    if types.val in ("PhotoClipTestDataset", "FMANetTestDataset"):
-        val["num_frame"] = num_frame
-    if types.val == "PhotoClipTestDataset":
-        val["gt_size"] = gt_size
-    largest = max(item.size[0] * item.size[1] for item in split.val.items)
-    if workers_in_shared_memory(6 * largest * split.val_frames) < 1:  # GT, and LQ of up to its size
-        val["num_worker_per_gpu"] = 0
-
     yield "\ndatasets:\n  train:"
     yield from _entries(train, _NOTES)
     if split.train.scale is None:
         yield f"    degradations: &damage # {DAMAGE[task]}; adapt them to what you want to restore"
         yield from (f"      - {stage}" for stage in degradations_for(task, video=has_frames))
-    yield "  val:"
-    yield from _entries(val, {})
-    if split.val.scale is None:
+    for key in (VAL, TEST):
+        if key in split.sets:
+            yield f"  {key}:"
+            yield from _held_out_set(split, key, types, num_frame, gt_size)
+
+
+def _held_out_set(split: Split, key: str, types: _Types, num_frame: int | None, gt_size: int) -> Iterator[str]:
+    """Yield the entries of the section for validation or test."""
+    material = split.sets[key]
+    section = {"type": types.val, "test_only": key == TEST or None, **material.arguments}
+    if types.val in ("PhotoClipTestDataset", "FMANetTestDataset"):
+        section["num_frame"] = num_frame
+    if types.val == "PhotoClipTestDataset":
+        section["gt_size"] = gt_size
+    pixels = max(math.prod(item.size) * (item.frames if key == TEST else split.val_frames) for item in material.items)
+    if workers_in_shared_memory(6 * pixels) < 1:  # GT, and LQ of up to its size
+        section["num_worker_per_gpu"] = 0
+    yield from _entries(section, {"test_only": "only `vsr test` measures it"})
+    if material.scale is None:
         yield "    degradations: *damage"
         yield "    spread_degradations: true # from mild to strong; one nearly clean sample would rule the mean"
 

@@ -8,10 +8,12 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from vsr.data.files.cache_leases import size_limit
+from vsr.data.pairing.roles import TEST, TRAIN, VAL
 from vsr.prepare.recipe.left_out import LeftOut
 from vsr.prepare.recipe.material import Item, Material, picture_at
 from vsr.prepare.scan.cuts import CUT, difference, thumbnail
 from vsr.utils.files import cache_root
+from vsr.utils.progress import size_text
 
 VAL_CLIPS, VAL_PHOTOS, VAL_FRAMES = 4, 10, 20  # at most
 GAP = 5  # unused frames between those for training and for validation of one clip
@@ -22,21 +24,36 @@ TRIED_SHOTS = 12  # shots of which the ends are decoded to find some for validat
 
 @dataclass(frozen=True)
 class Split:
-    """The data for training and for validation.
+    """The data for training, validation and test.
 
     Attributes:
         val_frames: Frames of each clip that validation uses.
         shares_clips: Validation uses the last frames of clips whose other frames are trained on.
+        test: The user's test set, with all its frames.
     """
 
     train: Material
     val: Material
     val_frames: int = 1
     shares_clips: bool = False
+    test: Material | None = None
+
+    @property
+    def sets(self) -> dict[str, Material]:
+        """The data by TRAIN, VAL and, if there is one, TEST."""
+        return {TRAIN: self.train, VAL: self.val} | ({TEST: self.test} if self.test else {})
+
+    def frames_of(self, key: str) -> int:
+        """Return the number of frames that one of the ``sets`` uses."""
+        items = self.sets[key].items
+        if key == VAL:
+            return self.val_frames * len(items)
+        kept_aside = (self.val_frames + GAP) * len(items) if key == TRAIN and self.shares_clips else 0
+        return _frames(items) - kept_aside
 
     def decoded_bytes(self) -> float:
         """Return the approximate size of the frames of videos that training will decode."""
-        size = decoded_bytes(self.train.items)
+        size = decoded_bytes([*self.train.items, *(self.test.items if self.test else ())])
         if not self.shares_clips:
             size += sum(self.val_frames * item.frame_bytes for item in self.val.items)
         return size
@@ -87,10 +104,11 @@ def divided(whole: Material, given_val: Material | None, side: int, num_frame: i
         wanted = f"several clips of {num_frame} frames, or one of {2 * num_frame + GAP},"
         if whole.kind == "photos":
             wanted = "two photos"
+        advice = "Add more data"
+        if whole.kind == "frames":
+            advice = "If the images are photos, add --kind photos; else add more data"
         reasons = "".join(f" It {line}." for line in left_out.lines())
-        raise ValueError(
-            f"--data: expected {wanted} of at least {side}x{side} pixels, got less. Add more data.{reasons}"
-        )
+        raise ValueError(f"--data: expected {wanted} of at least {side}x{side} pixels, got less. {advice}.{reasons}")
     if whole.kind == "photos":
         return Split(whole.using(train), (given_val or whole).using(val))
     training = _training_clips(whole, usable, train)
@@ -100,6 +118,22 @@ def divided(whole: Material, given_val: Material | None, side: int, num_frame: i
         return Split(training, validation.using(val, frames=[-last_frames, -1]), last_frames, shares_clips=True)
     val_frames = min(VAL_FRAMES, *(item.frames for item in val))
     return Split(training, validation.using(val, frames=[0, val_frames - 1]), val_frames)
+
+
+def whole_test_set(test: Material, side: int, num_frame: int, left_out: LeftOut) -> Material | None:
+    """Return a test set with all frames of the items that the network can take; None if that leaves none.
+
+    Args:
+        side, num_frame: The least that an item must have.
+    """
+    items = usable_items(test, side, num_frame, left_out)
+    needed = decoded_bytes(items)
+    if needed and needed > room_for_frames():
+        left_out.without_test(ValueError(f"its videos take {size_text(int(needed))}. Raise $VSR_CACHE_GB"))
+        return None
+    if not items:
+        return None
+    return test.using(items) if test.kind == "photos" else _validation_clips(test, items)
 
 
 def _training_clips(whole: Material, usable: Sequence[Item], train: Sequence[Item]) -> Material:

@@ -1,0 +1,117 @@
+"""Say which folders a new option file takes, and which lists of a split it does not use."""
+
+import contextlib
+import os
+from collections import Counter, deque
+from collections.abc import Iterator, Sequence
+from itertools import islice
+from pathlib import Path, PurePosixPath
+
+from vsr.data.files.images import Roots
+from vsr.data.files.roots import Clip, absolute, stem
+from vsr.data.fingerprint import spread
+from vsr.data.pairing.own_lq import COMPARED, OWN_LQ, same_file
+from vsr.data.pairing.roles import TEST, TRAIN, VAL, mentions_a_split
+from vsr.prepare.recipe.material import Item, Material
+from vsr.prepare.recipe.parts import shared_length
+from vsr.prepare.recipe.split import Split
+from vsr.utils.text import amount, and_more
+
+TITLES = {TRAIN: "training", VAL: "validation", TEST: "test"}
+SHOWN, SHOWN_ROOTS = 5, 2  # subfolders or lists; roots, whose paths are longer
+SEARCHED_FOLDERS = 200  # for lists, the upper ones first
+READ_LINES = 200  # of a list
+
+
+def taken_lines(split: Split) -> Iterator[str]:
+    """Yield a line for each data set, with the folders of GT and LQ and their counts."""
+    for key, title in TITLES.items():
+        material = split.sets.get(key)
+        yield _set_line(title, material, split.frames_of(key)) if material else f"{title}: none"
+    if any(_is_its_own_lq(material) for material in split.sets.values()):
+        yield f"warning: {OWN_LQ}. Leave out --lq, or let it name the degraded files"
+
+
+def _is_its_own_lq(material: Material) -> bool:
+    def are_same(item: Item) -> bool:
+        if item.clip and item.lq_clip:
+            return same_file(_middle_file(item.clip), _middle_file(item.lq_clip))
+        gt, lq = (material.arguments[key] for key in ("dataroot_gt", "dataroot_lq"))
+        return bool(item.partners) and same_file(os.path.join(gt, item.name), os.path.join(lq, item.partners[0]))
+
+    return all(map(are_same, spread(material.items, COMPARED)))
+
+
+def _middle_file(clip: Clip) -> str:
+    return str(clip.folder) if clip.is_video else clip.path(len(clip.files) // 2)
+
+
+def _set_line(title: str, material: Material, frames: int) -> str:
+    gt, lq = (material.arguments[key] for key in ("dataroot_gt", "dataroot_lq"))
+    count = amount(len(material.items), material.noun)
+    if material.kind != "photos":
+        count += f", {amount(frames, 'frame')}"
+    of_gt = _used_roots(gt, [item.clip for item in material.items])
+    of_lq = _used_roots(lq, [item.lq_clip for item in material.items]) if lq else "made from it"
+    return f"{title}: {count}; GT {of_gt}{_subfolders(material)}; LQ {of_lq}"
+
+
+def _used_roots(roots: Roots, clips: Sequence[Clip | None]) -> str:
+    """Return the roots that hold these clips: training and validation may select from one list."""
+    if isinstance(roots, str):
+        return roots
+    used = {folder for clip in clips if clip for folder in (clip.folder, *clip.folder.parents)}
+    return and_more([root for root in roots if absolute(root) in used], SHOWN_ROOTS)
+
+
+def _subfolders(material: Material) -> str:
+    """Return what a single root pools, ' (a: 12, b: 10)': the number of frames or photos in each subfolder."""
+    if not isinstance(material.arguments["dataroot_gt"], str):
+        return ""
+    paths = [PurePosixPath(item.clip.name) if item.clip else PurePosixPath(item.name).parent for item in material.items]
+    depth = shared_length(path.parts for path in paths) + 1
+    counts = Counter[str]()
+    for path, item in zip(paths, material.items, strict=True):
+        counts[PurePosixPath(*path.parts[:depth]).as_posix()] += item.frames
+    is_the_root = set(counts) <= {".", Path(material.arguments["dataroot_gt"]).stem}
+    return "" if is_the_root else f" ({and_more([f'{name}: {count}' for name, count in counts.items()], SHOWN)})"
+
+
+def unused_lists(top: Path, found: Sequence[Material]) -> Iterator[str]:
+    """Yield a line if text files in or beside the folder ``top`` are named like a split, and name some of the data."""
+    names = {name for part in found for item in part.items for name in map(stem, item.name.split("/"))}
+    lists = [path.as_posix() for path in _text_files(top) if _is_split_list(path, names)]
+    if lists:
+        yield (
+            f"did not use {amount(len(lists), 'list')} of a split ({and_more(lists, SHOWN)}), so training may take "
+            "what they keep for tests. To follow a list, set it as meta_info_file, or name its clips in clips"
+        )
+
+
+def _text_files(top: Path) -> Iterator[Path]:
+    if top.parent != top:
+        with contextlib.suppress(OSError):
+            yield from sorted(top.parent.glob("*.txt"))
+    pending = deque([top])
+    for _ in range(SEARCHED_FOLDERS):
+        if not pending:
+            return
+        with contextlib.suppress(OSError), os.scandir(pending.popleft()) as entries:
+            for entry in sorted(entries, key=lambda entry: entry.name):
+                if entry.name.lower().endswith((".txt", ".csv", ".json", ".lst")):
+                    yield Path(entry.path)
+                elif not entry.name.startswith(".") and entry.is_dir():
+                    pending.append(Path(entry.path))
+
+
+def _is_split_list(path: Path, names: set[str]) -> bool:
+    is_own = path.with_name(f"{path.stem.rpartition('_')[0]}.yml").exists()  # mine_train.txt of mine.yml
+    if is_own or not mentions_a_split(path.stem):
+        return False
+    try:
+        with path.open(encoding="utf-8", errors="replace") as file:
+            text = " ".join(line[:1000] for line in islice(file, READ_LINES))
+    except OSError:
+        return False
+    words = text.translate(str.maketrans('/\\,;"[]', " " * 7)).split()
+    return not names.isdisjoint(map(stem, words))

@@ -1,0 +1,270 @@
+"""Keep versions of the same pictures, such as a dark copy or masks, from all becoming GT. Start at ``check_pool``."""
+
+import contextlib
+import itertools
+import os
+import statistics
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from vsr.data.files.images import Storage
+from vsr.data.files.roots import absolute, stem
+from vsr.data.fingerprint import spread
+from vsr.data.pairing.roles import GT, role_of
+from vsr.media.reader import estimated_frames, read_pictures
+from vsr.prepare.recipe.branches import MOMENTS, Branch, Picture, Siblings, corresponding, siblings_in
+from vsr.prepare.recipe.kinds import Content
+from vsr.prepare.recipe.left_out import LeftOut
+from vsr.prepare.recipe.likeness import COLOUR, DEEP_GREY, DRAWINGS, GREY, MASKS, Look, likeness, look_at, usual_kind
+from vsr.prepare.recipe.parts import Part
+from vsr.prepare.recipe.readings import Reading, UnclearTruthError, in_all_folders
+from vsr.utils.text import amount
+
+MOST_PICTURES = 400  # to decode for one set
+FIRST_FRAMES = 60  # of a video, among which its MOMENTS lie
+FEW = 4  # branches beside each other; more are rather clips than versions
+RELATED, SAME_SCENE, SAME_CHANGES = 0.45, 0.7, 0.6  # correlations, see ``Likeness``
+MOST_WARNINGS = 2
+
+
+@dataclass(frozen=True)
+class _Side:
+    """A branch with the pictures of it that were compared."""
+
+    branch: Branch
+    looks: Sequence[Look]
+
+    @property
+    def kind(self) -> str:
+        return usual_kind(self.looks)
+
+    @property
+    def is_named_gt(self) -> bool:
+        role = role_of(stem(self.branch.pattern or self.branch.path.name))
+        return role.side == GT and role.is_only_a_role
+
+    @property
+    def width(self) -> int:
+        return self.looks[0].size[1]
+
+    @property
+    def rank(self) -> tuple[bool, bool, bool, int]:
+        """Of two versions, the one with the lower rank is not the GT."""
+        return self.is_named_gt, self.kind not in (MASKS, DRAWINGS), self.kind == COLOUR, self.width
+
+    @property
+    def contrast(self) -> float:
+        return statistics.fmean(look.contrast for look in self.looks)
+
+
+@dataclass(frozen=True)
+class _Finding:
+    """Why two branches are not one kind of material."""
+
+    reason: str
+    is_certain: bool
+    sides: tuple[_Side, _Side]
+
+
+def check_pool(part: Part, gt: Content, storage: Storage, left_out: LeftOut) -> None:
+    """Check that the GT of a part is one kind of material; add a warning to ``left_out`` if that is doubtful.
+
+    Raises:
+        UnclearTruthError: It holds versions of the same pictures.
+    """
+    if part.found_in is None:
+        return
+    top = absolute(part.found_in)
+    content = {**gt.folders, **dict.fromkeys(gt.videos, MOMENTS)}
+    pictures = _Pictures(storage)
+    doubts = []
+    for siblings in siblings_in(top, {path.relative_to(top).parts: names for path, names in content.items()}):
+        if pictures.decoded > MOST_PICTURES:
+            break
+        if finding := _judge(siblings, pictures, has_lq=bool(part.lq)):
+            if finding.is_certain and not part.has_given_lq:
+                raise _refusal(finding, part)
+            doubts.append(finding)
+    warnings = dict.fromkeys(_warning(doubt, part) for doubt in doubts)
+    left_out.remarks += list(warnings)[:MOST_WARNINGS]
+
+
+class _Pictures:
+    """Decodes each picture once."""
+
+    def __init__(self, storage: Storage) -> None:
+        self._storage = storage
+        self._looks: dict[Path, Look | None] = {}
+
+    @property
+    def decoded(self) -> int:
+        return len(self._looks)
+
+    def look(self, branch: Branch, picture: Picture) -> Look | None:
+        """Return the look of a picture; None for a damaged file, which is reported elsewhere."""
+        path = branch.path.joinpath(*picture)
+        if path not in self._looks:
+            self._looks[path] = None
+            with contextlib.suppress(ValueError, OSError):
+                self._decode(path)
+        return self._looks[path]
+
+    def _decode(self, path: Path) -> None:
+        if path.name not in MOMENTS:
+            stored_bytes = os.path.getsize(path) if path.is_file() else 0
+            self._looks[path] = look_at(self._storage.read(str(path)), stored_bytes)
+            return
+        video = path.parent
+        length = min(estimated_frames(video) or FIRST_FRAMES, FIRST_FRAMES)
+        moments = dict(zip(spread(range(length), len(MOMENTS)), MOMENTS, strict=False))
+        for position, frame in enumerate(itertools.islice(read_pictures(video), length)):
+            if position in moments:
+                self._looks[video / moments[position]] = look_at(frame, os.path.getsize(video))
+
+
+def _judge(siblings: Siblings, pictures: _Pictures, *, has_lq: bool) -> _Finding | None:
+    """Return what speaks against pooling two branches, if anything does."""
+    branches = siblings.one, siblings.other
+    matches = corresponding(*branches)
+    # Without matching names, two pictures show the kind of each branch.
+    sample = matches or list(zip(*(spread(branch.pictures, 2) for branch in branches), strict=False))
+    pairs = []
+    for first, second in sample:
+        looks = pictures.look(siblings.one, first), pictures.look(siblings.other, second)
+        if looks[0] and looks[1]:
+            pairs.append((looks[0], looks[1]))
+    if not pairs:
+        return None
+    one = _Side(siblings.one, [look for look, _ in pairs])
+    other = _Side(siblings.other, [look for _, look in pairs])
+    is_few = siblings.among <= FEW
+    verdict = _of_matches(one, other, is_few=is_few, has_lq=has_lq) if matches else None
+    reason, is_certain = verdict or (_other_material(one, other, has_lq=has_lq), False)
+    return _Finding(reason, is_certain, (one, other)) if reason else None
+
+
+def _of_matches(one: _Side, other: _Side, *, is_few: bool, has_lq: bool) -> tuple[str, bool] | None:
+    """Judge branches whose names correspond; return the reason against pooling them, and whether it is certain."""
+    alike = likeness(one.looks, other.looks)
+    has_one_size = all(first.size == second.size for first, second in zip(one.looks, other.looks, strict=True))
+    if one.is_named_gt != other.is_named_gt and not has_lq and (is_few or alike.pictures > RELATED):
+        return "have matching names, and only one is named like GT", True
+    if odd := _odd_kind(one, other):
+        are_trees = len(one.branch.folders) > 1 and one.branch.folders == other.branch.folders
+        is_certain = has_one_size and (are_trees or (is_few and odd != DRAWINGS))
+        return f"have matching names, and one shows {odd}", is_certain
+    if min(alike.pictures, alike.changes) > RELATED:
+        if not (
+            alike.differs or alike.is_altered
+        ):  # a backup, or the other view of a stereo camera; or one GT with several kinds of LQ
+            return None if has_lq else ("show the same pictures", False)
+        may_be_days = alike.is_still and has_one_size and not is_few  # the shadows of a day repeat on the next
+        return "show the same pictures in another quality", alike.changes > SAME_CHANGES and not may_be_days
+    if alike.pictures > SAME_SCENE and alike.differs:
+        return "show the same scene in another quality", is_few and not has_one_size
+    if is_few and has_one_size and {one.kind, other.kind} == {GREY, COLOUR}:
+        return "have matching names, and one is grey", False
+    if is_few and _repeats_clips(one.branch, other.branch):
+        return "repeat the names and the lengths of their clips", False
+    return None
+
+
+def _other_material(one: _Side, other: _Side, *, has_lq: bool) -> str:
+    """Return why branches seem to be different material, whatever their names of files; or ''."""
+    if one.is_named_gt != other.is_named_gt and not has_lq:
+        return "are pooled, although only one is named like GT"
+    odd = _odd_kind(one, other)
+    return f"are pooled, although one shows {odd}" if odd in (MASKS, DEEP_GREY) else ""
+
+
+def _odd_kind(one: _Side, other: _Side) -> str:
+    """Return the kind of a side that is no ordinary picture while the other is, such as MASKS; else ''."""
+    for odd, ordinary in ((one.kind, other.kind), (other.kind, one.kind)):
+        if odd in (MASKS, DRAWINGS) and ordinary in (COLOUR, GREY, DEEP_GREY):
+            return odd
+        if odd == DEEP_GREY and ordinary == COLOUR:  # depth, or RAW
+            return odd
+    return ""
+
+
+def _repeats_clips(one: Branch, other: Branch) -> bool:
+    """Return whether two folders have the same clips, and not just because both count theirs from 0."""
+    clips = one.folders
+    if one.pattern or len(clips) < 3 or clips != other.folders:
+        return False
+    has_words = any(name.isalpha() for clip in clips for name in clip[-1:])
+    return has_words or len(set(clips.values())) > 1
+
+
+# --- messages ------------------------------------------------------------------------------------
+
+
+def _typed(path: Path, part: Part) -> Path:
+    """Return an absolute path as the user has spelled its beginning."""
+    assert part.found_in is not None
+    return part.found_in / path.relative_to(absolute(part.found_in))
+
+
+def _name(branch: Branch, part: Part) -> str:
+    return (_typed(branch.path, part) / branch.pattern).as_posix()
+
+
+def _warning(finding: _Finding, part: Part) -> str:
+    one, other = (_name(side.branch, part) for side in finding.sides)
+    return f"warning: {one} and {other} {finding.reason}. Both become GT. If only one is GT, let --data name that"
+
+
+def _refusal(finding: _Finding, part: Part) -> UnclearTruthError:
+    better, worse = sorted(finding.sides, key=lambda side: (side.rank, side.contrast), reverse=True)
+    readings = _readings(better, worse, part)
+    if better.rank == worse.rank:
+        readings += _readings(worse, better, part)
+    if not part.lq:
+        readings.append(Reading("all is GT", _all_beside(better.branch, part)))
+    seen = []
+    for side in (better, worse):
+        height, width = side.looks[0].size
+        count = sum(picture[-1] not in MOMENTS[1:] for picture in side.branch.pictures)
+        facts = filter(None, (amount(count, "file"), f"{height}x{width}", side.kind))
+        seen.append(f"{_name(side.branch, part)}: {', '.join(facts)}")
+    return UnclearTruthError(
+        f"expected one version of each picture as GT, got two that {finding.reason}", seen, readings
+    )
+
+
+def _readings(gt: _Side, other: _Side, part: Part) -> list[Reading]:
+    """Return the ways to train with ``gt`` as GT."""
+    assert part.found_in is not None
+    name = _name(gt.branch, part)
+    path = _typed(gt.branch.path, part)
+    for gt_root, lq_root in zip(part.gt, part.lq, strict=False):
+        if path.is_relative_to(gt_root) and not gt.branch.pattern:  # its LQ selects this version in all clips
+            lq = lq_root / path.relative_to(gt_root)
+            return [Reading(f"{name} is GT", part.found_in.as_posix(), lq.as_posix())]
+    readings = []
+    if not _odd_kind(gt, other) and other.branch.is_exact and not part.lq:
+        lq_name = _name(other.branch, part)
+        scale = gt.width / other.width
+        unwrapped = gt.branch.wrapper != other.branch.wrapper  # else their clips have the same names as they are
+        roots = [_selecting(side.branch, part, unwrapped=unwrapped) for side in (gt, other)]
+        readings.append(Reading(f"{name} is GT, {lq_name} its LQ", roots[0], roots[1], scale))
+    if gt.branch.is_exact:
+        readings.append(Reading(f"only {name} is GT", _selecting(gt.branch, part)))
+    return readings
+
+
+def _selecting(branch: Branch, part: Part, *, unwrapped: bool = False) -> str:
+    """Return the value of --data that selects a branch, and those of its name in other clips and splits."""
+    assert part.found_in is not None
+    if branch.pattern:
+        return in_all_folders(part.found_in, _typed(branch.path, part).joinpath(*branch.pictures[0]), branch.pattern)
+    selected = in_all_folders(part.found_in, _typed(branch.path, part))
+    return Path(selected, *branch.wrapper).as_posix() if unwrapped else selected
+
+
+def _all_beside(branch: Branch, part: Part) -> str:
+    """Return the value of --data that selects a branch with all its siblings."""
+    assert part.found_in is not None
+    path = _typed(branch.path, part)
+    return in_all_folders(part.found_in, path.joinpath(*branch.pictures[0]) if branch.pattern else path, "*")
