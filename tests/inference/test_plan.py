@@ -157,17 +157,3 @@ def test_planned_tiles_are_as_small_as_their_number_allows() -> None:
     tiled = restore(network, frame, tiling=Tiling(64, 8, even=True))
     assert network.sizes == [(58, 54)] * 8  # 2 * 58 - 8 rows, 4 * 54 - 3 * 8 columns
     torch.testing.assert_close(tiled, restore(network, frame))
-
-
-def test_free_memory_respects_the_limits_of_control_groups(tmp_path: Any) -> None:
-    from vsr.utils.memory import _left_in_groups
-
-    group = tmp_path / "cgroup" / "job" / "step"
-    group.mkdir(parents=True)
-    for folder, limit in ((group, "max"), (group.parent, "1000")):
-        (folder / "memory.max").write_text(f"{limit}\n")
-        (folder / "memory.current").write_text("700\n")
-        (folder / "memory.stat").write_text("anon 600\ninactive_file 50\n")
-    (tmp_path / "groups").write_text("0::/job/step\n")
-    assert list(_left_in_groups(tmp_path / "groups", tmp_path / "cgroup")) == [1000 - 700 + 50]
-    assert list(_left_in_groups(tmp_path / "none")) == []

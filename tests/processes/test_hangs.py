@@ -2,8 +2,11 @@
 
 import os
 import re
+import signal
+import socket
 import subprocess
 import sys
+import time
 from pathlib import Path
 
 import pytest
@@ -47,7 +50,7 @@ def test_the_stack_of_the_process_that_hangs_is_shown_and_all_end(
 # ---- the watch alone, in a program without torch ------------------------------------------------
 
 WATCHED = """
-import ctypes, os, pathlib, subprocess, threading, time
+import os, pathlib, subprocess, sys, threading, time
 from vsr.processes import hangs
 from vsr.utils.progress import Progress
 
@@ -64,7 +67,7 @@ HANGS = {
     "deadlock": "threading.Event().wait()",
     "endless loop": "while True: pass",
     "polling": "while not threading.Event().wait(0.01): now = time.monotonic()",
-    "step that counts for ever": "hangs.begin_step()\nfor attempt in range(10**12): pass",
+    "idle child": "subprocess.run(['cat'], stdin=os.pipe()[0])",
     "beside a path that is half made": "path = object.__new__(pathlib.PurePosixPath)\nthreading.Event().wait()",
 }
 SLOW = {
@@ -79,6 +82,13 @@ SLOW = {
         "reader = threading.Thread(target=lambda: [scan.step() or time.sleep(0.1) for _ in range(20)])\n"
         "reader.start(), reader.join()"
     ),
+    "compiler": "subprocess.run([sys.executable, '-c', 'import time\\nwhile time.process_time() < 1.5: pass'])",
+    "debugger": (
+        "keys, keyboard = os.pipe()\n"
+        "threading.Timer(2, os.write, (keyboard, b'c\\n')).start()\n"
+        "import pdb\n"
+        "pdb.Pdb(stdin=open(keys), stdout=open(os.devnull, 'w')).set_trace()"
+    ),
     "suspended": "subprocess.run(['sh', '-c', 'kill -STOP $PPID; sleep 2; kill -CONT $PPID']), time.sleep(0.1)",
 }
 
@@ -92,7 +102,7 @@ def watched(work: str, *, processes: int = 1, **streams: int) -> subprocess.Comp
 
 @pytest.mark.parametrize("kind", HANGS)
 def test_a_hang_ends_with_its_stack_and_the_option(kind: str) -> None:
-    ended = watched(HANGS[kind], processes=2 if "step" in kind else 1)
+    ended = watched(HANGS[kind])
     assert ended.returncode == 1
     assert re.search(r"in work\n.*error: dist\.timeout: expected progress within 3 x 0\.3 s", ended.stderr, re.DOTALL)
 
@@ -104,11 +114,11 @@ def test_slow_work_continues(kind: str) -> None:
     assert (ended.returncode, ended.stderr) == (0, "")
 
 
-@pytest.mark.skipif(sys.platform != "linux", reason="needs the C library")
-def test_a_call_that_blocks_all_threads_of_python_ends() -> None:
-    ended = watched("time.sleep(0.2), ctypes.PyDLL(None).sleep(1000)", processes=2)
-    assert ended.returncode == 1
-    assert "in work" in ended.stderr
+def test_the_log_file_gets_the_reason_from_any_rank(tmp_path: Path) -> None:
+    file = tmp_path / "train.log"
+    file.write_text("earlier\n")
+    assert watched(f"hangs.log_file = pathlib.Path({str(file)!r})\n{HANGS['deadlock']}", processes=2).returncode == 1
+    assert re.match(r"earlier\n.*in work\n.*error: dist\.timeout: expected progress", file.read_text(), re.DOTALL)
 
 
 def test_a_hang_ends_although_stderr_blocks() -> None:
@@ -124,6 +134,59 @@ def test_a_single_process_in_a_terminal_may_wait_in_a_debugger() -> None:
     assert watched("time.sleep(2)", stdin=terminal).returncode == 0
     os.close(keyboard)
     os.close(terminal)
+
+
+# ---- pauses and long work of several processes --------------------------------------------------
+
+PAUSED = """
+import os, pathlib, signal, time, torch
+from vsr.processes import dist, hangs
+
+with hangs.watching():
+    import torch._dynamo  # DDP needs it, and it may take longer than the timeout
+    pathlib.Path(f"ready{dist.rank()}").touch()
+    while not (os.path.exists("ready0") and os.path.exists("ready1")):
+        time.sleep(0.01)
+    dist.init(3, "cpu")
+    network = torch.nn.parallel.DistributedDataParallel(torch.nn.Linear(2, 2))
+    if dist.rank() == 1:  # rank 0 waits for its gradients meanwhile
+        pathlib.Path("waiting").touch()
+        for kernel in range(10**6):
+            time.sleep(0.05)
+            if kernel > 80 and os.path.exists("continued"):
+                break
+    network(torch.ones(2)).sum().backward()
+    dist.wait_for_all()
+    dist.shutdown()
+"""
+
+
+@pytest.mark.skipif(sys.platform == "win32", reason="needs signals")
+def test_a_job_survives_a_suspension_and_one_process_that_works_for_long(tmp_path: Path) -> None:
+    with socket.socket() as free:
+        free.bind(("127.0.0.1", 0))
+        port = str(free.getsockname()[1])
+    shared = {**os.environ, "PYTHONPATH": str(ROOT), "MASTER_ADDR": "127.0.0.1", "MASTER_PORT": port}
+    shared |= {"WORLD_SIZE": "2", "LOCAL_WORLD_SIZE": "2"}
+    command = [sys.executable, "-c", PAUSED]
+    ranks = [subprocess.Popen(command, cwd=tmp_path, env={**shared, "RANK": rank}) for rank in "01"]
+    try:
+        while not (tmp_path / "waiting").exists():
+            assert [rank.poll() for rank in ranks] == [None, None]
+            time.sleep(0.01)
+        for rank in reversed(ranks):
+            rank.send_signal(signal.SIGSTOP)
+            os.waitpid(rank.pid, os.WUNTRACED)
+            time.sleep(0.4)  # so rank 0 stops while it waits for an answer
+        time.sleep(4)  # longer than the timeout
+        for rank in ranks:
+            rank.send_signal(signal.SIGCONT)
+        (tmp_path / "continued").touch()
+        assert [rank.wait(120) for rank in ranks] == [0, 0]
+    finally:
+        for rank in ranks:
+            rank.kill()
+            rank.wait()
 
 
 # ---- every point of a job -----------------------------------------------------------------------

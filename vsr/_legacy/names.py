@@ -237,6 +237,7 @@ RENAMED = {  # module, by its name now: {name that it had: 'module:name' now, or
     "vsr.reports.tracking.visdom_plots": {"WAITING": "vsr.reports.tracking.sender:WAITING"},
     "vsr.runs.validations": {"STATE_FILE": "vsr.runs.names:VALIDATION_STATE"},
     "vsr.utils.memory": {"give_back": ":empty_cache"},
+    "vsr.utils.parallel_map": {"processors": "vsr.utils.cores:processors"},
     "vsr.weights.find": {
         "BEST_WEIGHTS": "vsr.runs.names:BEST_WEIGHTS",
         "best_weights": "vsr.runs.folder:best_weights",

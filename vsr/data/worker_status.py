@@ -9,9 +9,12 @@ import struct
 import time
 from typing import NamedTuple
 
-_FIELDS = {"item": (16, 128), "key": (144, 368), "file": (512, 512)}  # name: (first byte, bytes); times come before
+from vsr.utils.progress import note_progress
+
+_FIELDS = {"item": (16, 128), "key": (144, 368), "file": (512, 512)}  # name: (first byte, bytes); numbers come before
 _BYTES = 1024  # per worker
 _TIME = struct.Struct("<d")  # when the worker started with the sample; 0: it is idle
+_WORK = struct.Struct("<Q")  # follows the time; see ``note_work``
 
 _own: memoryview | None = None  # record of this process, if it is a worker
 
@@ -47,6 +50,11 @@ class Activity:
         )
         return Doing(max(0.0, time.monotonic() - began), item, key, file)
 
+    def work_done(self) -> int:
+        """Return how often the workers have called ``note_work``."""
+        rows = map(self._row, range(len(self._memory) // _BYTES))
+        return sum(_WORK.unpack_from(row, _TIME.size)[0] for row in rows)
+
     def note_as(self, worker: int) -> None:
         """Write to a worker's record from now on."""
         global _own
@@ -57,7 +65,7 @@ class Activity:
 
 
 def begin(item: str) -> None:
-    """Record the start of a sample. In processes that are not workers, this and the following functions do nothing."""
+    """Record the start of a sample. Only workers have a record: elsewhere, these functions write nothing."""
     if _own is not None:
         _write("key", "")
         _write("file", "")
@@ -73,6 +81,14 @@ def note_key(key: str) -> None:
 def note_file(path: str) -> None:
     """Record the file to be read next."""
     _write("file", path)
+
+
+def note_work() -> None:
+    """Record a piece of long work for a sample, so that neither the loader nor the watch takes it for a hang."""
+    note_progress()
+    if _own is not None:
+        (count,) = _WORK.unpack_from(_own, _TIME.size)
+        _WORK.pack_into(_own, _TIME.size, count + 1)
 
 
 def end() -> None:

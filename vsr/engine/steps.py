@@ -14,14 +14,15 @@ from vsr.data.files.scenes import begun_clips, clips_as_begun
 from vsr.data.loading.bad_samples import BadSamples, with_advice_on_bad_samples
 from vsr.data.loading.loader import batch_bytes, build_train_loader
 from vsr.data.loading.sampler import TrainSampler
-from vsr.data.loading.worker_count import advice_for_slow_data
+from vsr.data.loading.worker_count import advice_for_slow_data, describe_auto
 from vsr.data.sample import prefixed
 from vsr.engine.planning.size_schedule import Phase, phases_of, values_of
 from vsr.models.restoration import Batch, RestorationModel
-from vsr.processes import dist, hangs, logs
+from vsr.processes import dist, logs
 from vsr.reports.tracking.log import TrainLog
 from vsr.runs.names import BAD_SAMPLES
 from vsr.utils.memory import empty_cache
+from vsr.utils.progress import note_progress
 
 log = logging.getLogger(__name__)
 
@@ -159,12 +160,12 @@ class StepBatches:
                 progress.pause()
             self._begin_in_log(number, model, progress)
             steps = self._steps(phase)
-            with closing(self._batches_by_step(model, phase, steps, bad)) as by_step, hangs.in_steps():
+            with closing(self._batches_by_step(model, phase, steps, bad)) as by_step:
                 for step, batches in enumerate(by_step, steps.start):
                     progress.data_ready()
                     yield step, batches
                     progress.pause()
-                    hangs.begin_step()
+                    note_progress()
 
     def _begin_in_log(self, number: int, model: RestorationModel, progress: TrainLog) -> None:
         """Give the log the loss terms, the length and the advice for slow loading of ``remaining[number]``."""
@@ -172,7 +173,10 @@ class StepBatches:
         terms = model.loss_terms(values_of(sample, "gt") * phase.recipe_batch)
         progress.begin_phase(phase.last, self._work_after(number), terms, phase.samples)
         size = batch_bytes(self.dataset, phase.section.batch_size_per_gpu)
-        progress.data_advice = advice_for_slow_data(phase.section, size, on_gpu=model.device.type == "cuda")
+        on_gpu = model.device.type == "cuda"
+        progress.data_advice = advice_for_slow_data(phase.section, size, on_gpu=on_gpu)
+        if phase.section.num_worker_per_gpu == "auto":
+            log.info("datasets.train.%s", describe_auto(phase.section, size, on_gpu=on_gpu))
 
     def trial_batches(
         self, model: RestorationModel, phase: Phase, sample: Batch, root: Path, *, period: int | None = None

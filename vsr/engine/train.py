@@ -141,7 +141,6 @@ def _train(run: StartedRun, folder: RunFolder, recorder: RunRecorder, launch: La
                 checkpoints.save(step, last=step == plan.last_step)
             checkpoints.completed(step)
 
-            hangs.end_step()
             if validation.due(step) and not stop.asked():  # the next start repeats a validation that was left out
                 validation.run(step)
             if saves or validation.stopped_at:

@@ -4,7 +4,6 @@ import contextlib
 import copy
 import dataclasses
 import logging
-import os
 from collections import Counter
 from collections.abc import Generator, Iterable, Iterator, Sequence
 from functools import partial
@@ -25,6 +24,7 @@ from vsr.media.photo_files import FORMATS, QUALITY, Photo, Pixels, check_quality
 from vsr.media.source import VideoSource
 from vsr.media.tiff_marks import TiffMarks
 from vsr.processes.work_queue import claim_segments
+from vsr.utils.cores import processors
 from vsr.utils.files import temporary_beside
 from vsr.utils.parallel_map import map_ahead
 from vsr.utils.text import amount
@@ -32,7 +32,7 @@ from vsr.utils.trash import remove
 
 log = logging.getLogger(__name__)
 
-THREADS = min(4, os.cpu_count() or 1)  # for decoding and encoding frames
+THREADS = min(4, processors())  # for decoding and encoding frames
 
 
 class FrameFolder:

@@ -18,8 +18,8 @@ from vsr.interfaces import Metric
 from vsr.metrics.clip_values import ClipValues
 from vsr.metrics.rounding import Rounding, as_measured, plain, to_floats
 from vsr.processes import dist
+from vsr.utils.cores import processors
 from vsr.utils.levels import to_levels
-from vsr.utils.parallel_map import processors
 from vsr.utils.records import Record
 
 log = logging.getLogger(__name__)
@@ -126,7 +126,7 @@ class Meter:
         clips = ClipValues(self.metrics, bands=self.bands)
         records = []
         waiting = deque[_Pending]()
-        spare_processors = processors() // dist.local_world_size() - 1  # one runs the network
+        spare_processors = processors() - 1  # one runs the network
         threads = max(1, min(MOST_THREADS, spare_processors))
         pool = ThreadPoolExecutor(threads, "metrics")
         try:

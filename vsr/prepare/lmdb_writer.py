@@ -30,9 +30,10 @@ from vsr.data.files.roots import absolute
 from vsr.data.files.spelling import check_listable
 from vsr.prepare.lmdb_build import GrowingDatabase, JournalLine, Made, read_journal
 from vsr.prepare.lmdb_sources import ImageToStore, Sources, estimated_bytes, find_sources, read_sources, sample_of
+from vsr.utils.cores import processors
 from vsr.utils.files import atomic_write, take_place, way_to
 from vsr.utils.locks import LockedError, holding
-from vsr.utils.parallel_map import map_in, processors
+from vsr.utils.parallel_map import map_in
 from vsr.utils.progress import Progress, size_text
 from vsr.utils.provenance import FOLDER_RECORD, FolderRecord, changed_settings, content_mark
 from vsr.utils.text import require_known

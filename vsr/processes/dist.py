@@ -25,6 +25,7 @@ from torch.distributed.rendezvous import rendezvous
 
 from vsr.processes import hangs
 from vsr.processes import network_interface as interfaces
+from vsr.processes.connections import Connections
 from vsr.processes.heartbeat import Heartbeat, LostProcessError
 from vsr.processes.launcher import is_one_of_several as is_one_of_several
 from vsr.processes.launcher import report_to_launcher as report_to_launcher
@@ -48,6 +49,7 @@ sigterm_received = False  # SIGTERM was received and recorded, but not obeyed ye
 on_loss: Callable[[float], None] | None = None  # see ``Heartbeat``; set it before ``init``
 
 GRACE = 5.0  # seconds within which torchrun stops the remaining processes after one has failed
+_NO_TIMEOUT = datetime.timedelta(days=365)
 
 # NCCL raises one type of error for everything. Its text shows whether a connection that worked has ended.
 _OF_A_LOST_PROCESS = re.compile(r"remote process|ncclRemoteError|aborted|timed? ?out|connection (closed|reset)", re.I)
@@ -130,10 +132,19 @@ def _connect(store: Store, rank: int, world_size: int, device: torch.device, lim
     """Create the process groups: one for tensors on the device, and gloo groups for data on the hosts."""
     global _hosts, _heartbeat
     backend = "nccl" if device.type == "cuda" else "gloo"
-    torch_dist.init_process_group(backend, store=store, rank=rank, world_size=world_size, timeout=limit)
-    if device.type == "cuda":
-        _hosts = _gloo(limit)
-    _heartbeat = Heartbeat(_gloo(limit), limit.total_seconds(), on_loss)
+    connections = Connections()
+    with connections.recording():
+        torch_dist.init_process_group(backend, store=store, rank=rank, world_size=world_size, timeout=limit)
+        if device.type == "cuda":
+            _hosts = _gloo(limit)
+        of_heartbeat = _gloo(limit)
+    if connections.can_end:
+        # PyTorch's timeouts also count the time in which a job is suspended, or another process compiles. The
+        # heartbeat and the watch for hangs take their place.
+        hangs.end_exchanges = connections.end
+        for group in filter(None, (torch_dist.group.WORLD, _hosts, of_heartbeat)):
+            group.set_timeout(max(limit, _NO_TIMEOUT))
+    _heartbeat = Heartbeat(of_heartbeat, limit.total_seconds(), on_loss)
 
 
 def _gloo(limit: datetime.timedelta) -> torch_dist.ProcessGroup:
@@ -188,6 +199,7 @@ def shutdown() -> None:
     if _heartbeat is not None:
         _heartbeat.close()
     _hosts = _heartbeat = _store = None
+    hangs.end_exchanges = None
     _has_called = False
     _timeout = math.inf
     if torch_dist.is_initialized():

@@ -1,38 +1,48 @@
 """End a process that makes no progress, so that its launcher ends or restarts the job.
 
 Progress is a call of ``note_progress``. Most code never calls that, least of all the user's. So a new state of the
-working thread's stack is progress, too: a slow scan keeps changing its variables, and a blocked read does not.
+working thread's stack is progress, too: a slow scan keeps changing its variables, and a blocked read does not. So is
+the work of child processes, such as compilers, and the progress of another process of the run, for which this one may
+have to wait.
+
+All times are sums of pauses, not readings of a clock: a job that was suspended for a night does not hang.
 
 This file does not import torch: the watch begins before that.
 """
 
 import contextlib
-import faulthandler
 import os
 import sys
 import threading
-from collections.abc import Iterator
+import time
+from collections.abc import Callable, Iterator
+from pathlib import Path
 from typing import NoReturn
 
+import psutil
+
 from vsr.processes.launcher import is_one_of_several, report_to_launcher
-from vsr.processes.stacks import stacks_text, state_of
-from vsr.utils.progress import note_progress, noted_progress
+from vsr.processes.stacks import is_in_debugger, is_in_exchange, stacks_text, state_of
+from vsr.utils.progress import noted_progress
 
 DEFAULT_TIMEOUT = 600.0  # of dist.timeout, in seconds
 
 # Times without progress, as multiples of dist.timeout.
 READ_STACK_AFTER = 0.25  # not sooner: before Python 3.13, a variable that was read stays in memory for longer
-PRINT_STACKS_AFTER = 0.8  # before the other processes time out, and the launcher kills this one
+PRINT_STACKS_AFTER = 0.8  # before the other processes give up, and the launcher kills this one
+GIVE_UP_AFTER = 1  # the wait for another process
 EXIT_AFTER = 3
-LAST_RESORT_AFTER = 4
 
+BUSY = 0.05  # share of a core from which processes count as working; idle workers and loggers take less
 LOOKS_PER_TIMEOUT = 20
 LONGEST_PAUSE = 1.0  # seconds between two looks
 REPORT_TIME = 5.0  # seconds for the last message: stderr may be a file on the disk that blocks
 
+log_file: Path | None = None  # of the run; it also gets the reason of an exit
+end_exchanges: Callable[[], None] | None = None  # lets all exchanges with the other processes fail; ``dist`` sets it
+
 _timeout = DEFAULT_TIMEOUT
 _is_timeout_checked = False
-_is_in_step = False
 _watch: "_Watch | None" = None
 _has_watched_command = False
 
@@ -59,13 +69,14 @@ def watching(*, is_command: bool = False) -> Iterator[None]:
         is_command: The process is a command of vsr. Otherwise it is the user's program, which is watched only if it is
             one of several processes.
     """
-    global _watch, _has_watched_command, _timeout, _is_timeout_checked
+    global _watch, _has_watched_command, _timeout, _is_timeout_checked, log_file
     if _watch is not None or not (is_command or is_one_of_several()):
         yield
         return
     _has_watched_command = is_command
     _timeout = DEFAULT_TIMEOUT
     _is_timeout_checked = False
+    log_file = None
     _watch = _Watch()
     try:
         yield
@@ -81,34 +92,23 @@ def watch_exit() -> None:
         _watch = _Watch()
 
 
-@contextlib.contextmanager
-def in_steps() -> Iterator[None]:
-    """Begin the first step of a loop, and end the last one."""
-    begin_step()
-    try:
-        yield
-    finally:
-        end_step()
+def own_progress() -> int:
+    """Return a number that changes as long as this process itself makes progress."""
+    watch = _watch
+    return watch.progress if watch else noted_progress()
 
 
-def begin_step() -> None:
-    """Begin a training step, with the wait for its data. For several processes, only the end of a step is progress."""
-    global _is_in_step
-    note_progress()
-    _is_in_step = True
-
-
-def end_step() -> None:
-    """End a step: call before work that may rightly take much longer."""
-    global _is_in_step
-    note_progress()
-    _is_in_step = False
+def excuse() -> None:
+    """Record that this process has a good reason to wait. Unlike progress, that excuses no other process."""
+    if watch := _watch:
+        watch.is_excused = True
 
 
 def exit_now(reason: str) -> NoReturn:
     """Print the stacks and an error, and exit with status 1, from any thread. Nothing is saved or closed."""
     text = f"{stacks_text()}\n{_rank()}error: {reason}"
     writers = [
+        threading.Thread(target=_append_to_log, args=(text,), daemon=True),
         threading.Thread(target=_print, args=(text,), daemon=True),
         threading.Thread(target=report_to_launcher, args=(reason,), daemon=True),
     ]
@@ -123,16 +123,23 @@ def exit_now(reason: str) -> NoReturn:
 
 
 class _Watch:
-    """The thread that looks for the progress of the thread that has created it."""
+    """The thread that looks for the progress of the thread that has created it.
+
+    Attributes:
+        progress: The number of looks that have found progress.
+        is_excused: See ``excuse``; since the last look.
+    """
 
     def __init__(self) -> None:
+        self.progress = 0
+        self.is_excused = False
         self._watched = threading.get_ident()
         self._noted = noted_progress()
         self._seen: set[int] = set()  # see ``state_of``; since the last call of ``note_progress``
-        self._has_last_resort = False
-        # Sums of pauses, not readings of a clock: a job that was suspended for a night does not hang.
         self._since_note = 0.0
         self._since_progress = 0.0
+        self._own_load = _Load(time.process_time)
+        self._load_of_children = _Load(_time_of_children)
         self._closed = threading.Event()
         self._thread = threading.Thread(target=self._run, name="hang watch", daemon=True)
         self._thread.start()
@@ -140,52 +147,102 @@ class _Watch:
     def close(self) -> None:
         self._closed.set()
         self._thread.join()
-        if self._has_last_resort:
-            faulthandler.cancel_dump_traceback_later()
 
     def _run(self) -> None:
         while not self._closed.wait(_pause()):
-            if is_one_of_several():
-                self._delay_last_resort()
-            elif os.isatty(0):  # its user sees it, and may be in a debugger
+            if not is_one_of_several() and (os.isatty(0) or is_in_debugger(self._watched)):
+                self._since_progress = 0.0  # its user sees it
                 continue
-            before = self._since_progress
-            self._since_progress = 0.0 if self._has_progressed() else before + _pause()
-            if self._since_progress >= EXIT_AFTER * _timeout:
-                exit_now(
-                    f"dist.timeout: expected progress within {EXIT_AFTER} x {_timeout:g} s, got none. The stacks of "
-                    "this process show where it hangs. If that place is only slow, raise dist.timeout."
-                )
-            if is_one_of_several() and before < PRINT_STACKS_AFTER * _timeout <= self._since_progress:
-                self._print_stacks()
+            has_progressed = self._has_progressed()
+            self.progress += has_progressed
+            if has_progressed or self.is_excused:
+                self.is_excused = False
+                self._since_progress = 0.0
+            else:
+                self._wait_longer()
+
+    def _wait_longer(self) -> None:
+        before = self._since_progress
+        self._since_progress += _pause()
+        if self._since_progress >= EXIT_AFTER * _timeout:
+            exit_now(
+                f"dist.timeout: expected progress within {EXIT_AFTER} x {_timeout:g} s, got none. The stacks of "
+                "this process show where it hangs. If that place is only slow, raise dist.timeout."
+            )
+        if not is_one_of_several():
+            return
+        if before < PRINT_STACKS_AFTER * _timeout <= self._since_progress:
+            self._print_stacks()
+        # A backward pass looks the same whether it computes or waits for the gradients of the others.
+        is_computing = self._own_load.is_busy
+        is_overdue = self._since_progress >= GIVE_UP_AFTER * _timeout
+        if is_overdue and end_exchanges and not is_computing and is_in_exchange(self._watched):
+            end_exchanges()
 
     def _has_progressed(self) -> bool:
         if self._noted != noted_progress():
             self._noted = noted_progress()
             self._since_note = 0.0
             self._seen.clear()
+            self._own_load.reset()
+            self._load_of_children.reset()
             return True
         self._since_note += _pause()
-        if self._since_note < READ_STACK_AFTER * _timeout or (_is_in_step and is_one_of_several()):
+        if self._since_note < READ_STACK_AFTER * _timeout:
             return False
+        self._own_load.look()
+        self._load_of_children.look()
         state = state_of(self._watched)
         is_new = bool(self._seen) and state not in self._seen
         self._seen.add(state)
-        return is_new
+        return is_new or self._load_of_children.is_busy
 
     def _print_stacks(self) -> None:
         text = f"{_rank()}no progress for most of dist.timeout ({_timeout:g} s). This process is here:\n{stacks_text()}"
         with contextlib.suppress(RuntimeError):  # see ``exit_now``
             threading.Thread(target=_print, args=(text,), daemon=True).start()
+            threading.Thread(target=_append_to_log, args=(text,), daemon=True).start()
 
-    def _delay_last_resort(self) -> None:
-        """Restart a timer that needs no Python: a call that blocks with the GIL held stops this thread, too.
 
-        Not for a single process, which its user may suspend for any time.
-        """
-        with contextlib.suppress(OverflowError, RuntimeError):  # dist.timeout may be infinite
-            faulthandler.dump_traceback_later(LAST_RESORT_AFTER * _timeout, exit=True, file=2)
-            self._has_last_resort = True
+class _Load:
+    """Measures whether a processor time grows, over spans of READ_STACK_AFTER.
+
+    Attributes:
+        is_busy: It has grown by the share BUSY in the last span.
+    """
+
+    def __init__(self, seconds_used: Callable[[], float]) -> None:
+        self._seconds_used = seconds_used
+        self.reset()
+
+    def reset(self) -> None:
+        self.is_busy = False
+        self._at_start: float | None = None
+        self._span = 0.0
+
+    def look(self) -> None:
+        """Count one pause of the watch."""
+        if self._at_start is None:
+            self._at_start = self._seconds_used()
+            return
+        self._span += _pause()
+        if self._span >= READ_STACK_AFTER * _timeout:
+            used = self._seconds_used()
+            self.is_busy = used - self._at_start >= BUSY * self._span
+            self._at_start = used
+            self._span = 0.0
+
+
+def _time_of_children() -> float:
+    """Return the processor time of all processes below this one, including those that have ended."""
+    own = os.times()
+    seconds = own.children_user + own.children_system
+    with contextlib.suppress(psutil.Error, OSError):
+        for child in psutil.Process().children(recursive=True):
+            with contextlib.suppress(psutil.Error):  # it has just ended
+                times = child.cpu_times()
+                seconds += times.user + times.system + times.children_user + times.children_system
+    return seconds
 
 
 def _pause() -> float:
@@ -200,3 +257,11 @@ def _print(text: str) -> None:
     """Write to stderr in one piece, and without ``logging``, whose lock the blocked thread may hold."""
     with contextlib.suppress(OSError):
         os.write(2, f"{text}\n".encode(sys.getfilesystemencoding(), "replace"))
+
+
+def _append_to_log(text: str) -> None:
+    """Write to the log file, also without ``logging``. Every rank may: the one that hangs knows the most."""
+    if log_file is None or not os.path.isfile(log_file):  # another machine may have the run folder
+        return
+    with contextlib.suppress(OSError), log_file.open("a", encoding="utf-8", errors="replace") as file:
+        file.write(f"{time.strftime('%Y-%m-%d %H:%M:%S')},000 ERROR {__name__}: {text}\n")

@@ -1,17 +1,20 @@
 """Wait for slow processes without a time limit, and still notice a lost one.
 
 A machine that loses its power or its link closes no connection. It differs from a slow one only in that it no longer
-answers. So a thread of each process exchanges two numbers with all the others, about once a second.
+answers. So a thread of each process exchanges three numbers with all the others, about once a second. They also tell
+the watch for hangs whether any process makes progress.
 """
 
 import atexit
+import contextlib
+import datetime
 import threading
 from collections.abc import Callable
 
 import torch
 from torch import distributed as torch_dist
 
-from vsr.utils.progress import note_progress
+from vsr.processes import hangs
 
 LONGEST_PAUSE = 1.0  # seconds between two exchanges
 
@@ -25,7 +28,8 @@ class Heartbeat:
 
     Args:
         group: A gloo group of all processes, which nothing else uses.
-        timeout: The timeout of that group, in seconds.
+        timeout: Seconds after which a process that does not answer is lost. Time in which this one is suspended does
+            not count.
         on_loss: The thread calls it with ``timeout`` when it has lost another process.
     """
 
@@ -55,7 +59,7 @@ class Heartbeat:
             self._entered += 1
             self._changed.notify_all()
             while not self._changed.wait_for(lambda: not self._is_waiting() or self._has_ended, self._pause):
-                note_progress()  # the process that is late has its own watch
+                hangs.excuse()  # the process that is late has its own watch
             if self._is_waiting():
                 raise LostProcessError(self._loss or "it has left the run while this process waited for it")
 
@@ -76,14 +80,20 @@ class Heartbeat:
         return self._passed < self._entered
 
     def _beat(self, group: torch_dist.ProcessGroup) -> None:
+        reported = hangs.own_progress()
         while not self._has_ended:
             with self._changed:
                 self._changed.wait_for(lambda: self._is_waiting() or self._is_closing, self._pause)
-                numbers = torch.tensor([self._entered, int(not self._is_closing)], device="cpu")
+                progress = hangs.own_progress()
+                is_idle = progress == reported
+                reported = progress
+                numbers = torch.tensor([self._entered, int(not self._is_closing), int(is_idle)], device="cpu")
             try:
                 # The group's own method: vsr.compat replaces torch.distributed.all_reduce while a fork validates.
-                group.allreduce(numbers, torch_dist.ReduceOp.MIN).wait()
-                passed, all_stay = numbers.tolist()
+                self._wait_for_answers(group.allreduce(numbers, torch_dist.ReduceOp.MIN))
+                passed, all_stay, all_are_idle = numbers.tolist()
+                if not all_are_idle:
+                    hangs.excuse()
             except RuntimeError as error:
                 passed, all_stay = self._passed, False
                 self._loss = str(error)
@@ -93,3 +103,19 @@ class Heartbeat:
                 self._changed.notify_all()
         if self._loss and self._on_loss and not self._is_closing:
             self._on_loss(self._timeout)
+
+    def _wait_for_answers(self, exchange: torch_dist.Work) -> None:
+        """Wait in short pauses, so that a suspension costs only one of them."""
+        pause = datetime.timedelta(seconds=max(self._pause, 0.001))  # PyTorch takes 0 ms for no limit
+        waited = 0.0
+        while waited < self._timeout:
+            with contextlib.suppress(RuntimeError):  # the pause has passed, or the exchange has failed
+                exchange.wait(pause)
+            if exchange.is_completed():
+                exchange.wait()  # raises its error
+                return
+            waited += self._pause
+        self._loss = f"it has not answered within dist.timeout ({self._timeout:g} s)"
+        if hangs.end_exchanges:
+            hangs.end_exchanges()
+        raise LostProcessError(self._loss)

@@ -15,7 +15,7 @@ from typing import Any
 
 from tqdm import tqdm
 
-from vsr.processes import dist
+from vsr.processes import dist, hangs
 
 log = logging.getLogger(__name__)
 
@@ -235,6 +235,7 @@ def to_file(path: Path) -> None:
 
     The first call also writes the lines since ``setup``.
     """
+    hangs.log_file = path.absolute()
     logger = logging.getLogger("vsr")
     early = [kept for kept in logger.handlers if isinstance(kept, _Early)]
     for kept in early:

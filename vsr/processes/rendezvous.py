@@ -47,17 +47,17 @@ def meet(store: Store, rank: int, world_size: int, timeout: float, fault: str = 
         StartError: One of them has come with a fault.
     """
     word = uuid.uuid4().hex
-    end = time.monotonic() + timeout
+    waited = 0.0
     others = range(1, world_size)
     if rank == 0:
         while missing := [other for other in others if _read(store, f"heard/{other}") != word]:
             calls = [_read(store, f"call/{other}") for other in others]
             store.set("answer", " ".join([word, *calls]))
-            _pause(end, f"process {', '.join(map(str, missing))} of {world_size}", timeout)
+            waited = _pause(waited, f"process {', '.join(map(str, missing))} of {world_size}", timeout)
     else:
         store.set(f"call/{rank}", word)
         while word not in (answer := _read(store, "answer").split(" ")):
-            _pause(end, "process 0", timeout)
+            waited = _pause(waited, "process 0", timeout)
         word = answer[0]
         store.set(f"heard/{rank}", word)
     attempt = PrefixStore(word, store)
@@ -83,10 +83,12 @@ def _read(store: Store, key: str) -> str:
     return store.get(key).decode() if store.check([key]) else ""
 
 
-def _pause(end: float, missing: str, timeout: float) -> None:
-    if time.monotonic() > end:
+def _pause(waited: float, missing: str, timeout: float) -> float:
+    """Pause, and return the sum of all pauses. A clock would also count the time in which the job is suspended."""
+    if waited > timeout:
         raise TimeoutError(
             f"dist.timeout: expected {missing} to connect within {timeout:g} s, but it did not. See its own output; "
             "if it starts slowly, raise dist.timeout."
         )
     time.sleep(_POLL)
+    return waited + _POLL

@@ -5,10 +5,11 @@ import gc
 import platform
 import re
 from collections.abc import Iterator
-from pathlib import Path
 
 import psutil
 import torch
+
+from vsr.utils.control_groups import memory_left
 
 _TEXTS = re.compile(
     r"out[ _]?of[ _]?memory"  # PyTorch, the driver (CUDA_ERROR_OUT_OF_MEMORY), and NCCL, which quotes it
@@ -49,7 +50,7 @@ def free_memory(device: torch.device) -> int:
     """Return how many bytes this process can still allocate on a device without swapping.
 
     On a CPU this is the machine's available memory, or less if a control group (of a container or a batch job) sets a
-    limit: above it the system kills the process without an error.
+    limit: above it the system kills the process without an error. Cached files count as free.
     """
     if device.type == "cuda":
         cached = torch.cuda.memory_reserved(device) - torch.cuda.memory_allocated(device)
@@ -57,7 +58,7 @@ def free_memory(device: torch.device) -> int:
     if device.type == "xpu":
         cached = torch.xpu.memory_reserved(device) - torch.xpu.memory_allocated(device)
         return torch.xpu.mem_get_info(device)[0] + cached
-    on_host = min([int(psutil.virtual_memory().available), *_left_in_groups(), *_left_of_addresses()])
+    on_host = min([int(psutil.virtual_memory().available), *memory_left(), *_left_of_addresses()])
     if device.type == "mps":  # it uses the machine's memory, up to a limit of the system
         allocated = torch.mps.current_allocated_memory()
         cached = torch.mps.driver_allocated_memory() - allocated
@@ -96,33 +97,6 @@ def _left_of_addresses() -> Iterator[int]:
         limit, _ = process.rlimit(psutil.RLIMIT_AS)  # type: ignore[attr-defined]  # on other systems
         if limit != psutil.RLIM_INFINITY:  # type: ignore[attr-defined]
             yield max(0, limit - process.memory_info().vms)
-
-
-def _left_in_groups(groups: Path = Path("/proc/self/cgroup"), root: Path = Path("/sys/fs/cgroup")) -> Iterator[int]:
-    """Yield the memory that each control group of this process has left; nothing without control groups."""
-    lines = groups.read_text(encoding="utf-8").splitlines() if groups.is_file() else []
-    for _, controllers, path in (line.split(":", 2) for line in lines):
-        if controllers == "":  # version 2
-            top, names = root, ("memory.max", "memory.current", "inactive_file")
-        elif controllers == "memory":
-            top, names = root / "memory", ("memory.limit_in_bytes", "memory.usage_in_bytes", "total_inactive_file")
-        else:
-            continue
-        below = top / path.lstrip("/")
-        for group in (below, *below.parents):
-            if not group.is_relative_to(top):
-                break
-            yield from _left(group, *names)
-
-
-def _left(group: Path, limit: str, usage: str, cache: str) -> Iterator[int]:
-    try:
-        most, used = ((group / name).read_text(encoding="ascii").strip() for name in (limit, usage))
-        counts = dict(line.split() for line in (group / "memory.stat").read_text(encoding="ascii").splitlines())
-    except (OSError, ValueError):  # the root group has no limit; a container may not see the groups outside
-        return
-    if most != "max":
-        yield max(0, int(most) - int(used) + int(counts.get(cache, 0)))  # cached files can be evicted
 
 
 def empty_cache() -> None:

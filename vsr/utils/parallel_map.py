@@ -1,7 +1,5 @@
 """Process several items in parallel, in order and with bounded memory."""
 
-import os
-import sys
 from collections import deque
 from collections.abc import Callable, Generator, Iterable
 from concurrent.futures import Executor, Future, ThreadPoolExecutor
@@ -11,13 +9,6 @@ Item = TypeVar("Item")
 Result = TypeVar("Result")
 
 FILE_THREADS = 8  # also with fewer cores: reading mostly waits for the disk
-
-
-def processors() -> int:
-    """Return the number of processors that this process may use."""
-    if sys.platform == "linux":
-        return len(os.sched_getaffinity(0))
-    return os.cpu_count() or 1
 
 
 def map_ahead(function: Callable[[Item], Result], items: Iterable[Item], *, threads: int = 2) -> Generator[Result]:

@@ -4,21 +4,21 @@ import pytest
 
 from vsr.config.schema import Component, DatasetOptions
 from vsr.data.loading import worker_count as module
-from vsr.data.loading.worker_count import advice_for_slow_data, worker_count
+from vsr.data.loading.worker_count import advice_for_slow_data, describe_auto, worker_count
+from vsr.utils.cores import Cores
 
 BATCH = 10**7  # bytes
 
 
 @pytest.fixture
 def machine(monkeypatch, tmp_path):
-    def have(cores=16, processes=1, shared=1e10, memory=1e11, quota="max 100000"):
-        (tmp_path / "cpu.max").write_text(quota)
-        monkeypatch.setattr(module, "QUOTA", tmp_path / "cpu.max")
-        monkeypatch.setattr(module, "processors", lambda: cores)
+    def have(cores=16, processes=1, shared=1e10, memory=1e11):
+        monkeypatch.setattr(module, "own_cores", lambda: Cores(cores // processes, f"{cores} cores"))
         monkeypatch.setattr(module, "free_memory", lambda _: int(memory))
+        monkeypatch.setattr(module, "start_method", lambda asked: asked or "fork")
         monkeypatch.setattr(module, "SHARED_MEMORY", tmp_path)
         monkeypatch.setattr(module.shutil, "disk_usage", lambda _: SimpleNamespace(free=int(shared)))
-        monkeypatch.setattr(module.dist, "local_world_size", lambda: processes)
+        monkeypatch.setattr(module, "processes_here", lambda: processes)
 
     return have
 
@@ -34,7 +34,8 @@ def section(workers, **more):
         ({"cores": 2}, 2),
         ({"processes": 4}, 3),
         ({"cores": 128}, 16),
-        ({"cores": 128, "quota": "800000 100000"}, 7),
+        ({"memory": 0}, 2),
+        ({"memory": 0, "cores": 1}, 1),
         ({"memory": 2**32}, 4),
         ({"shared": 64e6}, 1),
         ({"shared": 1e6}, 0),
@@ -63,3 +64,17 @@ def test_a_network_on_the_cpu_keeps_most_cores(machine):
 def test_more_workers_are_advised_only_if_the_machine_has_room_for_them(machine, facts, options, advice):
     machine(**facts)
     assert advice in advice_for_slow_data(options, BATCH, on_gpu=True)
+
+
+@pytest.mark.parametrize(
+    ("facts", "more", "text"),
+    [
+        ({}, {}, "takes 15 workers, because of 16 cores"),
+        ({"memory": 5e9}, {}, "takes 4 workers, because of 5.00 GB of free memory"),
+        ({"shared": 64e6}, {}, "takes 1 worker, because of the free space in"),
+        ({}, {"worker_start_method": "spawn"}, "takes 4 workers, because of the start method spawn"),
+    ],
+)
+def test_auto_names_its_reason(machine, facts, more, text):
+    machine(**facts)
+    assert text in describe_auto(section("auto", **more), BATCH, on_gpu=True)

@@ -9,7 +9,7 @@ import sys
 from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING
 
-from vsr.utils.parallel_map import processors
+from vsr.utils.cores import processors
 
 if TYPE_CHECKING:
     from vsr.prepare.subimages import Grid

@@ -8,11 +8,11 @@ the measurement, all data is in the page cache of the operating system.
 """
 
 import argparse
-import os
 import tempfile
 from pathlib import Path
 
 from vsr.cli.arguments import add_option_file
+from vsr.utils.cores import processors
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -39,5 +39,5 @@ def run(given: argparse.Namespace) -> int:
             f"{speed.storage:<12}{1 / speed.seconds:>10.1f}{1000 * speed.seconds:>11.2f}"
             f"{found.speeds[0].seconds / speed.seconds:>12.1f}{speed.set_bytes / 1e9:>15.2f}"
         )
-    print(*advice(found, free_memory=free_memory(), cores=os.cpu_count() or 1), sep="\n")
+    print(*advice(found, free_memory=free_memory(), cores=processors()), sep="\n")
     return 0

@@ -1,43 +1,65 @@
 """Choose the number of a loader's workers for ``num_worker_per_gpu: auto``, and advise a run that waits for data."""
 
-import math
 import os
 import shutil
-from pathlib import Path
+from typing import NamedTuple
 
 import torch
 
 from vsr.config.schema import DatasetOptions
 from vsr.data.loading.worker_start import start_method
-from vsr.processes import dist
+from vsr.utils.cores import own_cores, processes_here
 from vsr.utils.memory import free_memory
-from vsr.utils.parallel_map import processors
+from vsr.utils.progress import size_text
+from vsr.utils.text import amount
 
 MOST_WORKERS = 16  # they feed any GPU
+MOST_SPAWNED = 4  # each imports PyTorch again, which takes seconds and much memory
+FEWEST_BY_MEMORY = 2  # the estimate of the memory may be wrong, and a single worker starves a GPU
 WORKER_MEMORY = 2**29  # bytes that a worker may take
 SHARED_MEMORY = "/dev/shm"  # through which workers hand over their batches
-QUOTA = Path("/sys/fs/cgroup/cpu.max")  # a container may see all cores of its host, but get the time of a few
+
+
+class _Limit(NamedTuple):
+    """The most workers that one resource allows."""
+
+    workers: int
+    reason: str
 
 
 def worker_count(options: DatasetOptions, batch_bytes: int, *, on_gpu: bool) -> int:
     """Return the workers of each process: the number in the options, or as many as the machine allows."""
     if options.num_worker_per_gpu != "auto":
         return options.num_worker_per_gpu
-    return min(_by_cores_and_memory(options, on_gpu), workers_in_shared_memory(batch_bytes, options.num_prefetch_queue))
+    return _automatic(options, batch_bytes, on_gpu).workers
+
+
+def describe_auto(options: DatasetOptions, batch_bytes: int, *, on_gpu: bool) -> str:
+    """Return the number that ``num_worker_per_gpu: auto`` gives, with the reason."""
+    limit = _automatic(options, batch_bytes, on_gpu)
+    return f"num_worker_per_gpu: auto takes {amount(limit.workers, 'worker')}, because of {limit.reason}"
+
+
+def _automatic(options: DatasetOptions, batch_bytes: int, on_gpu: bool) -> _Limit:
+    useful = _by_cores_and_memory(options, on_gpu)
+    fitting = workers_in_shared_memory(batch_bytes, options.num_prefetch_queue)
+    if fitting < useful.workers:
+        return _Limit(fitting, f"the free space in {SHARED_MEMORY}")
+    return useful
 
 
 def workers_in_shared_memory(batch_bytes: int, prefetch: int = DatasetOptions.num_prefetch_queue) -> int:
     """Return how many workers have room for their batches in half of the shared memory: Docker gives only 64 MB."""
     if not batch_bytes or not os.path.isdir(SHARED_MEMORY):
         return MOST_WORKERS
-    batches = shutil.disk_usage(SHARED_MEMORY).free // 2 // (batch_bytes * dist.local_world_size())
+    batches = shutil.disk_usage(SHARED_MEMORY).free // 2 // (batch_bytes * processes_here())
     return max(0, (batches - 1) // prefetch)
 
 
 def advice_for_slow_data(options: DatasetOptions, batch_bytes: int, *, on_gpu: bool) -> str:
     """Return what would make the batches of the training set come faster on this machine."""
     workers = worker_count(options, batch_bytes, on_gpu=on_gpu)
-    useful = _by_cores_and_memory(options, on_gpu)
+    useful = _by_cores_and_memory(options, on_gpu).workers
     possible = min(useful, workers_in_shared_memory(batch_bytes, options.num_prefetch_queue))
     if workers < possible:
         return f"Set datasets.train.num_worker_per_gpu: auto, which gives {possible} here instead of {workers}"
@@ -49,24 +71,26 @@ def advice_for_slow_data(options: DatasetOptions, batch_bytes: int, *, on_gpu: b
     return f"{full} `vsr data speed` finds a faster form of the files; `vsr data subimages` cuts large images"
 
 
-def _by_cores_and_memory(options: DatasetOptions, on_gpu: bool) -> int:
-    processes = dist.local_world_size()
-    cores = _cores() // processes
+def _by_cores_and_memory(options: DatasetOptions, on_gpu: bool) -> _Limit:
+    limits = [_by_cores(on_gpu), _Limit(MOST_WORKERS, "its upper limit"), _by_memory()]
+    method = start_method(options.worker_start_method)
+    if options.dataset.args.get("cache_data") and method != "fork":
+        limits.append(_Limit(2, "cache_data, of which each worker gets a copy"))
+    if method == "spawn":
+        limits.append(_Limit(MOST_SPAWNED, "the start method spawn"))
+    return min(limits, key=lambda limit: limit.workers)
+
+
+def _by_cores(on_gpu: bool) -> _Limit:
+    cores = own_cores()
     if not on_gpu:
-        workers = cores // 4  # the network needs the other cores
-    elif cores > 2:
-        workers = cores - 1  # one core drives the GPU
-    else:
-        workers = cores  # that core would mostly wait for a single worker
-    if options.dataset.args.get("cache_data") and start_method(options.worker_start_method) != "fork":
-        workers = min(workers, 2)  # each gets a copy of all frames
-    by_memory = free_memory(torch.device("cpu")) // 2 // WORKER_MEMORY // processes
-    return max(1, min(workers, by_memory, MOST_WORKERS))
+        return _Limit(max(1, cores.number // 4), f"{cores.reason}, on which the network also runs")
+    if cores.number <= 2:  # the core that drives the GPU would mostly wait for a single worker
+        return _Limit(cores.number, cores.reason)
+    return _Limit(cores.number - 1, cores.reason)  # one core drives the GPU
 
 
-def _cores() -> int:
-    try:
-        quota, period = map(int, QUOTA.read_text(encoding="ascii").split())
-    except (OSError, ValueError):  # 'max': no limit
-        return processors()
-    return min(processors(), math.ceil(quota / period))
+def _by_memory() -> _Limit:
+    free = free_memory(torch.device("cpu"))
+    workers = free // 2 // WORKER_MEMORY // processes_here()
+    return _Limit(max(FEWEST_BY_MEMORY, workers), f"{size_text(free)} of free memory")

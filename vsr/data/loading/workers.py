@@ -20,10 +20,12 @@ from vsr.data.loading import worker_start
 from vsr.data.sample import prefixed
 from vsr.processes import orphans
 from vsr.utils.allocator import keep_freed_memory
+from vsr.utils.progress import note_progress
 
 log = logging.getLogger(__name__)
 
 POLL = 1.0  # seconds between checks of workers while waiting for a batch
+FEWEST_POLLS = 10  # within a timeout
 GRACE = 1.0  # seconds for workers to exit by themselves when the loader is closed
 LAST_SECONDS = 20  # how long a worker continues after a signal to stop
 SHARE = 0.7  # of dist.timeout: a loader times out before other processes, because it can name the sample
@@ -61,7 +63,7 @@ class WatchedLoader(DataLoader[Any]):
             arguments |= {
                 "num_workers": num_workers,
                 "prefetch_factor": prefetch_factor,
-                "timeout": min(POLL, timeout),
+                "timeout": min(POLL, timeout / FEWEST_POLLS),
                 "worker_init_fn": functools.partial(
                     _start, self._activity, worker_start.Inherited.of_here(), die_with_parent=in_main
                 ),
@@ -128,19 +130,25 @@ class WatchedLoader(DataLoader[Any]):
             _join_feeders(running)
 
     def _next(self, batches: Any) -> Any:
-        began = time.monotonic()
+        waited = 0.0  # a sum of polls: a clock would also count the time in which the job is suspended
+        work = self._activity.work_done()
         while True:
             try:
                 return next(batches)
             except (RuntimeError, EOFError, OSError) as error:
                 if "in DataLoader worker process" in str(error).partition("\n")[0]:  # an error of the data set
                     raise
-                waited, late = time.monotonic() - began, "DataLoader timed out" in str(error)
+                late = "DataLoader timed out" in str(error)
                 # The error may arrive slightly before the worker's death can be detected.
                 if (dead := self._dead(batches, wait=0.0 if late else 0.2)) is not None:
                     raise WorkerError(dead) from error
                 if not late:
                     raise
+                waited += self.timeout
+                if work != self._activity.work_done():  # a worker decodes a video again
+                    work = self._activity.work_done()
+                    waited = 0.0
+                    note_progress()
                 if waited >= self._patience:
                     raise WorkerError(self._hanging(batches, waited)) from None
 

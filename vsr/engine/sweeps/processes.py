@@ -16,6 +16,7 @@ from typing import IO
 from vsr.engine.guards.stopping import StopRequest
 from vsr.engine.sweeps.free_gpus import VISIBLE, ask_gpus, gpu_names
 from vsr.processes.orphans import stop_with_parent
+from vsr.utils.cores import RUNS_AT_ONCE
 
 log = logging.getLogger(__name__)
 
@@ -50,10 +51,14 @@ class RunProcesses:
     """Starts runs, and passes a signal to stop on to them. Close it: no run outlives that.
 
     ``start`` and ``wait`` raise KeyboardInterrupt after any signal that would stop a run.
+
+    Args:
+        at_once: The most runs that will be active together. They divide the cores and the memory.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, at_once: int = 1) -> None:
         self.active: list[_Active] = []
+        self._at_once = at_once
         self._stop = StopRequest()
         self._files = contextlib.ExitStack()
 
@@ -61,7 +66,7 @@ class RunProcesses:
         """Start a run that sees only ``gpu``, if one is given; with ``quiet`` its output is kept instead of shown."""
         self._check_signals()
         output = self._files.enter_context(tempfile.TemporaryFile("w+", errors="replace")) if quiet else None  # noqa: SIM115
-        environment = None if gpu is None else {**os.environ, VISIBLE: gpu}
+        environment = None if gpu is None else {**os.environ, VISIBLE: gpu, RUNS_AT_ONCE: str(self._at_once)}
         process = subprocess.Popen(
             command, env=environment, stdout=output, stderr=output, preexec_fn=stop_with_parent()
         )
@@ -119,7 +124,7 @@ def run_on_gpus(
     waiting = list(commands)
     usable = list(gpus)
     has_logged_wait = False
-    with contextlib.closing(RunProcesses()) as processes:
+    with contextlib.closing(RunProcesses(at_once=min(len(gpus), len(commands)))) as processes:
         while (ready := list(filter(is_ready, waiting))) or processes.active:
             chosen = _choose(usable, {run.gpu for run in processes.active}) if ready else []
             for label, gpu in zip(ready, chosen, strict=False):

@@ -35,8 +35,9 @@ from vsr.prepare.align.moving import Registration
 from vsr.prepare.align.settings import Settings, default_scale
 from vsr.prepare.outputs import write_image_once
 from vsr.prepare.scan.cuts import AROUND, FLASH, find_cuts, thumbnail
+from vsr.utils.cores import processors
 from vsr.utils.files import atomic_write, take_place
-from vsr.utils.parallel_map import map_ahead, processors
+from vsr.utils.parallel_map import map_ahead
 from vsr.utils.progress import Progress
 from vsr.utils.trash import remove_tree
 
