@@ -33,6 +33,7 @@ from vsr.runs.folder import best_weights, has_started, is_test, newest_weights, 
 from vsr.runs.names import LOG, MODELS, OPTIONS, REPORT
 from vsr.runs.status import status_of
 from vsr.utils.devices import keeping_denormals
+from vsr.utils.memory import leaving_no_memory
 from vsr.utils.precision import keeping_tf32
 from vsr.utils.seeds import keeping_random_state
 from vsr.weights.find import Named, not_found
@@ -242,7 +243,8 @@ def _as_a_guest() -> Iterator[None]:
     with _ONE_AT_A_TIME, logs.shown(), keeping_tf32(), keeping_denormals(), keeping_random_state(), torch.enable_grad():
         had_group = torch.distributed.is_initialized()
         try:
-            yield
+            with leaving_no_memory():
+                yield
         except Exception as error:
             atexit.unregister(dist.shutdown)  # NCCL would wait in it for processes that wait for this one
             log.debug("traceback of the error", exc_info=error)

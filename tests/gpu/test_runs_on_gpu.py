@@ -1,6 +1,7 @@
 """Whole runs on the simulated GPU: every model class trains, validates, resumes and tests; two ranks; vsr restore."""
 
 import functools
+import gc
 import os
 import subprocess
 import sys
@@ -14,10 +15,13 @@ from test_contracts import build
 from test_option_files import place, reduced, save_pretrained, tree  # noqa: F401  (fixtures)
 from videos import counting, write_video
 
+import vsr
 from vsr import build_network, load_options
 from vsr.cli.main import main
+from vsr.data.files.listing import without_garbage_collection
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
+from vsr.engine.validating.validation import Validation
 from vsr.models.restoration import RestorationModel
 
 pytestmark = pytest.mark.cuda
@@ -105,3 +109,36 @@ def test_vsr_restore_computes_a_video_on_the_gpu_and_waits_only_for_results(gpu,
     repeated = [line for line, n in counts.waits.items() if n >= 6 and not line.endswith("download")]
     assert [line for line in repeated if "weights/" not in line] == []
     assert (tmp_path / "out.mp4").is_file()
+
+
+def test_a_validation_gives_its_memory_back_without_the_garbage_collector(gpu, tiny, monkeypatch):
+    run, grown = Validation.run, []
+
+    def measured(*arguments, **named):
+        gc.collect()
+        before = gpu.allocated
+        with without_garbage_collection():
+            run(*arguments, **named)
+            grown.append(gpu.allocated - before)
+
+    monkeypatch.setattr(Validation, "run", measured)
+    train(load_options(tiny, ["train.total_iter=2", "val.val_freq=1"]))
+    assert grown == [0, 0]
+
+
+def test_calls_leave_nothing_on_the_device_even_if_their_error_is_kept(gpu, tiny):
+    def prune(_):
+        assert gpu.pinned, "the loader's thread has pinned the next batch"
+        raise LookupError("pruned")
+
+    gc.collect()
+    before = gpu.allocated
+    with without_garbage_collection():
+        result = vsr.train(tiny, {"train.total_iter": 1})
+        assert gpu.allocated == before
+        vsr.test(result)
+        assert gpu.allocated == before
+        with pytest.raises(LookupError, match="pruned") as kept:
+            vsr.train(tiny, {"val.val_freq": 1, "datasets.train.num_worker_per_gpu": 1}, name="trial", callback=prune)
+        assert kept.tb is not None
+        assert (gpu.allocated, len(gpu.pinned)) == (before, 0)

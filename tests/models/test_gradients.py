@@ -94,3 +94,14 @@ def test_the_forward_pass_runs_in_the_precision(precision: str, inside: torch.dt
 def test_invalid_bounds_are_refused(clip: ClipGradOptions, message: str) -> None:
     with pytest.raises(ValueError, match=message):
         Gradients("float32", clip, CPU)
+
+
+@pytest.mark.parametrize(("own", "of_another_process"), [(math.inf, 1.0), (1.0, math.nan)])
+def test_a_loss_that_overflows_on_any_process_keeps_the_loss_scale(
+    monkeypatch: pytest.MonkeyPatch, own: float, of_another_process: float
+) -> None:
+    monkeypatch.setattr("vsr.processes.dist.mean", lambda loss: (loss + of_another_process) / 2)
+    half = Gradients("float16", None, CPU)
+    half.scaled(torch.tensor(own))
+    half.finish([torch.tensor([math.nan])])
+    assert half.scale == 65536

@@ -8,7 +8,6 @@ import cv2
 import numpy as np
 import pytest
 import torch
-import yaml
 from edited_film import BAR, HEIGHT, WIDTH, pan, with_bars
 from kit import validations
 from videos import write_video
@@ -25,7 +24,7 @@ from vsr.media.reader import read_pictures
 from vsr.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.prepare.recipe import network as choosing
 from vsr.prepare.recipe import option_file, split
-from vsr.prepare.recipe.option_file import _training, write_recipe
+from vsr.prepare.recipe.option_file import write_recipe
 from vsr.prepare.recipe.tasks import SCALES, degradations_for
 from vsr.prepare.scan.folder import scan, scan_folder
 from vsr.weights.load import read_weights
@@ -301,24 +300,59 @@ def test_clips_are_deblurred_frame_by_frame_at_the_rate_of_the_race(pairs: bool)
     assert len(train[0]["lq"]) == 1
 
 
-@pytest.mark.parametrize(("capability", "precision"), [((7, 5), "float16"), ((8, 9), None)])
-def test_a_gpu_without_tf32_trains_in_float16(monkeypatch: pytest.MonkeyPatch, capability, precision) -> None:
-    monkeypatch.setattr(torch.cuda, "get_device_capability", lambda _: capability)
-    chosen = choosing.choose_network(4, photos=True, weights=None)
-    sections = yaml.safe_load("\n".join(_training(chosen, 100, torch.device("cuda"))))
-    assert sections["train"].get("precision") == precision
+@pytest.fixture
+def for_a_gpu(monkeypatch: pytest.MonkeyPatch) -> Any:
+    """Write mine.yml for five photos and a card of some capability; return the summary."""
+
+    def write(capability: tuple[int, int] = (8, 9)) -> str:
+        monkeypatch.setattr(option_file, "fitting_sizes", lambda *_, **__: choosing.Sizes(batch=2, frames=1, crop=8))
+        monkeypatch.setattr(option_file, "device_name", str)
+        monkeypatch.setattr(torch.cuda, "get_device_capability", lambda _: capability)
+        images("photos", photos(5))
+        lines = write_recipe(Path("mine.yml"), data="photos", task="x2", device=torch.device("cuda"), kind="photos")
+        return "\n".join(lines)
+
+    return write
+
+
+@pytest.mark.parametrize(
+    ("capability", "agrees", "precision"),
+    [((7, 5), True, "float16"), ((7, 5), False, "float32"), ((8, 9), True, "float32")],
+)
+def test_a_gpu_without_tf32_trains_in_float16_if_a_step_agrees(
+    for_a_gpu: Any, monkeypatch: pytest.MonkeyPatch, capability, agrees, precision
+) -> None:
+    monkeypatch.setattr(option_file, "agrees_in_float16", lambda *_: agrees)
+    assert ("a step in float16 gave other values" in for_a_gpu(capability)) != agrees
+    assert load_options("mine.yml").training.precision == precision
+
+
+@pytest.mark.parametrize(("gain", "agrees"), [(1, True), (1e6, False)])
+def test_the_trial_of_float16_finds_an_overflow(gain: float, agrees: bool) -> None:
+    network = build_network(IMAGE)
+    next(network.parameters()).data *= gain
+    assert choosing.agrees_in_float16(network, CPU) == agrees
+
+
+def test_the_advice_for_photos_beyond_the_memory_gives_the_same_samples(
+    for_a_gpu: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(option_file, "free_memory", lambda _: 10**4)
+    assert "`vsr data lmdb photos --encoding tiles` makes them quick to read" in for_a_gpu()
+    assert main(["data", "lmdb", "photos", "--encoding", "tiles", "--workers", "1"]) == 0
+    advised = ["datasets.train.dataroot_gt=photos.lmdb", "datasets.train.io_backend={type: lmdb}"]
+    sections = [load_options("mine.yml", overrides).datasets["train"] for overrides in ([], advised)]
+    before, after = (build_dataset(section, scale=2, seed=0, key="train") for section in sections)
+    assert len(before) == len(after)
+    assert torch.equal(before[1, 0]["gt"], after[1, 0]["gt"])
 
 
 @pytest.mark.parametrize(("free", "is_kept"), [(10**9, True), (10**4, False)])
 def test_a_gpu_gets_its_photos_from_memory_if_they_fit(
-    monkeypatch: pytest.MonkeyPatch, free: int, is_kept: bool
+    for_a_gpu: Any, monkeypatch: pytest.MonkeyPatch, free: int, is_kept: bool
 ) -> None:
     monkeypatch.setattr(option_file, "free_memory", lambda _: free)
-    monkeypatch.setattr(option_file, "fitting_sizes", lambda *_, **__: choosing.Sizes(batch=2, frames=1, crop=8))
-    monkeypatch.setattr(option_file, "device_name", str)
-    monkeypatch.setattr(torch.cuda, "get_device_capability", lambda _: (8, 9))
-    images("photos", photos(5))
-    write_recipe(Path("mine.yml"), data="photos", task="x2", device=torch.device("cuda"), kind="photos")
+    assert ("vsr data lmdb" in for_a_gpu()) != is_kept
     section = load_options("mine.yml").datasets["train"]
     assert (section.dataset.args["cache_data"], section.num_worker_per_gpu) == (is_kept, "auto")
     assert build_dataset(section, scale=2, seed=0, key="train")[0]["lq"].shape == (3, 8, 8)

@@ -14,6 +14,7 @@ import tempfile
 from pathlib import Path
 
 from vsr.cli.arguments import add_option_file
+from vsr.utils.files import same_file
 from vsr.utils.provenance import Seal, short_digest
 
 AXES = ("batch", "size")
@@ -104,7 +105,7 @@ def run(given: argparse.Namespace) -> int:
     files = sorted(source.glob("*.pt")) if source.is_dir() else [source]  # FMA-Net has two
     place = _digest(os.fsencode(way_to(source, target.parent)))
     weights = _digest("".join(map(sha256, files)).encode())
-    if target.exists() and any(map(target.samefile, files)):
+    if target.exists() and any(same_file(target, each) for each in files):
         raise ValueError(f"{target}: expected another file for the export, got its checkpoint. Name another one.")
     if options is not None and given.checkpoint is None:
         options = with_trained_network(options, source, given.overrides)

@@ -28,6 +28,7 @@ from vsr.config import Options
 from vsr.config.steps import STRETCH
 from vsr.interfaces import Metric
 from vsr.models.restoration import RestorationModel
+from vsr.utils.files import same_file
 from vsr.weights.files import read_file
 from vsr.weights.find import local_path
 from vsr.weights.load import fill, read_weights
@@ -212,7 +213,7 @@ class BuiltModel(RestorationModel):
 
     def load_pretrained(self, source: str) -> set[str]:
         """Build ``own`` again if its constructor has not got this checkpoint: it may copy what it loads."""
-        if self._source is None or not os.path.exists(source) or not os.path.samefile(source, self._source):
+        if self._source is None or not os.path.exists(source) or not same_file(source, self._source):
             self._source = str(local_path(source))
             if not os.path.exists(self._source):
                 return super().load_pretrained(source)  # it raises the error, with advice

@@ -10,6 +10,7 @@ from vsr.config.dialects.foreign import read_option_file
 from vsr.config.dialects.renames import MOVES
 from vsr.config.named_files import Kind, find_base
 from vsr.config.reader import Mark, Node, OptionError, one_line, plain, show
+from vsr.utils.files import same_file
 
 log = logging.getLogger(__name__)
 
@@ -34,7 +35,7 @@ def read_chain(source: str | Path | Node, overrides: Sequence[Node] = (), kind: 
             found = f"found {'a folder' if os.path.isdir(file) else 'nothing'} at {one_line(str(file))}"
             advice = "The path is relative to this file." if files else "`vsr recipes list` prints the recipes."
             raise OptionError([f"{mark}: expected an option file, {found}. {advice}{mark.hint}"])
-        if any(file.samefile(each) for each in files) or len(files) == MAX_CHAIN:
+        if any(same_file(file, each) for each in files) or len(files) == MAX_CHAIN:
             names = " -> ".join(each.name for each in [*reversed(files), file])
             raise OptionError([f"{mark}: expected at most {MAX_CHAIN} files, each once, got {names}."])
         files.insert(0, file)

@@ -11,6 +11,7 @@ from typing import Literal
 from vsr.config.packaged import RECIPES, find_recipe, recipe_names
 from vsr.config.reader import Mark, Node, OptionError
 from vsr.runs.names import OPTIONS
+from vsr.utils.files import same_file
 
 log = logging.getLogger(__name__)
 
@@ -45,7 +46,7 @@ def _beside(name: str, file: Path | None) -> Path:
     typed = Path(os.path.normpath(file.parent / name))  # 'link/..' is not the folder that holds the link
     for place in (file.parent / name, file.resolve().parent / name):
         if os.path.exists(place):
-            return typed if os.path.exists(typed) and typed.samefile(place) else place.parent.resolve() / place.name
+            return typed if os.path.exists(typed) and same_file(typed, place) else place.parent.resolve() / place.name
     return typed
 
 
@@ -106,4 +107,4 @@ def _search(name: str, mark: Mark, kind: Kind | None) -> Path | None:
 
 
 def _is_same(path: Path, other: Path | None) -> bool:
-    return other is not None and os.path.exists(other) and path.samefile(other)
+    return other is not None and os.path.exists(other) and same_file(path, other)

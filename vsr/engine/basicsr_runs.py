@@ -16,6 +16,7 @@ from vsr.engine.states import abandoned, traces
 from vsr.models.restoration import RestorationModel
 from vsr.runs.folder import by_step, numbered_weights, root_of
 from vsr.runs.names import DESCRIPTION_SUFFIX, MODELS, weights_name
+from vsr.utils.files import same_file
 from vsr.weights.files import read_file
 from vsr.weights.key_maps import red_first
 from vsr.weights.load import read_weights
@@ -45,7 +46,7 @@ def choose_state(folder: RunFolder, named: str | None) -> Path | None:
         chosen = Path(named) if Path(named).is_file() and _is_of_basicsr(_content(Path(named))) else None
     if chosen is None:
         return None
-    is_inside = newest is not None and chosen.samefile(newest)
+    is_inside = newest is not None and same_file(chosen, newest)
     if traces(folder) and not is_inside:
         raise ValueError(
             f"path.resume_state: expected the newest state in {folder.states}, or none, got {named}. Remove the option "

@@ -43,9 +43,9 @@ class EmergencyCheckpoint:
         self._updating = False  # an optimiser has begun to change the weights of that step
         self._saving = False
         model = saver.model
-        model.optimizer.register_step_pre_hook(self._note_update)
+        self._hooks = [model.optimizer.register_step_pre_hook(self._note_update)]
         if model.adversary:
-            model.adversary.optimizer.register_step_pre_hook(self._note_update)
+            self._hooks.append(model.adversary.optimizer.register_step_pre_hook(self._note_update))
 
     def _note_update(self, *_: Any) -> None:
         self._updating = True
@@ -69,6 +69,8 @@ class EmergencyCheckpoint:
         return self
 
     def __exit__(self, _: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
+        for hook in self._hooks:  # they keep the model in a reference cycle
+            hook.remove()
         if not isinstance(error, Exception) or self._updating or self._saving:
             return
         if self._step == self._start or self.has_saved(self._step):

@@ -3,6 +3,7 @@
 import contextlib
 import itertools
 import sys
+import weakref
 from collections.abc import Hashable, Iterable, Iterator, Sequence, Sized
 from pathlib import Path
 from typing import Any, Protocol, cast
@@ -77,7 +78,8 @@ class Runner:
         self._prepared = PreparedNetwork(self._on_device, settings)
         self._forms: dict[tuple[bool, float | None], PreparedNetwork] = {(False, None): self._prepared}  # see _use
         self._warned = Warned()
-        self._planner = Planner(self.spec, settings, self._trial)
+        runner = weakref.proxy(self)  # a reference cycle would keep the memory of the twin and of the cache
+        self._planner = Planner(self.spec, settings, lambda *trial: runner._trial(*trial))
         self.tiling = self._planner.tiling
         self._loop: LoopRunner | None = None
         self._cache: FeatureCache | None = None

@@ -26,7 +26,6 @@ from vsr.jobs.job_hash import JobHash
 from vsr.jobs.mixing import bicubic_share
 from vsr.jobs.names import is_pattern, is_pipe
 from vsr.jobs.options import FileOptions
-from vsr.jobs.origins import file_id
 from vsr.jobs.output_folder import ResultFolder
 from vsr.jobs.picture_files import LOST_PLACE, PictureFiles
 from vsr.jobs.pipes import PipeSink, opened_pipe
@@ -43,6 +42,7 @@ from vsr.media.tiff_marks import TIFF_SUFFIXES
 from vsr.processes import dist
 from vsr.reports.pages.comparison import page_of_clips
 from vsr.reports.pages.side_by_side import compare_frames
+from vsr.utils.files import same_file
 from vsr.utils.memory import free_memory
 from vsr.utils.progress import size_text
 from vsr.weights.suggestion import better_weights, compression_of
@@ -272,7 +272,7 @@ def _picture_sink(
         suffix=_result_suffix(job, clip),
     )
     check_room(pictures.names[0], *size)
-    in_place = isinstance(clip, FrameFolder) and file_id(target) == file_id(clip.path)
+    in_place = isinstance(clip, FrameFolder) and same_file(target, clip.path)
     is_resized = size != (clip.height, clip.width)
     if in_place and is_resized and len(segments_of(clip.frames)) > 1 and not pictures.has(range(clip.frames)):
         raise ValueError(f"{target}: expected another folder than the input, whose frames later segments still need.")

@@ -15,7 +15,7 @@ from vsr.jobs.chain import FLOAT_BITS
 from vsr.jobs.forecast import Space
 from vsr.jobs.job_hash import JobHash
 from vsr.jobs.names import NumberedNames, folded, frame_names, is_pattern, is_pipe, listed
-from vsr.jobs.origins import clip_identity, file_id, short_hash
+from vsr.jobs.origins import clip_identity, short_hash
 from vsr.jobs.output_folder import ResultFolder
 from vsr.jobs.picture_files import PictureFiles
 from vsr.jobs.work_folder import WorkFolder
@@ -25,7 +25,7 @@ from vsr.media.source import VideoSource
 from vsr.media.tiff_marks import TiffMarks
 from vsr.processes.work_queue import claim_segments
 from vsr.utils.cores import processors
-from vsr.utils.files import temporary_beside
+from vsr.utils.files import same_file, temporary_beside
 from vsr.utils.parallel_map import map_ahead
 from vsr.utils.text import amount
 from vsr.utils.trash import remove
@@ -204,9 +204,9 @@ class FrameSequence:
 
         self._results = ResultFolder(folder, JobHash.of(job_hash).extended(quality), overwrite=overwrite)
         self._has_work = self._check_missing()
-        if frames and file_id(folder) == file_id(frames.path) and list(self.names) != frames.names:
+        if frames and same_file(folder, frames.path) and list(self.names) != frames.names:
             raise ValueError(f"{target}: expected another folder than that of the frames. Choose another output.")
-        self._in_place = any(file_id(folder) == file_id(path) for path in self._sources)
+        self._in_place = any(same_file(folder, path) for path in self._sources)
         self._results.create()
 
         content = None

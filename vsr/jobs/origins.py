@@ -3,21 +3,19 @@
 import functools
 import hashlib
 import logging
-import os
 import uuid
 from collections.abc import Iterable
 from pathlib import Path
 from typing import TypedDict
 
 from vsr.jobs.names import frame_names, is_pipe
-from vsr.utils.files import file_version, sha256, way_to
+from vsr.utils.files import FileId, file_id, file_version, sha256, way_to
 from vsr.utils.provenance import short_digest
 
 log = logging.getLogger(__name__)
 
 LARGE = 2 * 10**9  # bytes, which take some seconds to read
 PIPE = ""  # the path of a pipe in a record
-FileId = tuple[int, int] | str
 
 
 class StoredOrigin(TypedDict):
@@ -88,15 +86,6 @@ class Origin:
 
     def _read_version(self) -> str:
         return short_hash([(file.name, file_version(file)) for file in self._files])
-
-
-def file_id(path: Path) -> FileId:
-    """Return a value that is the same for all names of a file: links, and other cases where these are equivalent."""
-    try:
-        status = path.stat()
-    except OSError:
-        return os.path.realpath(path)
-    return (status.st_dev, status.st_ino) if status.st_ino else os.path.realpath(path)  # some drives have no numbers
 
 
 def file_ids(paths: Iterable[Path]) -> frozenset[FileId]:

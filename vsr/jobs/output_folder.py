@@ -15,8 +15,8 @@ from typing import Any
 
 from vsr.jobs.job_hash import EXCERPT, JobHash
 from vsr.jobs.job_probe import StoredProbe
-from vsr.jobs.origins import PIPE, FileId, Origin, StoredOrigin, file_id
-from vsr.utils.files import atomic_write, sha256, temporary_beside
+from vsr.jobs.origins import PIPE, Origin, StoredOrigin
+from vsr.utils.files import FileId, atomic_write, file_id, sha256, temporary_beside
 from vsr.utils.provenance import current_sha256
 from vsr.utils.trash import remove
 

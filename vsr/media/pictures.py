@@ -1,10 +1,12 @@
 """Convert decoded frames to pictures: deinterlaced, RGB, upright, all of one size."""
 
+import contextlib
 import functools
 import gc
 import logging
 import os
 import sys
+import weakref
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple, cast
 
@@ -34,6 +36,7 @@ _BYTES_A_PIXEL = 20  # memory of a graph's frames
 _MOST_GARBAGE = 1 << 28  # bytes
 
 _idle: dict[str, Graph] = {}  # unused graphs by their arguments
+_dropped: list[weakref.ref[Graph]] = []  # those that wait for the garbage collector
 _made = 0  # bytes of the graphs created since the last release
 
 
@@ -48,6 +51,16 @@ def _free_graphs() -> None:
         _idle.clear()
         gc.collect()  # graphs and their filters form reference cycles
         _made = 0
+
+
+def _free_dropped() -> None:
+    """Free the graphs that were dropped, and so end their threads: a set may have thousands of videos."""
+    while _dropped:
+        with contextlib.suppress(IndexError):  # another thread has taken the last one
+            graph = _dropped.pop()
+            for generation in range(3):  # collecting the last one takes a tenth of a second
+                if graph() is not None:
+                    gc.collect(generation)
 
 
 if sys.platform != "win32":
@@ -143,24 +156,32 @@ class Pictures:
                 new = (frame.width, frame.height, frame.format.name, Colour.of(frame))
                 if new != facts:
                     if graph is not None:
-                        yield from self._finished(graph, key)
+                        yield from self._last_pictures(graph)
+                        self._release(graph, key)
+                        graph = None
                     graph, key = self._graph(frame)
                     facts = new
                 assert graph is not None
                 graph.push(frame)
                 yield from _pulled(graph, self._pixels)
             if graph is not None:
-                yield from self._finished(graph, key)
-                graph = None
+                yield from self._last_pictures(graph)
         finally:
-            if graph is not None and not self._deinterlace:
-                _keep(graph, key)
+            if graph is not None:
+                self._release(graph, key)
+            del graph
+            _free_dropped()
 
-    def _finished(self, graph: Graph, key: str) -> Iterator[Picture]:
-        """Yield the remaining pictures of a graph. Without deinterlacing there are none, and it is kept for reuse."""
+    def _last_pictures(self, graph: Graph) -> Iterator[Picture]:
+        """Yield the pictures that a graph holds back. Without deinterlacing there are none."""
         if self._deinterlace:
             graph.push(None)
             yield from _pulled(graph, self._pixels)
+
+    def _release(self, graph: Graph, key: str) -> None:
+        """Keep a graph for reuse, unless it deinterlaces: then it remembers frames."""
+        if self._deinterlace:
+            _dropped.append(weakref.ref(graph))
         else:
             _keep(graph, key)
 
@@ -238,4 +259,5 @@ def _keep(graph: Graph, key: str) -> None:
     """Keep a graph for the next video of the same kind: creating one for HDR takes some seconds."""
     _idle[key] = graph
     while len(_idle) > _MOST_IDLE:
-        _idle.pop(next(iter(_idle)), None)
+        if oldest := _idle.pop(next(iter(_idle)), None):
+            _dropped.append(weakref.ref(oldest))

@@ -120,6 +120,7 @@ class RestorationModel(TrainingParts):
         torch.manual_seed(derive_seed(self.options.manual_seed, step, dist.rank()))  # for dropout and the like
         self.network_g.train()
         self.optimizer.zero_grad()
+        self.gradients.start_step()
         if self.adversary:
             self.adversary.start_step()
         count = self.batches_per_process or len(batches)  # with train.fit_batch, processes may have different numbers
@@ -154,7 +155,7 @@ class RestorationModel(TrainingParts):
         average = averaging_afterwards if replaces(self, "forward") else averaging
         with average(self.parallel, now=is_last):  # the processes exchange gradients once in a step
             with torch.set_grad_enabled(trains_g), frozen_d:
-                result = self._run_pass(batch, step)
+                result = self._run_pass(self, batch, step)
             if trains_g:
                 self._check_pass(result, step)
                 self.gradients.scaled(result.terms["total"] / count).backward()
@@ -249,9 +250,9 @@ class RestorationModel(TrainingParts):
         self.benchmark = Benchmark(options)
         if options.deterministic:
             warn_of_atomics(self.network_g, self.device)
-        self._run_pass = self._forward_and_losses
+        self._run_pass = type(self)._forward_and_losses  # a bound method would keep the model in a reference cycle
         if self.compiled:
-            self._run_pass = compiled(self._forward_and_losses, options.compile)
+            self._run_pass = compiled(self._run_pass, options.compile)
         self._replays = options.compile in CUDA_GRAPHS
 
     def _start_phase(self, step: int) -> None:

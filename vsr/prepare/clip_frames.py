@@ -15,7 +15,7 @@ from vsr.data.files.video_decoding import decode_video, open_video
 from vsr.media.images import Frame, read_image
 from vsr.prepare.jobs import images_in
 from vsr.utils.disk_space import in_blocks
-from vsr.utils.files import link_or_copy, sync_disks, temporary_beside, way_to
+from vsr.utils.files import flush_file, link_or_copy, temporary_beside, way_to
 from vsr.utils.trash import remove_tree
 
 UNPACKED = ".unpacked"  # in the output folder: unpacked files that are not converted yet
@@ -69,7 +69,8 @@ class ClipJob:
         partial.mkdir()
         for name in images_in(self.source):
             (partial / f"{stem(name)}.jpg").write_bytes(self._as_jpeg(self._read(name)))
-        sync_disks()
+        for file in partial.iterdir():
+            flush_file(file)
         partial.rename(self.target)
 
     def _read(self, name: str) -> Frame:

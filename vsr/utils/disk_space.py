@@ -29,7 +29,8 @@ def lack_of_files(folder: Path, files: float) -> str:
     if sys.platform == "win32":
         return ""
     disk = os.statvfs(_existing(folder))
-    has_limit = disk.f_files > 0  # btrfs and many network drives have none
+    # btrfs and many network drives report no inodes at all. CephFS reports -1 free ones, with or without the sign.
+    has_limit = disk.f_files > 0 and 0 <= disk.f_favail <= disk.f_files
     if not has_limit or files <= disk.f_favail:
         return ""
     return f"the disk has room for only {disk.f_favail:,} more files (inodes)"

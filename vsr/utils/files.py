@@ -18,7 +18,9 @@ from vsr.utils.trash import remove, vacated
 DISK_FULL = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)  # numbers of errors: no space, or a limit of the user
 _NOT_WRITABLE = (errno.ENOENT, errno.ENOTDIR, errno.EACCES, errno.EPERM, errno.EROFS)
 SECONDS_OPEN = 5.0  # how long to retry replacing a file that another program on Windows has open
+_NO_INODE = (0, 2**32 - 1, 2**64 - 1)  # what drives and FUSE report for 'unknown'
 
+FileId = tuple[int, int] | str  # device and inode, or the real path
 Json = TypeVar("Json", dict[str, Any], list[Any])
 
 
@@ -50,8 +52,7 @@ def replacing(path: Path, *, size: int = 0, durable: bool = True, temporary: Pat
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
         yield temporary
         if durable:
-            with temporary.open("rb+") as file:
-                os.fsync(file.fileno())
+            flush_file(temporary)
         take_place(temporary, path)
         if durable:
             _sync_folder(path.parent)
@@ -178,8 +179,37 @@ def way_to(path: str | Path, folder: str | Path) -> str:
         return Path(path).as_posix()
 
 
+def file_id(path: str | Path, status: os.stat_result | None = None) -> FileId:
+    """Return a value that is the same for all names of a file or folder, and for no other one.
+
+    Args:
+        status: Its ``os.stat``, if that is known.
+    """
+    with contextlib.suppress(OSError):  # a missing file has only its name
+        status = status or os.stat(path)
+        if has_inode(status):
+            return status.st_dev, status.st_ino
+    return os.path.normcase(os.path.realpath(path))
+
+
+def same_file(one: str | Path, other: str | Path) -> bool:
+    """Return whether two paths name the same file or folder. ``Path.samefile`` is wrong on drives without inodes."""
+    return file_id(one) == file_id(other)
+
+
+def has_inode(status: os.stat_result) -> bool:
+    """Return whether a file has a number of its own. Some drives, such as WebDAV's, give all files the same one."""
+    return status.st_ino not in _NO_INODE
+
+
+def flush_file(path: Path) -> None:
+    """Write the cached content of one file to the disk."""
+    with path.open("rb+") as file:
+        os.fsync(file.fileno())
+
+
 def sync_disks() -> None:
-    """Flush all files that the system has cached to disk, where this is supported."""
+    """Flush all cached files to disk, where this is supported. That waits for the files of all users, too."""
     if sys.platform != "win32":
         os.sync()
 

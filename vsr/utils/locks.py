@@ -11,6 +11,8 @@ from pathlib import Path
 
 from filelock import FileLock, Timeout
 
+from vsr.utils.files import has_inode
+
 log = logging.getLogger(__name__)
 
 UNPROTECTED = "%s: not protected against a second %s: its file system has no locks (%s)"
@@ -84,12 +86,16 @@ def holding(path: Path, *, wait: bool = False, what: str = "") -> Iterator[conte
 
 def _sign(path: Path, descriptor: int) -> None:
     """Write the name of this process into the lock file, after the first byte: Windows hides that from others."""
-    if not path.exists() or not os.path.samestat(os.fstat(descriptor), path.stat()):
+    if not path.exists() or _was_replaced(os.fstat(descriptor), path.stat()):
         raise LockedError(path, "")
     with contextlib.suppress(OSError):  # the lock also holds on a full disk
         os.ftruncate(descriptor, 0)
         os.write(descriptor, f" {os.getpid()} on {platform.node()}".encode())
     os.lseek(descriptor, 0, os.SEEK_SET)
+
+
+def _was_replaced(opened: os.stat_result, named: os.stat_result) -> bool:
+    return has_inode(opened) and has_inode(named) and not os.path.samestat(opened, named)
 
 
 def _holder(path: Path) -> str:

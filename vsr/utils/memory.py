@@ -1,10 +1,11 @@
-"""Recognise out-of-memory errors on any device, and measure free memory."""
+"""Recognise out-of-memory errors on any device, measure free memory, and give memory back."""
 
 import contextlib
 import gc
 import platform
 import re
 from collections.abc import Iterator
+from traceback import walk_stack, walk_tb
 
 import psutil
 import torch
@@ -97,6 +98,35 @@ def _left_of_addresses() -> Iterator[int]:
         limit, _ = process.rlimit(psutil.RLIMIT_AS)  # type: ignore[attr-defined]  # on other systems
         if limit != psutil.RLIM_INFINITY:  # type: ignore[attr-defined]
             yield max(0, limit - process.memory_info().vms)
+
+
+@contextlib.contextmanager
+def leaving_no_memory() -> Iterator[None]:
+    """Free all that this block has left on the device, also if it raises an error that the caller keeps."""
+    try:
+        yield
+    except BaseException as error:
+        _clear_frames(error)
+        raise
+    finally:
+        empty_cache()  # PyTorch collects no garbage when a GPU is full, and a user's network may be in a cycle
+
+
+def _clear_frames(error: BaseException) -> None:
+    """Drop the variables of the ended calls in the tracebacks of an error; its text and its lines stay.
+
+    The user's own calls keep theirs for a debugger, unless the memory has run out.
+    """
+    clears_all = out_of_memory(error)
+    errors = [error]
+    for each in errors:
+        errors += [cause for cause in (each.__cause__, each.__context__) if cause and cause not in errors]
+        for raising, _ in walk_tb(each.__traceback__):
+            for frame, _ in walk_stack(raising):  # the callers of one that has stored the error are in no traceback
+                package = str(frame.f_globals.get("__name__")).partition(".")[0]
+                if clears_all or package in ("vsr", "torch", "contextlib"):
+                    with contextlib.suppress(RuntimeError):  # it still runs
+                        frame.clear()
 
 
 def empty_cache() -> None:

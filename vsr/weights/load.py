@@ -15,6 +15,7 @@ from vsr.interfaces import spec_of
 from vsr.media.array_settings import ArraySettings
 from vsr.registry import NETWORKS, Option
 from vsr.runs.names import OPTIONS
+from vsr.utils.files import same_file
 from vsr.utils.meta import on_meta
 from vsr.utils.text import and_more
 from vsr.weights import fmanet_weights
@@ -225,7 +226,7 @@ def convert(
         raise FileExistsError(f"{target}: expected a .pth or .safetensors file to write, got a folder.")
     path = local_path(path)
     sources = [path, *fmanet_weights.parts_beside(path), *([options] if isinstance(options, str | Path) else [])]
-    if target.exists() and any(os.path.exists(source) and target.samefile(source) for source in sources):
+    if target.exists() and any(os.path.exists(source) and same_file(target, source) for source in sources):
         raise FileExistsError(f"{target}: expected a new file, got one that is converted. Choose another name.")
     if isinstance(options, str | Path):
         options = load_options(options)

@@ -1,17 +1,21 @@
 """The limit of the video cache: the oldest frames are removed, those in use are not."""
 
+import gc
 import os
+import shutil
 import subprocess
 import sys
 from pathlib import Path
 
 import cv2
 import numpy as np
+import psutil
 import pytest
 from videos import counting, write_video
 
-from vsr.data.files import video_cache
+from vsr.data.files import cache_leases, video_cache
 from vsr.data.files.cache_leases import make_room, size_limit, write_record
+from vsr.data.files.listing import without_garbage_collection
 from vsr.data.files.video_cache import frames_of_video, reserve_videos
 from vsr.media.reader import read_pictures
 
@@ -94,3 +98,39 @@ def test_only_frames_that_fit_into_memory_are_stored_uncompressed(
     for name, picture in zip(names, read_pictures(video), strict=True):
         assert np.array_equal(cv2.imread(str(folder / name)), picture)
         assert ((folder / name).stat().st_size < picture.nbytes) == compressed
+
+
+def test_old_frames_leave_a_disk_that_other_files_have_filled(root: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("VSR_CACHE_GB", "100")
+    usage = shutil.disk_usage(root)._replace(free=500_000)
+    monkeypatch.setattr(shutil, "disk_usage", lambda _: usage)
+    make_room(root, 700_000)
+    assert kept(root) == "bc"
+
+
+@pytest.mark.parametrize(("whole", "limit", "most_readings"), [(True, "1", 1), (True, "0", 1), (False, "0", 4)])
+def test_many_videos_read_the_cache_a_few_times_and_leave_no_threads(
+    root: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, whole: bool, limit: str, most_readings: int
+) -> None:
+    monkeypatch.setenv("VSR_CACHE_GB", limit)
+    monkeypatch.setattr(os, "sync", lambda: pytest.fail("this waits for the files of all users"), raising=False)
+    readings = []
+    monkeypatch.setattr(cache_leases, "make_room", lambda *given: readings.append(given) or make_room(*given))
+    videos = [write_video(tmp_path / f"{number}.mp4", counting(10)[number : number + 3]) for number in range(8)]
+    gc.collect()
+    threads = psutil.Process().num_threads()
+    with without_garbage_collection():
+        reserve_videos(videos, whole=whole)
+        for video in videos:
+            frames_of_video(video)
+        assert psutil.Process().num_threads() < threads + len(videos) / 2  # those that have ended may still be listed
+    assert 1 <= len(readings) <= most_readings
+
+
+def test_only_the_leftovers_of_killed_processes_are_removed(root: Path, tmp_path: Path) -> None:
+    leftovers = [root / name for name in (".part..new.killed", ".new.killed", ".old.removed", ".part..new.busy")]
+    for folder in leftovers:
+        folder.mkdir()
+    with cache_leases.decoding(root / "busy"):
+        reserve_videos([write_video(tmp_path / "x.mp4", counting(2))])
+    assert [folder.name for folder in leftovers if folder.exists()] == [".part..new.busy"]

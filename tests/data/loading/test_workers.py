@@ -1,5 +1,6 @@
 """Workers that die, hang or raise: the error names data set, worker and sample, and no process is left behind."""
 
+import itertools
 import os
 import re
 import signal
@@ -9,7 +10,9 @@ import time
 from dataclasses import replace
 from multiprocessing.queues import Queue
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
+from unittest import mock
 
 import psutil
 import pytest
@@ -55,6 +58,11 @@ class Troubled(Dataset[dict[str, Any]]):
             os._exit(3)
         if self.trouble == "leaves":
             os._exit(0)
+        if self.trouble == "decodes":  # for twice the timeout
+            for _ in range(100):
+                activity.note_work()
+                time.sleep(0.02)
+            return
         if self.trouble == "hangs":
             signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM, signal.SIGALRM})  # as if in the system
             time.sleep(60)
@@ -110,6 +118,25 @@ def test_the_error_names_the_sample_and_no_process_is_left(trouble: str, trainin
     assert re.search(text, message), message
     assert children() <= before  # although the error and its frames are still there
     assert time.monotonic() - start < 8
+
+
+@pytest.mark.slow
+def test_a_worker_that_decodes_a_film_again_meets_no_timeout() -> None:
+    section = DatasetOptions(dataset=Component(type="x"), num_worker_per_gpu=1, timeout=1)
+    assert len(list(build_val_loader(Troubled("decodes"), section, rank=0, world_size=1, pin_memory=False))) == 8
+
+
+def test_a_pause_counts_as_one_poll_of_the_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
+    def answer():
+        if next(polls) < 3:
+            raise RuntimeError("DataLoader timed out after 0.1 seconds")
+        return "batch"
+
+    polls, clock = itertools.count(), itertools.count(step=3600)
+    monkeypatch.setattr("vsr.data.loading.workers.time", SimpleNamespace(monotonic=lambda: next(clock)))
+    batches = mock.MagicMock(_workers=[], **{"__next__.side_effect": answer})
+    section = DatasetOptions(dataset=Component(type="x"), num_worker_per_gpu=1, timeout=1)
+    assert build_val_loader([0], section, rank=0, world_size=1, pin_memory=False)._next(batches) == "batch"
 
 
 def test_a_worker_that_dies_does_not_interrupt_the_loop_elsewhere() -> None:

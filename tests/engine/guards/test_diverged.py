@@ -295,6 +295,24 @@ def test_steps_skipped_to_find_the_loss_scale_of_float16_are_not_counted(
 
 
 @pytest.mark.parametrize(
+    ("harm", "override", "text"),
+    [
+        (ruin, "train.max_bad_steps=2", r"step \d: \d steps in a row [^()]*\(train.max_bad_steps: 2\)(?!.*optim_g.lr)"),
+        (ruin, "train.total_iter=4", "step 4: the last 4 steps have learnt nothing"),
+        (lambda model: model.gradients.scale.fill_(2.0**-30), "train.max_bad_steps=3", "learnt nothing.*loss scale"),
+    ],
+    ids=["overflow", "short run", "vanished gradients"],
+)
+def test_a_run_that_learns_nothing_in_float16_names_the_precision(
+    tiny: Path, monkeypatch: pytest.MonkeyPatch, before_step: Any, harm: Any, override: str, text: str
+) -> None:
+    monkeypatch.setattr("vsr.engine.guards.diverged.LAST_IDLE_STEPS", 3)
+    before_step(lambda model, _: harm(model))
+    with pytest.raises(RuntimeError, match=f"{text}.*float16: try train.precision: bfloat16"):
+        train(load_options(tiny, ["train.precision=float16", "val.val_freq=null", override]))
+
+
+@pytest.mark.parametrize(
     ("override", "text"),
     [
         ("train.on_divergence.parts=[lats]", "parts: expected .*parameter.*, got 'lats'"),

@@ -9,6 +9,8 @@ import argparse
 import sys
 from pathlib import Path
 
+from vsr.utils.files import same_file
+
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("old", type=Path, help="the option file, or a folder of them")
@@ -52,8 +54,8 @@ def convert_file(old: Path, new: Path | None, *, force: bool) -> None:
 
     converted = convert(old)
     if new is not None and new.exists():
-        in_place = force and old.exists() and new.samefile(old)
-        if not in_place and any(map(new.samefile, converted.sources)):
+        in_place = force and old.exists() and same_file(new, old)
+        if not in_place and any(same_file(new, each) for each in converted.sources):
             raise FileExistsError(f"{new}: expected a new file, got one that is being converted. Choose another name.")
         if not force:
             raise FileExistsError(f"{new}: expected no such file, found one. Choose another name, or add --force.")

@@ -1,22 +1,28 @@
 """Track which cached videos running processes use, and remove the oldest others when the cache is full."""
 
+import contextlib
 import json
 import logging
 import os
 import shutil
 import uuid
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 from filelock import FileLock, Timeout
 
-from vsr.utils.files import atomic_write, read_json
+from vsr.data.worker_status import note_work
+from vsr.utils.files import atomic_write, read_json, temporary_beside
+from vsr.utils.text import amount
 
 log = logging.getLogger(__name__)
 
 RECORD = "video.json"  # description of the frames in a video's folder
 _LEASES = ".leases"  # two files per process: NAME.lock is locked while it runs, NAME.txt lists its folders
 _REMOVED = ".old."
+_NEW = ".new."
+_DISK_MARGIN = 2  # noisy frames take up to twice their estimated size, and a run needs the disk, too
+_POLL = 0.1  # seconds between looks at a process that decodes
 
 _own: dict[Path, "_Lease"] = {}  # leases of this process, by cache folder
 
@@ -52,27 +58,99 @@ def lease(root: Path, names: Iterable[str]) -> None:
             raise  # otherwise the cache is read-only
 
 
-def make_room(root: Path, needed: float) -> None:
-    """Remove the frames of the least recently used videos until ``needed`` bytes fit below the limit.
+class Room:
+    """Makes room for the videos of one set, without reading the whole cache for each of them.
+
+    Args:
+        root: The cache.
+        expected: The bytes of all frames that the set lacks; 0: unknown.
+    """
+
+    def __init__(self, root: Path, expected: float = 0) -> None:
+        self._root = root
+        self._expected = expected
+        self._taken = 0.0
+        self._left = -1.0  # of the room that was made
+
+    def take(self, needed: float) -> None:
+        """Make sure that there is room for the frames of a video."""
+        has_room = needed <= self._left and needed <= shutil.disk_usage(self._root).free  # others write, too
+        if not has_room:
+            # Beyond the expected size, ask for as much again as the set has taken: then a few calls suffice.
+            rest = self._expected - self._taken if self._expected > self._taken else self._taken
+            asked = max(needed, rest)
+            self._left = max(asked, make_room(self._root, asked))
+        self._left -= needed
+        self._taken += needed
+
+
+def make_room(root: Path, needed: float) -> float:
+    """Remove the least recently used frames until ``needed`` bytes fit below the limit, and on the disk.
 
     Videos in use by a running process are kept.
+
+    Returns:
+        The bytes that fit now.
     """
     limit = size_limit(root)
+    remove_leftovers(root)
+    victims: list[Path] = []
     with _locked(root):
         found = [_entry(path) for path in root.iterdir() if path.is_dir() and not path.name.startswith(".")]
-        total = sum(size for _, size, _ in found) + needed
-        victims: list[Path] = []
-        if total > limit:
-            used = _used(root)
-            for _, size, path in sorted(found):
-                if total <= limit:
-                    break
-                if path.name not in used:
-                    victims.append(path.rename(path.with_name(_REMOVED + path.name)))
-                    total -= size
-                    log.info("%s: removed %.1f GB of frames, the least recently used ones", path, size / 1e9)
-    for path in [*victims, *root.glob(f"{_REMOVED}*")]:  # the latter were left by a killed process
+        below_limit = limit - sum(size for _, size, _ in found)
+        free: float = shutil.disk_usage(root).free
+        used = _used(root)
+        for _, size, path in sorted(found):
+            if needed <= min(below_limit, free / _DISK_MARGIN):
+                break
+            if path.name not in used:
+                victims.append(path.rename(path.with_name(_REMOVED + path.name)))
+                below_limit += size
+                free += size
+    if victims:
+        log.info("%s: removed the frames of %s, the least recently used ones", root, amount(len(victims), "video"))
+    for path in victims:
         shutil.rmtree(path, ignore_errors=True)
+        note_work()
+    return min(below_limit, free / _DISK_MARGIN)
+
+
+def new_frames(folder: Path) -> Path:
+    """Return where the holder of ``decoding`` collects frames before they move into ``folder``."""
+    return folder.with_name(_NEW + folder.name)
+
+
+@contextlib.contextmanager
+def decoding(folder: Path) -> Iterator[None]:
+    """Be the only process that decodes into a folder in this block. Waiting for one that makes progress is no hang."""
+    lock = _lock_of(folder)
+    growing = temporary_beside(new_frames(folder))
+    changed = None
+    while True:
+        with contextlib.suppress(Timeout):
+            held = lock.acquire(timeout=_POLL)
+            break
+        with contextlib.suppress(OSError):
+            before, changed = changed, growing.stat().st_mtime_ns
+            if changed != before:
+                note_work()
+    with held:
+        yield
+
+
+def remove_leftovers(root: Path) -> None:
+    """Remove the hidden folders of processes that were killed while they decoded or removed frames."""
+    for path in root.glob(".*"):
+        _, is_new, name = path.name.partition(_NEW)
+        if path.name.startswith(_REMOVED):
+            shutil.rmtree(path, ignore_errors=True)
+        elif is_new and path.is_dir():
+            with contextlib.suppress(OSError), _lock_of(root / name).acquire(timeout=0):  # Timeout is an OSError
+                shutil.rmtree(path, ignore_errors=True)
+
+
+def _lock_of(folder: Path) -> FileLock:
+    return FileLock(f"{folder}.lock")
 
 
 def write_record(folder: Path, **facts: object) -> None:

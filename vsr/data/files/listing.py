@@ -11,6 +11,8 @@ from collections.abc import Callable, Hashable, Iterator
 from contextvars import ContextVar
 from typing import Any, NamedTuple, TypeVar
 
+from vsr.utils.files import FileId, file_id
+
 Found = TypeVar("Found")
 
 _memory: ContextVar[dict[Hashable, Any] | None] = ContextVar("memory", default=None)
@@ -54,10 +56,10 @@ def without_garbage_collection() -> Iterator[None]:
 
 
 class Facts(NamedTuple):
-    """The size of a file or folder in bytes, and its (device, inode)."""
+    """The size of a file or folder in bytes, and its ``file_id``."""
 
     size: int
-    identity: tuple[int, int]
+    identity: FileId
 
 
 def facts_of(path: str, entry: os.DirEntry[str] | None = None) -> Facts | None:
@@ -72,6 +74,6 @@ def facts_of(path: str, entry: os.DirEntry[str] | None = None) -> Facts | None:
             state = entry.stat() if entry and os.name != "nt" else os.stat(path)  # entries have no inode on Windows
         except OSError:
             return None
-        return Facts(state.st_size, (state.st_dev, state.st_ino))
+        return Facts(state.st_size, file_id(path, state))
 
     return once(path, find)

@@ -30,7 +30,7 @@ from vsr.data.files.roots import Clip, existing, holds_lmdb, in_order, named_cli
 from vsr.data.worker_status import note_file
 from vsr.media.images import Array, Frame
 from vsr.utils.drives import read_again
-from vsr.utils.files import read_text
+from vsr.utils.files import FileId, file_id, read_text
 
 log = logging.getLogger(__name__)
 
@@ -231,17 +231,18 @@ class _Mapped:
         self.database = database
 
 
-_databases: weakref.WeakValueDictionary[tuple[int, int], Database] = weakref.WeakValueDictionary()
+_databases: weakref.WeakValueDictionary[FileId, Database] = weakref.WeakValueDictionary()
 
 
 def open_database(path: Path) -> Database:
     """Open an LMDB, or return it if this process has already opened it: lmdb cannot open a file twice."""
-    state = (path / "data.mdb").stat()
-    database = _databases.get((state.st_dev, state.st_ino))
+    file = path / "data.mdb"
+    key = file_id(file, file.stat())
+    database = _databases.get(key)
     # A database inherited from the parent process only exists as long as an array refers to it. Reading it is safe, as
     # it has no locks, but it must not be closed before the array is gone.
     if database is None:
-        database = _databases[state.st_dev, state.st_ino] = Database(path)
+        database = _databases[key] = Database(path)
     return database
 
 

@@ -12,9 +12,17 @@ from pathlib import Path
 from typing import NamedTuple, TypeVar
 
 import torch
-from filelock import FileLock
 
-from vsr.data.files.cache_leases import lease, make_room, read_record, size_limit, write_record
+from vsr.data.files.cache_leases import (
+    Room,
+    decoding,
+    lease,
+    new_frames,
+    read_record,
+    remove_leftovers,
+    size_limit,
+    write_record,
+)
 from vsr.data.files.video_decoding import FOR_CROPS, check_count, decode_video, video_pictures
 from vsr.data.files.video_identity import first_name, identity
 from vsr.media.reader import (
@@ -42,6 +50,7 @@ LARGE = 1e9  # bytes of frames from which the log names their folder
 _FEWER_FRAMES = "Use shorter or fewer videos, or let `vsr recipes new` choose excerpts."
 
 _uncompressed: set[Path] = set()  # folders of frames
+_rooms: dict[Path, Room] = {}  # that of its set, for each folder that was reserved and not yet decoded
 
 
 class _Use(NamedTuple):
@@ -101,7 +110,7 @@ def frames_of_video(
         lease(folder.parent, [folder.name])
         names = _present(folder, first, last, only)
         if names is None:
-            with FileLock(f"{folder}.lock"):
+            with decoding(folder):
                 names = _present(folder, first, last, only)
                 if names is None:
                     names = _complete(use, folder)
@@ -181,15 +190,21 @@ def reserve_videos(
     folders = [frames_folder(path, deinterlace, factors.get(path)) for path in paths]
     root = folders[0].parent
     lease(root, [folder.name for folder in folders])
-    if _is_small(map(_size, paths, folders), root):
+    remove_leftovers(root)
+    is_small = _is_small(map(_size, paths, folders), root)
+    if is_small:
         _uncompressed.update(folders)
     if not whole:
+        _rooms.update(dict.fromkeys(folders, Room(root)))
         return
-    needed = sum(map(_size, paths, folders, map(factors.get, paths)))
+    sizes = {folder: _size(path, folder, factors.get(path)) for path, folder in zip(paths, folders, strict=True)}
+    needed = sum(sizes.values())
+    new = {folder: path for path, folder in zip(paths, folders, strict=True) if not _stored(folder)}
+    lacking = sum(sizes[folder] for folder in new) * (UNCOMPRESSED if is_small else 1)
+    _rooms.update(dict.fromkeys(folders, Room(root, lacking)))
     if root.is_dir():
         _check_disk(root, needed)
-        new = (path for path, folder in zip(paths, folders, strict=True) if not _stored(folder))
-        if lack := lack_of_files(root, sum(map(estimated_frames, new))):
+        if lack := lack_of_files(root, sum(map(estimated_frames, new.values()))):
             log.warning("%s: each frame is a file, but %s. %s", root, lack, _FEWER_FRAMES)
     limit = size_limit(root)
     if needed > limit:
@@ -354,10 +369,11 @@ def _decode(use: _Use, folder: Path) -> int:
         size = _size(path, folder, factor, len(only or range(first, last + 1)))
         which = f"frames {first} to {last} of "
     compress = folder not in _uncompressed
-    make_room(folder.parent, size if compress else UNCOMPRESSED * size)
+    room = _rooms.pop(folder, None) or Room(folder.parent)
+    room.take(size if compress else UNCOMPRESSED * size)
     log.info("decoding %s%s into %s (once)", which, path.name, folder if size > LARGE else "the cache")
     began = time.monotonic()
-    new = folder.with_name(f".new.{folder.name}")
+    new = new_frames(folder)
     shutil.rmtree(new, ignore_errors=True)
     try:
         decoded = decode_video(

@@ -4,7 +4,6 @@ import contextlib
 import errno
 import functools
 import logging
-import os
 import shutil
 import time
 from collections import deque
@@ -16,6 +15,7 @@ from typing import cast
 import cv2
 
 from vsr.data.files.frame_encodings import PLAIN_PNG, PNG, for_crops
+from vsr.data.worker_status import note_work
 from vsr.media.images import Frame
 from vsr.media.reader import (
     check_whole,
@@ -25,8 +25,8 @@ from vsr.media.reader import (
     read_pictures,
 )
 from vsr.media.source import VideoSource
-from vsr.utils.files import sync_disks, temporary_beside
-from vsr.utils.progress import note_progress
+from vsr.utils.cores import processors
+from vsr.utils.files import flush_file, temporary_beside
 
 log = logging.getLogger(__name__)
 
@@ -88,13 +88,13 @@ def decode_video(
     logged, count = time.monotonic(), 0
     about = estimated_frames(path) - first if last is None else last - first + 1
     try:
-        with ThreadPoolExecutor(min(threads, os.cpu_count() or 1)) as pool:
+        with ThreadPoolExecutor(min(threads, processors())) as pool:
             writing: deque[Future[None]] = deque()
             for count, frame in enumerate(video_pictures(path, first, last, deep, deinterlace), start=1):
                 file = partial / f"{first + count - 1:0{digits}d}{suffix}"
                 if only is None or first + count - 1 in only:
                     writing.append(pool.submit(write, file, change(frame) if change else frame))
-                note_progress()
+                note_work()
                 if len(writing) > FRAMES_IN_FLIGHT:
                     writing.popleft().result()
                 if time.monotonic() - logged > SECONDS_BETWEEN_LINES:
@@ -102,9 +102,11 @@ def decode_video(
                     log.info("%s: %d of about %d frames", path.name, count, about)
             for written in writing:
                 written.result()
+            # Otherwise a power failure could leave a complete-looking folder with empty files.
+            for _ in pool.map(flush_file, partial.iterdir()):
+                note_work()
         if last is None and not deinterlace:
             check_count(path, first + count, promised_frames(path) or 0)
-        sync_disks()  # otherwise a power failure could leave a complete-looking folder with empty files
         partial.rename(folder)
     finally:
         shutil.rmtree(partial, ignore_errors=True)

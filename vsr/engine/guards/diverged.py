@@ -16,15 +16,18 @@ from vsr.engine.run_folder import RunFolder
 from vsr.engine.states import newest_valid, note_roll_backs, set_aside
 from vsr.models.restoration import Batch, RestorationModel
 from vsr.models.support.examine import describe, examine
+from vsr.models.support.gradients import FIRST_SCALE
 from vsr.optim import check_parts
 from vsr.processes import dist
 from vsr.runs.names import BAD_STEPS, DIVERGED, bad_step_name, description_of, state_name
 from vsr.utils.files import atomic_write
+from vsr.utils.precision import half_precision
 
 log = logging.getLogger(__name__)
 
 MOST_FILES = 20  # reports that a run writes about skipped steps
 MOST_NAMED = 20  # skipped steps that one warning lists
+LAST_IDLE_STEPS = 20  # in float16, a run fails if so many last steps learn nothing; finding the loss scale takes fewer
 
 
 class FaultWatch:
@@ -57,10 +60,15 @@ class FaultWatch:
         self.has_rolled_back = False
         self._noted: list[tuple[int, list[str], dict[str, Tensor]]] = []
         self._bad_before = False  # whether the steps before were bad, too
+        self._idle_steps = 0  # in float16: the last steps in a row that were skipped, or whose gradient vanished
         watch = model.offsets
         self._drops = bool(watch.options and watch.options.action == "skip" and watch.names)  # skips finite steps, too
         names = [name for name, _ in model.network_g.named_parameters()]
         self._parts = check_parts(self.options.on_divergence.parts, names, "train.on_divergence.parts")
+
+    @property
+    def _in_float16(self) -> bool:
+        return self.model.gradients.scale is not None
 
     def needs_state(self, start: int) -> bool:
         """Return whether the run may be rolled back but has no state at its current start to return to."""
@@ -88,7 +96,7 @@ class FaultWatch:
             RuntimeError: The run stops, as configured.
         """
         self.note(step, [key for batch in batches for key in batch["key"]], terms)
-        is_due = logged or (saves and self.overdue())
+        is_due = logged or (saves and (self._in_float16 or self.overdue()))
         if is_due and self.judge(step, batches):
             return True
         return saves and self.check_weights(step)
@@ -128,10 +136,27 @@ class FaultWatch:
             why = self._report(step, bad, batches, stops=stops)
         self._bad_before = in_a_row > 0
         if not stops:
+            self._check_loss_scale(step, [terms for _, _, terms in noted])
             return False
         limit = f"(train.max_bad_steps: {self.options.max_bad_steps})"
         fault = f"{in_a_row} steps in a row had {self._fault()} {limit}{why}"
         return self._end(step, step - in_a_row + 1, fault)
+
+    def _check_loss_scale(self, step: int, steps: list[dict[str, Tensor]]) -> None:
+        """Raise RuntimeError if a run in float16 no longer learns, although it skips too few steps to diverge."""
+        if self.model.gradients.scale is None:
+            return
+        scale = float(self.model.gradients.scale)
+        trained = [terms for terms in steps if "total" in terms and "grad_norm" in terms]  # not only a discriminator
+        for norm in torch.stack([terms["grad_norm"] for terms in trained]).tolist() if trained else ():
+            has_vanished = scale < FIRST_SCALE and norm * scale < torch.finfo(torch.float16).smallest_normal
+            self._idle_steps = self._idle_steps + 1 if has_vanished or not math.isfinite(norm) else 0
+        ends_idle = step == self.options.total_iter and self._idle_steps >= LAST_IDLE_STEPS
+        if ends_idle or self._idle_steps > max(self.options.max_bad_steps, LAST_IDLE_STEPS):
+            raise self._diverged(
+                f"step {step}: the last {self._idle_steps} steps have learnt nothing: their gradients overflowed or "
+                f"vanished in train.precision: float16, at a loss scale of {scale:g}."
+            )
 
     def check_weights(self, step: int) -> bool:
         """Like ``judge``, for weights that are about to be saved: a state with NaN could not be continued."""
@@ -142,6 +167,8 @@ class FaultWatch:
     def _end(self, step: int, first: int, fault: str) -> bool:
         if self.options.on_divergence.action == "roll_back":
             return self._roll_back(step, first, fault)
+        if first == 1 and self._in_float16:  # no weight has changed, so the rate is not the cause
+            raise self._diverged(f"step {step}: {fault}.")
         raise self._diverged(
             f"step {step}: {fault}. Continue from an earlier state (path.resume_state) with a lower "
             "train.optim_g.lr (--force), or set train.on_divergence: {action: roll_back} to do so automatically."
@@ -149,6 +176,9 @@ class FaultWatch:
 
     def _diverged(self, text: str) -> RuntimeError:
         """Return the error that ends the run, and mark its folder: tables tell this end from an interruption."""
+        if self._in_float16:
+            safe = "bfloat16" if half_precision(self.model.device) == "bfloat16" else "float32"
+            text += f" Some networks overflow in float16: try train.precision: {safe}."
         if dist.is_main():
             with contextlib.suppress(OSError), atomic_write(self.folder.root / DIVERGED, "w") as file:
                 file.write(f"{text}\n")
@@ -164,7 +194,9 @@ class FaultWatch:
     def _report(self, step: int, bad: list[Any], batches: list[Batch], *, stops: bool) -> str:
         """Warn about bad steps, examine the last one, and write a report if it adds something. Return its summary."""
         steps = [number for number, _, _ in bad]
-        log.warning("%s had %s: the update was skipped", _steps(steps), self._fault())
+        scale = self.model.gradients.scale
+        precision = "" if scale is None else f" (train.precision: float16, loss scale {float(scale):g})"
+        log.warning("%s had %s: the update was skipped%s", _steps(steps), self._fault(), precision)
         broken = not self._drops or any(not math.isfinite(float(terms["grad_norm"])) for _, _, terms in bad)
         is_news = False
         if dist.is_main() and broken and not self._bad_before:
@@ -181,7 +213,6 @@ class FaultWatch:
             found = {"first_bad": None, "error": str(error)}
         values = [{"step": n, "keys": keys, "terms": _plain_numbers(terms)} for n, keys, terms in bad]
         ranks = dist.gather_json({"rank": dist.rank(), **found, "steps": values})
-        scale = self.model.gradients.scale
         if not stops and scale is not None and float(scale) > 1 and _only_backward(ranks):
             return ""  # float16 finds its loss scale this way
         path = self.folder.root / BAD_STEPS / bad_step_name(last)

@@ -16,6 +16,7 @@ from vsr.media.encoding.encoders import CODECS, Encoding, check_available, choos
 from vsr.media.encoding.tracks import Transfer, plan_tracks
 from vsr.media.hdr import LIGHT_OPTIONS
 from vsr.media.source import VideoSource
+from vsr.utils.files import same_file
 
 # Code points of ITU-T H.273
 _LIMITED, _FULL = 1, 2  # range
@@ -110,7 +111,7 @@ def draft_plan(
     Raises:
         ValueError: The options conflict with each other or with the source.
     """
-    if target.exists() and source.path.exists() and target.samefile(source.path):
+    if target.exists() and source.path.exists() and same_file(target, source.path):
         raise ValueError(f"{target}: expected another file than the input. Choose another name.")
     container = container_of(target)
     encoding = choose_encoding(

@@ -95,6 +95,7 @@ class Adversary:
     def start_step(self) -> None:
         self.network.train()
         self.optimizer.zero_grad()
+        self.gradients.start_step()
 
     @contextlib.contextmanager
     def frozen(self) -> Iterator[None]:

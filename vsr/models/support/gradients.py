@@ -9,10 +9,12 @@ import torch
 from torch import Tensor, nn
 
 from vsr.config import ClipGradOptions
+from vsr.processes import dist
 
 log = logging.getLogger(__name__)
 
-_GROWTH_INTERVAL = 2000  # consecutive finite steps after which the loss scale doubles; it halves after a bad step
+FIRST_SCALE = 2.0**16
+_GROWTH_INTERVAL = 2000  # consecutive finite steps after which the loss scale doubles; an overflow halves it
 
 
 def autocast(device: torch.device, dtype: torch.dtype) -> contextlib.AbstractContextManager[object]:
@@ -25,7 +27,8 @@ class Gradients:
 
     In float16, gradients below 6e-8 vanish. So the loss is multiplied by a large factor, and the gradient divided by
     it; the factor is adjusted to the range of the gradients (Micikevicius et al., Mixed precision training, ICLR 2018).
-    A step that overflows is skipped like any other with a non-finite gradient.
+    A step that overflows is skipped like any other with a non-finite gradient. If its loss has overflowed already,
+    the factor is not the cause, and stays: a few such samples would otherwise lower it until all gradients vanish.
 
     Args:
         precision: float32, bfloat16 or float16.
@@ -45,17 +48,25 @@ class Gradients:
             if bound is not None and not bound > 0:
                 raise ValueError(f"train.clip_grad.{name}: expected a number above 0, got {bound}. Raise it.")
         self.scale: Tensor | None = None
+        self._losses: list[Tensor] = []  # of this step, in float16
         if self.dtype == torch.float16:
-            self.scale = torch.full((), 2.0**16, device=device)
+            self.scale = torch.full((), FIRST_SCALE, device=device)
             self._finite_steps = torch.zeros((), dtype=torch.int32, device=device)
 
     def autocast(self) -> contextlib.AbstractContextManager[object]:
         """Return the context of the forward pass."""
         return autocast(self.device, self.dtype)
 
+    def start_step(self) -> None:
+        """Forget the losses of a pass that no update has followed."""
+        self._losses.clear()
+
     def scaled(self, loss: Tensor) -> Tensor:
         """Return the scaled loss, on which to call ``backward``."""
-        return loss if self.scale is None else loss * self.scale
+        if self.scale is None:
+            return loss
+        self._losses.append(loss.detach().sum())
+        return loss * self.scale
 
     def finish(self, gradients: list[Tensor]) -> Tensor:
         """Undo the loss scale and clip, in place; return the norm before clipping, not finite if any value is not.
@@ -69,8 +80,7 @@ class Gradients:
             torch._foreach_div_(gradients, self.scale)
         norm = torch.linalg.vector_norm(torch.stack(torch._foreach_norm(gradients)))
         if self.scale is not None:
-            overflow = (~torch.isfinite(norm)).float()
-            torch._amp_update_scale_(self.scale, self._finite_steps, overflow, 2.0, 0.5, _GROWTH_INTERVAL)
+            self._adjust(self.scale, norm)
         if self.clip is not None and self.clip.norm is not None:
             # Same formula as torch.nn.utils.clip_grad_norm_, with which published recipes were trained.
             torch._foreach_mul_(gradients, (self.clip.norm / (norm + 1e-6)).clamp(max=1))
@@ -78,6 +88,13 @@ class Gradients:
             torch._foreach_clamp_min_(gradients, -self.clip.value)
             torch._foreach_clamp_max_(gradients, self.clip.value)
         return norm
+
+    def _adjust(self, scale: Tensor, norm: Tensor) -> None:
+        """Lower the loss scale if only the backward pass has overflowed, and raise it after many finite steps."""
+        loss = dist.mean(sum(self._losses, torch.zeros_like(scale)))  # not finite if that of any process is not
+        self._losses.clear()
+        overflow = torch.isfinite(loss) & ~torch.isfinite(norm)
+        torch._amp_update_scale_(scale, self._finite_steps, overflow.float(), 2.0, 0.5, _GROWTH_INTERVAL)
 
     def state_dict(self) -> dict[str, Tensor]:
         return {} if self.scale is None else {"scale": self.scale, "finite_steps": self._finite_steps}

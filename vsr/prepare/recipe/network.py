@@ -3,14 +3,16 @@
 from typing import Any, NamedTuple
 
 import torch
-from torch import nn
+from torch import Tensor, nn
 
 from vsr.inference.complexity import allocated_by
 from vsr.inference.descriptor import has_default
 from vsr.inference.inputs import frames_first
 from vsr.interfaces import NetworkSpec, RecurrentNetwork, outputs_of, spec_of, with_defaults
+from vsr.models.support.gradients import autocast
 from vsr.ops import accelerated
 from vsr.utils.memory import free_memory
+from vsr.utils.seeds import keeping_random_state
 from vsr.weights.find import find_weights
 from vsr.weights.load import build_network, find_option
 from vsr.weights.published import TABLE, BuiltIn
@@ -18,6 +20,10 @@ from vsr.weights.published import TABLE, BuiltIn
 USED = 0.6  # share of the free memory to plan for; the rest is for losses, workspaces and fragmentation
 COPIES = 4  # of the parameters: gradients, two moments of Adam, and the moving average
 TRIED_FRAMES = 3  # of a clip
+LOSS_SCALES = (2.0**16, 2.0**12, 2.0**8, 2.0**4, 1.0)  # that the trial of float16 tries
+# Largest relative errors of float16 in that trial. Gradients differ more: rounding moves values across a ReLU's bend.
+OUTPUT_ERROR = 0.02
+GRADIENT_ERROR = 0.25
 RELAY_PASSES = 1.5  # for each frame of a RelayLKVSR, in the mean of two periods; the tried frames have only one
 SHORT_CLIP = 5  # frames of a sample; on a CPU these teach the most in a minute
 # Frames of the samples of a network that feeds its features back. With 5, its errors grew from frame to frame, until
@@ -191,12 +197,60 @@ def _usual_sizes(spec: NetworkSpec, *, on_cpu: bool) -> Sizes:
     return Sizes(sizes.batch // 4, sizes.frames, sizes.crop // 2) if on_cpu else sizes
 
 
-def _bytes_per_pixel(network: nn.Module, device: torch.device) -> float:
-    """Measure the memory of training on a small sample: per LQ pixel, and for a clip network per frame."""
+def agrees_in_float16(network: nn.Module, device: torch.device) -> bool:
+    """Return whether a step in float16 gives the output and the gradient of one in float32, up to rounding.
+
+    Some networks overflow in float16, and the convolutions of some GPUs give NaN.
+    """
+    sample = _small_sample(network, device)
+    expected = _trial_step(network, sample, torch.float32, loss_scale=1)
+    for loss_scale in LOSS_SCALES:  # a training also lowers it until the gradient is finite
+        try:
+            got = _trial_step(network, sample, torch.float16, loss_scale)
+        except RuntimeError:  # an operator lacks float16
+            return False
+        if got.gradient.isfinite().all():
+            is_same_output = _is_near(got.output, expected.output, OUTPUT_ERROR)
+            return is_same_output and _is_near(got.gradient, expected.gradient, GRADIENT_ERROR)
+    return False
+
+
+class _Step(NamedTuple):
+    """The output of a network, and the gradients of all its parameters in one vector."""
+
+    output: Tensor
+    gradient: Tensor
+
+
+def _trial_step(network: nn.Module, sample: Tensor, dtype: torch.dtype, loss_scale: float) -> _Step:
+    network.to(sample.device).train().zero_grad()
+    forward = frames_first(accelerated(network))  # as training runs it
+    with keeping_random_state(), autocast(sample.device, dtype):
+        torch.manual_seed(0)  # for dropout
+        output = outputs_of(forward(sample))["restored"].float()
+    (loss_scale * output.square().mean()).backward()
+    gradients = [parameter.grad.flatten() for parameter in network.parameters() if parameter.grad is not None]
+    return _Step(output.detach(), torch.cat(gradients) / loss_scale)
+
+
+def _is_near(got: Tensor, expected: Tensor, error: float) -> bool:
+    return bool((got - expected).norm() <= error * expected.norm())
+
+
+def _small_sample(network: nn.Module, device: torch.device) -> Tensor:
+    """Return a batch of one sample of noise, the same at each call."""
     spec = spec_of(network)
     side = spec.valid_side(64 if spec.scale in (None, 1) else 32)
     frames = {"image": (), "window": (spec.num_frame or 1,), "clip": (TRIED_FRAMES,)}[spec.temporal]
-    sample = torch.rand(1, *frames, spec.input_channels, side, side, device=device)
+    generator = torch.Generator().manual_seed(0)
+    return torch.rand(1, *frames, spec.input_channels, side, side, generator=generator).to(device)
+
+
+def _bytes_per_pixel(network: nn.Module, device: torch.device) -> float:
+    """Measure the memory of training on a small sample: per LQ pixel, and for a clip network per frame."""
+    spec = spec_of(network)
+    sample = _small_sample(network, device)
+    side = sample.shape[-1]
     network.to(device).train()
     forward = frames_first(accelerated(network))  # as training runs it
 

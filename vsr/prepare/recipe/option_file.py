@@ -28,6 +28,7 @@ from vsr.prepare.recipe.network import (
     BUILT_IN,
     Chosen,
     Sizes,
+    agrees_in_float16,
     choose_network,
     fitting_sizes,
     frames_for_stability,
@@ -58,6 +59,7 @@ from vsr.utils.text import amount
 LARGE = 800  # side in pixels from which GT is halved, if LQ is made from it
 KEPT_SHARE = 0.75  # of the frames: at least these lie in clips that are long enough for a sample
 KEPT_IN_MEMORY = 0.2  # share of the free memory for pictures; up to two workers may copy them
+CROPS_A_SIDE = 1.5  # from this size of photos, in crops, reading only the tiles of a crop pays
 MUON_ON_CPU = 10_000_000  # most parameters: for NAFNet's 29 million, its update takes seconds in each step
 _FMANET_WEIGHTS = {"output": 1.0, "lr_warp": 0.1, "R_TA": 0.1, "recon": 0.1, "hr_warp": 0.01, "D_TA": 0.01}
 _FMANET_LOSSES = {name: {"type": "L1Loss", "loss_weight": weight} for name, weight in _FMANET_WEIGHTS.items()}
@@ -160,6 +162,11 @@ def write_recipe(
     if size := split.decoded_bytes():
         notes.append(f"training first decodes about {size_text(int(size))} of frames into {frames_cache()}")
     notes += _advice(found[0], chosen, task, frames)
+    notes += _advice_for_many_photos(split.train, scale, side)
+    in_float16 = device.type == "cuda" and half_precision(device) == "float16"
+    if in_float16 and not agrees_in_float16(chosen.network, device):
+        in_float16 = False
+        notes.append("trains in float32, which is slower: on this GPU, a step in float16 gave other values")
 
     if steps is None:
         steps = _usual_steps(device, fine_tuning=weights is not None)
@@ -167,7 +174,7 @@ def write_recipe(
         f"# Written by vsr recipes new: {task}, sized for {device_name(device)}. `vsr options KEY` explains each key.",
         *_top(_run_name(file), chosen, types, scale),
         *_datasets(split, types, sizes, task, device),
-        *_training(chosen, steps, device),
+        *_training(chosen, steps, device, in_float16=in_float16),
     ]
     top = fixed_folder(os.path.expanduser(data))
     sheet = sheet_file(file, top)
@@ -219,6 +226,24 @@ def _advice(whole: Material, chosen: Chosen, task: str, frames: int) -> Iterator
         yield (
             f"warning: the clips allow samples of only {amount(frames, 'frame')}, on which {chosen.option['type']} may "
             f"become unstable in long videos. It needs several clips of {needed} frames, or one of {3 * needed}"
+        )
+
+
+def _advice_for_many_photos(train: Material, scale: int, side: int) -> Iterator[str]:
+    """Yield how to speed up photos that do not fit into memory, of which each crop of this side decodes a whole one."""
+    if train.kind != "photos" or _fits_into_memory(train, scale) or _usual_side(train) < CROPS_A_SIDE * side:
+        return
+    roots = [
+        root
+        for key in ("dataroot_gt", "dataroot_lq")
+        if train.arguments[key]
+        for root in list_roots(train.arguments[key])
+    ]
+    if not any(root.endswith(".lmdb") for root in roots):
+        yield (
+            "the photos do not fit into RAM, so a GPU would wait while they are decoded. "
+            f"`vsr data lmdb {shlex.join(roots)} --encoding tiles` makes them quick to read. Then add .lmdb to the "
+            "dataroots in datasets.train, and set io_backend: {type: lmdb} there"
         )
 
 
@@ -471,7 +496,7 @@ def _optimisation(chosen: Chosen, steps: int, device: torch.device) -> Iterator[
     yield f"  warmup_iter: {warmup or -1}"
 
 
-def _training(chosen: Chosen, steps: int, device: torch.device) -> Iterator[str]:
+def _training(chosen: Chosen, steps: int, device: torch.device, *, in_float16: bool) -> Iterator[str]:
     every = max(1, min(steps, 5), min(5000, steps // 10))
     losses = _FMANET_LOSSES if chosen.option["type"] == "FMANet" else {"pixel": {"type": "CharbonnierLoss"}}
     ema_decay = min(0.999, max(0.0, round(1 - 4 / every, 3)))  # the average forgets its start between two validations
@@ -480,7 +505,7 @@ train:
   total_iter: &steps {steps}
   losses: {_flow(losses)} # results are faithful and smooth; GAN losses add texture
   ema_decay: {ema_decay} # of the moving average of the weights, which is used"""
-    if device.type == "cuda" and half_precision(device) == "float16":
+    if in_float16:
         yield "  precision: float16 # this GPU has no TF32, so float32 would take several times as long"
     yield from _optimisation(chosen, steps, device)
     if any("spynet" in name for name, _ in chosen.network.named_parameters()):
