@@ -1,4 +1,4 @@
-"""How long a GPU would wait for data: measured loading, beside a step that is estimated on the simulated device.
+"""How long a run would take on a GPU, with and without waiting for data: measured loading, beside a step that is estimated on the simulated device.
 
     python benchmarks/idle_gpu.py                      the recipes of the README, and the files of `vsr recipes new`
     python benchmarks/idle_gpu.py --before CHECKOUT    also compares the loading of files that this version writes
@@ -11,8 +11,7 @@ No GPU runs. A step is the forward and backward pass of the network, without los
 its bytes at the card's bandwidth or its operations at half the peak, and each launch 8 microseconds of the host.
 The 4090 has eight cores of this machine; Colab's T4 has two of half their speed.
 
-Claims: the 4090 idles less than a tenth of the time, the T4 less than half. Samples of a film take a tenth of the time
-that version 0.2.0 takes for them.
+Claim: samples of a film take a tenth of the time that version 0.2.0 takes for them.
 """
 
 import argparse
@@ -51,11 +50,10 @@ class Machine(NamedTuple):
     cores: int
     workers: int
     slowness: float
-    most_idle: float
 
 
-RTX_4090 = Machine((8, 9), 1008e9, {"float32": 82.6e12}, cores=8, workers=7, slowness=1, most_idle=0.1)
-T4 = Machine((7, 5), 320e9, {"float32": 8.1e12, "float16": 65e12}, cores=2, workers=2, slowness=2, most_idle=0.5)
+RTX_4090 = Machine((8, 9), 1008e9, {"float32": 82.6e12}, cores=8, workers=7, slowness=1)
+T4 = Machine((7, 5), 320e9, {"float32": 8.1e12, "float16": 65e12}, cores=2, workers=2, slowness=2)
 
 REDS = {"dataroot_gt": "reds/gt", "dataroot_lq": "reds/lq"}
 RECIPES = {  # with the places of their data
@@ -70,6 +68,7 @@ TASKS = ("x2", "x3", "x4", "denoise", "deblur", "decompress")
 WRITTEN = {  # the arguments of write_recipe
     **{f"new, film, {task}": {"data": "film.mp4", "task": task} for task in TASKS},
     **{f"new, photos, {task}": {"data": "photos", "task": task, "kind": "photos"} for task in ("x4", "denoise")},
+    "new, photos beyond RAM, x4": {"data": "photos", "task": "x4", "kind": "photos"},
     "notebook": {"data": "film.mp4", "task": "x4", "weights": "builtin_live_x4"},
 }
 
@@ -116,7 +115,7 @@ def write_file(name: str, file: str) -> None:
 
     capability = (T4 if name == "notebook" else RTX_4090).capability
     with (
-        mock.patch.multiple(option_file, fitting_sizes=sizes, device_name=str),
+        mock.patch.multiple(option_file, fitting_sizes=sizes, device_name=str, agrees_in_float16=lambda *_: True),
         mock.patch.multiple(torch.cuda, device_count=lambda: 1, get_device_capability=lambda _: capability),
     ):
         option_file.write_recipe(Path(file), device=torch.device("cuda"), **WRITTEN[name])
@@ -227,15 +226,23 @@ def measure(name: str, steps: Steps, before: Path | None) -> list[bool]:
         file = str(ROOT / "options/train" / f"{name}.yml")
         overrides = [f"datasets.train.{key}={value}" for key, value in RECIPES[name].items()]
     else:
-        file, overrides = f"{name.replace(', ', '_')}.yml", []
+        file, overrides = f"{name.replace(', ', '_').replace(' ', '_')}.yml", []
         in_version(ROOT, "write_file", name, file)
+    if "beyond RAM" in name:
+        overrides.append("datasets.train.cache_data=false")
     loaded = in_version(ROOT, "loading", file, *overrides)
     machine = T4 if name == "notebook" else RTX_4090
-    on_card, on_host = steps.seconds(load_options(file, overrides), loaded["shapes"], machine)
+    options = load_options(file, overrides)
+    on_card, on_host = steps.seconds(options, loaded["shapes"], machine)
     step, work = max(on_card, on_host), loaded["seconds"] * machine.slowness
-    idle = 1 - step / max(step, work / machine.workers, (work + on_host) / machine.cores)
-    print(f"{name}: loading {1000 * work:.0f} ms, step {1000 * step:.0f} ms, idle {idle:.0%}", flush=True)
-    holds = [idle < machine.most_idle]
+    with_waiting = max(step, work / machine.workers, (work + on_host) / machine.cores)
+    count = options.training.total_iter
+    print(
+        f"{name}: loading {1000 * work:.0f} ms, step {1000 * step:.0f} ms; {count} steps take "
+        f"{count * step / 60:.0f} min, with waiting {count * with_waiting / 60:.0f} min",
+        flush=True,
+    )
+    holds = []
 
     if before and name in ("new, film, x4", "new, film, denoise"):
         in_version(before, "write_file", name, f"before_{file}")

@@ -68,7 +68,7 @@ def replacing(path: Path, *, size: int = 0, durable: bool = True, temporary: Pat
 
 
 @contextlib.contextmanager
-def atomic_write(path: Path, mode: str = "wb", *, size: int = 0) -> Iterator[IO[Any]]:
+def atomic_write(path: Path, mode: str = "wb", *, size: int = 0, durable: bool = True) -> Iterator[IO[Any]]:
     """Open a file that replaces ``path`` as in ``replacing``. Several processes may do so at once.
 
     Args:
@@ -80,7 +80,7 @@ def atomic_write(path: Path, mode: str = "wb", *, size: int = 0) -> Iterator[IO[
     if sys.platform == "win32":
         flags |= os.O_BINARY
     with (
-        replacing(path, size=size, temporary=path.with_name(name)) as temporary,
+        replacing(path, size=size, durable=durable, temporary=path.with_name(name)) as temporary,
         os.fdopen(os.open(temporary, flags, 0o666), mode, **text) as file,
     ):
         yield file

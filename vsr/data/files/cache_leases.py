@@ -155,7 +155,7 @@ def _lock_of(folder: Path) -> FileLock:
 
 def write_record(folder: Path, **facts: object) -> None:
     """Add facts to the record of a folder of frames."""
-    with atomic_write(folder / RECORD, "w") as file:
+    with atomic_write(folder / RECORD, "w", durable=False) as file:  # lost facts are found again
         json.dump(read_record(folder) | facts, file)
 
 

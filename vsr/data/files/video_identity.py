@@ -27,20 +27,28 @@ def identity(path: Path, memory: Path) -> str:
         found = content_hash(path)
         with contextlib.suppress(OSError):  # the cache may be read-only
             memory.mkdir(parents=True, exist_ok=True)
-            with atomic_write(known, "w") as file:
+            with atomic_write(known, "w", durable=False) as file:
                 file.write(found)
     return found
 
 
 def first_name(file: Path, proposal: str) -> str:
     """Return the name that the first process proposed for a file."""
-    with contextlib.suppress(OSError):
-        return file.read_text(encoding="utf-8")
+    if name := _stored_name(file):
+        return name
     with contextlib.suppress(OSError):  # the cache may be read-only
         file.parent.mkdir(parents=True, exist_ok=True)
         with FileLock(file.parent / ".lock"):
-            if not file.exists():
-                with atomic_write(file, "w") as out:
-                    out.write(proposal)
-            return file.read_text(encoding="utf-8")
+            if name := _stored_name(file):
+                return name
+            with atomic_write(file, "w", durable=False) as out:
+                out.write(proposal)
     return proposal
+
+
+def _stored_name(file: Path) -> str:
+    """Return the name in a file; '' if it is missing, or a power failure has emptied it."""
+    try:
+        return file.read_text(encoding="utf-8").strip("\0")
+    except OSError:
+        return ""
