@@ -1,4 +1,4 @@
-"""How long a run would take on a GPU, with and without waiting for data: measured loading, beside a step that is estimated on the simulated device.
+"""The minutes of a run on a GPU, with and without waiting for data: measured loading beside an estimated step.
 
     python benchmarks/idle_gpu.py                      the recipes of the README, and the files of `vsr recipes new`
     python benchmarks/idle_gpu.py --before CHECKOUT    also compares the loading of files that this version writes

@@ -142,8 +142,8 @@ class PredictionOptions:
 class DistOptions:
     """Distributed training."""
 
-    # Seconds that a process waits for the other processes. After this time all processes stop. A process that makes no
-    # progress for three times as long exits with an error.
+    # Seconds that a process waits for other processes that make no progress. After this time all processes stop. A
+    # process that hangs for three times as long exits with an error. Time in which the job is suspended does not count.
     timeout: float = option(600.0, "speed", above=0)
 
 
