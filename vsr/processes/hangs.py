@@ -33,7 +33,10 @@ PRINT_STACKS_AFTER = 0.8  # before the other processes give up, and the launcher
 GIVE_UP_AFTER = 1  # the wait for another process
 EXIT_AFTER = 3
 
-BUSY = 0.05  # share of a core from which processes count as working; idle workers and loggers take less
+# Shares of a core from which processor time counts as work.
+BUSY_CHILDREN = 0.05  # idle workers and loggers take less
+BUSY_SELF = 0.2  # the threads of gloo, of the heartbeat and of the watch take less
+
 LOOKS_PER_TIMEOUT = 20
 LONGEST_PAUSE = 1.0  # seconds between two looks
 REPORT_TIME = 5.0  # seconds for the last message: stderr may be a file on the disk that blocks
@@ -138,8 +141,8 @@ class _Watch:
         self._seen: set[int] = set()  # see ``state_of``; since the last call of ``note_progress``
         self._since_note = 0.0
         self._since_progress = 0.0
-        self._own_load = _Load(time.process_time)
-        self._load_of_children = _Load(_time_of_children)
+        self._own_load = _Load(time.process_time, BUSY_SELF)
+        self._load_of_children = _Load(_time_of_children, BUSY_CHILDREN)
         self._closed = threading.Event()
         self._thread = threading.Thread(target=self._run, name="hang watch", daemon=True)
         self._thread.start()
@@ -208,11 +211,12 @@ class _Load:
     """Measures whether a processor time grows, over spans of READ_STACK_AFTER.
 
     Attributes:
-        is_busy: It has grown by the share BUSY in the last span.
+        is_busy: It has grown by the share ``busy`` of the last span.
     """
 
-    def __init__(self, seconds_used: Callable[[], float]) -> None:
+    def __init__(self, seconds_used: Callable[[], float], busy: float) -> None:
         self._seconds_used = seconds_used
+        self._busy = busy
         self.reset()
 
     def reset(self) -> None:
@@ -228,7 +232,7 @@ class _Load:
         self._span += _pause()
         if self._span >= READ_STACK_AFTER * _timeout:
             used = self._seconds_used()
-            self.is_busy = used - self._at_start >= BUSY * self._span
+            self.is_busy = used - self._at_start >= self._busy * self._span
             self._at_start = used
             self._span = 0.0
 

@@ -151,7 +151,8 @@ class FaultWatch:
         for norm in torch.stack([terms["grad_norm"] for terms in trained]).tolist() if trained else ():
             has_vanished = scale < FIRST_SCALE and norm * scale < torch.finfo(torch.float16).smallest_normal
             self._idle_steps = self._idle_steps + 1 if has_vanished or not math.isfinite(norm) else 0
-        ends_idle = step == self.options.total_iter and self._idle_steps >= LAST_IDLE_STEPS
+        always_overflowed = self._idle_steps == step and scale == FIRST_SCALE  # in the forward pass
+        ends_idle = step == self.options.total_iter and (always_overflowed or self._idle_steps >= LAST_IDLE_STEPS)
         if ends_idle or self._idle_steps > max(self.options.max_bad_steps, LAST_IDLE_STEPS):
             raise self._diverged(
                 f"step {step}: the last {self._idle_steps} steps have learnt nothing: their gradients overflowed or "
@@ -177,7 +178,7 @@ class FaultWatch:
     def _diverged(self, text: str) -> RuntimeError:
         """Return the error that ends the run, and mark its folder: tables tell this end from an interruption."""
         if self._in_float16:
-            safe = "bfloat16" if half_precision(self.model.device) == "bfloat16" else "float32"
+            safe = "bfloat16 or float32" if half_precision(self.model.device) == "bfloat16" else "float32"
             text += f" Some networks overflow in float16: try train.precision: {safe}."
         if dist.is_main():
             with contextlib.suppress(OSError), atomic_write(self.folder.root / DIVERGED, "w") as file:
