@@ -114,6 +114,12 @@ def test_versions_are_refused_and_the_first_command_takes_the_better_one(gt, oth
     assert ("lq" in first) == (change is not mask)
 
 
+def test_each_version_that_may_be_gt_gets_its_commands():
+    write({"A/{clip}": dark, "B/{clip}": mask, "C/{clip}": same}, range(5), 1)
+    given = [(command["data"], command.get("lq")) for command in commands()]
+    assert given == [("data/C", "data/A"), ("data/C", None), ("data/A", "data/C"), ("data/A", None), ("data/*", None)]
+
+
 def test_the_user_may_pool_versions():
     write({"tele/{clip}/{frame}": same, "wide/{clip}/{frame}": blurred})
     _, options = new(**commands()[-1])

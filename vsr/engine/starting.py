@@ -11,6 +11,7 @@ from vsr.config.traits import keys_that_decide
 from vsr.data.files.listing import quick_start
 from vsr.data.files.scenes import clips_as_begun
 from vsr.data.inventory import inventories
+from vsr.data.loading.bad_samples import with_advice_on_bad_files
 from vsr.data.overlap import shared_frames
 from vsr.data.pairing.misnamed import warn_of_misnamed_truth
 from vsr.data.pairing.noisy_truth import warn_of_noisy_truth
@@ -55,7 +56,8 @@ class StartedRun:
 def start_run(options: Options, folder: RunFolder, launch: Launch) -> StartedRun:
     """Plan the run of an option file, build it, and load its newest state or its starting weights."""
     found = find_state(options, folder)
-    with quick_start(), clips_as_begun(clips_of_state(found)):  # a trial of the speed builds the data sets, too
+    # A trial of the speed in ``plan_run`` builds the data sets, too.
+    with quick_start(), clips_as_begun(clips_of_state(found)), with_advice_on_bad_files():
         plan = plan_run(options, folder.root, found, launch)
         folder.budget = plan.budget
         if found is not None:
@@ -64,7 +66,8 @@ def start_run(options: Options, folder: RunFolder, launch: Launch) -> StartedRun
         run = _build(plan, folder, launch)
     start_from(run.model, plan.stated, folder, found, force=launch.force, earlier_stage=launch.earlier_stage)
     check_model(run.model)
-    check_validation(run.model, run.val_sets, folder, is_finished=plan.start >= plan.last_step)
+    with with_advice_on_bad_files():
+        check_validation(run.model, run.val_sets, folder, is_finished=plan.start >= plan.last_step)
     _record_start(plan, folder)
     _describe(run, folder)
     return run

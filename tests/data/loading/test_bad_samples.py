@@ -12,7 +12,14 @@ from vsr.config import load_options
 from vsr.config.reader import OptionError
 from vsr.config.schema import Component, DatasetOptions
 from vsr.data.build import build_dataset
-from vsr.data.loading.bad_samples import REPLACEMENTS, SHOWN, BadSamples, ReplacingDataset, with_advice_on_bad_samples
+from vsr.data.loading.bad_samples import (
+    REPLACEMENTS,
+    SHOWN,
+    BadSamples,
+    ReplacingDataset,
+    with_advice_on_bad_files,
+    with_advice_on_bad_samples,
+)
 from vsr.data.loading.loader import build_train_loader
 from vsr.data.loading.sampler import TrainSampler
 from vsr.data.sample import naming
@@ -187,3 +194,5 @@ def test_the_error_of_a_sample_names_the_check_and_the_option() -> None:
         raise ValueError("a.png: cut off.")
     with pytest.raises(ValueError, match=r"^timeout$"), with_advice_on_bad_samples("stop"):
         raise ValueError("timeout")
+    with pytest.raises(ValueError, match=r"--full` finds all bad files, and exclude_clips"), with_advice_on_bad_files():
+        raise ValueError("datasets.val: a.png: expected a complete image, but the file ends too early.")

@@ -6,6 +6,7 @@ import logging
 import re
 from collections import Counter
 from collections.abc import Iterable, Iterator
+from contextlib import AbstractContextManager
 from pathlib import Path
 from typing import Any
 
@@ -13,27 +14,39 @@ import numpy as np
 
 from vsr.data.plain import Wrapper
 from vsr.data.sample import Item, index_and_draw
+from vsr.media.images import IMAGE_SUFFIXES
 
 log = logging.getLogger(__name__)
 
 REPLACEMENTS = 10  # attempts per sample; if all fail, more than a few files are damaged
 SHOWN = 20  # errors that are logged individually
 _OF_A_SAMPLE = re.compile(r"(^|: )sample ", re.MULTILINE)  # as ``naming`` begins an error
+_OF_A_FILE = re.compile(rf"({'|'.join(map(re.escape, IMAGE_SUFFIXES))}): expected an? (\w+ )?image", re.IGNORECASE)
+_CHECK = "`vsr data check -opt FILE --full` finds all bad files"
+
+
+def with_advice_on_bad_samples(on_bad_sample: str) -> AbstractContextManager[None]:
+    """Add to the error of a training sample how to find the other bad files, and how to train in spite of them."""
+    if on_bad_sample == "skip":
+        return contextlib.nullcontext()
+    return _with_advice(_OF_A_SAMPLE, "datasets.train.on_bad_sample: skip draws other samples in their place")
+
+
+def with_advice_on_bad_files() -> AbstractContextManager[None]:
+    """Do the same for the files that the start of a run reads, to which on_bad_sample does not apply."""
+    return _with_advice(_OF_A_FILE, "exclude_clips or a list in meta_info_file leaves them out")
 
 
 @contextlib.contextmanager
-def with_advice_on_bad_samples(on_bad_sample: str) -> Iterator[None]:
-    """Add to the error of a training sample how to find the other bad files, and how to train in spite of them."""
+def _with_advice(fault: re.Pattern[str], way_around: str) -> Iterator[None]:
     try:
         yield
     except (ValueError, OSError) as error:
-        if on_bad_sample == "skip" or not _OF_A_SAMPLE.search(str(error)):
+        text = str(error).rstrip().rstrip(".")
+        if _CHECK in text or not fault.search(text):
             raise
         kind = next(kind for kind in (FileNotFoundError, OSError, ValueError) if isinstance(error, kind))
-        raise kind(
-            f"{str(error).rstrip().rstrip('.')}. `vsr data check -opt FILE --full` finds all bad files, and "
-            "datasets.train.on_bad_sample: skip draws other samples in their place."
-        ) from error
+        raise kind(f"{text}. {_CHECK}, and {way_around}.") from error
 
 
 class ReplacingDataset(Wrapper):

@@ -4,6 +4,7 @@ Nothing here opens a picture. versions.py then compares a sample.
 """
 
 import fnmatch
+import functools
 import glob
 import itertools
 import re
@@ -44,7 +45,7 @@ class Branch:
     is_exact: bool = True
     _indices: dict[int, dict[Hashable, Picture | None]] = field(default_factory=dict)
 
-    @property
+    @functools.cached_property
     def folders(self) -> Counter[Picture]:
         """The number of pictures in each folder."""
         return Counter(picture[:-1] for picture in self.pictures)
@@ -67,11 +68,10 @@ class Branch:
 
 @dataclass(frozen=True)
 class Siblings:
-    """Two branches to compare, and the number of all branches beside each other."""
+    """The pairs to compare among ``count`` branches that lie beside each other."""
 
-    one: Branch
-    other: Branch
-    among: int
+    pairs: Sequence[tuple[Branch, Branch]]
+    count: int
 
 
 def _numbers(*names: str) -> tuple[int, ...]:
@@ -105,15 +105,14 @@ def corresponding(one: Branch, other: Branch) -> list[tuple[Picture, Picture]]:
 
 
 def siblings_in(top: Path, folders: Folders) -> Iterator[Siblings]:
-    """Yield a bounded number of branches that lie beside each other below ``top``, the outermost first."""
+    """Yield a bounded number of groups of branches that lie beside each other below ``top``, the outermost first."""
     yield from _of_folders(top, folders)
     sample = [(*below, name) for below in spread(list(folders), NAMED_FOLDERS) for name in folders[below]]
     files = [picture for picture in sample if picture[-1] not in MOMENTS]
     for form_of in (_without_numbers, _last_word, _first_word):
         branches = _of_forms(top, files, form_of)
-        for one, other in itertools.combinations(branches, 2):
-            if one.folders.keys() & other.folders.keys():
-                yield Siblings(one, other, len(branches))
+        pairs = itertools.combinations(branches, 2)
+        yield Siblings([(one, other) for one, other in pairs if one.folders.keys() & other.folders], len(branches))
 
 
 def _of_folders(top: Path, folders: Folders) -> Iterator[Siblings]:
@@ -131,7 +130,7 @@ def _of_folders(top: Path, folders: Folders) -> Iterator[Siblings]:
                 pictures = [(*below[depth + 1 :], file) for below in named[name] for file in folders[below]]
                 pattern = "" if name else f"*{Path(pictures[0][-1]).suffix}"
                 branches[name] = Branch(top.joinpath(*parent, name), pictures, pattern)
-            yield from (Siblings(branches[one], branches[other], len(named)) for one, other in pairs)
+            yield Siblings([(branches[one], branches[other]) for one, other in pairs], len(named))
 
 
 def _pairs_of(names: Sequence[str]) -> list[tuple[str, str]]:

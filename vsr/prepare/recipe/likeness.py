@@ -81,7 +81,7 @@ def look_at(picture: Frame, stored_bytes: int = 0) -> Look:
     fine, coarse = (float((middle - cv2.GaussianBlur(middle, (0, 0), sigma)).std()) for sigma in (1, 4))
     return Look(
         size=(height, width),
-        thumbnail=details / max(contrast, 1e-6),
+        thumbnail=(details / max(contrast, 1e-6)).astype(np.float32),
         kind=_kind(picture),
         colour=small.mean((0, 1)),
         middle=middle,

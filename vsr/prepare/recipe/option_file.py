@@ -150,7 +150,9 @@ def write_recipe(
             "from all over the videos. For more, set $VSR_CACHE_GB to twice their size"
         )
     split = divided(whole, given.get(VAL), side, frames, left_out)
-    if TEST in given:
+    if TEST in given and given[TEST].scale is not None and types.val == "PhotoClipTestDataset":
+        left_out.without_test(ValueError("a network for video cannot be tested on pairs of photos"))
+    elif TEST in given:
         least_side = side if types.val == "PhotoClipTestDataset" else file_scale
         least_frames = frames if types.val == "FMANetTestDataset" else 1
         split = replace(split, test=whole_test_set(given[TEST], least_side, least_frames, left_out))
@@ -257,7 +259,7 @@ def _encoded(texts: Mapping[Path, Sequence[str]]) -> dict[Path, bytes]:
     return {path: "".join(f"{line}\n" for line in lines).encode() for path, lines in texts.items()}
 
 
-def _write_all(contents: Mapping[Path, bytes], *, force: bool) -> None:
+def _write_all(contents: dict[Path, bytes], *, force: bool) -> None:
     """Write files; none gets its name before all are on the disk, so a full disk leaves the old ones together."""
     for path, content in contents.items():
         _check_free(path, content, force=force)

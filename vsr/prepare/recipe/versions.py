@@ -13,7 +13,7 @@ from vsr.data.files.roots import absolute, stem
 from vsr.data.fingerprint import spread
 from vsr.data.pairing.roles import GT, role_of
 from vsr.media.reader import estimated_frames, read_pictures
-from vsr.prepare.recipe.branches import MOMENTS, Branch, Picture, Siblings, corresponding, siblings_in
+from vsr.prepare.recipe.branches import MOMENTS, Branch, Picture, corresponding, siblings_in
 from vsr.prepare.recipe.kinds import Content
 from vsr.prepare.recipe.left_out import LeftOut
 from vsr.prepare.recipe.likeness import COLOUR, DEEP_GREY, DRAWINGS, GREY, MASKS, Look, likeness, look_at, usual_kind
@@ -26,6 +26,7 @@ FIRST_FRAMES = 60  # of a video, among which its MOMENTS lie
 FEW = 4  # branches beside each other; more are rather clips than versions
 RELATED, SAME_SCENE, SAME_CHANGES = 0.45, 0.7, 0.6  # correlations, see ``Likeness``
 MOST_WARNINGS = 2
+MOST_CANDIDATES = 3  # for GT, and for the LQ of each, that an error names
 
 
 @dataclass(frozen=True)
@@ -80,12 +81,16 @@ def check_pool(part: Part, gt: Content, storage: Storage, left_out: LeftOut) -> 
     pictures = _Pictures(storage)
     doubts = []
     for siblings in siblings_in(top, {path.relative_to(top).parts: names for path, names in content.items()}):
-        if pictures.decoded > MOST_PICTURES:
-            break
-        if finding := _judge(siblings, pictures, has_lq=bool(part.lq)):
-            if finding.is_certain and not part.has_given_lq:
-                raise _refusal(finding, part)
-            doubts.append(finding)
+        findings = []
+        for one, other in siblings.pairs:
+            if pictures.decoded > MOST_PICTURES:
+                break
+            if finding := _judge(one, other, pictures, is_few=siblings.count <= FEW, has_lq=bool(part.lq)):
+                findings.append(finding)
+        certain = [finding for finding in findings if finding.is_certain]
+        if certain and not part.has_given_lq:
+            raise _refusal(certain, part)
+        doubts += findings
     warnings = dict.fromkeys(_warning(doubt, part) for doubt in doubts)
     left_out.remarks += list(warnings)[:MOST_WARNINGS]
 
@@ -123,22 +128,17 @@ class _Pictures:
                 self._looks[video / moments[position]] = look_at(frame, os.path.getsize(video))
 
 
-def _judge(siblings: Siblings, pictures: _Pictures, *, has_lq: bool) -> _Finding | None:
+def _judge(first: Branch, second: Branch, pictures: _Pictures, *, is_few: bool, has_lq: bool) -> _Finding | None:
     """Return what speaks against pooling two branches, if anything does."""
-    branches = siblings.one, siblings.other
-    matches = corresponding(*branches)
+    matches = corresponding(first, second)
     # Without matching names, two pictures show the kind of each branch.
-    sample = matches or list(zip(*(spread(branch.pictures, 2) for branch in branches), strict=False))
-    pairs = []
-    for first, second in sample:
-        looks = pictures.look(siblings.one, first), pictures.look(siblings.other, second)
-        if looks[0] and looks[1]:
-            pairs.append((looks[0], looks[1]))
+    sample = matches or list(zip(spread(first.pictures, 2), spread(second.pictures, 2), strict=False))
+    looks = [(pictures.look(first, own), pictures.look(second, partner)) for own, partner in sample]
+    pairs = [(own, partner) for own, partner in looks if own and partner]
     if not pairs:
         return None
-    one = _Side(siblings.one, [look for look, _ in pairs])
-    other = _Side(siblings.other, [look for _, look in pairs])
-    is_few = siblings.among <= FEW
+    one = _Side(first, [look for look, _ in pairs])
+    other = _Side(second, [look for _, look in pairs])
     verdict = _of_matches(one, other, is_few=is_few, has_lq=has_lq) if matches else None
     reason, is_certain = verdict or (_other_material(one, other, has_lq=has_lq), False)
     return _Finding(reason, is_certain, (one, other)) if reason else None
@@ -215,26 +215,29 @@ def _warning(finding: _Finding, part: Part) -> str:
     return f"warning: {one} and {other} {finding.reason}. Both become GT. If only one is GT, let --data name that"
 
 
-def _refusal(finding: _Finding, part: Part) -> UnclearTruthError:
-    better, worse = sorted(finding.sides, key=lambda side: (side.rank, side.contrast), reverse=True)
-    readings = _readings(better, worse, part)
-    if better.rank == worse.rank:
-        readings += _readings(worse, better, part)
+def _refusal(findings: Sequence[_Finding], part: Part) -> UnclearTruthError:
+    by_branch = {side.branch: side for finding in findings for side in finding.sides}
+    sides = sorted(by_branch.values(), key=lambda side: (side.rank, side.contrast), reverse=True)
+    related = [{side.branch for side in finding.sides} for finding in findings]
+    readings = []
+    for gt in [side for side in sides if side.rank == sides[0].rank][:MOST_CANDIDATES]:
+        others = [side for side in sides if {gt.branch, side.branch} in related]
+        readings += _readings(gt, others[:MOST_CANDIDATES], part)
     if not part.lq:
-        readings.append(Reading("all is GT", _all_beside(better.branch, part)))
-    seen = []
-    for side in (better, worse):
-        height, width = side.looks[0].size
-        count = sum(picture[-1] not in MOMENTS[1:] for picture in side.branch.pictures)
-        facts = filter(None, (amount(count, "file"), f"{height}x{width}", side.kind))
-        seen.append(f"{_name(side.branch, part)}: {', '.join(facts)}")
-    return UnclearTruthError(
-        f"expected one version of each picture as GT, got two that {finding.reason}", seen, readings
-    )
+        readings.append(Reading("all is GT", _all_beside(sides[0].branch, part)))
+    problem = f"expected one version of each picture as GT, got some that {findings[0].reason}"
+    return UnclearTruthError(problem, [_described(side, part) for side in sides], readings)
 
 
-def _readings(gt: _Side, other: _Side, part: Part) -> list[Reading]:
-    """Return the ways to train with ``gt`` as GT."""
+def _described(side: _Side, part: Part) -> str:
+    height, width = side.looks[0].size
+    count = sum(picture[-1] not in MOMENTS[1:] for picture in side.branch.pictures)
+    facts = filter(None, (amount(count, "file"), f"{height}x{width}", side.kind))
+    return f"{_name(side.branch, part)}: {', '.join(facts)}"
+
+
+def _readings(gt: _Side, others: Sequence[_Side], part: Part) -> list[Reading]:
+    """Return the ways to train with ``gt`` as GT: with each of the others as LQ, and alone."""
     assert part.found_in is not None
     name = _name(gt.branch, part)
     path = _typed(gt.branch.path, part)
@@ -243,12 +246,12 @@ def _readings(gt: _Side, other: _Side, part: Part) -> list[Reading]:
             lq = lq_root / path.relative_to(gt_root)
             return [Reading(f"{name} is GT", part.found_in.as_posix(), lq.as_posix())]
     readings = []
-    if not _odd_kind(gt, other) and other.branch.is_exact and not part.lq:
-        lq_name = _name(other.branch, part)
-        scale = gt.width / other.width
-        unwrapped = gt.branch.wrapper != other.branch.wrapper  # else their clips have the same names as they are
-        roots = [_selecting(side.branch, part, unwrapped=unwrapped) for side in (gt, other)]
-        readings.append(Reading(f"{name} is GT, {lq_name} its LQ", roots[0], roots[1], scale))
+    for other in () if part.lq else others:
+        if other.branch.is_exact and not _odd_kind(gt, other):
+            unwrapped = gt.branch.wrapper != other.branch.wrapper  # else their clips have the same names as they are
+            data, lq_data = (_selecting(side.branch, part, unwrapped=unwrapped) for side in (gt, other))
+            meaning = f"{name} is GT, {_name(other.branch, part)} its LQ"
+            readings.append(Reading(meaning, data, lq_data, gt.width / other.width))
     if gt.branch.is_exact:
         readings.append(Reading(f"only {name} is GT", _selecting(gt.branch, part)))
     return readings
