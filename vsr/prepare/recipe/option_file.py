@@ -18,6 +18,7 @@ import yaml
 
 from vsr.config.dump import TextDumper
 from vsr.config.rules import plain_name
+from vsr.data.files.images import list_roots
 from vsr.data.files.shots import scanned_line
 from vsr.data.loading.worker_count import workers_in_shared_memory
 from vsr.data.pairing.noisy_truth import noise_warning
