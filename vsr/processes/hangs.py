@@ -23,7 +23,7 @@ import psutil
 
 from vsr.processes.launcher import is_one_of_several, report_to_launcher
 from vsr.processes.stacks import is_in_debugger, is_in_exchange, stacks_text, state_of
-from vsr.utils.progress import noted_progress
+from vsr.utils.progress import note_progress, noted_progress
 
 DEFAULT_TIMEOUT = 600.0  # of dist.timeout, in seconds
 
@@ -53,6 +53,7 @@ _has_watched_command = False
 def set_timeout(seconds: float) -> None:
     """Set dist.timeout of the run."""
     global _timeout, _is_timeout_checked
+    note_progress()  # the watch has not read the stack as early as a shorter timeout needs
     _timeout = seconds
     _is_timeout_checked = True
 
@@ -61,6 +62,7 @@ def expect_timeout(seconds: float) -> None:
     """Use the dist.timeout of an option file until ``set_timeout`` is called: a run also reads files of other runs."""
     global _timeout
     if not _is_timeout_checked:
+        note_progress()  # see ``set_timeout``
         _timeout = seconds
 
 

@@ -131,7 +131,8 @@ def decoding(folder: Path) -> Iterator[None]:
             held = lock.acquire(timeout=_POLL)
             break
         with contextlib.suppress(OSError):
-            before, changed = changed, growing.stat().st_mtime_ns
+            before = changed
+            changed = growing.stat().st_mtime_ns
             if changed != before:
                 note_work()
     with held:
