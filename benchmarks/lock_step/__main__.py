@@ -5,7 +5,7 @@ python -m benchmarks.lock_step -o lock_step --nafnet NAFNet --recipes nafssr_s  
 python -m benchmarks.lock_step -o lock_step --basicsr ... --nafnet ... --fmanet ... --store
 
 The three paths are checkouts of XPixelGroup/BasicSR, megvii-research/NAFNet and KAIST-VICLab/FMA-Net. They are copied,
-and stay as they are. Their code needs torchvision and einops. All of it takes about MINUTES minutes of one core.
+and stay as they are. Their code needs torchvision and einops. All of it takes about 15 minutes of one core.
 
 vsr trains a shipped recipe, and is recorded. The authors' script then trains their option file, on the same first
 weights, batches and draws of drop path. Both files are shrunk alike: narrow networks, small crops, and a schedule of
@@ -51,6 +51,8 @@ def main() -> int:
     checkouts = _checkouts(arguments, keys)
     commits = {PROGRAMS[program]: _commit_of(checkout) for program, checkout in checkouts.items()}
     output = arguments.output.resolve()
+    if output.is_file():
+        sys.exit(f"--output: expected a folder, got the file {arguments.output}. Name another one.")
     output.mkdir(parents=True, exist_ok=True)
     logging.disable(logging.WARNING)  # such short runs deserve each of vsr's warnings
     torch.set_num_threads(1)

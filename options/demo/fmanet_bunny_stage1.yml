@@ -68,7 +68,7 @@ train:
 val:
   val_freq: 150
   metrics: # of the blurred frame that Net^D makes, compared with LQ
-    psnr: {type: calculate_psnr, crop_border: 4}
+    psnr: {type: calculate_psnr, crop_border: 0}
 
 logger:
   print_freq: 20

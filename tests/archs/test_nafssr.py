@@ -188,7 +188,7 @@ class Doubled(nn.Module):
 
 def test_a_block_is_dropped_for_a_whole_batch_and_strengthened_otherwise() -> None:
     torch.manual_seed(0)
-    drop, x = StochasticDepth(Doubled(), drop_rate=0.25), torch.ones(8, 1, 2, 2)
+    drop, x = StochasticDepth(Doubled(), drop_rate=0.25, views=2), torch.ones(8, 1, 2, 2)
     out = torch.stack([drop(x) for _ in range(1000)])  # x, or x + x / 0.75
     values = out[:, 0, 0, 0, 0]
     assert torch.equal(out, values.view(-1, 1, 1, 1, 1).expand_as(out))  # as in NAFSSR_arch.py of NAFNet
@@ -197,6 +197,15 @@ def test_a_block_is_dropped_for_a_whole_batch_and_strengthened_otherwise() -> No
     assert torch.equal(values[~kept], torch.ones_like(values[~kept]))
     assert kept.float().mean().item() == pytest.approx(0.75, abs=0.05)  # 1000 draws: 3.6 deviations
     assert torch.equal(drop.eval()(x), 2 * x)
+
+
+def test_on_request_a_block_is_dropped_for_single_samples_with_both_their_views() -> None:
+    torch.manual_seed(0)
+    drop = NAFSSR(**SMALL, drop_path_rate=0.25, drop_path_per_sample=True).body[0]
+    drop.module = Doubled()
+    left, right = drop(torch.ones(2000, 1, 1, 1)).flatten().chunk(2)
+    assert torch.equal(left, right)
+    assert (left > 1).float().mean().item() == pytest.approx(0.75, abs=0.05)  # 1000 draws: 3.6 deviations
 
 
 def test_every_parameter_learns_even_when_its_block_is_dropped() -> None:

@@ -128,7 +128,7 @@ def test_a_drop_path_that_is_drawn_once_a_batch_depends_on_its_size(rate, tiny, 
     @functools.wraps(init)
     def with_drop_path(network, **arguments):
         init(network, **arguments)
-        network.drop = StochasticDepth(torch.nn.Identity(), drop_rate=rate)
+        network.drop = StochasticDepth(torch.nn.Identity(), drop_rate=rate, views=1)
 
     monkeypatch.setattr(WindowNet, "__init__", with_drop_path)
     memory.most = 2

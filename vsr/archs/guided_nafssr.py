@@ -66,7 +66,7 @@ class GuidedNAFSSR(NAFNetSR):
         max_disparity: How far the views are searched to either side, in input pixels. You may change it after training.
         train_size: Shape of the training input, [b, c, h, w]; only height and width count.
         width: Feature channels (c); a multiple of 4.
-        up_scale, num_blks, img_channel, drop_path_rate, extraction_block: See ``NAFNetSR``.
+        up_scale, num_blks, img_channel, drop_path_rate, drop_path_per_sample, extraction_block: See ``NAFNetSR``.
     """
 
     kind = "stereo"
@@ -82,6 +82,7 @@ class GuidedNAFSSR(NAFNetSR):
         num_blks: int = 16,
         img_channel: int = 3,
         drop_path_rate: float = 0.0,
+        drop_path_per_sample: bool = False,
         extraction_block: Annotated[str | Mapping[str, Any], "BLOCKS"] = "NAFBlock",
     ) -> None:
         super().__init__(
@@ -90,6 +91,7 @@ class GuidedNAFSSR(NAFNetSR):
             num_blks=num_blks,
             img_channel=img_channel,
             drop_path_rate=drop_path_rate,
+            drop_path_per_sample=drop_path_per_sample,
             dual=True,
             extraction_block=extraction_block,
         )

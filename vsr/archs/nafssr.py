@@ -102,19 +102,26 @@ class StochasticDepth(nn.Module):
     Args:
         module: The block.
         drop_rate: Probability of dropping it.
-        views: Not needed; earlier versions took n.
+        views: n.
+        per_sample: Draw for each sample instead, once for all its views.
     """
 
-    def __init__(self, module: nn.Module, *, drop_rate: float, views: int | None = None) -> None:
+    def __init__(self, module: nn.Module, *, drop_rate: float, views: int, per_sample: bool = False) -> None:
         super().__init__()
         self.module = module
         self.drop_rate = drop_rate
+        self.views = views
+        self.per_sample = per_sample
 
     def forward(self, x: Tensor) -> Tensor:
         out: Tensor = self.module(x)
         if not self.training or self.drop_rate == 0:
             return out
-        is_kept = torch.rand((), device=x.device) >= self.drop_rate
+        if self.per_sample:
+            drawn = torch.rand(len(x) // self.views, 1, 1, 1, device=x.device).repeat(self.views, 1, 1, 1)
+        else:
+            drawn = torch.rand((), device=x.device)
+        is_kept = drawn >= self.drop_rate
         factor = is_kept / (1 - self.drop_rate)
         return x + (out - x) * factor.to(x.dtype)
 
@@ -129,6 +136,7 @@ class NAFNetSR(Network):
         num_blks: Blocks.
         img_channel: Channels of a view.
         drop_path_rate: Stochastic depth: probability of skipping a block for a whole batch in training.
+        drop_path_per_sample: Skip a block for single samples instead, unlike the official code.
         drop_out_rate: Dropout probability of the blocks' branches.
         fusion_from, fusion_to: First and last block, from 0, after which the views exchange features; -1: none.
         dual: The input has two views, left and right, on its channels.
@@ -149,6 +157,7 @@ class NAFNetSR(Network):
         num_blks: int = 16,
         img_channel: int = 3,
         drop_path_rate: float = 0.0,
+        drop_path_per_sample: bool = False,
         drop_out_rate: float = 0.0,
         fusion_from: int = -1,
         fusion_to: int = -1,
@@ -182,6 +191,8 @@ class NAFNetSR(Network):
                         drop_out_rate=drop_out_rate,
                     ),
                     drop_rate=drop_path_rate,
+                    views=self.views,
+                    per_sample=drop_path_per_sample,
                 )
                 for fusion in fused
             )
@@ -216,7 +227,7 @@ class NAFSSR(NAFNetSR):
     Args:
         train_size: Shape of the training input, [b, c, h, w]; only height and width count.
         fast_imp: Use the official fast approximation of local pooling, see ``vsr.archs.local``.
-        up_scale, width, num_blks, img_channel, drop_path_rate, drop_out_rate: See ``NAFNetSR``.
+        up_scale, width, num_blks, img_channel, drop_path_rate, drop_path_per_sample, drop_out_rate: See ``NAFNetSR``.
         fusion_from, fusion_to: First and last block, from 0, after which the views exchange features.
         extraction_block, fusion_block: See ``NAFNetSR``.
     """
@@ -233,6 +244,7 @@ class NAFSSR(NAFNetSR):
         num_blks: int = 16,
         img_channel: int = 3,
         drop_path_rate: float = 0.0,
+        drop_path_per_sample: bool = False,
         drop_out_rate: float = 0.0,
         fusion_from: int = -1,
         fusion_to: int = 1000,
@@ -245,6 +257,7 @@ class NAFSSR(NAFNetSR):
             num_blks=num_blks,
             img_channel=img_channel,
             drop_path_rate=drop_path_rate,
+            drop_path_per_sample=drop_path_per_sample,
             drop_out_rate=drop_out_rate,
             fusion_from=fusion_from,
             fusion_to=fusion_to,

@@ -19,7 +19,7 @@ from vsr.config.schema import DatasetOptions, Options
 
 OF_THE_NETWORK = ("model_type", "scale", "color", "arrays", "basicsr", "network_g")
 OF_THE_PROTOCOL = ("totals", "crop_frames", "self_ensemble", "flip_seq", "center_frame_only")  # keys of val
-OF_TRAINING = ("_path", "_pretrained", "drop_path_rate")  # ends of a network's arguments, such as spynet_path
+OF_TRAINING = ("_path", "_pretrained", "drop_path_rate", "drop_path_per_sample")  # ends of a network's arguments
 PATHS = ("dataroot_", "meta_info_file")  # starts of a data set's arguments
 
 

@@ -266,7 +266,8 @@ def _parts_that_see_the_batch(model: RestorationModel) -> list[str]:
         for name, network in model.trained_networks().items()
         if any(isinstance(module, _BatchNorm) for module in network.modules())
     ]
-    if any(isinstance(module, StochasticDepth) and module.drop_rate for module in model.network_g.modules()):
+    drop_paths = [module for module in model.network_g.modules() if isinstance(module, StochasticDepth)]
+    if any(each.drop_rate and not each.per_sample for each in drop_paths):
         parts.append("the drop path of network_g, which is drawn once a batch")
     parts += [type(augment).__name__ for augment in model.batch_augments if augment.mixes]
     if model.options.training.relativistic:

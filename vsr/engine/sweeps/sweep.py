@@ -11,8 +11,8 @@ from pathlib import Path
 
 from vsr.config import OptionError, Options, load_options
 from vsr.config.effects import differences
+from vsr.engine.sweeps.as_begun import as_begun
 from vsr.engine.sweeps.checking import WAYS_OUT, check_runs, probe_before, record, record_measuring, unchecked_files
-from vsr.engine.sweeps.corrected_border import with_border_as_begun
 from vsr.engine.sweeps.earlier_stages import with_earlier_stages
 from vsr.engine.sweeps.equal_time import share_steps, with_seeds
 from vsr.engine.sweeps.flags import NO_FLAGS, Flags, stored_flags
@@ -77,7 +77,7 @@ def read_sweep(path: Path, flags: Flags = NO_FLAGS, *, probes: bool = True) -> l
         raise OptionError([f"{path}: expected distinct names of runs, got {twice[0]} twice. Rename or remove one."])
     present.roots = roots
     runs = in_their_folders(_with_comparison(runs, stated))
-    return with_seeds(with_border_as_begun(runs))
+    return with_seeds(as_begun(runs))
 
 
 def _with_comparison(runs: Sequence[SweepRun], stated: Sequence[Options]) -> list[SweepRun]:

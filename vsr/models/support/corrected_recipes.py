@@ -1,12 +1,13 @@
 """Let a run continue with the settings that it began with, where a later version has corrected its recipe."""
 
 import logging
-from collections.abc import Mapping
-from dataclasses import replace
+from collections.abc import Callable, Mapping
+from dataclasses import KW_ONLY, dataclass, replace
 from typing import Any
 
 from vsr.config import Options
 from vsr.config.dump import stored_options, to_data
+from vsr.config.former_defaults import PER_SAMPLE
 from vsr.config.schema import Component
 
 log = logging.getLogger(__name__)
@@ -15,6 +16,29 @@ NET_D = "degradation_learning_network"
 NET_D_FACTOR = 1 / 16  # on the learning rate of FMA-Net's Net^D in stage 2; earlier recipes had 1
 BORDER = "val.metrics.psnr.crop_border"
 FORMER_BORDER = 4  # pixels that earlier recipes of FMA-Net's stage 1 ignored in validation; its authors ignore none
+
+
+@dataclass(frozen=True)
+class Correction:
+    """An option that has the authors' value now. Runs and sweeps that have begun with the former value keep that.
+
+    Args:
+        value_in: Returns the value in some options; None if the correction does not concern them.
+        undo: Returns the options with the former value.
+    """
+
+    key: str
+    _: KW_ONLY
+    former: int | bool
+    corrected: int | bool
+    value_in: Callable[[Options | Mapping[str, Any]], int | bool | None]
+    undo: Callable[[Options], Options]
+
+    def describe(self, begun: str) -> str:
+        """Return the warning for a 'run' or a 'sweep' that keeps the former value."""
+        former = str(self.former).lower()
+        corrected = str(self.corrected).lower()
+        return f"{self.key}: stays {former}, as when the {begun} began; new {begun}s use {corrected}, as the authors do"
 
 
 def keep_as_begun(
@@ -27,7 +51,7 @@ def keep_as_begun(
             corrected.
         state: The training state that the run resumes from; None for a new run.
         force: Continue with the corrected settings.
-        of_sweep: A sweep has started the run, and has chosen one border for all its runs.
+        of_sweep: A sweep has started the run, and has decided about ``CORRECTIONS`` for all its runs.
     """
     if state is None or force:
         return options
@@ -36,7 +60,8 @@ def keep_as_begun(
         return options
     options = _keep_rate_of_net_d(options, stored)
     if not of_sweep:
-        options = _keep_border(options, stored)
+        for correction in CORRECTIONS:
+            options = _keep_former(options, stored, correction)
     return _keep_sharpened_real_images(options, stored)
 
 
@@ -72,16 +97,31 @@ def with_former_border(options: Options) -> Options:
     return replace(options, val=replace(options.val, metrics=metrics))
 
 
-def _keep_border(options: Options, stored: Mapping[str, Any]) -> Options:
-    """Keep the border that has selected the best weights so far: stage 2 may have started from them."""
-    if border_of_stage_1(stored) != FORMER_BORDER or border_of_stage_1(options) != 0:
+def _draws_per_sample(options: Options | Mapping[str, Any]) -> bool | None:
+    """Return how NAFSSR draws its drop path; None if it has none, and for other networks."""
+    network = to_data(options).get("network_g") or {}
+    return network.get(PER_SAMPLE) if network.get("drop_path_rate") else None
+
+
+def _with_draws_per_sample(options: Options) -> Options:
+    network = options.network_g
+    return replace(options, network_g=replace(network, args={**network.args, PER_SAMPLE: True}))
+
+
+CORRECTIONS = (
+    # The former border has selected the best weights so far, and stage 2 may have started from them.
+    Correction(BORDER, former=FORMER_BORDER, corrected=0, value_in=border_of_stage_1, undo=with_former_border),
+    Correction(
+        f"network_g.{PER_SAMPLE}", former=True, corrected=False, value_in=_draws_per_sample, undo=_with_draws_per_sample
+    ),
+)
+
+
+def _keep_former(options: Options, stored: Mapping[str, Any], correction: Correction) -> Options:
+    if correction.value_in(stored) != correction.former or correction.value_in(options) != correction.corrected:
         return options
-    log.warning(
-        "%s: stays %d, as when the run began; new runs use 0, as FMA-Net's authors do. --force changes it",
-        BORDER,
-        FORMER_BORDER,
-    )
-    return with_former_border(options)
+    log.warning("%s. --force changes it", correction.describe("run"))
+    return correction.undo(options)
 
 
 def _keep_sharpened_real_images(options: Options, stored: Mapping[str, Any]) -> Options:

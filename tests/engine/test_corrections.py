@@ -1,5 +1,6 @@
-"""Runs and sweeps of FMA-Net's stage 1 keep the border of 4 pixels with which version 0.3.0 validated them."""
+"""Runs and sweeps of 0.3.0 keep the border of 4 pixels in FMA-Net's stage 1, and NAFSSR's drop path per sample."""
 
+import re
 import shutil
 from pathlib import Path
 
@@ -8,6 +9,8 @@ import pytest
 from kit import ROOT
 
 from vsr.config import dump_options, load_options
+from vsr.config.dump import stored_options
+from vsr.config.effects import differences
 from vsr.engine.sweeps.flags import Flags
 from vsr.engine.sweeps.sweep import jobs_of, read_sweep
 from vsr.engine.train import train
@@ -42,6 +45,24 @@ def test_only_a_run_of_stage_1_that_began_with_the_border_keeps_it():
     assert keep_as_begun(other_border, state) == other_border
     stage_2 = load_options(ROOT / STAGE_2, [f"{BORDER}=0"])
     assert keep_as_begun(stage_2, {"options": dump_options(load_options(ROOT / STAGE_2))}) == stage_2
+
+
+def as_of_0_3_0(text):
+    return re.sub(r" *drop_path_per_sample: false\n", "", text)
+
+
+def test_a_run_of_nafssr_keeps_its_drop_path_per_sample(caplog):
+    now = load_options("train/NAFSSR/nafssr_s_x4")
+    before = load_options("train/NAFSSR/nafssr_s_x4", ["network_g.drop_path_per_sample=true"])
+    state = {"options": as_of_0_3_0(dump_options(now))}
+    assert keep_as_begun(now, state) == before != now
+    assert "network_g.drop_path_per_sample: stays true, as when the run began" in caplog.text
+    assert [each.key for each in differences(stored_options(state), now)] == ["network_g.drop_path_per_sample"]
+    assert keep_as_begun(now, state, force=True) == now
+    assert keep_as_begun(now, {"options": dump_options(now)}) == now
+
+    without = load_options("train/NAFSSR/nafssr_t_x4")
+    assert differences(stored_options({"options": as_of_0_3_0(dump_options(without))}), without) == []
 
 
 @pytest.fixture
