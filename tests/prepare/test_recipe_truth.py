@@ -164,6 +164,14 @@ def test_clips_and_photos_with_equal_names_and_days_of_a_fixed_camera_are_pooled
         assert len(gt_files(options)) == 3 * FRAMES
 
 
+def test_smooth_pictures_that_correlate_by_chance_are_no_versions():
+    for clip in range(8):
+        sky = np.random.default_rng(clip).integers(256, size=(4, 4, 3), dtype=np.uint8)
+        for frame in range(FRAMES):
+            save(f"{clip}/{frame}", np.roll(cv2.resize(sky, (WIDTH, HEIGHT)), frame, axis=1))
+    assert "warning" not in new(kind="frames")[0]
+
+
 def test_the_summary_has_the_folders_the_unused_lists_and_a_picture():
     write({"clip{clip}/{frame}": same})
     Path("data/sep_testlist.txt").write_text("clip2\n")

@@ -17,6 +17,8 @@ from vsr.media.images import Frame
 SIDE = 40  # pixels of a thumbnail
 DETAIL = 192  # side of the middle part in which sharpness and colours are measured
 STILL = 0.25  # share of the thumbnails' variance that changes within a series, below which it shows one scene
+DEVIATIONS = 5.5  # by which a correlation must exceed chance
+OTHER_COLOUR_SPACE = 0.98  # correlation from which a mix of the channels counts; a choice of mixes adds to chance
 MASK_COLOURS, PHOTO_COLOURS = 32, 64  # at most in a mask, and at least in a photo
 OTHER_LIGHT, OTHER_SHARPNESS, OTHER_BYTES = 1.3, 1.2, 2.0  # ratios from which two pictures differ in quality
 OTHER_TINT = 0.08  # the same for the difference of their mean colours, with white at 1
@@ -54,7 +56,7 @@ class Likeness:
     """How alike two series are, picture by picture.
 
     Attributes:
-        pictures: The correlation of the thumbnails.
+        pictures: The correlation of the thumbnails; 0 if chance explains it.
         changes: The correlation of what distinguishes each thumbnail from the others of its series.
         is_still: The first series hardly changes.
         differs: The two differ in size, light, colours, sharpness or the size of their files.
@@ -121,11 +123,14 @@ def likeness(ones: Sequence[Look], others: Sequence[Look]) -> Likeness:
     first, second = (np.stack([look.thumbnail for look in looks]) for looks in (ones, others))
     either_way = (_in_one_channel(first, second), _in_one_channel(second, first)[::-1])
     one, other = max(either_way, key=lambda series: _correlation(*series))
+    if _correlation(one, other) < OTHER_COLOUR_SPACE:
+        one, other = first.mean(2), second.mean(2)
+    correlation = _correlation(one, other)
     changes = _changes(one), _changes(other)
     is_still = bool(changes[0].var() <= STILL * one.var())
     coincide = not is_still and (one - other).var() < changes[0].var() / 10
     return Likeness(
-        pictures=_correlation(one, other),
+        pictures=correlation if correlation > _by_chance(one, other) else 0.0,
         changes=_correlation(*changes),
         is_still=is_still,
         differs=2 * sum(map(_differ, ones, others)) > len(ones),
@@ -152,6 +157,13 @@ def _changes(series: Floats) -> Floats:
 def _correlation(one: Floats, other: Floats) -> float:
     """Return the correlation of arrays with a mean of 0; it is 0 if one holds only rounding errors."""
     return float((one * other).mean() / max(float(one.std() * other.std()), 1e-4))
+
+
+def _by_chance(one: Floats, other: Floats) -> float:
+    """Return a correlation that unrelated series hardly reach. It is high for smooth pictures (Bartlett's formula)."""
+    powers = [np.abs(np.fft.fftn(series.reshape(-1, SIDE, SIDE))) ** 2 + 1e-12 for series in (one, other)]
+    variance = (powers[0] * powers[1]).sum() / (powers[0].sum() * powers[1].sum())
+    return float(np.tanh(DEVIATIONS * np.sqrt(variance)))
 
 
 def _has_other_pixels(one: Look, other: Look) -> bool:
