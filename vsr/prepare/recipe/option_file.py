@@ -11,16 +11,12 @@ import sys
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import Any, NamedTuple
 
 import torch
-import yaml
 
-from vsr.config.dump import TextDumper
 from vsr.config.rules import plain_name
 from vsr.data.files.images import list_roots
 from vsr.data.files.shots import scanned_line
-from vsr.data.loading.worker_count import workers_in_shared_memory
 from vsr.data.pairing.noisy_truth import noise_warning
 from vsr.data.pairing.roles import TEST, TRAIN, VAL
 from vsr.prepare.recipe.left_out import LeftOut
@@ -37,6 +33,7 @@ from vsr.prepare.recipe.network import (
 from vsr.prepare.recipe.pair_sheet import pair_sheet, sheet_file
 from vsr.prepare.recipe.parts import fixed_folder
 from vsr.prepare.recipe.readings import UnclearTruthError
+from vsr.prepare.recipe.sections import dataset_lines, top_lines, training_lines, types_for
 from vsr.prepare.recipe.split import (
     Split,
     decoded_bytes,
@@ -48,8 +45,7 @@ from vsr.prepare.recipe.split import (
     whole_test_set,
 )
 from vsr.prepare.recipe.taken import taken_lines, unused_lists
-from vsr.prepare.recipe.tasks import DAMAGE, LEARNED, SCALES, degradations_for
-from vsr.registry import NETWORKS
+from vsr.prepare.recipe.tasks import LEARNED, SCALES, degradations_for
 from vsr.utils.devices import device_name
 from vsr.utils.files import atomic_write
 from vsr.utils.memory import free_memory
@@ -61,28 +57,6 @@ LARGE = 800  # side in pixels from which GT is halved, if LQ is made from it
 KEPT_SHARE = 0.75  # of the frames: at least these lie in clips that are long enough for a sample
 KEPT_IN_MEMORY = 0.2  # share of the free memory for pictures; up to two workers may copy them
 CROPS_A_SIDE = 1.5  # from this size of photos, in crops, reading only the tiles of a crop pays
-MUON_ON_CPU = 10_000_000  # most parameters: for NAFNet's 29 million, its update takes seconds in each step
-_FMANET_WEIGHTS = {"output": 1.0, "lr_warp": 0.1, "R_TA": 0.1, "recon": 0.1, "hr_warp": 0.01, "D_TA": 0.01}
-_FMANET_LOSSES = {name: {"type": "L1Loss", "loss_weight": weight} for name, weight in _FMANET_WEIGHTS.items()}
-_NOTES = {
-    "meta_info_file": "the shots or photos to use",
-    "root_name_level": "names the clips after the folder this many levels above each root",
-    "gt_downscale": "halves GT, which hides its own noise and compression",
-    "exclude_clips": "for validation, or not usable",
-    "frames": "first and last frame of each clip; -1 is its last",
-    "num_frame": "frames of a sample",
-    "gt_size": "side of the crops; with the batch it determines the memory",
-    "cache_data": "keeps the decoded pictures in RAM; remove it if that is short",
-    "num_worker_per_gpu": "processes that make samples: as many as the cores and the memory allow",
-}
-
-
-class _Types(NamedTuple):
-    """The registered names of the two data sets and of the model."""
-
-    train: str
-    val: str
-    model: str
 
 
 def write_recipe(
@@ -131,7 +105,7 @@ def write_recipe(
         weights = BUILT_IN[scale]
         notes.append(f"starts from the built-in weights {weights}; --new-network trains a larger network from scratch")
     chosen = choose_network(scale, photos=photos, weights=weights, on_cpu=device.type == "cpu", task=task)
-    types = _types(chosen, found[0])
+    types = types_for(chosen, found[0])
     found = _halved_if_large(found, chosen)
     whole = found[0]
     given = {part.split: part for part in found}
@@ -173,11 +147,12 @@ def write_recipe(
 
     if steps is None:
         steps = _usual_steps(device, fine_tuning=weights is not None)
+    in_memory = device.type != "cpu" and _fits_into_memory(split.train, scale)
     texts[file] = [
         f"# Written by vsr recipes new: {task}, sized for {device_name(device)}. `vsr options KEY` explains each key.",
-        *_top(_run_name(file), chosen, types, scale),
-        *_datasets(split, types, sizes, task, device),
-        *_training(chosen, steps, device, in_float16=in_float16),
+        *top_lines(_run_name(file), chosen, types, scale),
+        *dataset_lines(split, types, sizes, task, in_memory=in_memory),
+        *training_lines(chosen, steps, device, in_float16=in_float16),
     ]
     top = fixed_folder(os.path.expanduser(data))
     sheet = sheet_file(file, top)
@@ -381,90 +356,6 @@ def _found_line(split: Split, *, guessed: bool) -> str:
     return f"found {found}; {train.noun}s for training: {len(train.items)}, for validation: {val}"
 
 
-def _flow(value: Any) -> str:
-    """Return a value as YAML on one line."""
-    if isinstance(value, Mapping):
-        return f"{{{', '.join(f'{key}: {_flow(entry)}' for key, entry in value.items())}}}"
-    if isinstance(value, list | tuple):
-        return f"[{', '.join(map(_flow, value))}]"
-    text: str = yaml.dump([value], Dumper=TextDumper, allow_unicode=True, width=math.inf)
-    return text.strip()[1:-1]
-
-
-def _types(chosen: Chosen, material: Material) -> _Types:
-    """Return the data sets and the model for a network; raise ValueError if it cannot train on this material."""
-    spec = chosen.spec
-    if material.kind == "photos":
-        if spec.temporal == "image":
-            return _Types("PairedImageDataset", "PairedImageDataset", "ImageModel")
-        if spec.model_type or material.scale is not None:
-            raise ValueError(
-                f"--data: expected videos or frames for {chosen.option['type']}, got these photos. Choose weights for "
-                "photos; if the images are frames, add --kind frames."
-            )
-        train = "PhotoClipRecurrentDataset" if spec.temporal == "clip" else "PhotoClipDataset"
-        return _Types(train, "PhotoClipTestDataset", "VideoModel")
-    if spec.model_type == "FMANetModel":
-        return _Types("FMANetDataset", "FMANetTestDataset", "FMANetModel")
-    train = "VideoTrainDataset" if spec.temporal == "window" and not chosen.on_clips else "VideoRecurrentTrainDataset"
-    return _Types(train, "VideoRecurrentTestDataset", "VideoModel")
-
-
-def _top(name: str, chosen: Chosen, types: _Types, scale: int) -> Iterator[str]:
-    yield f"name: {_flow(name)} # of the run, and of its folder in experiments/"
-    yield f"model_type: {types.model}"
-    yield f"scale: {scale}"
-    if chosen.spec.input_channels == 1:
-        yield "color: gray"
-    if (kind := chosen.option["type"]) not in NETWORKS.table:
-        yield f"imports: [{NETWORKS.get(kind).__module__}]"
-    yield f"network_g: {_flow(chosen.option)}"
-    if chosen.weights:
-        yield f"path: {{pretrain_network_g: {_flow(chosen.weights)}}} # the weights to fine-tune"
-
-
-def _datasets(split: Split, types: _Types, sizes: Sizes, task: str, device: torch.device) -> Iterator[str]:
-    scale = SCALES[task]
-    has_frames = types.model != "ImageModel"
-    num_frame = sizes.frames if has_frames else None
-    gt_size = sizes.crop * scale
-    train = {
-        "type": types.train,
-        **split.train.arguments,
-        "num_frame": num_frame,
-        "gt_size": gt_size,
-        "batch_size_per_gpu": sizes.batch,
-        "num_worker_per_gpu": "auto",
-        "cache_data": True if device.type != "cpu" and _fits_into_memory(split.train, scale) else None,
-    }
-    yield "\ndatasets:\n  train:"
-    yield from _entries(train, _NOTES)
-    if split.train.scale is None:
-        yield f"    degradations: &damage # {DAMAGE[task]}; adapt them to what you want to restore"
-        yield from (f"      - {stage}" for stage in degradations_for(task, video=has_frames))
-    for key in (VAL, TEST):
-        if key in split.sets:
-            yield f"  {key}:"
-            yield from _held_out_set(split, key, types, num_frame, gt_size)
-
-
-def _held_out_set(split: Split, key: str, types: _Types, num_frame: int | None, gt_size: int) -> Iterator[str]:
-    """Yield the entries of the section for validation or test."""
-    material = split.sets[key]
-    section = {"type": types.val, "test_only": key == TEST or None, **material.arguments}
-    if types.val in ("PhotoClipTestDataset", "FMANetTestDataset"):
-        section["num_frame"] = num_frame
-    if types.val == "PhotoClipTestDataset":
-        section["gt_size"] = gt_size
-    pixels = max(math.prod(item.size) * (item.frames if key == TEST else split.val_frames) for item in material.items)
-    if workers_in_shared_memory(6 * pixels) < 1:  # GT, and LQ of up to its size
-        section["num_worker_per_gpu"] = 0
-    yield from _entries(section, {"test_only": "only `vsr test` measures it"})
-    if material.scale is None:
-        yield "    degradations: *damage"
-        yield "    spread_degradations: true # from mild to strong; one nearly clean sample would rule the mean"
-
-
 def _fits_into_memory(material: Material, scale: int) -> bool:
     """Return whether to keep the pictures of files in memory: a GPU would wait while each is decoded for one crop."""
     if material.kind == "videos":  # their cache is as fast
@@ -472,52 +363,3 @@ def _fits_into_memory(material: Material, scale: int) -> bool:
     pixels = sum(item.frames * math.prod(item.size) for item in material.items)
     of_gt = pixels * material.storage.pixel_bytes / material.arguments.get("gt_downscale", 1) ** 2
     return bool(of_gt * (1 + 1 / scale**2) <= KEPT_IN_MEMORY * free_memory(torch.device("cpu")))
-
-
-def _entries(section: Mapping[str, Any], notes: Mapping[str, str]) -> Iterator[str]:
-    for name, value in section.items():
-        if value not in (None, []):
-            note = f" # {notes[name]}" if name in notes else ""
-            yield f"    {name}: {_flow(value)}{note}"
-
-
-def _optimisation(chosen: Chosen, steps: int, device: torch.device) -> Iterator[str]:
-    """Yield optimiser and schedule. Muon won benchmarks/convergence.py, which only starts from random weights."""
-    warmup = steps // 20
-    if chosen.weights:
-        yield "  optim_g: {type: Adam, lr: 5e-5, betas: [0.9, 0.99]}"
-        yield "  scheduler: {type: CosineAnnealingRestartLR, periods: [*steps], eta_min: 1e-7}"
-        yield f"  warmup_iter: {min(500, warmup) or -1} # large first steps would damage the weights"
-        return
-    parameters = sum(parameter.numel() for parameter in chosen.network.parameters())
-    if device.type == "cpu" and parameters > MUON_ON_CPU:
-        yield "  optim_g: {type: Adam, lr: 2e-4, betas: [0.9, 0.99]}"
-    else:
-        muon = {"type": "Muon", "lr": chosen.rate, "weight_decay": 0.01}
-        yield f"  optim_g: {_flow(muon)} # if it diverges: {{type: Adam, lr: 2e-4}}"
-    yield "  scheduler: {type: LinearLR, total_iter: *steps}"
-    yield f"  warmup_iter: {warmup or -1}"
-
-
-def _training(chosen: Chosen, steps: int, device: torch.device, *, in_float16: bool) -> Iterator[str]:
-    every = max(1, min(steps, 5), min(5000, steps // 10))
-    losses = _FMANET_LOSSES if chosen.option["type"] == "FMANet" else {"pixel": {"type": "CharbonnierLoss"}}
-    ema_decay = min(0.999, max(0.0, round(1 - 4 / every, 3)))  # the average forgets its start between two validations
-    yield f"""
-train:
-  total_iter: &steps {steps}
-  losses: {_flow(losses)} # results are faithful and smooth; GAN losses add texture
-  ema_decay: {ema_decay} # of the moving average of the weights, which is used"""
-    if in_float16:
-        yield "  precision: float16 # this GPU has no TF32, so float32 would take several times as long"
-    yield from _optimisation(chosen, steps, device)
-    if any("spynet" in name for name, _ in chosen.network.named_parameters()):
-        yield "  lr_mul: {spynet: 0.25} # the optical flow needs little change"
-    yield f"\nval:\n  val_freq: {every}"
-    if chosen.weights:
-        yield "  val_at: [0] # also before the first step, for comparison"
-    yield f"""\
-  save_img: true
-  compare_bicubic: true
-  metrics: {{psnr: {{type: calculate_psnr}}, ssim: {{type: calculate_ssim}}}}
-logger: {{print_freq: {min(100, every)}, save_checkpoint_freq: {every}}}"""
