@@ -128,9 +128,9 @@ def _draw_losses(axes: Axes, comparison: Comparison) -> None:
 def _draw_differences(axes: Axes, group: Sequence[Comparison]) -> None:
     for each in group:
         variant = each.title.removeprefix(group[0].title).removeprefix(", ")
-        label = variant or " and ".join(each.adopted) or "as published"
+        label = variant or ", ".join(each.adopted) or "as published"
         differences = [max(value, ROUNDING) for value in each.weights.values()]
         axes.semilogy(list(each.weights), differences, label=label)
     axes.axhline(GOAL, color="0.5", linestyle=":", linewidth=1)
     axes.set(ylim=(ROUNDING / 2, 1e4), yticks=[1e-16, 1e-12, 1e-8, 1e-4, 1], xlabel="step")
-    axes.legend(fontsize=8, loc="upper center", ncols=2, frameon=False)
+    axes.legend(fontsize=8, loc="upper center", ncols=2, columnspacing=0.8, handlelength=1.2, frameon=False)
