@@ -172,10 +172,10 @@ def test_the_only_data_are_used_with_a_warning(data):
 def test_videos_pair_up_by_their_names():
     Path("data").mkdir()
     for seed in range(3):
-        for side in ("gt", "lq"):
-            write_video(Path(f"data/film{seed}_{side}.mp4").absolute(), pan(seed, 6))
+        for side, darker in (("gt", 0), ("lq", 9)):
+            write_video(Path(f"data/film{seed}_{side}.mp4").absolute(), [frame - darker for frame in pan(seed, 6)])
     said, train, val = new()
-    assert "LQ data/film0_lq.mp4, data/film1_lq.mp4" in said
+    assert "LQ data/film0_lq.mp4, data/film2_lq.mp4" in said
     assert (len(train), len(val)) == (12, 6)
 
 
