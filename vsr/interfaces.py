@@ -10,6 +10,8 @@ Attributes without a default are required unless their comment says otherwise.
 import copy
 import functools
 import inspect
+import itertools
+import logging
 import pkgutil
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
@@ -32,6 +34,8 @@ from vsr.network_spec import Temporal as Temporal
 from vsr.network_spec import spec_of as spec_of
 from vsr.propagation import Chunk as Chunk
 from vsr.propagation import Features as Features
+
+log = logging.getLogger(__name__)
 
 T = TypeVar("T")
 Extract = TypeVar("Extract", bound=Callable[..., list[Tensor]])
@@ -100,9 +104,10 @@ def _keeping_arguments(constructor: Callable[..., None]) -> Callable[..., None]:
 
 
 def cacheable(forward: Forward) -> Forward:
-    """Mark a ``forward`` that only runs ``extract`` and ``reconstruct``, so that inference may run these in its place.
+    """Mark a ``forward`` that passes all frames to ``extract``, so that inference may reuse those of the last window.
 
-    vsr compares both ways on small frames first, and calls ``forward`` if they differ.
+    ``forward`` still runs for every window. vsr reuses nothing if, on small frames, it gives another result than
+    ``extract`` and ``reconstruct`` alone.
     """
     vars(forward)["cacheable"] = forward  # not True, which ``functools.wraps`` would copy to a wrapper
     return forward
@@ -126,6 +131,10 @@ class WindowNetwork(Network):
     temporal = "window"
     flow_guided: bool = False  # Whether the network aligns by a flow, for which ``extract`` also returns the frames.
 
+    def __init_subclass__(cls, **keywords: Any) -> None:
+        super().__init_subclass__(**keywords)
+        _warn_of_skipped_forward(cls)
+
     def extract(self, frames: Tensor) -> list[Tensor]:
         """Map frames (n, c, h, w), each by itself, to their features: tensors of n entries each."""
         raise NotImplementedError
@@ -138,11 +147,23 @@ class WindowNetwork(Network):
     def forward(self, x: Tensor, **extras: Any) -> Tensor:
         """Map windows (b, num_frame, c, h, w) to one frame each, (b, c, s*h, s*w)."""
         check_windows(self, x)
-        for_extract, for_reconstruct = extras_of_steps(self, x, extras)
+        for_extract, for_reconstruct = split_extras(self, x, extras)
         features = self.extract(x.flatten(0, 1), **for_extract)
         pyramid = [level.unflatten(0, x.shape[:2]) for level in features]
         center = x[:, getattr(self, "center_frame_idx", self.num_frame // 2)]
         return self.reconstruct(pyramid, center, **for_reconstruct)
+
+
+def _warn_of_skipped_forward(kind: type) -> None:
+    """Warn of a mixin whose ``forward`` never runs, as it follows EDVR, whose own ``forward`` does not call it."""
+    bases = kind.__mro__[: kind.__mro__.index(WindowNetwork)]
+    owners = [base for base in bases if "forward" in vars(base)]
+    for first, skipped in itertools.pairwise(owners):
+        if is_cacheable(vars(first)["forward"]) and not issubclass(first, skipped):
+            log.warning(
+                "%s: %s.forward never runs, because %s.forward comes first. List %s first among the base classes.",
+                kind.__name__, skipped.__name__, first.__name__, skipped.__name__,
+            )  # fmt: skip
 
 
 def check_windows(network: WindowNetwork, x: Tensor) -> None:
@@ -153,7 +174,7 @@ def check_windows(network: WindowNetwork, x: Tensor) -> None:
         raise ValueError(f"x: expected {expected}, got {tuple(x.shape)}.")
 
 
-def extras_of_steps(network: WindowNetwork, x: Tensor, extras: Extras) -> tuple[Extras, Extras]:
+def split_extras(network: WindowNetwork, x: Tensor, extras: Extras) -> tuple[Extras, Extras]:
     """Return the extra inputs that ``extract`` names, for the b*t frames of x, and those that ``reconstruct`` names."""
     if extras:
         check_taken(network, extras, WINDOW_STEPS)

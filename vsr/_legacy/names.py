@@ -31,6 +31,7 @@ RENAMED = {  # module, by its name now: {name that it had: 'module:name' now, or
         "recomputed": "vsr.ops.recompute:recomputed",
     },
     "vsr.archs.edvr": {"last_step": "vsr.archs.head:last_step"},
+    "vsr.archs.fmanet": {"_CenterFrameWithExtras": ":CenterFrame"},  # pickles name it
     "vsr.archs.fmanet_blocks": {
         name: f"vsr._legacy.functions:{name}" for name in ("ClipConv", "FrameConv", "bands", "frame_by_frame", "joined")
     },

@@ -2,6 +2,7 @@
 
 Shapes: b batch, t frames of the window, c feature channels, h w size of the features at level 1.
 A pyramid is a list of three levels: (h, w), (h/2, w/2), (h/4, w/4).
+With ``flow_guided``, the frames themselves follow these levels in the list, because PCD finds the flow in them.
 
 The way of a window begins in ``EDVR.forward``, near the end of this file.
 """
@@ -23,7 +24,7 @@ from vsr.archs.blocks import (
 )
 from vsr.archs.head import OutputLayers
 from vsr.archs.matching_flow import matching_flow
-from vsr.interfaces import AdjustableLevels, WindowNetwork, cacheable, check_windows, extras_of_steps
+from vsr.interfaces import AdjustableLevels, WindowNetwork, cacheable, check_windows, split_extras
 from vsr.ops.deform_conv import ModulatedDeformConv2dPack
 from vsr.ops.pooling import padded_avg_pool
 from vsr.ops.warp import flow_warp
@@ -39,6 +40,7 @@ def lrelu(x: Tensor) -> Tensor:
 
 
 def upsample(x: Tensor) -> Tensor:
+    """Double the size of features, bilinearly. The learned enlargement of the picture is ``OutputLayers.upsample``."""
     return F.interpolate(x, scale_factor=2, mode="bilinear", align_corners=False)
 
 
@@ -93,10 +95,14 @@ class PCDAlignment(nn.Module):
         self.cas_offset_conv2 = conv(num_feat, num_feat)
         self.cas_dcnpack = ModulatedDeformConv2dPack(num_feat, num_feat, 3, padding=1, deform_groups=deformable_groups)
 
-    def forward(self, neighbour: Sequence[Tensor], reference: Sequence[Tensor]) -> Tensor:
-        """Return the neighbour's features, aligned: (b, c, h, w) from two pyramids of it."""
-        flows = self._guiding_flows(neighbour, reference)
+    def forward(
+        self, neighbour: Sequence[Tensor], reference: Sequence[Tensor], flows: Sequence[Tensor | None] = (None,) * 3
+    ) -> Tensor:
+        """Return the neighbour's features, aligned: (b, c, h, w) from two pyramids of it.
 
+        Args:
+            flows: For each level, a flow to which its offsets are added. The paper has none; see GuidedPCDAlignment.
+        """
         offset = lrelu(self.offset_conv1["l3"](_pair(neighbour[2], reference[2], flows[2])))
         offset = lrelu(self.offset_conv2["l3"](offset))
         aligned = lrelu(self._deform("l3", neighbour[2], offset, flows[2]))
@@ -115,10 +121,6 @@ class PCDAlignment(nn.Module):
         offset = lrelu(self.cas_offset_conv1(torch.cat((aligned, reference[0]), 1)))
         offset = lrelu(self.cas_offset_conv2(offset))
         return lrelu(self.cas_dcnpack(aligned, offset))
-
-    def _guiding_flows(self, neighbour: Sequence[Tensor], reference: Sequence[Tensor]) -> Sequence[Tensor | None]:
-        """Return for each level the flow to which its offsets are added. The paper has none; see GuidedPCDAlignment."""
-        return None, None, None
 
     def _deform(self, level: str, features: Tensor, offset: Tensor, flow: Tensor | None) -> Tensor:
         """Apply the deformable convolution of a level."""
@@ -152,12 +154,15 @@ class GuidedPCDAlignment(PCDAlignment):
         for layer in self.feat_conv.values():
             _start_as_identity(layer, gain=1)
 
-    def _guiding_flows(self, neighbour: Sequence[Tensor], reference: Sequence[Tensor]) -> list[Tensor]:
-        """Return the flow at each level. Here each pyramid has its frames as a fourth entry; see ``EDVR.extract``."""
-        reference_frames = F.avg_pool2d(reference[3], self.reduction)
-        neighbour_frames = F.avg_pool2d(neighbour[3], self.reduction)
-        flow = matching_flow(reference_frames, neighbour_frames)
-        return [F.avg_pool2d(flow, step) / step for step in (1, 2, 4)]
+    def forward(self, neighbour: Sequence[Tensor], reference: Sequence[Tensor]) -> Tensor:  # type: ignore[override]
+        """Return the neighbour's features, aligned: (b, c, h, w) from two pyramids, each followed by its frames."""
+        neighbour_levels, neighbour_frames = neighbour[:3], neighbour[3]
+        reference_levels, reference_frames = reference[:3], reference[3]
+        flow = matching_flow(
+            F.avg_pool2d(reference_frames, self.reduction), F.avg_pool2d(neighbour_frames, self.reduction)
+        )
+        flows = [F.avg_pool2d(flow, step) / step for step in (1, 2, 4)]
+        return PCDAlignment.forward(self, neighbour_levels, reference_levels, flows)
 
 
 @torch.no_grad()
@@ -338,7 +343,6 @@ class EDVR(AlignedFeatures, OutputLayers, AdjustableLevels, WindowNetwork):
         self.num_frame = num_frame
         self.center_frame_idx = center
         self.with_predeblur = with_predeblur
-        self.flow_guided = flow_guided
         self.scale = chosen_scale(scale, keeps_size="hr_in: true", kept=hr_in)
         self.size_multiple = 16 if hr_in else 4
         self.min_size = self.size_multiple
@@ -350,6 +354,7 @@ class EDVR(AlignedFeatures, OutputLayers, AdjustableLevels, WindowNetwork):
             self.conv_first = conv(num_in_ch, num_feat)
         self._add_features(num_feat, num_extract_block, deformable_groups)
         if flow_guided:
+            self.flow_guided = True  # otherwise the value of the class stays, which a subclass may set
             self.pcd_align = GuidedPCDAlignment(
                 num_feat=num_feat, deformable_groups=deformable_groups, reduction=4 if hr_in else 1
             )
@@ -361,12 +366,14 @@ class EDVR(AlignedFeatures, OutputLayers, AdjustableLevels, WindowNetwork):
         self.reconstruction = residual_blocks(num_reconstruct_block, num_feat)
         self.add_output_layers(num_feat, 4 if hr_in else self.scale, num_out_ch)
 
-    # To restore a video, vsr calls ``extract`` once for each frame and then ``reconstruct``, if that gives this result.
+    # ``forward`` runs for every window. In a video, ``extract`` runs only for the frames that the last window lacked.
     @cacheable
     def forward(self, x: Tensor, **extras: Any) -> Tensor:
         """Map windows (b, t, num_in_ch, H, W) to their restored centre frames (b, num_out_ch, scale*H, scale*W)."""
         check_windows(self, x)
-        for_extract, for_reconstruct = extras_of_steps(self, x, extras)  # only a subclass has extra inputs
+        # Both are empty for EDVR. A subclass may give its two steps further inputs, such as a mask.
+        for_extract, for_reconstruct = split_extras(self, x, extras)
+
         levels = self.extract(x.flatten(0, 1), **for_extract)
         pyramid = [level.unflatten(0, x.shape[:2]) for level in levels]
         return self.reconstruct(pyramid, x[:, self.center_frame_idx], **for_reconstruct)
@@ -377,12 +384,12 @@ class EDVR(AlignedFeatures, OutputLayers, AdjustableLevels, WindowNetwork):
         levels = self._pyramid(self._first_features(frames))
         pyramid = [self.adjust_level(level, index) for index, level in enumerate(levels)]
         if self.flow_guided:
-            return [*pyramid, frames]  # GuidedPCDAlignment finds its flow in the frames
+            return [*pyramid, frames]  # the frames are no level: GuidedPCDAlignment finds its flow in them
         return pyramid
 
     def adjust_level(self, level: Tensor, index: int) -> Tensor:
         """Hook for subclasses: change the features (n, c, h, w) of one level, but not their shape. 0 is the finest."""
-        return level
+        return super().adjust_level(level, index)  # the level as it is, unless a mixin changes it
 
     def reconstruct(self, pyramid: Sequence[Tensor], center: Tensor) -> Tensor:
         """Restore the centre frame (b, num_in_ch, H, W) from the window's pyramid of (b, t, c, ...) levels."""
@@ -403,7 +410,8 @@ class EDVR(AlignedFeatures, OutputLayers, AdjustableLevels, WindowNetwork):
 
     def _enlarge(self, fused: Tensor, center: Tensor) -> Tensor:
         """Turn fused features (b, c, h, w) into what is added to the centre frame (b, num_in_ch, H, W), and add it."""
-        detail = self.upsample(self.reconstruction(fused))  # sub-pixel convolutions, in head.py
+        features = self.reconstruction(fused)
+        detail = self.upsample(features)  # the sub-pixel convolutions of OutputLayers in head.py, not bilinear
         return detail + bilinear_base(center, self.num_out_ch, self.scale)
 
 

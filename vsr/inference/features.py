@@ -1,6 +1,8 @@
 """Run window networks frame by frame, computing the features of each frame once instead of once per window."""
 
-from collections.abc import Hashable, Sequence
+import contextlib
+import functools
+from collections.abc import Callable, Hashable, Iterator, Sequence
 from typing import Any
 
 import torch
@@ -13,14 +15,15 @@ from vsr.network_io import Extras, check_taken, extras_for
 class FeatureCache:
     """Calls a window network, and keeps the features of the last window. Use it only for constant weights.
 
+    The network's ``forward`` runs for every window. The cache only answers its call of ``extract``, and only if that
+    gets the frames of the window unchanged. So an edit of ``forward`` takes effect at any size.
+
     Features are always computed frame by frame, so that the result does not depend on earlier calls.
     """
 
     def __init__(self, network: WindowNetwork) -> None:
-        spec = spec_of(network)
         self.network = network
-        self._channels = spec.channels
-        self._center = network.num_frame // 2 if spec.center_frame_idx is None else spec.center_frame_idx
+        self._channels = spec_of(network).channels
         self.clear()
 
     def clear(self) -> None:
@@ -39,18 +42,31 @@ class FeatureCache:
         if keys is None and for_extract:  # equal pixels may come with other extra inputs
             return network(x, **extras)
 
-        if keys is None:
-            keys = self._recognise(x[0])
+        frame_keys = self._recognise(x[0]) if keys is None else keys
+        extract = network.extract
+        unchanged = _state(x.flatten(0, 1))
+
+        @functools.wraps(extract, updated=())  # ``forward`` reads the names of its arguments
+        def cached_extract(frames: Tensor, *others: Any, **given: Any) -> list[Tensor]:
+            replacement.close()  # all further code sees the network as it is
+            if others or _state(frames) != unchanged:
+                return extract(frames, *others, **given)
+            return self.features(x, frame_keys, for_extract)
+
+        with contextlib.ExitStack() as replacement:
+            replacement.enter_context(_extracting_with(network, cached_extract))
+            return network.forward(x, **extras)
+
+    def features(self, x: Tensor, keys: Sequence[Hashable], for_extract: Extras) -> list[Tensor]:
+        """Return what ``extract`` gives for the frames of a window (1, t, c, h, w); it runs only for new keys."""
         self._features = {key: self._features[key] for key in keys if key in self._features}  # drops older frames
         for index, key in enumerate(keys):
             if key not in self._features:
-                self._features[key] = network.extract(x[:, index], **_of_frame(for_extract, x, index))
+                self._features[key] = self.network.extract(x[:, index], **_of_frame(for_extract, x, index))
 
         by_frame = [self._features[key] for key in keys]
         by_level = zip(*by_frame, strict=True)
-        pyramid = [torch.cat(level)[None] for level in by_level]  # keeps channels last
-        for_reconstruct = extras_for(network.reconstruct, extras, after=2)
-        return network.reconstruct(pyramid, x[:, self._center], **for_reconstruct)
+        return [torch.cat(level) for level in by_level]  # keeps channels last
 
     def _is_one_window(self, x: Tensor) -> bool:
         if x.dim() != 5:
@@ -75,6 +91,25 @@ class FeatureCache:
             keys.append(key)
         self._frames = list(zip(keys, window.clone(), strict=True))
         return keys
+
+
+@contextlib.contextmanager
+def _extracting_with(network: WindowNetwork, extract: Callable[..., list[Tensor]]) -> Iterator[None]:
+    """Replace the network's ``extract`` in this block."""
+    own = vars(network).get("extract")
+    vars(network)["extract"] = extract
+    try:
+        yield
+    finally:
+        del vars(network)["extract"]
+        if own is not None:
+            vars(network)["extract"] = own
+
+
+def _state(frames: Tensor) -> Hashable:
+    """Return what differs for other frames, and after a change in place. It does not wait for a GPU."""
+    writes = None if frames.is_inference() else frames._version
+    return frames.data_ptr(), frames.shape, frames.stride(), writes
 
 
 def _of_frame(extras: Extras, window: Tensor, index: int) -> dict[str, Any]:

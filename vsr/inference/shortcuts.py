@@ -1,4 +1,4 @@
-"""Decide whether a network may run without calling its ``forward``: by cached features, or by its loop.
+"""Decide whether a network may take a shortcut: cached features, or its loop in place of ``forward``.
 
 There is one rule. The network must have the form for it, without hooks, and the shortcut must give the result of
 ``forward`` in ``vsr.ops.comparison``: once, on the CPU, on small frames and with random weights.
@@ -28,7 +28,7 @@ from vsr.interfaces import (
     outputs_of,
     spec_of,
 )
-from vsr.network_io import Extras
+from vsr.network_io import Extras, extras_for
 from vsr.ops.comparison import agree, code_of, fingerprint
 from vsr.ops.library import is_hooked
 from vsr.ops.twins import with_weights
@@ -97,7 +97,14 @@ def _by_forward(network: Any, x: Tensor, extras: Extras) -> Any:
 
 
 def _by_cached_features(network: Any, x: Tensor, extras: Extras) -> Any:
-    return FeatureCache(network)(x, extras=extras)
+    """Run only the two steps. A ``forward`` that does more may make the features of a frame depend on its window."""
+    frames = range(network.num_frame)
+    levels = FeatureCache(network).features(x, frames, extras_for(network.extract, extras, after=1))
+    center = spec_of(network).center_frame_idx
+    if center is None:
+        center = network.num_frame // 2
+    pyramid = [level[None] for level in levels]
+    return network.reconstruct(pyramid, x[:, center], **extras_for(network.reconstruct, extras, after=2))
 
 
 def _by_loop(network: Any, x: Tensor, extras: Extras) -> Any:
