@@ -2,9 +2,11 @@
 
     python scripts/network_tables.py outputs NAME...     after you add a network, or change its output on purpose
     python scripts/network_tables.py released PYTHON...  needs the Git history; each PYTHON needs vsr's dependencies
+    python scripts/network_tables.py examples            needs the Git history; after you change small_output.py
 
 'outputs' runs the networks of these names in tests/golden/network_outputs.json, and stores their outputs there.
 'released' writes vsr/_legacy/released_networks.json.xz. Run it only to add a version of Python, and name all versions.
+'examples' runs the example networks of that table with the code of 0.3.0, and stores their outputs in it.
 """
 
 import argparse
@@ -16,6 +18,7 @@ import os
 import pkgutil
 import platform
 import re
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -28,16 +31,24 @@ OUTPUTS = ROOT / "tests" / "golden" / "network_outputs.json"
 TABLE = ROOT / "vsr" / "_legacy" / "released_networks.json.xz"
 # The released commits that hashed bytecode. aead6a19 has the networks of 1c2027e9, which is 0.3.0.
 RELEASES = ("8fece65b", "d0204c47", "606f4cdb", "1c2027e9")
+SMALL_OUTPUT = Path("vsr", "weights", "small_output.py")
 MOST_VALUES = 4  # that the table keeps of an attribute
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("table", choices=("outputs", "released", "describe"), help="'released' runs 'describe' itself")
+    tables = ("outputs", "released", "examples", "describe", "run")
+    parser.add_argument("table", choices=tables, help="the script itself calls 'describe' and 'run' in a release")
     parser.add_argument("names", nargs="*", metavar="NAME", help="networks, or Python programs")
     arguments = parser.parse_args()
     if arguments.table == "describe":
         print(json.dumps({"python": platform.python_version(), "definitions": describe_release()}))
+        return
+    if arguments.table == "run":
+        print(json.dumps(run_examples()))
+        return
+    if arguments.table == "examples":
+        write_examples()
         return
     if not arguments.names:
         parser.error("expected at least one NAME")
@@ -67,37 +78,46 @@ def write_released(pythons: list[str]) -> None:
     for commit in RELEASES:
         described = describe_commit(commit, pythons)
         releases[commit] = merged([each["definitions"] for each in described], texts)
-    # The outputs are those of 0.3.0, so they are taken only once.
-    examples = json.loads(lzma.decompress(TABLE.read_bytes()))["examples"] if TABLE.exists() else present_examples()
     versions = [each["python"] for each in described]
-    table = {"pythons": versions, "texts": list(texts), "releases": releases, "examples": examples}
+    write_table(read_table() | {"pythons": versions, "texts": list(texts), "releases": releases})
+
+
+def write_examples() -> None:
+    table = read_table()
+    with tempfile.TemporaryDirectory() as folder:
+        check_out(RELEASES[-1], folder)
+        shutil.copy(ROOT / SMALL_OUTPUT, folder / SMALL_OUTPUT)  # today's inputs for the released networks
+        outputs = call_in(folder, sys.executable, "run")
+    for example, output in zip(table["examples"], outputs, strict=True):
+        example["output"] = output
+    write_table(table)
+
+
+def read_table() -> dict[str, Any]:
+    return dict(json.loads(lzma.decompress(TABLE.read_bytes())))
+
+
+def write_table(table: dict[str, Any]) -> None:
     TABLE.write_bytes(lzma.compress(json.dumps(table, separators=(",", ":")).encode(), preset=9 | lzma.PRESET_EXTREME))
-
-
-def present_examples() -> list[dict[str, Any]]:
-    from vsr._legacy.released_networks import built_in_layers
-    from vsr.registry import NETWORKS
-
-    examples = json.loads(OUTPUTS.read_text())
-    for example in examples:
-        kind = NETWORKS.get(example.pop("type"))
-        example.pop("digests", None)
-        example["network"] = key_of(kind)
-        example["layers"] = sorted(built_in_layers(kind(**example["arguments"])))
-    return list(examples)
 
 
 def describe_commit(commit: str, pythons: list[str]) -> list[dict[str, Any]]:
     """Run 'describe' with the vsr of a commit, once for each Python."""
-    described = []
     with tempfile.TemporaryDirectory() as folder:
-        subprocess.run(["git", "clone", "--quiet", "--shared", "--no-checkout", ROOT, folder], check=True)
-        subprocess.run(["git", "checkout", "--quiet", commit, "--", "vsr"], cwd=folder, check=True)
-        for python in pythons:
-            environment = os.environ | {"PYTHONPATH": folder}
-            run = subprocess.run([python, __file__, "describe"], env=environment, stdout=subprocess.PIPE, check=True)
-            described.append(json.loads(run.stdout))
-    return described
+        check_out(commit, folder)
+        return [call_in(folder, python, "describe") for python in pythons]
+
+
+def check_out(commit: str, folder: str) -> None:
+    subprocess.run(["git", "clone", "--quiet", "--shared", "--no-checkout", ROOT, folder], check=True)
+    subprocess.run(["git", "checkout", "--quiet", commit, "--", "vsr"], cwd=folder, check=True)
+
+
+def call_in(folder: str, python: str, command: str) -> Any:
+    """Run a command of this script with the vsr in a folder, and return the JSON that it prints."""
+    environment = os.environ | {"PYTHONPATH": folder}
+    run = subprocess.run([python, __file__, command], env=environment, stdout=subprocess.PIPE, check=True)
+    return json.loads(run.stdout)
 
 
 def merged(by_python: list[dict[str, Any]], texts: dict[str, int]) -> dict[str, Any]:
@@ -119,6 +139,13 @@ def merged(by_python: list[dict[str, Any]], texts: dict[str, int]) -> dict[str, 
 
 
 # The functions below run with the vsr of a release, and use its walk over a network.
+
+
+def run_examples() -> list[list[float]]:
+    from vsr.weights.small_output import example_output
+
+    examples = read_table()["examples"]
+    return [list(example_output(pkgutil.resolve_name(each["network"]), each["arguments"]).values) for each in examples]
 
 
 def describe_release() -> dict[str, dict[str, Any]]:

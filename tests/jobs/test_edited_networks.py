@@ -5,6 +5,7 @@ import gc
 import inspect
 import json
 import sys
+import textwrap
 import types
 
 import numpy as np
@@ -15,8 +16,8 @@ from torch import nn
 from videos import counting, write_video
 
 import vsr
-from vsr._legacy.released_networks import released_digests
-from vsr.archs import edvr
+from vsr._legacy.released_networks import computes_as_released, released_digests
+from vsr.archs import edvr, local, nafnet
 from vsr.archs.blocks import ResidualBlockNoBN
 from vsr.inference import RunMode, describe_network
 from vsr.inference.identity import identity_of
@@ -240,3 +241,54 @@ def test_the_probe_is_recorded_once_for_all_files(tmp_path):
 def test_an_edit_of_forward_takes_effect_in_place_of_the_cached_features(edited, added, mode):
     kind = edited("**for_reconstruct)", f"**for_reconstruct){added}")
     assert describe_network(built(kind)).mode is mode
+
+
+@pytest.mark.parametrize("change", ["x = x * 0.5", "x *= 0.5", "x = x.flip(1)", "self.fusion.center_frame_idx = 0"])
+def test_an_edit_of_forward_that_small_frames_do_not_show_takes_effect(edited, change):
+    check = "        check_windows(self, x)\n"
+    network = built(edited(check, f"{check}        if x.shape[-1] >= 32:\n            {change}\n"), scale=2).eval()
+    assert describe_network(network).mode is RunMode.CACHED_WINDOWS
+    clip = torch.rand(3, 3, 4, 32)
+    restored = vsr.restore(network, clip)[1]
+    with torch.no_grad():
+        torch.testing.assert_close(restored, network(clip[None].clone())[0])
+
+
+def test_a_print_in_forward_runs_for_every_window(edited, capsys):
+    check = "        check_windows(self, x)\n"
+    vsr.restore(built(edited(check, f"{check}        print(x.shape[-1])\n")), torch.rand(4, 3, 4, 8))
+    assert capsys.readouterr().out.split().count("8") == 4
+
+
+@pytest.mark.parametrize(
+    ("module", "name", "old", "new"),
+    [
+        (nafnet, "NAFNet", "-height % multiple))", "-height % multiple), mode='reflect')"),
+        (local, "LocalAvgPool2d", 'mode="replicate"', 'mode="constant"'),
+    ],
+    ids=["padding", "local pooling"],
+)
+def test_an_edit_that_a_small_square_does_not_show_matches_no_record(monkeypatch, module, name, old, new):
+    network = filled(nafnet.NAFNetLocal(width=4, enc_blk_nums=[1], dec_blk_nums=[1], train_size=[1, 3, 64, 64]))
+    stored = JobProbe.of([network]).stored()
+    assert computes_as_released([network])
+
+    kind = getattr(module, name)
+    source = textwrap.dedent(inspect.getsource(kind.forward))
+    assert old in source
+    defined = {}
+    exec(source.replace(old, new), vars(module), defined)
+    monkeypatch.setattr(kind, "forward", defined["forward"])
+    assert not JobProbe.of([network]).agrees_with(stored)
+    assert not computes_as_released([network])
+
+
+def test_a_network_that_refuses_odd_sides_has_a_probe():
+    assert JobProbe.of([nn.Sequential(Blocks(), nn.PixelUnshuffle(2))]).stored()["outputs"]
+
+
+def test_a_buffer_that_is_not_saved_is_compared():
+    network = NETWORKS.build({"type": "EDSR", "num_feat": 4, "num_block": 1})
+    stored = JobProbe.of([network]).stored()
+    network.mean.zero_()
+    assert not JobProbe.of([network]).agrees_with(stored)

@@ -1,6 +1,6 @@
 """Detect an edit of vsr's own networks that changes the results of a job.
 
-Their code is no part of a job's hash. So a job also records a probe: what its networks give for one small input.
+Their code is no part of a job's hash. So a job also records a probe: what its networks give for two small inputs.
 """
 
 import functools
@@ -15,13 +15,14 @@ from vsr.inference import AnyNetwork
 from vsr.inference.contents import Contents, built_in_class, hash_parts, is_built_in, without_numbers
 from vsr.runs.probe import FORWARD, Reading
 from vsr.utils.provenance import short_digest
+from vsr.utils.tensor_bytes import tensor_bytes
 from vsr.weights.small_output import small_output
 
 log = logging.getLogger(__name__)
 
 
 class StoredProbe(TypedDict):
-    code: str  # a hash of all bytecode and attributes; while it stays the same, nothing else is compared
+    code: str  # a hash of all bytecode, attributes and buffers; while it stays the same, nothing else is compared
     attributes: dict[str, str]  # hashes of those of vsr's layers, as a small input does not show all of them
     outputs: list[list[float]] | None  # None: a network has failed on the small input
 
@@ -97,12 +98,19 @@ class _AllContents(Contents):
     def visit_layers(self, layers: Mapping[str, nn.Module]) -> None:
         super().visit_layers(layers)
         for path, layer in layers.items():
+            if unsaved := _unsaved_buffers(layer):
+                self.architecture.append(hash_parts(content for _, _, content in tensor_bytes(unsaved)))
             if built_in_class(type(layer)) is None:
                 continue
             for name, value in self.attributes_of(layer).items():
                 if _is_setting(value):
                     place = f"{without_numbers(path)}.{name}".lstrip(".")
                     self.attributes[place].append(self.describe(value))
+
+
+def _unsaved_buffers(layer: nn.Module) -> dict[str, Any]:
+    """Return the buffers that ``state_dict`` lacks, and so the job's hash, such as EDSR's mean colour."""
+    return {name: layer._buffers.get(name) for name in sorted(layer._non_persistent_buffers_set)}
 
 
 def _is_setting(value: Any) -> bool:

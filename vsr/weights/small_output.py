@@ -1,14 +1,16 @@
-"""Read the output of a network for one small input, to detect an edit that changes what it computes."""
+"""Read the output of a network for two small inputs, to detect an edit that changes what it computes."""
 
+import contextlib
 import math
 import zlib
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 import torch
 from torch import Tensor, nn
 from torch.utils._pytree import tree_leaves
 
+from vsr.archs.local import LocalAvgPool2d
 from vsr.inference.complexity import input_shapes
 from vsr.inference.inputs import frames_first
 from vsr.interfaces import example_extras, outputs_of, spec_of
@@ -17,34 +19,52 @@ from vsr.runs.probe import FORWARD, Reading, noise, sketch
 from vsr.utils.seeds import keeping_random_state
 from vsr.weights.network_probe import unnoticed
 
-SIDE = 16  # pixels of the input, unless the network needs more
+SIDE = 16  # pixels of the square input, unless the network needs more
+# The other input is so much higher and wider. Its sides are odd and differ, so that a network pads it.
+LARGER_BY = (3, 19)
 FRAMES = 3  # of a clip
 
 
 def small_output(network: nn.Module) -> Reading:
-    """Return the output of a network for noise, in float32. The network and the random numbers stay as they are.
+    """Return the outputs of a network for noise, in float32. The network and the random numbers stay as they are.
 
     Raises:
-        Exception: Whatever the network raises for this input; ValueError if its output is not finite.
+        Exception: Whatever the network raises for the square input; ValueError if an output is not finite.
     """
     with keeping_random_state(), unnoticed(), torch.inference_mode(False), torch.no_grad():
         copy = _plain_copy(network)
         if not hasattr(copy, "input_shapes"):
             copy = frames_first(copy)
-        device = next(copy.parameters(), torch.empty(0)).device
-        if device.type == "cuda":
-            torch.cuda.manual_seed(0)
-
         spec = spec_of(copy)
         side = spec.valid_side(SIDE)
-        shapes = input_shapes(copy, spec.fixed_size or (side, side), FRAMES)
-        inputs = [torch.from_numpy(noise(shape, seed)).to(device) / 2 + 0.5 for seed, shape in enumerate(shapes)]
-        with torch.autocast(device.type, enabled=False):
-            result = copy(*inputs, **example_extras(copy, inputs[0]))
+        outputs = _outputs(copy, spec.fixed_size or (side, side))
+        if not spec.fixed_size:
+            with contextlib.suppress(Exception):  # a user's network may need multiples, and not state them
+                outputs += _outputs(copy, [spec.valid_side(side + more) for more in LARGER_BY])
+        if any(isinstance(layer, LocalAvgPool2d) for layer in copy.modules()):
+            outputs += _local_means()
+    return sketch(outputs, FORWARD)
+
+
+def _outputs(network: nn.Module, size: Sequence[int]) -> list[Tensor]:
+    """Return the picture for noise of this height and width, or else all tensors that the network returns."""
+    device = next(network.parameters(), torch.empty(0)).device
+    if device.type == "cuda":
+        torch.cuda.manual_seed(0)
+    shapes = input_shapes(network, size, FRAMES)
+    inputs = [torch.from_numpy(noise(shape, seed)).to(device) / 2 + 0.5 for seed, shape in enumerate(shapes)]
+    with torch.autocast(device.type, enabled=False):
+        result = network(*inputs, **example_extras(network, inputs[0]))
     try:
-        return sketch([outputs_of(result)["restored"]], FORWARD)
+        return [outputs_of(result)["restored"]]
     except ValueError:  # only its model class knows which output is the picture
-        return sketch([each for each in tree_leaves(result) if isinstance(each, Tensor)], FORWARD)
+        return [each for each in tree_leaves(result) if isinstance(each, Tensor)]
+
+
+def _local_means() -> list[Tensor]:
+    """Return what local pooling gives with a small window. A network's own windows cover all of a small input."""
+    features = torch.from_numpy(noise((1, 2, 20, 24)))
+    return [LocalAvgPool2d(window=(6, 9), max_stride=stride)(features) for stride in (None, (2, 3))]
 
 
 def example_output(kind: Callable[..., nn.Module], arguments: Mapping[str, Any]) -> Reading:
