@@ -300,8 +300,13 @@ def test_steps_skipped_to_find_the_loss_scale_of_float16_are_not_counted(
         (ruin, "train.max_bad_steps=2", r"step \d: \d steps in a row [^()]*\(train.max_bad_steps: 2\)(?!.*optim_g.lr)"),
         (ruin, "train.total_iter=2", "step 2: the last 2 steps have learnt nothing"),
         (lambda model: model.gradients.scale.fill_(2.0**-30), "train.max_bad_steps=3", "learnt nothing.*loss scale"),
+        (
+            lambda model: model.loss_factors.update(dict.fromkeys(model.criteria, 1e-30)),
+            "train.total_iter=4",
+            "step 4: the last 4 steps have learnt nothing",
+        ),
     ],
-    ids=["overflow", "short run", "vanished gradients"],
+    ids=["overflow", "short run", "vanished gradients", "vanished at the first loss scale"],
 )
 def test_a_run_that_learns_nothing_in_float16_names_the_precision(
     tiny: Path, monkeypatch: pytest.MonkeyPatch, before_step: Any, harm: Any, override: str, text: str

@@ -61,6 +61,7 @@ class FaultWatch:
         self._noted: list[tuple[int, list[str], dict[str, Tensor]]] = []
         self._bad_before = False  # whether the steps before were bad, too
         self._idle_steps = 0  # in float16: the last steps in a row that were skipped, or whose gradient vanished
+        self._zero_steps = 0  # in float16: the last steps in a row whose gradient was 0 at any loss scale
         watch = model.offsets
         self._drops = bool(watch.options and watch.options.action == "skip" and watch.names)  # skips finite steps, too
         names = [name for name, _ in model.network_g.named_parameters()]
@@ -151,8 +152,11 @@ class FaultWatch:
         for norm in torch.stack([terms["grad_norm"] for terms in trained]).tolist() if trained else ():
             has_vanished = scale < FIRST_SCALE and norm * scale < torch.finfo(torch.float16).smallest_normal
             self._idle_steps = self._idle_steps + 1 if has_vanished or not math.isfinite(norm) else 0
-        always_overflowed = self._idle_steps == step and scale == FIRST_SCALE  # in the forward pass
-        ends_idle = step == self.options.total_iter and (always_overflowed or self._idle_steps >= LAST_IDLE_STEPS)
+            self._zero_steps = self._zero_steps + 1 if norm == 0 else 0
+        if step == self.options.total_iter:  # until then, a loss scale that grows may still bring the gradient back
+            self._idle_steps = max(self._idle_steps, self._zero_steps)
+        never_learnt = self._idle_steps == step and scale == FIRST_SCALE  # so it was no search for the loss scale
+        ends_idle = step == self.options.total_iter and (never_learnt or self._idle_steps >= LAST_IDLE_STEPS)
         if ends_idle or self._idle_steps > max(self.options.max_bad_steps, LAST_IDLE_STEPS):
             raise self._diverged(
                 f"step {step}: the last {self._idle_steps} steps have learnt nothing: their gradients overflowed or "
