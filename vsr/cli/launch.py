@@ -14,7 +14,7 @@ from traceback import walk_tb
 
 from vsr.cli.main import START_AGAIN, leave, run_command
 from vsr.config import Options, load_options
-from vsr.processes import dist, failures, logs, machines, slurm
+from vsr.processes import dist, failures, hangs, logs, machines, slurm
 from vsr.processes.rendezvous import SharedError
 
 __all__ = ["debugging", "leave", "load", "print_folder", "reporting", "test_main", "train_main"]
@@ -131,16 +131,19 @@ def _report(error: BaseException) -> int:
         log.error("%s", text, exc_info=error)
         return 1
     if dist.lost_another(error):
+        reason = str(error).strip()[-500:]  # NCCL's reason is at the end; it may be the only one
+        if hangs.has_given_up:
+            reason = "timed out waiting for it"
         log.error(
             "another process of the run has ended, or does not answer within dist.timeout; see its own message. "
             "Error here: %s",
-            str(error).strip()[-500:],  # NCCL's reason is at the end; it may be the only one
+            reason,
         )
         log.debug("the traceback of it", exc_info=error)
         dist.wait_for_root_cause()
         if not dist.sigterm_received:  # it was on another machine, or torchrun would have ended this one by now
             cause = "another process has ended, or does not answer within dist.timeout"
-            dist.report_to_launcher(f"{cause}: {_plain(error)}")
+            dist.report_to_launcher(f"{cause}: {reason}")
         return 1
     dist.report_to_launcher(_plain(error))
     if isinstance(error, failures.MachineLeftError):

@@ -142,6 +142,7 @@ def _connect(store: Store, rank: int, world_size: int, device: torch.device, lim
         # PyTorch's timeouts also count the time in which a job is suspended, or another process compiles. The
         # heartbeat and the watch for hangs take their place.
         hangs.end_exchanges = connections.end
+        hangs.has_given_up = False
         for group in filter(None, (torch_dist.group.WORLD, _hosts, of_heartbeat)):
             group.set_timeout(max(limit, _NO_TIMEOUT))
     _heartbeat = Heartbeat(of_heartbeat, limit.total_seconds(), on_loss)

@@ -43,6 +43,7 @@ REPORT_TIME = 5.0  # seconds for the last message: stderr may be a file on the d
 
 log_file: Path | None = None  # of the run; it also gets the reason of an exit
 end_exchanges: Callable[[], None] | None = None  # lets all exchanges with the other processes fail; ``dist`` sets it
+has_given_up = False  # this process has ended the exchanges itself, which gloo reports as a crash of another one
 
 _timeout = DEFAULT_TIMEOUT
 _is_timeout_checked = False
@@ -107,6 +108,14 @@ def excuse() -> None:
     """Record that this process has a good reason to wait. Unlike progress, that excuses no other process."""
     if watch := _watch:
         watch.is_excused = True
+
+
+def give_up_waiting() -> None:
+    """Let all exchanges with the other processes fail, if this system allows that."""
+    global has_given_up
+    if end_exchanges:
+        has_given_up = True
+        end_exchanges()
 
 
 def exit_now(reason: str) -> NoReturn:
@@ -181,8 +190,8 @@ class _Watch:
         # A backward pass looks the same whether it computes or waits for the gradients of the others.
         is_computing = self._own_load.is_busy
         is_overdue = self._since_progress >= GIVE_UP_AFTER * _timeout
-        if is_overdue and end_exchanges and not is_computing and is_in_exchange(self._watched):
-            end_exchanges()
+        if is_overdue and not is_computing and is_in_exchange(self._watched):
+            give_up_waiting()
 
     def _has_progressed(self) -> bool:
         if self._noted != noted_progress():

@@ -116,6 +116,5 @@ class Heartbeat:
                 return
             waited += self._pause
         self._loss = f"it has not answered within dist.timeout ({self._timeout:g} s)"
-        if hangs.end_exchanges:
-            hangs.end_exchanges()
+        hangs.give_up_waiting()
         raise LostProcessError(self._loss)
