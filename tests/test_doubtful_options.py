@@ -12,7 +12,9 @@ import vsr
 from vsr.config.doubtful import warn_of_doubtful
 from vsr.config.reader import read_file
 from vsr.data import degrade
+from vsr.inference.identity import identity_of
 from vsr.jobs.extra_levels import levels_of
+from vsr.weights.loaded_from import remember_checkpoint
 
 PLAIN = "{type: Noise, gaussian_noise_prob: 1, gray_noise_prob: 0, noise_range: [15, 15]}"
 
@@ -36,6 +38,9 @@ def log(caplog, monkeypatch):
         ("{type: RandomBlur, blur_sigma: [2, 2]}", "use GaussianBlur"),
         ("{type: VideoCompression, crf_range: [20, 25], bitrate: [1e5, 1e6]}", "crf_range has no effect"),
         ("{type: VideoCompression, crf_range: [18, 35], bitrate: [1e5, 1e6]}", ""),
+        ("{type: VideoCompression, crf_range: [0.3, 0.6]}", "so 0.6 is tiny. Did you mean 30.6?"),
+        ("{type: WebVideo, second_crf: [0.5, 1]}", "is in steps from 0 to 51"),
+        ("{type: VideoCompression, crf_range: [0, 0]}", ""),
         ("{type: Noise}", ""),
         ("{type: Noise, gaussian_noise_prob: 0.5, noise_range: [15, 15]}", ""),
         (PLAIN, ""),
@@ -82,5 +87,14 @@ def test_a_noise_level_of_30_is_refused(level):
 def test_a_run_shows_which_inputs_are_levels(tmp_path):
     stages = [{"type": "Noise", "gaussian_noise_prob": 1, "extra": "sigma"}, {"type": "GaussianBlur", "extra": "blur"}]
     (tmp_path / "options.yml").write_text(yaml.safe_dump({"datasets": {"train": {"degradations": stages}}}))
-    assert list(levels_of(torch.nn.Identity(), tmp_path)) == ["sigma"]
-    assert not levels_of(torch.nn.Identity())
+    network = torch.nn.Identity()
+    assert not levels_of(network)
+    identity = identity_of(network)
+    remember_checkpoint(network, tmp_path / "models/net_g_best.pth")
+    assert list(levels_of(network)) == ["sigma"]
+    assert identity_of(network) == identity
+
+
+def test_an_override_that_replaces_a_section_gets_the_path_of_its_key(tiny):
+    with pytest.raises(ValueError, match=r"replaces the whole section; to change one key, write train\.fraction"):
+        vsr.load_options(tiny, ["train={fraction: 0.5}"])

@@ -11,8 +11,10 @@ import torch
 import yaml
 
 import vsr
+from vsr.engine.validating.callback import Callback
 from vsr.engine.validating.validation import Validation
 from vsr.models import VideoModel
+from vsr.processes import dist
 from vsr.registry import METRICS, MODELS, NETWORKS
 from vsr.results import metrics_of
 from vsr.runs.loaded_text import text_of
@@ -92,6 +94,11 @@ def test_the_model_class_of_a_test_and_its_options_win_over_those_of_the_run(tin
     log.clear()
     vsr.test(data, weights=adapted)
     assert "takes model_type: AdaptingModel instead of VideoModel" in log.text
+    assert "To keep the test's class, add --set model_type=VideoModel" in log.text
+    assert "to fit these weights" not in log.text
+    adapting.clear()
+    vsr.test(data, {"model_type": "VideoModel"}, weights=adapted)
+    assert not adapting
     vsr.load_network(adapted)
     assert "AdaptingModel restores in its own way, which only `vsr test` runs" in log.text
 
@@ -109,6 +116,42 @@ def test_a_result_keeps_its_weights_when_the_run_continues_or_refuses(tiny):
     for use in (vsr.test, vsr.load_network):
         with pytest.raises(ValueError, match="expected the weights of step 2, but the run has continued"):
             use(first)
+    with pytest.raises(ValueError, match=r"the run has continued.*vsr\.load_run") as error:
+        vsr.load_network(first.weights)
+    assert "was_replaced" not in str(error.value)
+
+
+def test_a_moved_run_points_to_load_run_and_to_the_directory_of_its_data(tiny, clips, tmp_path, monkeypatch):
+    monkeypatch.chdir(clips)
+    data = yaml.safe_load(tiny.read_text().replace(f"{clips}/", ""))
+    run = vsr.train(data, {**SHORT, "path.experiments_root": str(tmp_path / "runs")})
+    with pytest.raises(TypeError, match=r"For example: options\.train\.total_iter"):
+        run.options["train"]
+
+    root = run.folder
+    moved = shutil.move(root, tmp_path / "week_1")
+    with pytest.raises(FileNotFoundError, match=r"found nothing there.*vsr\.load_run"):
+        vsr.test(run)
+    root.mkdir()
+    for use, lost in (
+        (vsr.test, run),
+        (vsr.test, run.folder),
+        (vsr.load_run, run.folder),
+        (vsr.load_network, run.weights),
+    ):
+        with pytest.raises(FileNotFoundError, match=r"found another run.*vsr\.load_run") as error:
+            use(lost)
+        assert str(error.value).startswith(f"{root}: ")
+
+    monkeypatch.chdir(moved)
+    with pytest.raises(FileNotFoundError, match=r"in which the run was trained.*--set datasets\.val\.dataroot_"):
+        vsr.test(moved)
+
+
+def test_a_test_in_the_callback_of_one_rank_is_named(monkeypatch):
+    monkeypatch.setattr(dist, "gather_json", lambda own: [{"the command": "test"}, own])
+    with pytest.raises(RuntimeError, match=r"got one on rank 0 .* Call vsr\.test on every rank"):
+        Callback(lambda _: None).wants_stop(vsr.Validated(name="mine", step=1, metrics={}))
 
 
 def test_metrics_are_those_of_the_present_sets():
@@ -134,6 +177,7 @@ def test_a_changed_variable_is_noticed_and_prints_are_not_hidden(tiny, lab, log,
     capsys.readouterr()
     vsr.load_network(run)
     assert "network_g computes something else now" in log.text
+    assert "running network_g on noise" in log.text
     assert "in forward" in capsys.readouterr().out
 
 

@@ -31,6 +31,7 @@ from vsr.results import TestResult, TrainResult, history_of, metrics_of
 from vsr.runs.checkpoints import step_of
 from vsr.runs.folder import best_weights, has_started, is_test, newest_weights, read_log, run_root
 from vsr.runs.names import LOG, MODELS, OPTIONS, REPORT
+from vsr.runs.places import refuse_lost
 from vsr.runs.status import status_of
 from vsr.utils.devices import keeping_denormals
 from vsr.utils.memory import leaving_no_memory
@@ -156,6 +157,7 @@ def load_run(folder: str | Path) -> TrainResult:
         FileNotFoundError: The folder holds no run, or the run has no weights.
     """
     root = Path(folder).expanduser()
+    refuse_lost(root)
     if not has_started(root) or is_test(root):
         advice = not_found(root) if not root.exists() else "Name a folder in experiments/."
         raise FileNotFoundError(f"{root}: expected the folder of a training run, with its {OPTIONS}. {advice}")
@@ -199,8 +201,9 @@ def test(options: Source | TrainResult, overrides: Overrides = (), *, weights: N
     source: Source
     if isinstance(options, TrainResult):
         source = to_data(options.options)  # ``load_run`` may have left them unchecked
-        if weights is None and not names_weights(source, texts) and not _stands_for_its_run(options):
-            weights = os.fspath(options)
+        if weights is None and not names_weights(source, texts):
+            of_result = os.fspath(options)  # which raises if they are lost
+            weights = None if _stands_for_its_run(options) else of_result
     else:
         source = options_in(options)
     with _as_a_guest():

@@ -1,5 +1,6 @@
 """What ``vsr.train`` and ``vsr.test`` return."""
 
+import os
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -8,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 from vsr.config import Options
 from vsr.guesses import OF_TEST_RESULT, OF_TRAIN_RESULT, no_attribute
 from vsr.runs.origin import read_origin
-from vsr.runs.places import REPLACED, Content, Place
+from vsr.runs.places import REPLACED, Content, Place, moved_away, refuse_lost, replaced
 from vsr.utils.records import Record
 
 _NOT_IN_HISTORY = ("keys", "origin", "best_again")  # of log.jsonl: they are no values of one step
@@ -73,10 +74,11 @@ class TrainResult:
     def __fspath__(self) -> str:
         weights = self.weights
         if weights.stem.endswith(REPLACED):
-            raise ValueError(
-                f"{self.folder}: expected the weights of step {self.step}, but the run has continued, and has replaced "
-                "them. Use its newer result. To keep weights, copy them before a run continues."
-            )
+            raise replaced(self.folder, f"the weights of step {self.step}")
+        refuse_lost(weights)
+        place: Place = vars(self)["folder"]
+        if place.root is not None and not os.path.lexists(place.root) and not weights.exists():  # None: never seen here
+            raise moved_away(self.folder, "nothing")
         return str(weights)
 
     if not TYPE_CHECKING:  # which then still finds a mistyped name

@@ -1,5 +1,6 @@
 """Better weights are named for videos that are too compressed for the chosen ones."""
 
+import logging
 from itertools import islice
 from pathlib import Path
 
@@ -7,6 +8,9 @@ import av
 import pytest
 from kit import ROOT
 
+import vsr
+from vsr.jobs.clip_files import chain_for
+from vsr.jobs.job import RestoreJob
 from vsr.weights.suggestion import better_weights
 
 
@@ -39,3 +43,9 @@ def test_strong_compression_is_detected(tmp_path: Path, frames, codec, pixels, o
         assert ("--weights realbasicvsr_x4" in (better_weights(video, weights) or "")) == strong
     assert ("builtin_live_x4" in (better_weights(video, "builtin_clean_x4") or "")) == (codec != "ffv1")
     assert better_weights(video, "realbasicvsr_x4") is better_weights(video, "mine.pth") is None
+
+
+def test_a_loaded_network_gets_the_advice_on_its_weights(caplog, monkeypatch) -> None:
+    monkeypatch.setattr(logging.getLogger("vsr"), "propagate", True)
+    chain_for(RestoreJob.of(vsr.load_network("builtin_clean_x4")), ROOT / "datasets" / "demo" / "bigbuckbunny.mp4")
+    assert "builtin_clean_x4 is only for clean frames" in caplog.text

@@ -109,7 +109,8 @@ class Checker:
                 found[field.name] = self._value(field, hints[field.name], node[key], node.where(key))
             elif field.default is field.default_factory is dataclasses.MISSING:
                 found[field.name] = INVALID
-                self.add(node.where(key), f"expected {_expected(field, hints[field.name])}, got nothing. Add this key.")
+                expected = _expected(field, hints[field.name])
+                self.add(node.where(key), f"expected {expected}, got nothing. Add this key.{_on_replacing(node)}")
         for key in [key for key in node if key not in fields and not rest]:
             known = [*fields, *map(key_of, dataclasses.fields(FileOptions))] if cls is Options else fields
             self.add(node.where(key), f"unknown key.{self._hint(node, key) or _home(key, cls) or suggest(key, known)}")
@@ -357,6 +358,14 @@ def _expected(field: Any, hint: Any) -> str:
     if table is None:
         return annotations.describe(hint)
     return f"a mapping with the 'type' of a {table_named(table).kind}"
+
+
+def _on_replacing(section: Node) -> str:
+    """Return how to change one key of a section that an override has replaced; '' for any other section."""
+    if not section or section.on_path or not section.mark.is_override:
+        return ""
+    one_key = section.where(next(iter(section))).path
+    return f" An override with {{...}} replaces the whole section; to change one key, write {one_key}"
 
 
 def _home(key: str, found_in: Any) -> str:

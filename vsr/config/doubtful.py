@@ -22,6 +22,7 @@ class Unit(NamedTuple):
 
 
 _LEVELS = Unit("levels from 0 to 255", least=1, factor=255)
+_CRF = Unit("steps from 0 to 51", least=2, factor=51)  # its ``extra`` runs from 0 to 1
 _UNITS = {  # by the type and the argument
     ("Noise", "noise_range"): _LEVELS,
     ("AnalogTape", "noise"): _LEVELS,
@@ -29,6 +30,9 @@ _UNITS = {  # by the type and the argument
     ("USM", "threshold"): _LEVELS,
     ("SharpenGT", "threshold"): _LEVELS,
     ("VideoCompression", "bitrate"): Unit("bits per second", least=10_000, factor=1000),
+    ("VideoCompression", "crf_range"): _CRF,
+    ("WebVideo", "first_crf"): _CRF,
+    ("WebVideo", "second_crf"): _CRF,
 }
 
 

@@ -14,7 +14,7 @@ A field reads ``option(default, what a change affects, range, how it counts step
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any, Literal
+from typing import TYPE_CHECKING, Any, Literal
 
 from vsr.config.fields import REQUIRED, Component, Trait, component, key_of, named, of_models, option
 from vsr.config.sections.datasets import ArrayOptions, DatasetOptions, DatasetPart, ScheduleEntry
@@ -217,3 +217,8 @@ class Options:
         if self.train is None:
             raise ValueError("train: expected this section in the option file, found none. Add it, or use test.py.")
         return self.train
+
+    if not TYPE_CHECKING:  # which then still refuses a subscript
+
+        def __getitem__(self, key):
+            raise TypeError(f"options: expected an attribute, got [{key!r}]. For example: options.train.total_iter")

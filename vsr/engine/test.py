@@ -2,7 +2,8 @@
 
 import contextlib
 import logging
-from collections.abc import Mapping, Sequence
+import os
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -29,7 +30,7 @@ from vsr.processes import dist, hangs, logs
 from vsr.reports.ema_lag import decay_of_run, warn_of_lagging_average
 from vsr.reports.summary import Results
 from vsr.reports.tracking.signs_of_life import breaking_silence
-from vsr.runs.folder import is_of_run, root_of
+from vsr.runs.folder import is_of_run, read_options, root_of
 from vsr.runs.identity import write_identity
 from vsr.runs.names import TEST_LOG
 from vsr.runs.probe import CodeEdits
@@ -85,7 +86,8 @@ def run_test(options: Options, *, named: bool | None = None, overrides: Sequence
         warn_of_other_pooling(options.network_g.type, weights)
         edits = edits_since_training(weights, options) if dist.is_main() else CodeEdits()
         dist.wait_for_all()
-        test_sets = [LoadedSet(key, options) for key in keys]
+        with _explaining_relative_paths(options, weights):
+            test_sets = [LoadedSet(key, options) for key in keys]
         for test_set in test_sets:
             model.check_sample(test_set.first_sample(model), f"datasets.{test_set.key}", train=False)
         subject = replace(subject_of(model, weights), edits=edits)
@@ -172,6 +174,31 @@ def _with_weights(options: Options, named: bool | None, overrides: Sequence[str]
             raise FileNotFoundError(f"{str(error).rstrip('.')}.{advice}") from error
         raise
     return with_trained_network(options, weights, overrides), weights
+
+
+@contextlib.contextmanager
+def _explaining_relative_paths(options: Options, weights: Path) -> Iterator[None]:
+    """If this block misses data that the run of the weights names by a relative path, add what to do to the error."""
+    try:
+        yield
+    except FileNotFoundError as error:
+        of_run = read_options(root_of(weights)).get("datasets") if is_of_run(weights) else None
+        for key, section in options.datasets.items():
+            stored = (of_run or {}).get(key) or {}
+            for name, value in section.dataset.args.items():
+                if stored.get(name) == value and _misses_relative_path(error, value):
+                    raise FileNotFoundError(
+                        f"{error} This path is relative to the directory in which the run was trained. Work from "
+                        f"there, or name the data: --set datasets.{key}.{name}=PATH"
+                    ) from error
+        raise
+
+
+def _misses_relative_path(error: FileNotFoundError, value: object) -> bool:
+    """Return whether an error names a relative path that is the value of an option, or an entry of it."""
+    paths = [each for each in (value if isinstance(value, list) else [value]) if isinstance(each, str)]
+    missing = [path for path in paths if f"'{path}'" in str(error) and not os.path.exists(path)]
+    return any(not os.path.isabs(os.path.expanduser(path)) for path in missing)
 
 
 def _begin(model: RestorationModel, test_sets: Sequence[LoadedSet], subject: Subject, folder: ResultsFolder) -> Report:

@@ -45,6 +45,7 @@ from vsr.reports.pages.side_by_side import compare_frames
 from vsr.utils.files import same_file
 from vsr.utils.memory import free_memory
 from vsr.utils.progress import size_text
+from vsr.weights.loaded_from import checkpoint_of
 from vsr.weights.suggestion import better_weights, compression_of
 
 log = logging.getLogger(__name__)
@@ -182,7 +183,7 @@ def feed_of(job: RestoreJob, whole: Clip, among: Found | None) -> Feed:
 
 def chain_for(job: RestoreJob, source: Path, feed: Feed | None = None) -> Chain:
     """Return the networks of a job as they run on this source, and warn if other weights suit it better."""
-    weights = job.options.weights
+    weights = job.options.weights or checkpoint_of(job.networks[0].network)
     if source.suffix.lower() in ARRAY_SUFFIXES:
         return Chain(job.networks, job.settings, feed=feed)
     if weights and source.is_file():

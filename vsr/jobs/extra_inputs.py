@@ -83,20 +83,13 @@ class ExtraFolder:
 class ExtraInputs:
     """The extra inputs that a user has given, by name: numbers, files and folders.
 
-    Args:
-        weights: Those of the first network, if the caller has named them.
-
     Raises:
         FileNotFoundError, ValueError: One does not exist or no network takes it, or a required one is missing.
     """
 
-    def __init__(
-        self, given: Mapping[str, object], networks: Sequence[NetworkDescriptor], weights: str | Path | None = None
-    ) -> None:
+    def __init__(self, given: Mapping[str, object], networks: Sequence[NetworkDescriptor]) -> None:
         self._networks = networks
-        self._levels = levels_of(networks[0].network, weights)
-        for further in networks[1:]:
-            self._levels |= levels_of(further.network)
+        self._levels = {name: meaning for each in networks for name, meaning in levels_of(each.network).items()}
         _check_names(given, networks)
         self.numbers: dict[str, float] = {}
         self.paths: dict[str, Path] = {}

@@ -2,29 +2,24 @@
 
 from collections.abc import Iterator, Mapping
 from numbers import Real
-from pathlib import Path
 from typing import Any
 
 import numpy as np
 from torch import Tensor
 
 from vsr.runs.folder import read_options
+from vsr.weights.loaded_from import checkpoint_of
 
 _OF_NOISE = "the standard deviation of the noise / 255"
 _MEANINGS = {"Noise": _OF_NOISE, "JPEG": "1 - quality / 100", "VideoCompression": "the CRF / 51"}  # of their ``extra``
 
 
-def levels_of(network: object, weights: object = None) -> dict[str, str]:
-    """Return the meaning of each extra input that is known to lie between 0 and 1, by its name.
-
-    Args:
-        weights: The path of the network's weights or of its run folder, if the caller has named one.
-    """
+def levels_of(network: object) -> dict[str, str]:
+    """Return the meaning of each extra input that is known to lie between 0 and 1, by its name."""
     is_fastdvdnet = any(kind.__module__ == "vsr.archs.fastdvdnet" for kind in type(network).__mro__)
     levels = {"noise_map": _OF_NOISE} if is_fastdvdnet else {}
-    if isinstance(weights, str | Path):
-        path = Path(weights).expanduser()
-        trained = read_options(path if path.is_dir() else path.parent.parent)
+    if checkpoint := checkpoint_of(network):
+        trained = read_options(checkpoint.parent) or read_options(checkpoint.parent.parent)  # published, or of a run
         levels |= dict(_drawn_levels([(trained.get("datasets") or {}).get("train"), trained.get("train")]))
     return levels
 

@@ -83,7 +83,7 @@ class RestoreJob:
     def __post_init__(self) -> None:
         networks = [each.network for each in self.networks]
         object.__setattr__(self, "files", PictureFiles(self.options.array_settings(networks)))
-        object.__setattr__(self, "extras", ExtraInputs(self.options.extra or {}, self.networks, self.options.weights))
+        object.__setattr__(self, "extras", ExtraInputs(self.options.extra or {}, self.networks))
 
     @functools.cached_property
     def predictor(self) -> Predictor | None:

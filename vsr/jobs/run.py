@@ -108,16 +108,13 @@ def restore(
             or an option is invalid.
     """
     loaded = _load_if_name(network, device)
-    weights = None
-    if loaded is not network:
-        weights = network if isinstance(network, str) else Path(cast(Path, network))
     if not isinstance(frames, str | Path):
         if output is not None:
             raise ValueError(f"output: expected none for frames in memory, got {output}. Name the input's file, too.")
         of_arrays = {name: more.pop(name) for name in OF_ARRAYS if name in more and name not in extra_inputs_of(loaded)}
         options = FileOptions(**of_arrays)
         options.warn_of_other_ranges([loaded])
-        levels = levels_of(loaded, weights) if more else {}
+        levels = levels_of(loaded) if more else {}
         for name, value in more.items():
             check_level(name, value, levels)
         if predicts(loaded):
@@ -147,8 +144,8 @@ def restore(
     then = more.pop("then", ())
     if not isinstance(then, list | tuple):
         then = [then]
-    if weights is not None:
-        more["weights"] = weights
+    if loaded is not network:
+        more["weights"] = network if isinstance(network, str) else Path(cast(Path, network))
     job = RestoreJob.of(loaded, settings, then=[_load_if_name(further, device) for further in then], **more)
     return run_job(job, Inputs([frames], output))
 

@@ -1,6 +1,7 @@
 """Follow a folder when a later run or test takes its name, and follow weights when their run continues."""
 
 import contextlib
+import os
 import uuid
 from dataclasses import dataclass
 from pathlib import Path
@@ -10,7 +11,36 @@ from vsr.runs import names
 from vsr.runs.checkpoints import checkpoint_digests, validated_step
 from vsr.runs.folder import has_started, is_of_run, root_of
 
-REPLACED = "_was_replaced"  # in the path of weights that their run no longer has
+# A result whose files are lost has a path without a file, which ends in one of these. Its real path is another's now.
+REPLACED = "_was_replaced"  # of weights that their run no longer has
+DELETED = "_was_deleted"  # of a folder whose name another run has taken
+
+
+def refuse_lost(path: Path) -> None:
+    """Raise an error that names the real folder if a path stands for the lost files of a result."""
+    if os.path.lexists(path):
+        return
+    for folder in (path, *path.parents):
+        if folder.name.endswith(DELETED) and not os.path.lexists(folder):
+            raise moved_away(folder.with_name(folder.name.removesuffix(DELETED)), "another run or test")
+    if path.stem.endswith(REPLACED) and is_of_run(path):
+        raise replaced(root_of(path), "the weights of an earlier result")
+
+
+def moved_away(root: Path, found: str) -> FileNotFoundError:
+    """Return the error for a result whose folder is no longer at ``root``."""
+    return FileNotFoundError(
+        f"{root}: expected the folder of this result, found {found} there. It was moved or deleted. "
+        "vsr.load_run(NEW_FOLDER) opens a run that was moved."
+    )
+
+
+def replaced(root: Path, expected: str) -> ValueError:
+    """Return the error for weights that the run in ``root`` no longer has."""
+    return ValueError(
+        f"{root}: expected {expected}, but the run has continued, and has replaced them. "
+        f"vsr.load_run({str(root)!r}) returns its present result. To keep weights, copy them before a run continues."
+    )
 
 
 def write_id(root: Path) -> None:
@@ -52,7 +82,7 @@ class Place:
             if has_its_name and _read_id(folder) == self.id:
                 return folder / self.inside
         if self.root.exists():  # the files there are another run's
-            return self.root.with_name(f"{self.root.name}_was_deleted") / self.inside
+            return self.root.with_name(f"{self.root.name}{DELETED}") / self.inside
         return self.path
 
 

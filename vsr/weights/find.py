@@ -10,6 +10,7 @@ from pathlib import Path
 from vsr.config.dialects.fmanet_folders import advice_on_stage_1
 from vsr.config.schema import PathOptions
 from vsr.runs.names import MODELS
+from vsr.runs.places import refuse_lost
 from vsr.utils.files import cache_root, sha256
 from vsr.utils.hub import fetch_from_hub
 from vsr.weights.of_run import run_weights
@@ -69,6 +70,7 @@ def local_path(named: Named, *, report: Report | None = None) -> Path:
             f"{type(named).__name__}. Save a network first: torch.save(network.state_dict(), 'mine.pth')."
         )
     name = os.fspath(named) if os.path.exists(named) else os.path.expanduser(named)
+    refuse_lost(Path(name))
     if os.path.isdir(name):
         with contextlib.suppress(FileNotFoundError, ValueError):  # the caller reports it
             return _in_folder(Path(name))

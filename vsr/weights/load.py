@@ -28,6 +28,7 @@ from vsr.weights.hub import refuse_imports
 from vsr.weights.input_kind import state_size_multiple, state_temporal
 from vsr.weights.key_maps import red_first, translate, unwrap
 from vsr.weights.layouts import as_mapping, describe_state, find_discriminator, find_network, get_entry
+from vsr.weights.loaded_from import remember_checkpoint
 from vsr.weights.mismatch import compare, random_share
 from vsr.weights.network_probe import warn_of_edited_network
 from vsr.weights.of_run import warn_of_starting_weights
@@ -133,6 +134,7 @@ def load_network(
         network.array_settings = trained.arrays  # type: ignore[assignment]  # for ``vsr.restore``
     elif channels not in (3, 6) and not trained.prediction:
         log.info("%s: restores images with %d channel%s, not 3", path, channels, "" if channels == 1 else "s")
+    remember_checkpoint(network, path)
     return network.to(device).eval()
 
 

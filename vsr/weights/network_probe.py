@@ -133,6 +133,7 @@ def network_agrees(root: Path, trained: Identity, options: Options, build: Build
     if has_same_text and not user_sources(options):
         return True
 
+    log.info("running network_g on noise, to compare its output with the one that %s has stored", root)
     # The run's own arguments first: a test may set others on purpose. But the class may have been renamed since.
     for option in (trained.options.get("network_g") or {}, options.network_g.as_option()):
         try:

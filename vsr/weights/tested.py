@@ -22,6 +22,7 @@ from vsr.runs.folder import has_started, is_of_run, is_test, newest_weights, rea
 from vsr.runs.identity import as_trained, read_identity
 from vsr.runs.names import MEASURED, MODELS, OPTIONS
 from vsr.runs.origin import listed
+from vsr.runs.places import refuse_lost
 from vsr.runs.status import status_of
 from vsr.utils.meta import on_meta
 from vsr.utils.text import and_more
@@ -64,6 +65,7 @@ def options_in(source: Source) -> Source:
     if not isinstance(source, str | Path):
         return source
     folder = os.path.expanduser(source)
+    refuse_lost(Path(folder))
     return os.path.join(folder, OPTIONS) if os.path.isdir(folder) and has_started(Path(folder)) else source
 
 
@@ -97,6 +99,7 @@ def options_for_weights(source: Source, overrides: Sequence[str], weights: Named
 
     stated = data["network_g"]
     has_own_class = is_own(registry.MODELS, of_test.model_type)  # now: the run may load a fork
+    overrides_class = "model_type" in map(_key_of, overrides)
     of_run = _options_beside(checkpoint)
     if of_run is not None:
         if of_run.scale != of_test.scale:
@@ -104,7 +107,7 @@ def options_for_weights(source: Source, overrides: Sequence[str], weights: Named
                 f"--weights: expected weights for scale {of_test.scale}, as in the test, got {weights} for scale "
                 f"{of_run.scale}. Choose a test for that scale."
             )
-        _take_from_run(data, of_run, keeps_class=has_own_class)
+        _take_from_run(data, of_run, keeps_class=has_own_class or overrides_class)
     elif not any(map(_OF_NETWORK.match, overrides)):
         data["network_g"] = _fitting_network(stated, checkpoint)
     if data["network_g"] != stated:
@@ -122,7 +125,14 @@ def options_for_weights(source: Source, overrides: Sequence[str], weights: Named
 
 def _log_choices(used: Options, of_test: Options, of_run: Options | None) -> None:
     """Log each option that the weights have replaced in a test, and each that the test keeps against their run."""
-    if taken := _differences(used, of_test, list(to_data(used))):
+    sections = list(to_data(used))
+    if used.model_type != of_test.model_type and is_own(registry.MODELS, used.model_type):
+        log.info(
+            "--weights: the test takes %s, since their run was trained with this class. To keep the test's class, add "
+            "--set model_type=%s", _differences(used, of_test, _OF_THE_MODEL_CLASS), of_test.model_type,
+        )  # fmt: skip
+        sections = [section for section in sections if section not in _OF_THE_MODEL_CLASS]
+    if taken := _differences(used, of_test, sections):
         log.info("--weights: to fit these weights, the test takes %s", taken)
     if of_run and (kept := _differences(used, of_run, OF_THE_RUN)):
         loses_own_way = used.model_type != of_run.model_type and restores_in_own_way(of_run.model_type)
@@ -191,10 +201,14 @@ def _key_of(override: str) -> str:
 
 
 def _in_words(network: Mapping[str, Any], stated: Mapping[str, Any]) -> str:
-    """Return the class of a network; if the test has stated the same one, with the arguments that differ."""
+    """Return how a network differs from the one that the test has stated: by its class, or else by its arguments."""
     if network["type"] != stated["type"]:
-        return str(network["type"])
-    arguments = [f"{key}: {listed(value) or 'null'}" for key, value in network.items() if stated.get(key) != value]
+        return f"{network['type']} instead of {stated['type']}"
+    arguments = [
+        f"{key}: {listed(value) or 'null'} instead of {listed(stated.get(key)) or 'null'}"
+        for key, value in network.items()
+        if stated.get(key) != value
+    ]
     return f"{network['type']} with {and_more(arguments, 6)}" if arguments else str(network["type"])
 
 
@@ -219,7 +233,8 @@ def _take_from_run(data: dict[str, Any], options: Options, *, keeps_class: bool)
     """Put the network of a run into the options of a test, with all that says what its output means.
 
     Args:
-        keeps_class: The test's model class is the user's. It may be the very method that is to be measured.
+        keeps_class: The test's model class is the user's, or an override names it. It may be the very method that is to
+            be measured.
     """
     run = to_data(options)
     stated, trained = data["network_g"], run["network_g"]
@@ -245,7 +260,7 @@ def _take_from_run(data: dict[str, Any], options: Options, *, keeps_class: bool)
 
 
 def _sections_of_own_class(test: Mapping[str, Any], run: Mapping[str, Any]) -> Any:
-    """Return ``extra`` of a test whose model class is the user's. The run supplies the keys that it omits."""
+    """Return ``extra`` of a test that keeps its model class. The run supplies the keys that it omits."""
     sections = dict(test["extra"] or {})
     read = own_sections(test["model_type"])
     for name, of_run in (run["extra"] or {}).items():

@@ -75,6 +75,12 @@ class Callback:
 
         errors = dist.gather_json(None if self.error is None else _described(self.error))
         failed = [(rank, error) for rank, error in enumerate(errors) if error is not None]
+        if strays := [rank for rank, error in failed if not isinstance(error, dict) or "module" not in error]:
+            # No error of the callback: that process is still in it, and has sent this as a part of another call.
+            raise RuntimeError(
+                f"callback: expected the same calls of vsr in all processes, got one on rank {strays[0]} that this "
+                "process has not made. Call vsr.test on every rank, or after the training."
+            )
         if failed and self.error is None:
             self.error = _alike(*failed[0])
         return not failed and dist.any_process(_is_true(answer))
