@@ -18,6 +18,7 @@ from vsr.processes import dist
 from vsr.registry import METRICS, MODELS, NETWORKS
 from vsr.results import metrics_of
 from vsr.runs.loaded_text import text_of
+from vsr.weights.tested import options_for_weights
 
 SHORT = {"train.total_iter": 2, "train.scheduler": None, "val.val_freq": 1}
 LAB = """
@@ -277,3 +278,14 @@ def test_the_fading_of_a_long_video_is_logged(log):
         network = vsr.build_network({"type": "GatedLKVSR", "num_feat": 16, "scale": 2, "stable": stable})
         list(restore_segment(network, Frames(torch.rand(16, 3, 16, 16)), 0, 1))
         assert ("its features fade by 0.2 in each frame" in log.text) == fades
+
+
+def test_a_replaced_argument_of_the_network_is_named_with_the_stated_one(tmp_path, tiny, log):
+    network = {"type": "MSRResNet", "num_feat": 4, "num_block": 1}
+    torch.save(vsr.build_network(network).state_dict(), tmp_path / "small.pth")
+    options_for_weights(
+        {**yaml.safe_load(tiny.read_text()), "scale": 4, "network_g": network | {"num_feat": 8}},
+        [],
+        tmp_path / "small.pth",
+    )
+    assert "num_feat: 4 instead of 8" in log.text
