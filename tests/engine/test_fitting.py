@@ -96,12 +96,12 @@ def test_the_sizes_are_tried_uncompiled(tiny, memory, monkeypatch, mode, compile
     sizes = []
 
     def compiled(function, _):
-        def call(batch, *more):
+        def call(model, batch, *more):
             if torch._dynamo.eval_frame._stance.stance != "force_eager":
                 sizes.append(len(batch["lq"]))
                 if sizes[-1] > 2:
                     raise torch.OutOfMemoryError("out of memory")
-            return function(batch, *more)
+            return function(model, batch, *more)
 
         return call
 

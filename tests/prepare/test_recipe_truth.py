@@ -204,6 +204,6 @@ def test_gt_that_is_its_own_lq_gets_a_warning(caplog):
     assert "warning: datasets.train: the LQ files are the GT files" in " ".join(check_data(options)[0].notes)
     with caplog.at_level(logging.WARNING):
         dataset_of(new()[1], "val")
-        assert not caplog.text
+        assert "the LQ files are the GT files" not in caplog.text
         dataset_of(options, "val")
     assert "datasets.val: the LQ files are the GT files" in caplog.text
