@@ -16,7 +16,7 @@ from dataclasses import asdict
 from typing import TYPE_CHECKING
 
 from vsr.cli.arguments import add_option_file
-from vsr.utils.text import aligned
+from vsr.utils.text import aligned, amount
 
 if TYPE_CHECKING:
     from vsr.prepare.check import SetCheck
@@ -52,10 +52,12 @@ def run(given: argparse.Namespace) -> int:
 
 def verdict(results: "Sequence[SetCheck]", *, full: bool) -> str:
     """Return the last line for sets without problems, which says what was checked."""
-    checked = "all ok: checked the names and headers of all files"
+    warnings = sum(note.startswith("warning: ") for result in results for note in result.notes)
+    outcome = f"no errors, but see {amount(warnings, 'warning')} above" if warnings else "all ok"
+    checked = f"{outcome}: checked the names and headers of all files"
     if unread := [result.key for result in results if not result.images]:
         if len(unread) == len(results):
-            return "all ok: the sets can be built. They do not list their files, so none was checked"
+            return f"{outcome}: the sets can be built. They do not list their files, so none was checked"
         checked += f" but those of {', '.join(unread)}"
     decoded = sum(result.decoded for result in results)
     if full or all(result.decoded >= result.files for result in results):

@@ -23,6 +23,8 @@ MASK_COLOURS, PHOTO_COLOURS = 32, 64  # at most in a mask, and at least in a pho
 OTHER_LIGHT, OTHER_SHARPNESS, OTHER_BYTES = 1.3, 1.2, 2.0  # ratios from which two pictures differ in quality
 OTHER_TINT = 0.08  # the same for the difference of their mean colours, with white at 1
 OTHER_PIXELS = 0.006  # mean difference of the pixels from which a picture is no copy
+WHITE_NOISE = 0.83  # sharpness from which a difference is noise; that of white noise is 0.88
+UNRELATED = 0.1  # correlation of a difference with the detail of a picture, above which it restores that detail
 MASKS, DRAWINGS, DEEP_GREY, GREY, COLOUR = "masks", "flat colours", "grey of 16 bits", "grey", "colour"
 
 Floats = NDArray[np.float32]
@@ -80,7 +82,6 @@ def look_at(picture: Frame, stored_bytes: int = 0) -> Look:
     height, width = picture.shape[:2]
     top, left = (max(0, (side - DETAIL) // 2) for side in (height, width))
     middle = picture[top : top + DETAIL, left : left + DETAIL].mean(2, np.float32) / white
-    fine, coarse = (float((middle - cv2.GaussianBlur(middle, (0, 0), sigma)).std()) for sigma in (1, 4))
     return Look(
         size=(height, width),
         thumbnail=(details / max(contrast, 1e-6)).astype(np.float32),
@@ -88,9 +89,27 @@ def look_at(picture: Frame, stored_bytes: int = 0) -> Look:
         colour=small.mean((0, 1)),
         middle=middle,
         contrast=contrast,
-        sharpness=fine / max(coarse, 1e-6),
+        sharpness=_sharpness(middle),
         stored_bytes=stored_bytes,
     )
+
+
+def is_noisy_copy(look: Look, other: Look) -> bool:
+    """Return whether a picture is another one with noise added, and not a sharper version of it."""
+    if look.size != other.size or look.sharpness <= other.sharpness:
+        return False
+    added = look.middle - other.middle
+    detail = _detail(other.middle, 1)
+    restores_detail = (added * detail).mean() > UNRELATED * added.std() * detail.std()
+    return _sharpness(added) > WHITE_NOISE and not restores_detail
+
+
+def _detail(brightness: Floats, sigma: float) -> Floats:
+    return np.asarray(brightness - cv2.GaussianBlur(brightness, (0, 0), sigma), np.float32)
+
+
+def _sharpness(brightness: Floats) -> float:
+    return float(_detail(brightness, 1).std()) / max(float(_detail(brightness, 4).std()), 1e-6)
 
 
 def _kind(picture: Frame) -> str:

@@ -80,6 +80,8 @@ class Material:
         has_unpaired_lq: LQ has clips that GT has not.
         has_scenes: Some items are scenes that share a folder. Only a list can select them.
         split: TRAIN, VAL or TEST.
+        has_chosen_files: Photos are chosen by the names of their files, and not by their folders.
+        roots: The chosen folders of photos. dataroot_gt is the folder that holds them all.
     """
 
     kind: str
@@ -91,6 +93,8 @@ class Material:
     has_unpaired_lq: bool = False
     has_scenes: bool = False
     split: str = TRAIN
+    has_chosen_files: bool = False
+    roots: Sequence[Path] = ()
 
     @property
     def has_shots(self) -> bool:
@@ -176,7 +180,8 @@ def _material(part: Part, kind: str | None, left_out: LeftOut) -> Material:
         left_out.add(
             "video", "--kind videos trains on them instead of the photos", (video.name for video in guess.videos)
         )
-        material = _photos(storage, part, guess, left_out)
+        has_chosen_files = bool(part.photos) or guess.has_named_pairs
+        material = replace(_photos(storage, part, guess, left_out), has_chosen_files=has_chosen_files, roots=part.gt)
     else:
         material = _clips(storage, part, guess, left_out)
     if not material.items:

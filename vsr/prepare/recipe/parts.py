@@ -4,7 +4,7 @@ import glob
 import itertools
 import os
 import re
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -15,6 +15,8 @@ from vsr.data.pairing.roles import TEST, TRAIN, VAL, role_of
 from vsr.prepare.recipe.left_out import LeftOut
 
 _WILDCARD = re.compile(r"(?:\*|\?|\[[^/]+?\])+")
+
+_Matches = dict[tuple[str, ...], Path]  # by the text that the wildcards stand for
 
 
 @dataclass(frozen=True)
@@ -114,9 +116,10 @@ def parts_by_patterns(data: str, lq: str | None, left_out: LeftOut) -> list[Part
     """
     if lq:
         data, lq = _as_pattern(data, like=lq), _as_pattern(lq, like=data)
-    lq_matches = _matches(lq, "--lq") if lq else {}
+    lq_matches = _of_one_kind(_matches(lq, "--lq"), left_out) if lq else {}
     all_lq = set(lq_matches.values())
     gt_matches = {key: path for key, path in _matches(data, "--data").items() if path not in all_lq}
+    gt_matches = _of_one_kind(gt_matches if lq else _as_photos(gt_matches), left_out)
     pairs = {path: lq_matches.get(key) for key, path in gt_matches.items() if not lq or key in lq_matches}
     if not pairs:
         raise ValueError(
@@ -137,14 +140,18 @@ def parts_by_patterns(data: str, lq: str | None, left_out: LeftOut) -> list[Part
 
 
 def _as_pattern(given: str, like: str) -> str:
-    """Return a pattern as it is, and for a folder one that matches its entries."""
-    if is_pattern(given):
-        return given
-    suffix = Path(like).suffix if kind_of(like) else ""
-    return os.path.join(glob.escape(given), f"*{suffix}")
+    """Return a pattern for the entries of a folder; also for those of matched folders, if ``like`` matches files."""
+    pattern = given if is_pattern(given) else glob.escape(given)
+    entries = os.path.join(pattern, "*")
+    kind = kind_of(like)
+    suffixes = Counter(Path(name).suffix for name in glob.iglob(entries) if kind_of(name) == kind) if kind else None
+    if suffixes:  # its own, as copies may have another format
+        own = Path(like).suffix
+        return entries + (own if own in suffixes else max(sorted(suffixes), key=suffixes.__getitem__))
+    return given if is_pattern(given) else entries
 
 
-def _matches(pattern: str, argument: str) -> dict[tuple[str, ...], Path]:
+def _matches(pattern: str, argument: str) -> _Matches:
     """Return the paths with data that a pattern matches, by the text that its wildcards stand for."""
     form = "([^/]*)".join(map(re.escape, _WILDCARD.split(Path(pattern).as_posix())))
     found = {}
@@ -155,8 +162,33 @@ def _matches(pattern: str, argument: str) -> dict[tuple[str, ...], Path]:
             found[match.groups()] = path
     if not found:
         raise FileNotFoundError(f"{argument}: expected folders, videos or images that match '{pattern}', got none.")
-    has_only_images = all(kind_of(path) == "image" for path in found.values())
-    return {key: path for key, path in found.items() if has_only_images or kind_of(path) != "image"}
+    return found
+
+
+def _as_photos(found: _Matches) -> _Matches:
+    """Return images that match beside folders together with the images in those; unless they are a few covers."""
+    images = {key: path for key, path in found.items() if kind_of(path) == "image"}
+    folders = {key: path for key, path in found.items() if key not in images}
+    if not images or not folders or not all(path.is_dir() for path in folders.values()):
+        return found
+    inside: _Matches = {}
+    with noted():  # the search for the data themselves reports what it skips
+        for key, root in folders.items():
+            for folder, names, videos in walk(root):
+                if videos or holds_lmdb(folder):
+                    return found
+                inside |= {(*key, str(folder), name): folder / name for name in names}
+    half_a_folder = len(inside) / len(folders) / 2
+    return images | inside if len(images) >= half_a_folder else found
+
+
+def _of_one_kind(found: _Matches, left_out: LeftOut) -> _Matches:
+    """Return the folders and videos, or else the images: a data set cannot have both as its roots."""
+    roots = {key: path for key, path in found.items() if kind_of(path) != "image"}
+    if roots:
+        images = (path.as_posix() for key, path in found.items() if key not in roots)
+        left_out.add("image", "the pattern also matches folders or videos. A pattern of images selects them", images)
+    return roots or found
 
 
 def _has_data(path: Path) -> bool:

@@ -19,6 +19,7 @@ from vsr.utils.text import amount, and_more
 
 TITLES = {TRAIN: "training", VAL: "validation", TEST: "test"}
 SHOWN, SHOWN_ROOTS = 5, 2  # subfolders or lists; roots, whose paths are longer
+MADE = "made from it"
 SEARCHED_FOLDERS = 200  # for lists, the upper ones first
 READ_LINES = 200  # of a list
 
@@ -49,11 +50,24 @@ def _middle_file(clip: Clip) -> str:
 def _set_line(title: str, material: Material, frames: int) -> str:
     gt, lq = (material.arguments[key] for key in ("dataroot_gt", "dataroot_lq"))
     count = amount(len(material.items), material.noun)
+    if material.has_chosen_files or len(material.roots) > 1:
+        of_gt = _chosen_photos(material, gt, [item.name for item in material.items])
+        partners = [partner for item in material.items for partner in item.partners]
+        return f"{title}: {count}; GT {of_gt}; LQ {_chosen_photos(material, lq, partners) if lq else MADE}"
     if material.kind != "photos":
         count += f", {amount(frames, 'frame')}"
     of_gt = _used_roots(gt, [item.clip for item in material.items])
-    of_lq = _used_roots(lq, [item.lq_clip for item in material.items]) if lq else "made from it"
+    of_lq = _used_roots(lq, [item.lq_clip for item in material.items]) if lq else MADE
     return f"{title}: {count}; GT {of_gt}{_subfolders(material)}; LQ {of_lq}"
+
+
+def _chosen_photos(material: Material, root: str, names: Sequence[str]) -> str:
+    """Return the files, or their folders with counts, of photos that are only a part of their root."""
+    paths = [PurePosixPath(root, name) for name in names]
+    if material.has_chosen_files:
+        return f"{paths[0]} to {paths[-1]}" if len(paths) > 1 else str(paths[0])
+    counts = Counter(path.parent for path in paths)
+    return and_more([f"{folder} ({count})" for folder, count in counts.items()], SHOWN_ROOTS)
 
 
 def _used_roots(roots: Roots, clips: Sequence[Clip | None]) -> str:

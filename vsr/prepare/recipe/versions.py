@@ -1,6 +1,7 @@
 """Keep versions of the same pictures, such as a dark copy or masks, from all becoming GT. Start at ``check_pool``."""
 
 import contextlib
+import glob
 import itertools
 import os
 import statistics
@@ -8,6 +9,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from vsr.data.files.folders import noted, walk
 from vsr.data.files.images import Storage
 from vsr.data.files.roots import absolute, stem
 from vsr.data.fingerprint import spread
@@ -16,7 +18,18 @@ from vsr.media.reader import estimated_frames, read_pictures
 from vsr.prepare.recipe.branches import MOMENTS, Branch, Picture, corresponding, siblings_in
 from vsr.prepare.recipe.kinds import Content
 from vsr.prepare.recipe.left_out import LeftOut
-from vsr.prepare.recipe.likeness import COLOUR, DEEP_GREY, DRAWINGS, GREY, MASKS, Look, likeness, look_at, usual_kind
+from vsr.prepare.recipe.likeness import (
+    COLOUR,
+    DEEP_GREY,
+    DRAWINGS,
+    GREY,
+    MASKS,
+    Look,
+    is_noisy_copy,
+    likeness,
+    look_at,
+    usual_kind,
+)
 from vsr.prepare.recipe.parts import Part
 from vsr.prepare.recipe.readings import Reading, UnclearTruthError, in_all_folders
 from vsr.utils.text import amount
@@ -210,6 +223,11 @@ def _name(branch: Branch, part: Part) -> str:
     return (_typed(branch.path, part) / branch.pattern).as_posix()
 
 
+def _name_in_all_folders(branch: Branch, part: Part) -> str:
+    """Return the name of a branch, as a pattern if other clips or splits have one of that name."""
+    return _name(branch, part) if branch.pattern else _selecting(branch, part)
+
+
 def _warning(finding: _Finding, part: Part) -> str:
     one, other = (_name(side.branch, part) for side in finding.sides)
     return f"warning: {one} and {other} {finding.reason}. Both become GT. If only one is GT, let --data name that"
@@ -217,7 +235,11 @@ def _warning(finding: _Finding, part: Part) -> str:
 
 def _refusal(findings: Sequence[_Finding], part: Part) -> UnclearTruthError:
     by_branch = {side.branch: side for finding in findings for side in finding.sides}
-    sides = sorted(by_branch.values(), key=lambda side: (side.rank, side.contrast), reverse=True)
+    pairs = [pair for finding in findings for pair in itertools.permutations(finding.sides)]
+    noisy = {one.branch for one, other in pairs if all(map(is_noisy_copy, one.looks, other.looks))}
+    sides = sorted(
+        by_branch.values(), key=lambda side: (side.rank, side.branch not in noisy, side.contrast), reverse=True
+    )
     related = [{side.branch for side in finding.sides} for finding in findings]
     readings = []
     for gt in [side for side in sides if side.rank == sides[0].rank][:MOST_CANDIDATES]:
@@ -231,15 +253,25 @@ def _refusal(findings: Sequence[_Finding], part: Part) -> UnclearTruthError:
 
 def _described(side: _Side, part: Part) -> str:
     height, width = side.looks[0].size
-    count = sum(picture[-1] not in MOMENTS[1:] for picture in side.branch.pictures)
+    name = _name_in_all_folders(side.branch, part)
+    if name == _name(side.branch, part):
+        count = sum(picture[-1] not in MOMENTS[1:] for picture in side.branch.pictures)
+    else:
+        with noted():  # the search for the data themselves reports what it skips
+            matches = map(Path, glob.glob(name))
+            count = sum(1 if path.is_file() else _count_files(path) for path in matches)
     facts = filter(None, (amount(count, "file"), f"{height}x{width}", side.kind))
-    return f"{_name(side.branch, part)}: {', '.join(facts)}"
+    return f"{name}: {', '.join(facts)}"
+
+
+def _count_files(folder: Path) -> int:
+    return sum(len(images) + len(videos) for _, images, videos in walk(folder))
 
 
 def _readings(gt: _Side, others: Sequence[_Side], part: Part) -> list[Reading]:
     """Return the ways to train with ``gt`` as GT: with each of the others as LQ, and alone."""
     assert part.found_in is not None
-    name = _name(gt.branch, part)
+    name = _name_in_all_folders(gt.branch, part)
     path = _typed(gt.branch.path, part)
     for gt_root, lq_root in zip(part.gt, part.lq, strict=False):
         if path.is_relative_to(gt_root) and not gt.branch.pattern:  # its LQ selects this version in all clips
@@ -250,7 +282,7 @@ def _readings(gt: _Side, others: Sequence[_Side], part: Part) -> list[Reading]:
         if other.branch.is_exact and not _odd_kind(gt, other):
             unwrapped = gt.branch.wrapper != other.branch.wrapper  # else their clips have the same names as they are
             data, lq_data = (_selecting(side.branch, part, unwrapped=unwrapped) for side in (gt, other))
-            meaning = f"{name} is GT, {_name(other.branch, part)} its LQ"
+            meaning = f"{name} is GT, {_name_in_all_folders(other.branch, part)} its LQ"
             readings.append(Reading(meaning, data, lq_data, gt.width / other.width))
     if gt.branch.is_exact:
         readings.append(Reading(f"only {name} is GT", _selecting(gt.branch, part)))
