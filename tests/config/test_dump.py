@@ -53,6 +53,7 @@ def test_the_dump_is_complete_and_in_the_order_of_the_schema(case: "Case") -> No
             "basicsr",
             "find_unused_parameters",
             "datasets",
+            "split_scenes",
             "network_g",
             "network_d",
             "path",

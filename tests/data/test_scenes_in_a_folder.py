@@ -1,13 +1,19 @@
 """Scenes that share a folder and differ by their names are clips of their own."""
 
+from pathlib import Path
+
 import cv2
 import numpy as np
 import pytest
+import yaml
 
-from vsr.data import build_dataset
-from vsr.data.files.scenes import clips_as_begun, doubtful_times, scene_ranges
-from vsr.data.inventory import inventory
-from vsr.engine.resume import clips_of_state
+from vsr.config import dump_options, load_options
+from vsr.config.dump import stored_options, to_data
+from vsr.config.effects import differences
+from vsr.data.build import dataset_of
+from vsr.data.files.scenes import doubtful_times, scene_ranges
+from vsr.engine.sweeps.sweep import read_sweep
+from vsr.models.support.corrected_recipes import keep_as_begun
 
 
 def named(pattern, scenes, frames):
@@ -61,15 +67,52 @@ def test_what_may_be_a_time_names_no_scene_and_gets_a_warning(files):
     assert "may be times, so the folder is one clip" in doubtful_times(files)
 
 
+OPTIONS = """
+name: walk
+model_type: VideoModel
+scale: 2
+network_g: {type: MSRResNet, num_feat: 4, num_block: 1, upscale: 2}
+datasets:
+  train: {type: VideoRecurrentTrainDataset, dataroot_gt: gt, num_frame: 3, gt_size: 4}
+train:
+  total_iter: 2
+  losses: {pixel: {type: L1Loss}}
+  optim_g: {type: Adam, lr: 0.001}
+  scheduler: {type: MultiStepLR, milestones: [1]}
+"""
+
+
+def as_stored_by(version, options):
+    stored = to_data(options)
+    del stored["split_scenes"]
+    if version == "0.2.0":
+        del stored["val"]["batch_size"]
+    return yaml.safe_dump(stored)
+
+
 @pytest.mark.parametrize("pattern", ["130503110{}.{:06}", "scene{}_{}"])
-@pytest.mark.parametrize(("begun", "clips"), [({"walk"}, ["walk"]), ({"walk@4"}, ["walk@0", "walk@4"])])
-def test_a_resumed_run_has_the_clips_of_its_state(tmp_path, pattern, begun, clips):
-    (tmp_path / "walk").mkdir()
+@pytest.mark.parametrize(("version", "clips"), [("0.2.0", ["walk"]), ("0.3.0", ["walk@0", "walk@4"])])
+def test_runs_and_sweeps_keep_the_clips_that_they_began_with(tmp_path, monkeypatch, caplog, pattern, version, clips):
+    monkeypatch.chdir(tmp_path)
+    Path("gt/walk").mkdir(parents=True)
     for name in named(pattern, (1, 2), range(4)):
-        cv2.imwrite(str(tmp_path / "walk" / name), np.zeros((8, 8, 3), np.uint8))
-    section = {"type": "VideoTrainDataset", "dataroot_gt": str(tmp_path), "num_frame": 3, "gt_size": 4}
-    for _ in range(2):  # the next state keeps them
-        with clips_as_begun(begun):
-            dataset = build_dataset(section, scale=2, seed=0, key="train")
-        assert dataset.clip_names == clips
-        begun = clips_of_state(("5.state", {"data": {"train": inventory(dataset)}}))
+        cv2.imwrite(f"gt/walk/{name}", np.zeros((8, 8, 3), np.uint8))
+    Path("walk.yml").write_text(OPTIONS)
+    now = load_options("walk.yml")
+    state = {"options": as_stored_by(version, now)}
+    for force in (False, True):  # the next state keeps them, too
+        resumed = keep_as_begun(now, state, force=force)
+        assert dataset_of(resumed, "train").clip_names == clips
+        assert differences(stored_options(state), resumed) == []
+        state = {"options": dump_options(resumed)}
+    assert ("split_scenes" in caplog.text) == (dataset_of(now, "train").clip_names != clips)
+
+    Path("sweep.yml").write_text("opt: walk.yml\nseeds: [0, 1]\n")
+    old, _ = read_sweep(Path("sweep.yml"), probes=False)
+    assert old.options.split_scenes == "auto"
+    (old.root / "models").mkdir(parents=True)
+    (old.root / "models/net_g_2.pth").touch()
+    (old.root / "options.yml").write_text(as_stored_by(version, old.options))
+    for run in read_sweep(Path("sweep.yml"), probes=False):
+        assert dataset_of(run.options, "train").clip_names == clips
+        assert load_options("walk.yml", run.arguments[3:]) == run.options

@@ -11,6 +11,7 @@ import pytest
 import torch
 
 from vsr import build_network
+from vsr.cli.data.check import verdict
 from vsr.config import load_options
 from vsr.data.build import dataset_of
 from vsr.engine.evaluation.sets import LoadedSet
@@ -120,6 +121,37 @@ def test_each_version_that_may_be_gt_gets_its_commands():
     assert given == [("data/C", "data/A"), ("data/C", None), ("data/A", "data/C"), ("data/A", None), ("data/*", None)]
 
 
+@pytest.mark.parametrize("albums", [[""], ["a/", "b/"]])
+def test_all_commands_work_for_photos_beside_a_folder_of_copies_in_another_format(albums):
+    for number, album in enumerate(albums):
+        write({f"{album}{{clip}}": same, f"{album}web/{{clip}}": small}, range(5 * number, 5 * number + 5), 1)
+    for copy in list(Path("data").glob("**/web/*.png")):
+        cv2.imwrite(str(copy.with_suffix(".jpg")), cv2.imread(str(copy)))
+        copy.unlink()
+    paired, alone, pooled = (new(file=f"{number}.yml", **command) for number, command in enumerate(commands()))
+    photos = 5 * len(albums)
+    assert [len(gt_files(options)) for _, options in (paired, alone, pooled)] == [photos, photos, 2 * photos]
+    assert re.search(r"training: .*; GT \S+\d.png to .*; LQ \S+web/\d.jpg to ", paired[0])
+
+
+def test_a_pattern_names_the_images_that_it_leaves():
+    write({"{clip}/{frame}": same})
+    save("cover", scene(9))
+    assert "left out 1 image (data/cover.png)" in new("data/*")[0]
+
+
+def test_a_refusal_counts_all_folders_and_puts_the_noisy_ones_last():
+    def noisy(frame):
+        return np.clip(frame + np.random.default_rng(0).normal(0, 15, frame.shape), 0, 255).astype(np.uint8)
+
+    for sample in range(3):
+        write({f"s{sample}/a/{{clip}}": noisy, f"s{sample}/b/{{clip}}": same}, range(5 * sample, 5 * sample + 5), 1)
+    with pytest.raises(ValueError, match=r"data/\*/b: 15 files.*\n.*data/\*/a: 15 files"):
+        new()
+    said, _ = new(**commands()[0])
+    assert re.search(r"training: 14 photos; GT data/s0/b \(5\), .*; LQ data/s0/a \(5\), ", said)
+
+
 def test_the_user_may_pool_versions():
     write({"tele/{clip}/{frame}": same, "wide/{clip}/{frame}": blurred})
     _, options = new(**commands()[-1])
@@ -192,6 +224,8 @@ def test_the_test_set_is_whole_and_its_clips_have_names():
     assert dataset_of(options, "train").clip_names == ["walk0", "walk1"]
     assert (test.dataset.clip_names, len(test.dataset.clips), test.section.test_only) == (["walk2"], 22, True)
     assert test.measured_part() == ""
+    assert test.section.allow_val_overlap
+    assert "test_only" not in " ".join(check_data(options)[-1].notes)
     assert val.measured_part() == "only 20 of the 22 frames of its clips; the rest is left out by frames: [0, 19]"
     numbered = load_options("mine.yml", ["datasets.train.root_name_level=0"])  # as in files of version 0.3.0
     assert dataset_of(numbered, "train").clip_names == ["0", "1"]
@@ -202,6 +236,7 @@ def test_gt_that_is_its_own_lq_gets_a_warning(caplog):
     said, options = new(lq="data")
     assert "warning: the LQ files are the GT files" in said
     assert "warning: datasets.train: the LQ files are the GT files" in " ".join(check_data(options)[0].notes)
+    assert verdict(check_data(options), full=False).startswith("no errors, but see 2 warnings above: checked")
     with caplog.at_level(logging.WARNING):
         dataset_of(new()[1], "val")
         assert "the LQ files are the GT files" not in caplog.text

@@ -76,7 +76,7 @@ def _sets(facts: Facts, checker: Checker) -> None:
     if facts.get("train") and facts.get("datasets") is not None and "train" not in sets and not misnamed:
         text = "expected a data set 'train' for the section train, got none. Add datasets.train."
         checker.add(facts.where("datasets"), text)
-    for key in ("test_only", "skip_if_missing"):
+    for key in ("test_only", "allow_val_overlap", "skip_if_missing"):
         if facts.get("datasets", "train", key):
             text = "expected this key in a validation or test set, got it in the training set. Remove it."
             checker.add(facts.where("datasets", "train", key), text)

@@ -185,6 +185,9 @@ class Options:
     find_unused_parameters: bool = option(False, "speed", basicsr=True, in_step=True)
     # Data sets: train, val, val_2, test ...
     datasets: Mapping[str, DatasetOptions] = option(dict, "result", basicsr=True)
+    # Whether a folder whose frame names show several scenes is split into clips. auto: yes, unless the names may be
+    # times. Runs and sweeps keep the rule that they began with; their records of the files show its effect.
+    split_scenes: Literal["auto", "always", "never"] = option("auto", "place")
     # The network that restores the images (the generator).
     network_g: Component = component("NETWORKS", "result", basicsr=True, keys=OF_NETWORKS)
     # The discriminator for GAN training; train.losses.gan needs it.

@@ -10,6 +10,7 @@ from vsr.config.schema import ArrayOptions, Component, DatasetOptions, Options
 from vsr.data.degradations.building import warn_of_doubtful_stages
 from vsr.data.files.folders import note_change
 from vsr.data.files.reading import reading_as
+from vsr.data.files.scenes import splitting_scenes
 from vsr.data.fingerprint import compared
 from vsr.data.grey import GreyDataset, with_grey_noise
 from vsr.data.known_files import known_files, parts_of
@@ -109,15 +110,16 @@ def dataset_of(options: Options, key: str, section: DatasetOptions | None = None
     """Build the data set ``key`` of an option file, or another ``section`` in its place; see ``build_dataset``."""
     network = options.network_g.type
     section = section or options.datasets[key]
-    dataset = build_dataset(
-        section,
-        scale=options.scale,
-        seed=options.manual_seed,
-        key=key,
-        color=options.color,
-        arrays=options.arrays,
-        flows=flow_inputs_of(NETWORKS.get(network)) if network in NETWORKS.names() else (),
-    )
+    with splitting_scenes(options.split_scenes):
+        dataset = build_dataset(
+            section,
+            scale=options.scale,
+            seed=options.manual_seed,
+            key=key,
+            color=options.color,
+            arrays=options.arrays,
+            flows=flow_inputs_of(NETWORKS.get(network)) if network in NETWORKS.names() else (),
+        )
     if text := own_lq_warning(options, key, section, dataset):
         note_change(f"datasets.{key}: {text}", is_warning=True)
     return dataset

@@ -5,7 +5,6 @@ import functools
 import hashlib
 import json
 import os
-import re
 import zlib
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
@@ -22,7 +21,6 @@ FORMAT = 2  # the first had no number, and the name of every file
 UNKNOWN = -1
 SHOWN = 3  # names in a message
 MOST_CLIPS = 20_000  # of a large set, to keep a checksum for each
-_CLIP = re.compile(r"(?:[^/]*/)??(?:gt|lq)/(.+)")  # after the name of the part, in a mixed set
 
 Inventory = str  # its ``Content`` as JSON, compressed, in base64
 
@@ -109,14 +107,6 @@ def unpacked(found: Inventory) -> tuple[int, Mapping[str, int]]:
     """Return the number of samples, and ``Content.files``."""
     content = content_of(found)
     return content.samples, content.files
-
-
-def recorded_clips(recorded: Mapping[str, Inventory]) -> set[str]:
-    """Return the names of the clips of frames in the inventories of a run."""
-    folders = set()
-    for content in map(content_of, recorded.values()):
-        folders |= {*content.clips, *(name.rpartition("/")[0] for name in content.files)}
-    return {found[1] for folder in folders if (found := _CLIP.fullmatch(folder))}
 
 
 def files_of(dataset: Any) -> Iterator[tuple[str, str]]:

@@ -9,7 +9,7 @@ from typing import Any
 from vsr.config import Options
 from vsr.config.dump import to_data
 from vsr.data.degradations.blur import note_on_earlier_bd
-from vsr.data.inventory import compare_inventories, recorded_clips
+from vsr.data.inventory import compare_inventories
 from vsr.engine import basicsr_runs, checkpoint
 from vsr.engine.identities import continued, training_identity, training_start
 from vsr.engine.machines.run_files import starting_weights
@@ -55,14 +55,6 @@ def find_state(options: Options, folder: RunFolder) -> tuple[str, dict[str, Any]
     state = load(Path(path)) if dist.is_main() else None  # another machine may not see the file, or not yet
     dist.wait_for_all()
     return path, broadcast_state(state)
-
-
-def clips_of_state(found: tuple[str, Mapping[str, Any]] | None) -> set[str] | None:
-    """Return the argument of ``clips_as_begun`` for the result of ``find_state``."""
-    if found is None:
-        return None
-    _, state = found
-    return None if "basicsr" in state else recorded_clips(state.get("data", {}))
 
 
 def start_from(

@@ -9,7 +9,6 @@ from vsr.config.effects import differences
 from vsr.config.sections.datasets import validation_keys
 from vsr.config.traits import keys_that_decide
 from vsr.data.files.listing import quick_start
-from vsr.data.files.scenes import clips_as_begun
 from vsr.data.inventory import inventories
 from vsr.data.loading.bad_samples import with_advice_on_bad_files
 from vsr.data.overlap import shared_frames
@@ -23,7 +22,7 @@ from vsr.engine.guards.sanity_checks import warn_of_idle_steps, warn_of_random_f
 from vsr.engine.guards.unreached import warn_of_unreached
 from vsr.engine.machines.checks import check_data, check_model
 from vsr.engine.planning.plan import Launch, RunPlan, plan_run
-from vsr.engine.resume import clips_of_state, find_state, start_from
+from vsr.engine.resume import find_state, start_from
 from vsr.engine.run_folder import RunFolder
 from vsr.engine.states import set_aside
 from vsr.engine.steps import StepBatches
@@ -57,7 +56,7 @@ def start_run(options: Options, folder: RunFolder, launch: Launch) -> StartedRun
     """Plan the run of an option file, build it, and load its newest state or its starting weights."""
     found = find_state(options, folder)
     # A trial of the speed in ``plan_run`` builds the data sets, too.
-    with quick_start(), clips_as_begun(clips_of_state(found)), with_advice_on_bad_files():
+    with quick_start(), with_advice_on_bad_files():
         plan = plan_run(options, folder.root, found, launch)
         folder.budget = plan.budget
         if found is not None:
@@ -105,7 +104,7 @@ def _check_held_out(train_set: Any, val_sets: list[LoadedSet], options: Options)
             log.warning("%s. Training does not need datasets.%s, but `vsr test` will", str(error).rstrip("."), key)
             continue
         _check_disjoint(train_set, test_set, options)
-        for val_set in val_sets:
+        for val_set in () if test_set.section.allow_val_overlap else val_sets:
             if shared := shared_frames(val_set.dataset, test_set.dataset):
                 log.warning(
                     "datasets.%s: has test_only, but the run validates on its frames: it and datasets.%s share %s",

@@ -10,7 +10,6 @@ from typing import Any, NamedTuple
 
 from vsr.config import Options
 from vsr.data.files.listing import quick_start
-from vsr.data.files.scenes import begun_clips, clips_as_begun
 from vsr.data.loading.bad_samples import BadSamples, with_advice_on_bad_samples
 from vsr.data.loading.loader import batch_bytes, build_train_loader
 from vsr.data.loading.sampler import TrainSampler
@@ -57,7 +56,6 @@ class StepBatches:
         self.summed_terms: list[str] = []
         self._options = options
         self._draw = draw
-        self._begun_clips = begun_clips()  # for the sets of later phases
         self._fits_batch = options.training.fit_batch
         self.phases = phases_of(options)
         remaining = [phase for phase in self.phases if phase.last > start]
@@ -222,7 +220,7 @@ class StepBatches:
         self._phase = phase
         self.dataset = None  # with cache_data, two sets may not fit
         empty_cache()  # the blocks that the GPU's allocator keeps have the old sizes
-        with quick_start(), clips_as_begun(self._begun_clips):
+        with quick_start():
             self.dataset = phase.dataset(self._options)
         dist.wait_for_all()
 

@@ -39,7 +39,7 @@ from vsr.utils.parallel_map import map_files
 from vsr.utils.progress import Progress
 from vsr.utils.text import some
 
-DECODED = 64  # images of a set to decode (GT and LQ count as one), unless all are decoded
+DECODED = 64  # files of a set to decode, unless all are decoded; half as many if it has no LQ files
 REACH = 4  # LQ frames before and after its own that GT is compared with
 THUMBNAIL = 16  # side in pixels of the thumbnails for comparing LQ with GT
 UNLIKE = 0.5  # correlation of an LQ thumbnail with that of GT below which they seem to be different pictures
@@ -127,7 +127,8 @@ def _note_validated(
 ) -> None:
     """Add a note to each set with test_only whose images are also in a validation set."""
     for result in results:
-        if not options.datasets[result.key].test_only:
+        section = options.datasets[result.key]
+        if not section.test_only or section.allow_val_overlap:
             continue
         for key in validation_keys(options.datasets):
             if files[key] & files[result.key] or pixels[key].keys() & pixels[result.key].keys():

@@ -26,7 +26,7 @@ from vsr.data.files.names import (
 )
 from vsr.data.files.pairs import Bars, ClipPair, Pair, PairReader
 from vsr.data.files.roots import Clip, stem
-from vsr.data.files.scenes import doubtful_times, scenes_of_clip
+from vsr.data.files.scenes import doubtful_times, note_on_rule, scenes_of_clip
 from vsr.data.files.short_clips import note_early_ends, require_frames, require_used
 from vsr.data.files.shots import Shot
 from vsr.data.files.spelling import keyed_as
@@ -107,6 +107,7 @@ class ClipSet:
         self.clips: list[ClipPair] = []
         self.stored_frames = 0
         self._doubts: list[str] = []  # about folders that may have several scenes
+        self._by_other_rule: list[str] = []  # about folders whose clips split_scenes has changed
         self._ending_early: list[str] = []  # clips that end before the range of the option frames
         for clip in selected:
             self.clips += self._open(clip, frames)
@@ -115,6 +116,8 @@ class ClipSet:
         if self._doubts:
             others = f" (also {amount(len(self._doubts) - 1, 'other folder')})" if len(self._doubts) > 1 else ""
             note_change(f"{self._doubts[0]}{others}. allow_gaps: true ends this warning", is_warning=True)
+        if self._by_other_rule:
+            note_change(self._by_other_rule[0], is_warning=True)
         note_early_ends(self._ending_early, frames)
         if self._unlike:
             log_pairs("dataroot_lq", self._unlike)
@@ -165,7 +168,9 @@ class ClipSet:
         if frames is not None and frames[-1] >= used.stop:
             self._ending_early.append(clip.name)
         if not self._allow_gaps:
-            if scenes := scenes_of_clip(clip.name, whole.main.files):
+            if note := note_on_rule(whole.main.files):
+                self._by_other_rule.append(f"{whole.main.folder}: {note}")
+            if scenes := scenes_of_clip(whole.main.files):
                 return self._scenes(whole, scenes, used)
             if doubt := doubtful_times(whole.main.files):
                 self._doubts.append(f"{whole.main.folder}: {doubt}")

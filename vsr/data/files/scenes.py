@@ -8,7 +8,7 @@ import itertools
 import posixpath
 import re
 import statistics
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextvars import ContextVar
 
 from vsr.data.files.roots import stem
@@ -22,7 +22,7 @@ _JOINED_NUMBERS = re.compile(r"(\d+(?:\D\d+)*)")
 # A long run of digits, three pairs of them, or a number with a decimal point.
 _LIKE_A_TIME = re.compile(r"\d{6}|(?<!\d)\d\d?\D\d\d\D\d\d(?!\d)|\d[.,]$")
 
-_begun: ContextVar[Collection[str] | None] = ContextVar("begun", default=None)
+_rule: ContextVar[str] = ContextVar("rule", default="auto")
 
 
 def scene_ranges(files: Sequence[str]) -> list[range]:
@@ -43,33 +43,29 @@ def doubtful_times(files: Sequence[str]) -> str:
 
 
 @contextlib.contextmanager
-def clips_as_begun(names: Collection[str] | None) -> Iterator[None]:
-    """Let the data sets of this block divide their folders as a resumed run has, whichever version began it.
-
-    Args:
-        names: The names of the clips in its state; empty: the state is older than any division. None: a new run.
-    """
-    token = _begun.set(names)
+def splitting_scenes(rule: str) -> Iterator[None]:
+    """Let the data sets that this block builds follow the option split_scenes."""
+    token = _rule.set(rule)
     try:
         yield
     finally:
-        _begun.reset(token)
+        _rule.reset(token)
 
 
-def begun_clips() -> Collection[str] | None:
-    """Return the argument of the present ``clips_as_begun``."""
-    return _begun.get()
+def scenes_of_clip(files: Sequence[str]) -> list[range]:
+    """Return ``scene_ranges`` by the present rule of ``splitting_scenes``."""
+    rule = _rule.get()
+    if rule == "never":
+        return []
+    return _by_names(files) if rule == "always" else scene_ranges(files)
 
 
-def scenes_of_clip(name: str, files: Sequence[str]) -> list[range]:
-    """Return ``scene_ranges``, or the scenes with which a resumed run has trained on the clip of this name."""
-    begun = begun_clips()
-    if begun is None:
-        return scene_ranges(files)
-    scenes = _by_names(files)  # version 0.3.0 took all of these, and 0.2.0 none
-    if any(f"{name}@{scene.start}" in begun for scene in scenes):
-        return scenes
-    return [] if name in begun or not begun else scene_ranges(files)
+def note_on_rule(files: Sequence[str]) -> str:
+    """Return a warning if the present rule gives a folder other clips than the default does; else ''."""
+    if _rule.get() == "auto" or scenes_of_clip(files) == scene_ranges(files):
+        return ""
+    kept = "splits names that may be times into scenes" if scenes_of_clip(files) else "keeps its scenes in one clip"
+    return f"split_scenes: {_rule.get()} {kept}. Runs and sweeps of earlier versions keep that rule; new ones use auto"
 
 
 def _by_names(files: Sequence[str]) -> list[range]:

@@ -139,5 +139,5 @@ def _without(probe: Probe, topics: Sequence[str], why: str) -> Probe:
 
 
 def _described(options: Options, key: str) -> str:
-    shared = (options.scale, options.color, to_data(options.arrays), options.val.crop_frames)
+    shared = (options.scale, options.color, to_data(options.arrays), options.val.crop_frames, options.split_scenes)
     return f"{key}: {to_data(options.datasets[key])}, {shared}"

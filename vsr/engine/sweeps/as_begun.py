@@ -11,13 +11,19 @@ from vsr.models.support.corrected_recipes import CORRECTIONS, Correction
 log = logging.getLogger(__name__)
 
 
-def as_begun(runs: Sequence[SweepRun]) -> list[SweepRun]:
+def as_begun(runs: Sequence[SweepRun], corrections: Sequence[Correction] = CORRECTIONS) -> list[SweepRun]:
     """Return the runs with a former setting if one has begun with it. New runs get it too, so that all compare."""
-    for correction in CORRECTIONS:
+    for correction in corrections:
         if any(_takes(run, correction) and _began_without(run, correction) for run in numbered(runs)):
-            log.warning("%s", correction.describe("sweep"))
+            if not correction.of_clips:
+                log.warning("%s", correction.describe("sweep"))
             runs = [_without(run, correction) for run in runs]
     return list(runs)
+
+
+def with_clips_as_begun(run: SweepRun) -> SweepRun:
+    """Return a run with the clips that the one in its folder began with: else their data would seem to differ."""
+    return as_begun([run], [correction for correction in CORRECTIONS if correction.of_clips])[0]
 
 
 def _takes(run: SweepRun, correction: Correction) -> bool:

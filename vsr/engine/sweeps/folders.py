@@ -10,6 +10,7 @@ from pathlib import Path
 
 from vsr.config import StageOptions
 from vsr.engine.planning.reference_batch import samples_a_step
+from vsr.engine.sweeps.as_begun import with_clips_as_begun
 from vsr.engine.sweeps.sweep_file import is_within, override
 from vsr.engine.sweeps.sweep_run import STAGE_FILE, SweepRun, trained_identity
 from vsr.runs.checks import read_checks
@@ -40,7 +41,7 @@ def in_their_folders(runs: Sequence[SweepRun]) -> list[SweepRun]:
     A run that no folder holds keeps its name, unless that folder holds another run of the sweep.
     """
     wanted = list({stage.root: stage for run in runs for stage in run.stages}.values())
-    roots = {run.root: run.root for run in wanted if trained_identity(run.root) and not run.conflicts()}
+    roots = {run.root: run.root for run in wanted if trained_identity(run.root) and _fits_its_folder(run)}
     lacking = [run for run in wanted if run.root not in roots]
     stated_names = {run.stated_name for run in runs if run.stated_name}
     stored = _stored_runs({run.root.parent for run in lacking}, without=roots)
@@ -118,7 +119,11 @@ def _holds(stored: _Stored, run: SweepRun) -> bool:
             return False
     if not is_own and stored.identity.samples not in (None, samples_a_step(run.options)):
         return False  # it was trained by several processes
-    return not _renamed(run, stored.root.name).conflicts()
+    return _fits_its_folder(_renamed(run, stored.root.name))
+
+
+def _fits_its_folder(run: SweepRun) -> bool:
+    return not with_clips_as_begun(run).conflicts()
 
 
 def _free_root(root: Path, taken: Collection[Path]) -> Path:

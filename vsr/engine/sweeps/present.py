@@ -157,7 +157,7 @@ class Present:
 
     def files(self, options: Options, key: str) -> Inventory | None:
         """Return the names and sizes of the files of a validation set."""
-        what = f"the names in {key}: {to_data(options.datasets[key])}"
+        what = f"the names in {key}: {to_data(options.datasets[key])}, {options.split_scenes}"
         return _once(self._found, what, lambda: inventory(dataset_of(options, key)))
 
     def start(self, options: Options) -> Start | None:

@@ -3,11 +3,11 @@
 import logging
 from collections.abc import Callable, Mapping
 from dataclasses import KW_ONLY, dataclass, replace
-from typing import Any
+from typing import Any, Literal
 
 from vsr.config import Options
 from vsr.config.dump import stored_options, to_data
-from vsr.config.former_defaults import PER_SAMPLE
+from vsr.config.former_defaults import PER_SAMPLE, SPLIT_SCENES, scene_rule
 from vsr.config.schema import Component
 
 log = logging.getLogger(__name__)
@@ -20,19 +20,21 @@ FORMER_BORDER = 4  # pixels that earlier recipes of FMA-Net's stage 1 ignored in
 
 @dataclass(frozen=True)
 class Correction:
-    """An option that has the authors' value now. Runs and sweeps that have begun with the former value keep that.
+    """An option that has a corrected value now. Runs and sweeps that have begun with the former value keep that.
 
     Args:
         value_in: Returns the value in some options; None if the correction does not concern them.
         undo: Returns the options with the former value.
+        of_clips: It decides the clips of a few data sets, which log it themselves. --force does not change it.
     """
 
     key: str
     _: KW_ONLY
-    former: int | bool
-    corrected: int | bool
-    value_in: Callable[[Options | Mapping[str, Any]], int | bool | None]
+    former: int | bool | str
+    corrected: int | bool | str
+    value_in: Callable[[Options | Mapping[str, Any]], int | bool | str | None]
     undo: Callable[[Options], Options]
+    of_clips: bool = False
 
     def describe(self, begun: str) -> str:
         """Return the warning for a 'run' or a 'sweep' that keeps the former value."""
@@ -53,15 +55,17 @@ def keep_as_begun(
         force: Continue with the corrected settings.
         of_sweep: A sweep has started the run, and has decided about ``CORRECTIONS`` for all its runs.
     """
-    if state is None or force:
+    if state is None:
         return options
     stored = stored_options(state)
     if not stored.get("train"):
         return options
-    options = _keep_rate_of_net_d(options, stored)
-    if not of_sweep:
-        for correction in CORRECTIONS:
+    for correction in () if of_sweep else CORRECTIONS:
+        if correction.of_clips or not force:
             options = _keep_former(options, stored, correction)
+    if force:
+        return options
+    options = _keep_rate_of_net_d(options, stored)
     return _keep_sharpened_real_images(options, stored)
 
 
@@ -108,19 +112,34 @@ def _with_draws_per_sample(options: Options) -> Options:
     return replace(options, network_g=replace(network, args={**network.args, PER_SAMPLE: True}))
 
 
+def _of_scenes(former: Literal["always", "never"]) -> Correction:
+    return Correction(
+        SPLIT_SCENES,
+        former=former,
+        corrected="auto",
+        value_in=lambda options: scene_rule(to_data(options)),
+        undo=lambda options: replace(options, split_scenes=former),
+        of_clips=True,
+    )
+
+
 CORRECTIONS = (
     # The former border has selected the best weights so far, and stage 2 may have started from them.
     Correction(BORDER, former=FORMER_BORDER, corrected=0, value_in=border_of_stage_1, undo=with_former_border),
     Correction(
         f"network_g.{PER_SAMPLE}", former=True, corrected=False, value_in=_draws_per_sample, undo=_with_draws_per_sample
     ),
+    # In this order: 0.3.0 has checked and measured the older runs of a sweep by its own rule.
+    _of_scenes("always"),
+    _of_scenes("never"),
 )
 
 
 def _keep_former(options: Options, stored: Mapping[str, Any], correction: Correction) -> Options:
     if correction.value_in(stored) != correction.former or correction.value_in(options) != correction.corrected:
         return options
-    log.warning("%s. --force changes it", correction.describe("run"))
+    if not correction.of_clips:
+        log.warning("%s. --force changes it", correction.describe("run"))
     return correction.undo(options)
 
 

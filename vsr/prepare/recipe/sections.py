@@ -35,6 +35,10 @@ _NOTES = {
     "cache_data": "keeps the decoded pictures in RAM; remove it if that is short",
     "num_worker_per_gpu": "processes that make samples: as many as the cores and the memory allow",
 }
+_HELD_OUT_NOTES = {
+    "test_only": "only `vsr test` measures it",
+    "allow_val_overlap": "validation uses some of it, and so selects the best weights by it",
+}
 
 
 class Types(NamedTuple):
@@ -117,7 +121,10 @@ def dataset_lines(split: Split, types: Types, sizes: Sizes, task: str, *, in_mem
 def _held_out_set(split: Split, key: str, types: Types, num_frame: int | None, gt_size: int) -> Iterator[str]:
     """Yield the entries of the section for validation or test."""
     material = split.sets[key]
-    section = {"type": types.val, "test_only": key == TEST or None, **material.arguments}
+    section: dict[str, Any] = {"type": types.val, "test_only": key == TEST or None}
+    if key == TEST and split.validates_on_test:
+        section["allow_val_overlap"] = True
+    section |= material.arguments
     if types.val in ("PhotoClipTestDataset", "FMANetTestDataset"):
         section["num_frame"] = num_frame
     if types.val == "PhotoClipTestDataset":
@@ -125,7 +132,7 @@ def _held_out_set(split: Split, key: str, types: Types, num_frame: int | None, g
     pixels = max(math.prod(item.size) * (item.frames if key == TEST else split.val_frames) for item in material.items)
     if workers_in_shared_memory(6 * pixels) < 1:  # GT, and LQ of up to its size
         section["num_worker_per_gpu"] = 0
-    yield from _entries(section, {"test_only": "only `vsr test` measures it"})
+    yield from _entries(section, _HELD_OUT_NOTES)
     if material.scale is None:
         yield "    degradations: *damage"
         yield "    spread_degradations: true # from mild to strong; one nearly clean sample would rule the mean"

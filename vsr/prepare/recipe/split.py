@@ -43,6 +43,13 @@ class Split:
         """The data by TRAIN, VAL and, if there is one, TEST."""
         return {TRAIN: self.train, VAL: self.val} | ({TEST: self.test} if self.test else {})
 
+    @property
+    def validates_on_test(self) -> bool:
+        """Whether validation uses clips or photos of the test set."""
+        if self.test is None or self.test.arguments["dataroot_gt"] != self.val.arguments["dataroot_gt"]:
+            return False
+        return not {item.name for item in self.val.items}.isdisjoint(item.name for item in self.test.items)
+
     def frames_of(self, key: str) -> int:
         """Return the number of frames that one of the ``sets`` uses."""
         items = self.sets[key].items
