@@ -134,6 +134,11 @@ def test_all_commands_work_for_photos_beside_a_folder_of_copies_in_another_forma
     assert re.search(r"training: .*; GT \S+\d.png to .*; LQ \S+web/\d.jpg to ", paired[0])
 
 
+def test_versions_that_share_no_name_get_no_command_for_pairs():
+    write({"gt/1P0A{clip}1": same, "other/1P0A{clip}2": dark}, range(5), 1)
+    assert [command.get("lq") for command in commands()] == [None, None]
+
+
 def test_a_pattern_names_the_images_that_it_leaves():
     write({"{clip}/{frame}": same})
     save("cover", scene(9))

@@ -92,15 +92,21 @@ _KEYS: tuple[Callable[[Picture], Hashable], ...] = (
 
 def corresponding(one: Branch, other: Branch) -> list[tuple[Picture, Picture]]:
     """Return a sample of the pictures that correspond by their names, or else by their order; empty if few do."""
+    matches = matching_names(one, other)
+    if not matches and len(one.pictures) == len(other.pictures):
+        return list(zip(spread(one.pictures, MATCHED), spread(other.pictures, MATCHED), strict=True))
+    return matches
+
+
+def matching_names(one: Branch, other: Branch) -> list[tuple[Picture, Picture]]:
+    """Return a sample of the pictures that correspond by their names; empty if few do."""
     if len(one.pictures) > len(other.pictures):
-        return [(first, second) for second, first in corresponding(other, one)]
+        return [(first, second) for second, first in matching_names(other, one)]
     sample = list(spread(one.pictures, MATCHED))
     for rule in range(len(_KEYS)):
         found = {partner: picture for picture in sample if (partner := other.find(picture, rule))}
         if 2 * len(found) >= len(sample):
             return [(picture, partner) for partner, picture in found.items()]
-    if len(one.pictures) == len(other.pictures):
-        return list(zip(sample, spread(other.pictures, MATCHED), strict=True))
     return []
 
 

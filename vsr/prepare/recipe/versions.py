@@ -15,7 +15,7 @@ from vsr.data.files.roots import absolute, stem
 from vsr.data.fingerprint import spread
 from vsr.data.pairing.roles import GT, role_of
 from vsr.media.reader import estimated_frames, read_pictures
-from vsr.prepare.recipe.branches import MOMENTS, Branch, Picture, corresponding, siblings_in
+from vsr.prepare.recipe.branches import MOMENTS, Branch, Picture, corresponding, matching_names, siblings_in
 from vsr.prepare.recipe.kinds import Content
 from vsr.prepare.recipe.left_out import LeftOut
 from vsr.prepare.recipe.likeness import (
@@ -279,7 +279,8 @@ def _readings(gt: _Side, others: Sequence[_Side], part: Part) -> list[Reading]:
             return [Reading(f"{name} is GT", part.found_in.as_posix(), lq.as_posix())]
     readings = []
     for other in () if part.lq else others:
-        if other.branch.is_exact and not _odd_kind(gt, other):
+        can_pair = other.branch.is_exact and matching_names(gt.branch, other.branch)  # data sets pair by names
+        if can_pair and not _odd_kind(gt, other):
             unwrapped = gt.branch.wrapper != other.branch.wrapper  # else their clips have the same names as they are
             data, lq_data = (_selecting(side.branch, part, unwrapped=unwrapped) for side in (gt, other))
             meaning = f"{name} is GT, {_name_in_all_folders(other.branch, part)} its LQ"
