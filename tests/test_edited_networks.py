@@ -121,6 +121,8 @@ def halved(network: Any, how: str, monkeypatch: pytest.MonkeyPatch) -> Any:
 @pytest.mark.parametrize("name", ["EDVR", "BasicVSR"])
 @pytest.mark.usefixtures("cheap_flow")
 def test_every_way_to_change_the_result_counts(name: str, how: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    if (name, how) == ("EDVR", "base class"):
+        name = "LKVSR"  # EDVR has a forward of its own, and this window network inherits one
     frames = torch.rand(3, 3, 8, 8)
     expected = vsr.restore(subclassed(build(name), lambda out: out), frames, **CHUNKS) / 2
     torch.testing.assert_close(vsr.restore(halved(build(name), how, monkeypatch), frames, **CHUNKS), expected)
