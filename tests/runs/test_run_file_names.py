@@ -23,6 +23,7 @@ OTHER_MEANINGS = {  # by file or folder: the same text, which names no file of a
     "reports/pages/pairs_page.py": {"report.html"},  # of `vsr data align`
     "prepare/align/job.py": {"report.html"},
     "prepare/recipe/option_file.py": {"validation"},
+    "prepare/recipe/taken.py": {"validation"},
     "data/pairing/roles.py": {"validation"},
     "config/dialects/fmanet_cfg.py": {"validation"},  # a section
     # BasicSR's packages, methods, and keys of its options
