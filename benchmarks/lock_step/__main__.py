@@ -5,7 +5,7 @@ python -m benchmarks.lock_step -o lock_step --nafnet NAFNet --recipes nafssr_s  
 python -m benchmarks.lock_step -o lock_step --basicsr ... --nafnet ... --fmanet ... --store
 
 The three paths are checkouts of XPixelGroup/BasicSR, megvii-research/NAFNet and KAIST-VICLab/FMA-Net. They are copied,
-and stay as they are. Their code needs torchvision and einops. All of it takes about 15 minutes of one core.
+and stay as they are. Their code needs torchvision and einops. All of it takes 10 to 15 minutes of one core.
 
 vsr trains a shipped recipe, and is recorded. The authors' script then trains their option file, on the same first
 weights, batches and draws of drop path. Both files are shrunk alike: narrow networks, small crops, and a schedule of
