@@ -2,7 +2,7 @@
 
 import contextlib
 import copy
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from types import MappingProxyType
 from typing import Any
@@ -167,3 +167,9 @@ def encoding_of(options: Keywords, size: tuple[int, int]) -> dict[str, Any]:
 
 def excerpt(clip: Clip, options: Keywords) -> Clip:
     return cut_excerpt(clip, check_file_options(options))
+
+
+def find_inputs(network: object, inputs: Iterable[str | Path], output: str | Path | None = None) -> Found:
+    found = Inputs(inputs, output).find(spec_of(network))
+    found.report()
+    return found

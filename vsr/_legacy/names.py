@@ -158,7 +158,7 @@ RENAMED = {  # module, by its name now: {name that it had: 'module:name' now, or
         "to_frame": "vsr.jobs.chain:to_frame",
     },
     "vsr.jobs.default_weights": {"for_job": "vsr._legacy.jobs:for_job"},
-    "vsr.jobs.inputs": {"leading": "vsr._legacy.jobs:leading"},
+    "vsr.jobs.inputs": {"find_inputs": "vsr._legacy.jobs:find_inputs", "leading": "vsr._legacy.jobs:leading"},
     "vsr.jobs.mixing": {"mixed_for": "vsr._legacy.jobs:mixed_for"},
     "vsr.jobs.options": {
         "check_file_options": "vsr._legacy.jobs:check_file_options",
