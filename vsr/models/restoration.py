@@ -71,11 +71,8 @@ class RestorationModel(TrainingParts):
     def losses(self, outputs: Mapping[str, Tensor], batch: Batch, step: int) -> dict[str, Tensor]:
         """Return the weighted loss terms, scalars, by the names of ``train.losses``; a loss may have several terms."""
         terms: dict[str, Tensor] = {}
-        for name, criterion in self.criteria.items():
-            route = self.loss_routes.get(name, Route())
-            criteria.check_targets({name: route}, batch.keys(), "datasets.train")
-            with_target = {**batch, "gt": self._target_of(name, batch, route.target)}
-            terms |= criteria.compute_terms(name, criterion, route, outputs, with_target, self.network_g)
+        for name in self.criteria:
+            terms |= self._terms_of_loss(name, outputs, batch)
         return terms
 
     def restore(self, batch: Batch) -> Tensor:
@@ -169,7 +166,7 @@ class RestorationModel(TrainingParts):
         with self.gradients.autocast():
             produced = outputs_of(self.forward(batch))
         outputs = {name: _in_float32(output) for name, output in produced.items()}
-        restored = outputs["restored"]
+        restored = self._judged_images(outputs)
         if not torch.is_grad_enabled():  # this step trains only the discriminator
             return Pass({}, restored, tuple(outputs))
         terms = self.losses(outputs, batch, step)
@@ -181,6 +178,17 @@ class RestorationModel(TrainingParts):
                 terms[name] = factor * terms[name]
         terms["total"] = criteria.total_of(terms)
         return Pass(terms, restored, tuple(outputs))
+
+    def _terms_of_loss(self, name: str, outputs: Mapping[str, Tensor], batch: Batch) -> dict[str, Tensor]:
+        """Return the weighted terms of one loss of train.losses, for its output and its target."""
+        route = self.loss_routes.get(name, Route())
+        criteria.check_targets({name: route}, batch.keys(), "datasets.train")
+        with_target = {**batch, "gt": self._target_of(name, batch, route.target)}
+        return criteria.compute_terms(name, self.criteria[name], route, outputs, with_target, self.network_g)
+
+    def _judged_images(self, outputs: Mapping[str, Tensor]) -> Tensor:
+        """Return the output that a discriminator judges."""
+        return outputs["restored"]
 
     def _target_of(self, loss: str, batch: Batch, entry: str) -> Tensor:
         """Return what a loss compares with: the teacher's output, else this entry ('real': see SharpenGT), else GT."""

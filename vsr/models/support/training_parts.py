@@ -222,7 +222,10 @@ class TrainingParts(Restorer):
 
     def _teacher(self) -> Teacher:
         if not self.takes_teacher:
-            raise ValueError(f"train.teacher: expected none with model_type {self.options.model_type}. Remove it.")
+            raise ValueError(
+                f"train.teacher: expected none with model_type {self.options.model_type}, whose losses do not read a "
+                "teacher's output (takes_teacher is false). Remove it."
+            )
         window = self.network_spec.num_frame if self.network_spec.temporal == "window" else None
         return Teacher(self.options, self.device, window, of_pairs=self.of_pairs)
 
@@ -264,7 +267,7 @@ class TrainingParts(Restorer):
                 f"{where}.dataroot_gt: expected ground truth for training, got none. Set it, or train.teacher."
             )
         if self.adversary:
-            self.adversary.check_sample(sample["gt"], where)
+            self.adversary.check_sample(sample.get("real", sample["gt"]), where)
 
     def _check_entries(self, entries: list[str], where: str, *, train: bool) -> None:
         """Check that samples with these entries have the extra inputs of the network and the targets of the losses."""
