@@ -218,7 +218,8 @@ def test_pnm_is_scaled_by_its_largest_value(tmp_path: Path, height: int, width: 
 
 
 def encoded(kind: str, mode: str, **options: Any) -> bytes:
-    Image.fromarray(noise((9, 11, 4))).convert(mode).save(file := io.BytesIO(), kind, **options)
+    channels = 3 if mode == "P" and kind in ("TIFF", "BMP") else 4  # these have no palette with alpha
+    Image.fromarray(noise((9, 11, channels))).convert(mode).save(file := io.BytesIO(), kind, **options)
     return file.getvalue()
 
 
