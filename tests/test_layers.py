@@ -27,6 +27,8 @@ from offenders import assert_no_offenders
 
 ROOT = Path(__file__).parents[1]
 LAYERS = {
+    "plain_trees": -5,
+    "torch_private": -4,
     "network_spec": -3,
     "network_io": -2,
     "propagation": -1,  # the loop of RecurrentNetwork
@@ -130,7 +132,7 @@ def broken_rule(name: str, path: str) -> str | None:
         return "fast paths are put on a network from outside"
     if own == "inference" and other == "media":
         return "vsr.inference takes tensors, not files"
-    if own == "archs" and other not in ("archs", "ops", "registry", "interfaces", "propagation"):
+    if own == "archs" and other not in ("archs", "ops", "registry", "interfaces", "propagation", "torch_private"):
         return "a network file is to be read alone"
     return None
 

@@ -23,6 +23,7 @@ The package has three parts. To learn how a network is trained and tested, read 
 - ``reports/``: the logs of a training, and the results of validations and tests.
 - ``processes/``: work in several processes and on several machines.
 - ``utils/``: files, locks, devices and text.
+- ``torch_private.py``, ``plain_trees.py``: the private names of PyTorch that vsr uses, and their substitutes.
 - ``guesses.py``, ``py.typed``: hints for a wrong name in Python; the mark for type checkers.
 - ``_legacy/``: the names and stored records of earlier versions.
 

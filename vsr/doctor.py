@@ -23,6 +23,7 @@ import torch
 from torch import Tensor
 
 import vsr
+from vsr import torch_private
 from vsr.cli.main import run_command
 from vsr.ops import build, deform_choice, deform_conv, gate, library, naf_block, window_attention, winograd
 from vsr.ops.build import BuildError
@@ -100,6 +101,8 @@ def cases(device: torch.device) -> list[Case]:
             (grad, x, None, *narrow, residual, *norm, wide[0], *narrow, residual, x, between),
         ),
     ]
+    if not torch_private.knows_definition(winograd.conv_op):
+        return found
     # the Python function of each of these operators is its definition
     return found + [Case(op._name, shape, arguments, op._init_fn) for op, arguments in others]
 
@@ -180,6 +183,7 @@ def wait_for(device: torch.device) -> None:
 
 def installed() -> dict[str, str]:
     """Return what is installed, by name."""
+    torch_private.warn_of_missing()
     cuda = f"CUDA {torch.version.cuda}" if torch.version.cuda else "no CUDA"
     if torch.version.hip:
         cuda = f"ROCm {torch.version.hip}"

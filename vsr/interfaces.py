@@ -19,10 +19,9 @@ from typing import Any, Protocol, Self, TypeVar, cast
 
 import numpy.typing as npt
 from torch import Tensor, nn
-from torch.nn.modules.module import _global_forward_hooks, _global_forward_pre_hooks
 from torch.utils.data import Dataset
 
-from vsr import propagation
+from vsr import propagation, torch_private
 from vsr.network_io import Extras, check_taken, extras_for
 from vsr.network_io import example_extras as example_extras
 from vsr.network_io import has_frames as has_frames
@@ -487,7 +486,7 @@ def streams(network: object) -> bool:
 
 def is_called_plainly(module: nn.Module) -> bool:
     """Return whether calling a module runs the ``forward`` of its class and nothing else."""
-    hooks = module._forward_hooks or module._forward_pre_hooks or _global_forward_hooks or _global_forward_pre_hooks
+    hooks = module._forward_hooks or module._forward_pre_hooks or torch_private.may_have_global_forward_hook()
     wrapped = "forward" in vars(module) or type(module).__call__ is not nn.Module.__call__
     return not (hooks or wrapped)
 

@@ -10,10 +10,10 @@ from typing import Any, Protocol
 
 import torch
 from torch import Tensor, nn
-from torch.utils._pytree import tree_flatten, tree_map, tree_unflatten
 
 from vsr.network_io import Extras, extras_for, has_frames, is_clip_flow
 from vsr.network_spec import FLOW
+from vsr.torch_private import tree_flatten, tree_map, tree_unflatten
 
 Features = dict[str, Tensor]  # of one frame, by name; 'frame' is the frame itself
 FADE = 0.2  # share of its state that a stabilized network loses in each frame; see benchmarks/footage.py

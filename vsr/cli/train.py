@@ -56,6 +56,7 @@ def run(given: argparse.Namespace) -> int:
         from vsr.engine.all_stages import RecipeStage, read_stages, train_all_stages
         from vsr.engine.planning.early_finish import request_finish
         from vsr.engine.train import train
+        from vsr.torch_private import import_compiler
 
     if given.where:
         return launch.print_folder(given)
@@ -65,7 +66,7 @@ def run(given: argparse.Namespace) -> int:
             log.info("%s is training in another process, which now begins the decay, and then finishes", options.name)
             return 0
         with importing():
-            import torch._dynamo  # noqa: F401  (the first optimizer would)
+            import_compiler()
         if given.all_stages:
             adapt = launch.debugging if given.debug else None
             stages = read_stages(RecipeStage(given.opt, options), given.overrides, adapt)

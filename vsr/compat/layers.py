@@ -9,6 +9,7 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
+from vsr import torch_private
 from vsr.archs import blocks, ecbsr
 from vsr.archs.blocks import Upsample as Upsample
 from vsr.losses.perceptual import PerceptualLoss
@@ -41,7 +42,7 @@ def default_init_weights(
     for layer in [layer for module in modules for layer in module.modules()]:
         if isinstance(layer, nn.Conv2d | nn.Linear):
             nn.init.kaiming_normal_(layer.weight, **kwargs).mul_(scale)
-        elif isinstance(layer, nn.modules.batchnorm._BatchNorm) and layer.affine:
+        elif isinstance(layer, torch_private.BatchNorm) and layer.affine:
             nn.init.ones_(layer.weight)
         else:
             continue

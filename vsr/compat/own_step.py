@@ -11,6 +11,7 @@ from torch import Tensor, nn
 from torch.nn.parallel import DistributedDataParallel
 from torch.optim import Optimizer
 
+from vsr import torch_private
 from vsr.compat.adapter import PortedModel
 from vsr.compat.datasets import as_basicsr_batch
 from vsr.compat.listening import Board
@@ -121,7 +122,7 @@ class SteppingModel(PortedModel):
         self._average_the_rest(optimizer)
         gradients = [parameter.grad for parameter in parameters_in(optimizer) if parameter.grad is not None]
         if vars(optimizer).get("grad_scale") is not None:  # a GradScaler leaves this to fused optimisers
-            torch._foreach_div_(gradients, optimizer.grad_scale)
+            torch_private.foreach_div_(gradients, optimizer.grad_scale)
             optimizer.grad_scale = None
         norm = self.gradients.finish(gradients)
         skipped = ~torch.isfinite(norm)

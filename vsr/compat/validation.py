@@ -13,6 +13,7 @@ import torch
 from torch import Tensor, nn
 from torch.nn.parallel import DistributedDataParallel
 
+from vsr import torch_private
 from vsr.compat.datasets import BasicsrView
 from vsr.compat.listening import WHOLE_SET, Board, Listener, Value, as_records, stated_totals
 from vsr.compat.metrics import calculate_metric, metric_data
@@ -291,7 +292,8 @@ def _exchanging_nothing_else(model: Any) -> Iterator[None]:
     """Let a validation method run whether one process calls the networks, or all of them."""
     for network in networks_of(model).values():
         if isinstance(network, DistributedDataParallel) and network.will_sync_module_buffers():
-            network._sync_buffers()  # its next call would do this, and wait for processes that do not validate
+            # Its next call would do this, and wait for processes that do not validate.
+            torch_private.sync_buffers(network)
             network.require_forward_param_sync = False
     if torch.distributed.is_initialized():
         yield

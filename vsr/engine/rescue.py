@@ -6,8 +6,9 @@ from collections.abc import Callable
 from types import TracebackType
 from typing import Any
 
-from torch.distributed.distributed_c10d import Store, _get_default_store
+from torch.distributed.distributed_c10d import Store
 
+from vsr import torch_private
 from vsr.engine import checkpoint
 from vsr.engine.machines.folders import sees_folder
 from vsr.processes import dist
@@ -78,7 +79,11 @@ class EmergencyCheckpoint:
         if dist.world_size() == 1:
             self._save()
         elif sees_folder(self._saver.folder.root):  # no later start would find a state on another machine's disk
-            self._save_if_first(_get_default_store())
+            store = torch_private.default_store()
+            if store is not None:
+                self._save_if_first(store)
+            elif dist.is_main():
+                self._save()
 
     def _save_if_first(self, store: Store) -> None:
         """Save, or wait for the process that has failed before this one."""

@@ -14,14 +14,13 @@ from typing import Any
 
 import torch
 from torch import Tensor, nn
-from torch.utils._python_dispatch import TorchDispatchMode
-from torch.utils._pytree import tree_leaves, tree_map_only
 
 from vsr.inference.inputs import evaluating, trial_frames
 from vsr.interfaces import example_extras, spec_of
 from vsr.ops import accelerated
 from vsr.ops.folding import folded
 from vsr.registry import NETWORKS
+from vsr.torch_private import SEES_OPERATORS, TorchDispatchMode, tree_leaves, tree_map_only
 from vsr.utils.meta import on_meta
 
 CLIP = 5  # frames per input of a clip network
@@ -79,8 +78,13 @@ def complexity(
         memory: Also measure the peak memory by a real forward pass on the module's device (CPU for a name).
 
     Raises:
-        ValueError: The network does not accept this size, or the name is unknown.
+        ValueError: The network does not accept this size, the name is unknown, or PyTorch lets vsr count nothing.
     """
+    if not SEES_OPERATORS:
+        raise ValueError(
+            f"multiply-adds: expected a PyTorch with TorchDispatchMode, got {torch.__version__}. "
+            "Install a newer vsr or an older PyTorch."
+        )
     if isinstance(network, nn.Module):
         built = network
     else:
@@ -294,7 +298,7 @@ class _Counter(TorchDispatchMode):
 
     def __torch_dispatch__(self, func: Any, types: Any, args: Any = (), kwargs: Any = None) -> Any:
         out = func(*args, **(kwargs or {}))
-        name = func._schema.name
+        name = func.name().partition(".")[0]  # without the overload
         if name in _COUNTED:
             part, count = _COUNTED[name]
             self.macs[part] += count(out, *args)

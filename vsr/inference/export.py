@@ -22,7 +22,6 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 from torch.export import ExportedProgram, ShapesCollection
-from torch.utils._pytree import tree_leaves
 
 from vsr.inference.export_bicubic import bicubic_translation
 from vsr.inference.export_forms import Form, FreeForm
@@ -31,6 +30,7 @@ from vsr.inference.inputs import evaluating, frames_first
 from vsr.interfaces import outputs_of, spec_of
 from vsr.ops.deform_definition import by_grid_sample
 from vsr.ops.folding import folded
+from vsr.torch_private import tree_leaves
 from vsr.utils.files import atomic_write
 from vsr.utils.precision import full_float32
 

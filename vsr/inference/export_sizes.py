@@ -10,6 +10,7 @@ import torch.nn.functional as F
 from torch import Tensor, nn
 from torch.export import ExportedProgram
 
+from vsr import torch_private
 from vsr.ops.fast_paths import is_hooked
 from vsr.ops.twins import with_weights
 
@@ -91,7 +92,7 @@ def _guards_of(program: ExportedProgram) -> Iterator[_Guard]:
             if not isinstance(length, torch.SymInt):
                 continue
             node = length.node
-            for expression in (node._expr, node.expr):  # the second may be 4 * symbol
+            for expression in torch_private.expressions_of(node):  # the second may be 4 * symbol
                 factor, symbol = expression.as_coeff_Mul()
                 if axis < 0 or x.dim() < 3:
                     batches[symbol] = sympy.Integer(node.hint)

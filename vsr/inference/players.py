@@ -13,7 +13,6 @@ from typing import Any
 import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
-from torch.utils._pytree import tree_flatten, tree_unflatten
 
 from vsr.inference.complexity import input_channels
 from vsr.inference.descriptor import RunMode, describe_network
@@ -24,6 +23,7 @@ from vsr.interfaces import Chunk, RecurrentNetwork, outputs_of, spec_of
 from vsr.ops.comparison import agree, noise
 from vsr.ops.folding import folded
 from vsr.propagation import is_backward
+from vsr.torch_private import tree_flatten, tree_unflatten
 from vsr.utils.files import atomic_write
 from vsr.utils.provenance import Seal
 

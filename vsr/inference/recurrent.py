@@ -9,7 +9,6 @@ from typing import Any, Protocol
 
 import torch
 from torch import Tensor, nn
-from torch.utils._pytree import tree_leaves, tree_map_only
 
 from vsr._legacy.chunk_methods import OldMethods
 from vsr.inference.extras import Inputs
@@ -19,6 +18,7 @@ from vsr.inference.settings import AnyNetwork
 from vsr.inference.tiles import Mosaic
 from vsr.interfaces import Chunk, RecurrentNetwork, name_of
 from vsr.propagation import is_backward
+from vsr.torch_private import tree_leaves, tree_map_only
 
 log = logging.getLogger(__name__)
 

@@ -4,9 +4,10 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
+from vsr import torch_private
 from vsr.ops import winograd
 
-_OF_PYTORCH = nn.Conv3d.forward, nn.Conv3d._conv_forward  # to detect a patch
+_OF_PYTORCH = torch_private.methods_of_convolution(nn.Conv3d)  # to detect a patch
 
 
 class Conv3d(nn.Conv3d):
@@ -22,14 +23,14 @@ class Conv3d(nn.Conv3d):
             images = self._one_frame(input.squeeze(2))
             n, c, h, w = images.shape
             # After ``unsqueeze``, an activation in place would cost two copies in the backward pass.
-            clips: Tensor = torch.ops.aten._unsafe_view(images, (n, c, 1, h, w))
+            clips: Tensor = torch_private.unsafe_view(images, (n, c, 1, h, w))
             return clips
         if keeps_size(self, 3, 3, 3) and winograd.usable(input[:, :, 0], self.weight):
             return self._frame_by_frame(input)
         return super().forward(input)
 
     def _is_as_in_pytorch(self) -> bool:
-        is_patched = "_conv_forward" in vars(self) or (nn.Conv3d.forward, nn.Conv3d._conv_forward) != _OF_PYTORCH
+        is_patched = "_conv_forward" in vars(self) or torch_private.methods_of_convolution(nn.Conv3d) != _OF_PYTORCH
         return self.padding_mode == "zeros" and type(self) is Conv3d and not is_patched
 
     def _one_frame(self, images: Tensor) -> Tensor:

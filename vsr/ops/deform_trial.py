@@ -76,7 +76,7 @@ def _torchvision_backward(
     arguments = _for_torchvision(x, offset, mask, weight, *settings)
     try:
         gradients = torch.ops.torchvision._deform_conv2d_backward(grad.float(), *arguments)
-    except NotImplementedError:  # on Apple's GPUs it has only the forward pass
+    except (NotImplementedError, AttributeError):  # Apple's GPUs have only the forward pass, and the name is private
         return definition_backward(grad, x, offset, mask, weight, *settings)
     of_x, of_weight, of_offset, of_mask, _ = gradients
     of_x = of_x.to(x.dtype).contiguous(memory_format=format_of(x))

@@ -31,9 +31,8 @@ from types import FunctionType
 import torch
 from filelock import BaseFileLock, FileLock, Timeout
 from torch import nn
-from torch.nn.modules.module import _has_any_global_hook
-from torch.utils._python_dispatch import _get_current_dispatch_mode_stack
 
+from vsr import torch_private
 from vsr.ops import build
 from vsr.ops.build import BuildError, Compiler, Recipe
 from vsr.processes import dist
@@ -125,8 +124,8 @@ def runs_eagerly_on_cpu(x: torch.Tensor) -> bool:
         not torch.compiler.is_compiling()
         and not torch.jit.is_tracing()  # type: ignore[attr-defined]
         and x.device.type == "cpu"
-        and not torch._C._are_functorch_transforms_active()
-        and all(type(mode).__module__ != "torch.utils.flop_counter" for mode in _get_current_dispatch_mode_stack())
+        and not torch_private.are_functorch_transforms_active()
+        and not torch_private.may_count_flops()
     )
 
 
@@ -153,18 +152,14 @@ def written_class(module: nn.Module) -> type[nn.Module]:
 def is_hooked(layer: nn.Module) -> bool:
     """Whether a hook fires when the layer is called."""
     own = layer._forward_hooks or layer._forward_pre_hooks or layer._backward_hooks or layer._backward_pre_hooks
-    return bool(own or _has_any_global_hook())  # type: ignore[no-untyped-call]
+    return bool(own or torch_private.has_any_global_hook())
 
 
 def has_kernel(device_type: str, op: str) -> bool:
     """Whether the dispatcher has a kernel for exactly this kind of device, no matter which code loaded it."""
     key = DISPATCH_KEYS.get(device_type)
     name = f"vsr::{op}_cuda" if device_type == "cuda" else f"vsr::{op}"  # see deform_choice
-    return (
-        key is not None
-        and torch._C._dispatch_has_kernel(name)
-        and torch._C._dispatch_has_kernel_for_dispatch_key(name, key)
-    )
+    return key is not None and torch_private.has_kernel(name, key)
 
 
 def find(device_type: str) -> State:
@@ -179,6 +174,8 @@ def _first_use(device_type: str) -> State:
     if device_type not in DISPATCH_KEYS or (device_type == "cuda" and torch.version.hip):
         kind = "ROCm" if device_type == "cuda" else device_type
         return State(cause=f"vsr has no compiled kernels for {kind}")
+    if not torch_private.FINDS_KERNELS:
+        return State(cause=f"PyTorch {torch.__version__} lacks the private names by which vsr finds its kernels")
     if sys.platform == "win32":
         log.info("vsr has no compiled kernels for Windows; PyTorch code runs instead")
         return State(cause="vsr has no compiled kernels for Windows")

@@ -10,6 +10,8 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor
 
+from vsr import torch_private
+
 Sides = int | tuple[int, int]
 
 _MENDED = torch.__version__ >= "2.14"  # TorchVersion compares as a version, not as text
@@ -43,7 +45,7 @@ def on_wrong_gradient(loss: Tensor, report: Callable[[], None]) -> None:
             continue
         seen.add(node)
         nodes += [before for before, _ in node.next_functions]
-        if node.name() == "AvgPool2DBackward0" and any(node._saved_padding):
+        if node.name() == "AvgPool2DBackward0" and torch_private.knows_padding(node) and any(node._saved_padding):
             node.register_hook(look)
 
 

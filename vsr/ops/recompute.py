@@ -7,9 +7,10 @@ from typing import Any
 import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
-from torch.nn.modules.batchnorm import _BatchNorm
 from torch.utils.checkpoint import checkpoint
+from torch.utils.module_tracker import ModuleTracker
 
+from vsr import torch_private
 from vsr.ops.library import is_hooked
 
 
@@ -46,7 +47,7 @@ def may_recompute_on_cpu(block: nn.Module, x: Tensor, *_: Any) -> bool:
     already = "forward" in vars(block)  # by ``checkpoint_activations``
     if not (x.is_cpu and torch.is_grad_enabled()) or already:
         return False
-    return not any(is_hooked(part) or isinstance(part, _BatchNorm) for part in block.modules())
+    return not any(is_hooked(part) or isinstance(part, torch_private.BatchNorm) for part in block.modules())
 
 
 def recomputed_on_cpu(written: Callable[..., Any], block: nn.Module, x: Tensor, first: Any, second: Any) -> Any:
@@ -54,12 +55,17 @@ def recomputed_on_cpu(written: Callable[..., Any], block: nn.Module, x: Tensor, 
     return recomputed(written, block, x, first, second)
 
 
+def is_in_backward_pass() -> bool:
+    """Return whether this thread runs a backward pass, in which a call of a layer is a recomputation."""
+    return bool(ModuleTracker().is_bw)
+
+
 class _Once:
     """A batch norm whose running statistics count a batch once, where its activations are computed twice."""
 
     def forward(self, x: Tensor) -> Tensor:
         norm: Any = self
-        if norm.training and not torch.compiler.is_compiling() and torch._C._current_graph_task_id() >= 0:
+        if norm.training and not torch.compiler.is_compiling() and is_in_backward_pass():
             mean, var = norm.running_mean, norm.running_var  # which stay with momentum 0
             return F.batch_norm(x, mean, var, norm.weight, norm.bias, training=True, momentum=0.0, eps=norm.eps)
         return super().forward(x)  # type: ignore[misc, no-any-return]

@@ -11,6 +11,7 @@ from typing import Any, TypeVar
 import torch
 from torch import Tensor, nn
 
+from vsr import torch_private
 from vsr.ops.fast_paths import accelerate_modules
 from vsr.ops.library import is_hooked
 from vsr.ops.recompute import recomputed_forward
@@ -57,7 +58,7 @@ def _copy_modules(module: nn.Module, copies: dict[nn.Module, nn.Module]) -> nn.M
 
 def _must_stay(module: nn.Module) -> bool:
     has_own_forward = "forward" in vars(module) and not _is_recomputed(module)
-    is_compiled = module._compiled_call_impl is not None or isinstance(module, torch.jit.ScriptModule)
+    is_compiled = torch_private.is_compiled_in_place(module) or isinstance(module, torch.jit.ScriptModule)
     return has_own_forward or is_compiled or is_hooked(module)
 
 

@@ -7,7 +7,8 @@ from collections.abc import Callable
 import torch
 import torch.nn.functional as F
 from torch import Tensor
-from torch._subclasses.fake_tensor import is_fake
+
+from vsr.torch_private import is_fake
 
 log = logging.getLogger(__name__)
 

@@ -11,15 +11,15 @@ from typing import Any
 import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
-from torch._jit_internal import is_scripting
-from torch.autograd import forward_ad
+from torch.jit import is_scripting  # type: ignore[attr-defined]
 
+from vsr import torch_private
 from vsr.ops import library
 
 LEAST_PIXELS = 256  # per image, so that its result does not depend on the batch; below, transforming weights costs more
 LEAST_CHANNELS = 48  # in and out, if both change their memory format for the kernel; below, that costs more
 SIDES = (3, 5, 7)  # of the kernels of layers
-_OF_PYTORCH = nn.Conv2d.forward, nn.Conv2d._conv_forward  # to detect a patch
+_OF_PYTORCH = torch_private.methods_of_convolution(nn.Conv2d)  # to detect a patch
 
 
 def usable(x: Tensor, weight: Tensor) -> bool:
@@ -32,7 +32,7 @@ def usable(x: Tensor, weight: Tensor) -> bool:
         and len(x) > 0
         and x.shape[2] * x.shape[3] >= LEAST_PIXELS
         and not torch.is_autocast_enabled("cpu")
-        and forward_ad._current_level < 0  # the op has no forward derivative
+        and not torch_private.may_take_forward_derivatives()  # the op has no forward derivative
         and library.may_load("cpu")
         and _have_kernel()
     )
@@ -72,7 +72,7 @@ def has_settings(layer: nn.Conv2d, side: int, groups: int = 1, padded: bool = Tr
         and layer.padding_mode == "zeros"
         and layer.groups == groups
         and "_conv_forward" not in vars(layer)
-        and (nn.Conv2d.forward, nn.Conv2d._conv_forward) == _OF_PYTORCH
+        and torch_private.methods_of_convolution(nn.Conv2d) == _OF_PYTORCH
     )
 
 

@@ -17,6 +17,7 @@ from torch import Tensor
 from torch.optim.adamw import adamw
 from torch.optim.sgd import sgd
 
+from vsr import torch_private
 from vsr.optim.groups import Groups, copied_groups, params_first
 from vsr.optim.optimizers import check_parts
 from vsr.optim.optional import Skipping
@@ -115,7 +116,7 @@ class _Muon(Skipping):
         buffers = [self.state[weight]["momentum_buffer"] for weight in weights]
         # buffer += (1 - momentum) * (gradient - buffer)
         self._descend(buffers, gradients, lr=1 - momentum, weight_decay=1, maximize=True)
-        directions = torch._foreach_lerp(gradients, buffers, momentum)  # Nesterov's look-ahead
+        directions = torch_private.foreach_lerp(gradients, buffers, momentum)  # Nesterov's look-ahead
         updates = _orthogonal_updates(weights, directions)
         self._descend(weights, updates, lr=group["lr"], weight_decay=group["weight_decay"], maximize=False)
 
@@ -156,7 +157,7 @@ def _orthogonal_updates(weights: Sequence[Tensor], directions: Sequence[Tensor])
         matrices = torch.stack([directions[index] for index in indices]).flatten(2)  # (b, outputs, inputs x kernel)
         scale = ADAMW_RMS * math.sqrt(max(matrices.shape[1:]))
         scaled = (scale * orthogonalise(matrices)).reshape(-1, *shape)
-        torch._foreach_copy_([updates[index] for index in indices], scaled.unbind())
+        torch_private.foreach_copy_([updates[index] for index in indices], scaled.unbind())
     return updates
 
 

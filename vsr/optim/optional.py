@@ -8,6 +8,7 @@ import torch
 from torch import Tensor
 from torch.optim.sgd import sgd
 
+from vsr import torch_private
 from vsr.config import Trait
 from vsr.optim.groups import Groups, copied_groups, params_first
 from vsr.registry import OPTIMIZERS
@@ -49,7 +50,9 @@ class _Lion(Skipping):
                 self.state.update({p: {"exp_avg": torch.zeros_like(p)} for p in weights if not self.state.get(p)})
                 grads = [p.grad for p in weights]
                 means = [self.state[p]["exp_avg"] for p in weights]
-                signs = list(torch._foreach_sign(torch._foreach_lerp(means, grads, 1 - group["betas"][0])))
+                signs = list(
+                    torch_private.foreach_sign(torch_private.foreach_lerp(means, grads, 1 - group["betas"][0]))
+                )
                 none: list[Tensor | None] = [None] * len(weights)
                 descend(weights, signs, none, lr=group["lr"], weight_decay=group["weight_decay"], maximize=False)
                 descend(means, grads, none, lr=1 - group["betas"][1], weight_decay=1, maximize=True)  # towards grads
@@ -65,7 +68,7 @@ class ScheduleFree(Skipping):
         beta = self.param_groups[0]["betas"][0]
         steps = [self.state[p]["z"] if p in self.state and "z" in self.state[p] else p for p in parameters]
         # y = (1 - beta) z + beta x, with trained weights y, sum of updates z and average x
-        return list(torch._foreach_lerp(list(parameters), steps, 1 - 1 / beta))
+        return list(torch_private.foreach_lerp(list(parameters), steps, 1 - 1 / beta))
 
 
 @OPTIMIZERS.register

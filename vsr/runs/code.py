@@ -24,13 +24,13 @@ from types import FunctionType
 from typing import Any
 
 import torch
-from torch.utils._pytree import tree_leaves
 
 from vsr import registry
 from vsr.config import Options
 from vsr.config.dump import to_data
 from vsr.runs.loaded_text import text_of
 from vsr.runs.origin import DIGITS, digest_of
+from vsr.torch_private import tree_leaves
 
 log = logging.getLogger(__name__)
 

@@ -8,6 +8,8 @@ from typing import Any
 
 import torch
 
+from vsr import torch_private
+
 VARIABLE = "VSR_DEVICE"  # environment variable with the default device
 
 
@@ -15,7 +17,8 @@ def choose_device(asked: str | torch.device | None = None) -> torch.device:
     """Return the device to compute on: ``asked``, else $VSR_DEVICE, else the best GPU, else the CPU.
 
     Also lets the CPU flush numbers below 1e-38 to zero. Features of untrained networks are often that small, and make
-    convolutions 100 times slower.
+    convolutions 100 times slower. Every training, test and job passes here, so it also warns of features that the
+    installed PyTorch does not allow.
 
     Args:
         asked: The name of a device, for example 'cpu', 'cuda', 'cuda:1', 'xpu' (Intel) or 'mps' (Apple).
@@ -24,6 +27,7 @@ def choose_device(asked: str | torch.device | None = None) -> torch.device:
         ValueError: torch does not know the device, or does not find it on this machine.
     """
     torch.set_flush_denormal(True)
+    torch_private.warn_of_missing()
     source = "device" if asked is not None else VARIABLE
     asked = asked if asked is not None else os.environ.get(VARIABLE) or None
     here = available_kinds()

@@ -11,7 +11,6 @@ from typing import Any
 
 import torch
 from torch import Tensor, nn
-from torch.utils._pytree import tree_leaves
 
 from vsr._legacy.code_digests import old_edits
 from vsr.config import Options
@@ -34,6 +33,7 @@ from vsr.runs.folder import best_weights, is_of_run, newest_weights, root_of
 from vsr.runs.identity import Identity, read_identity
 from vsr.runs.origin import digest_of, weights_digest
 from vsr.runs.probe import EXACT, FORWARD, NETWORK, Basis, CodeEdits, Reading, noise, sketch
+from vsr.torch_private import tree_leaves
 from vsr.utils.devices import choose_device
 from vsr.utils.precision import tf32
 from vsr.utils.seeds import keeping_random_state, seeded

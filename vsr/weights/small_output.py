@@ -8,7 +8,6 @@ from typing import Any
 
 import torch
 from torch import Tensor, nn
-from torch.utils._pytree import tree_leaves
 
 from vsr.archs.local import LocalAvgPool2d
 from vsr.inference.complexity import input_shapes
@@ -16,6 +15,7 @@ from vsr.inference.inputs import frames_first
 from vsr.interfaces import example_extras, outputs_of, spec_of
 from vsr.ops.twins import with_weights
 from vsr.runs.probe import FORWARD, Reading, noise, sketch
+from vsr.torch_private import tree_leaves
 from vsr.utils.seeds import keeping_random_state
 from vsr.weights.network_probe import unnoticed
 

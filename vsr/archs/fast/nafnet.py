@@ -9,6 +9,7 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
+from vsr import torch_private
 from vsr.archs import nafnet
 from vsr.ops import naf_block
 from vsr.ops.comparison import noise
@@ -147,5 +148,5 @@ def avoid_emulation(forward: Callable[[Any, Tensor], Tensor]) -> Callable[[Any, 
 def multiplies_bfloat16() -> bool:
     """Whether this CPU has instructions for products of bfloat16 that PyTorch uses: AVX512-BF16, AMX, or Arm's."""
     if platform.machine().lower() in ("x86_64", "amd64"):
-        return torch.cpu._is_avx512_bf16_supported() or torch.cpu._is_amx_tile_supported()
-    return torch.backends.mkldnn.is_available() and torch.ops.mkldnn._is_mkldnn_bf16_supported()
+        return torch_private.has_avx512_bfloat16() or torch_private.has_amx()
+    return torch_private.has_mkldnn_bfloat16()

@@ -12,9 +12,9 @@ from collections.abc import Iterator
 from typing import Any
 
 import torch
-from torch._C import _remove_worker_pids
 from torch.utils.data import DataLoader, Dataset, get_worker_info
 
+from vsr import torch_private
 from vsr.data import worker_status as activity
 from vsr.data.loading import worker_start
 from vsr.data.sample import prefixed
@@ -114,7 +114,7 @@ class WatchedLoader(DataLoader[Any]):
     def close(self) -> None:
         """Stop the workers; kill those that do not exit by themselves."""
         running, self._running, self._iterator = self._running, None, None
-        if running is None:
+        if running is None or not torch_private.knows_workers(running):  # PyTorch stops those of a dropped iterator
             return
         killer = threading.Timer(GRACE, _kill, [running._workers])
         killer.daemon = True
@@ -153,7 +153,9 @@ class WatchedLoader(DataLoader[Any]):
                     raise WorkerError(self._hanging(batches, waited)) from None
 
     def _dead(self, batches: Any, *, wait: float) -> str | None:
-        """Describe which worker has died, and at which sample; None if all are alive."""
+        """Describe which worker has died, and at which sample; None if all are alive, or if that is unknown."""
+        if not torch_private.knows_workers(batches):
+            return None
         end = time.monotonic() + wait
         while not (dead := [i for i, worker in enumerate(batches._workers) if worker.exitcode is not None]):
             if time.monotonic() > end:
@@ -163,15 +165,14 @@ class WatchedLoader(DataLoader[Any]):
         how, advice = _death(worker.exitcode)
         doing = self._activity.of(number)
         at = f"at {doing}" if doing else "between two samples"
-        return f"{self._key}: worker {number} (process {worker.pid}) {how} {at}. {advice}"
+        return f"{self._key}: {_worker_name(batches, number)} {how} {at}. {advice}"
 
     def _hanging(self, batches: Any, waited: float) -> str:
         """Describe what the workers are doing that return no batch."""
         doing = [(i, self._activity.of(i)) for i in range(self.num_workers)]
         busy = sorted(((i, what) for i, what in doing if what), key=lambda pair: -pair[1].seconds)
         activities = "; ".join(
-            f"worker {i} (process {batches._workers[i].pid}) has been working on {what} for {what.seconds:.0f} s"
-            for i, what in busy
+            f"{_worker_name(batches, i)} has been working on {what} for {what.seconds:.0f} s" for i, what in busy
         )
         return (
             f"{self._key}: expected a batch from the workers within {self._patience:g} s (datasets.*.timeout, and less "
@@ -233,9 +234,15 @@ def _prepare(notes: activity.Activity, worker: int, *, die_with_parent: bool) ->
 
 def _stop_raising_in_the_middle_of_anything(batches: Any) -> None:
     """Keep PyTorch from raising an error at an arbitrary moment when a worker dies: ``_next`` detects it soon."""
-    if batches._worker_pids_set:
-        _remove_worker_pids(id(batches))
+    if torch_private.knows_workers(batches) and batches._worker_pids_set:
+        torch_private.remove_worker_pids(id(batches))
         batches._worker_pids_set = False
+
+
+def _worker_name(batches: Any, number: int) -> str:
+    if not torch_private.knows_workers(batches):
+        return f"worker {number}"
+    return f"worker {number} (process {batches._workers[number].pid})"
 
 
 def _kill(workers: list[Any]) -> None:

@@ -9,8 +9,8 @@ from typing import Any
 import psutil
 import torch
 from torch import Tensor
-from torch.nn.modules.batchnorm import _BatchNorm
 
+from vsr import torch_private
 from vsr.archs.nafssr import StochasticDepth
 from vsr.engine.guards.memory import memory_advice, trial_step
 from vsr.engine.planning.size_schedule import Phase
@@ -264,7 +264,7 @@ def _parts_that_see_the_batch(model: RestorationModel) -> list[str]:
     parts = [
         f"the batch norms of {name}"
         for name, network in model.trained_networks().items()
-        if any(isinstance(module, _BatchNorm) for module in network.modules())
+        if any(isinstance(module, torch_private.BatchNorm) for module in network.modules())
     ]
     drop_paths = [module for module in model.network_g.modules() if isinstance(module, StochasticDepth)]
     if any(each.drop_rate and not each.per_sample for each in drop_paths):

@@ -7,7 +7,6 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from torch import Tensor
-from torch.utils._pytree import tree_leaves
 
 from vsr.config import Component, DatasetOptions, Options
 from vsr.config.schema import ScheduleEntry
@@ -15,6 +14,7 @@ from vsr.data.build import dataset_of
 from vsr.data.cropped import CroppedDataset
 from vsr.data.sample import collated
 from vsr.engine.planning.reference_batch import samples_a_step
+from vsr.torch_private import tree_leaves
 
 log = logging.getLogger(__name__)
 

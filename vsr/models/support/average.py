@@ -3,6 +3,7 @@
 import torch
 from torch import Tensor, nn
 
+from vsr import torch_private
 from vsr.optim.optional import ScheduleFree
 
 
@@ -17,16 +18,16 @@ def update_ema(average: nn.Module, network: nn.Module, weight: Tensor) -> None:
             device.
     """
     kept: list[Tensor] = list(average.parameters())
-    change = torch._foreach_sub(list(network.parameters()), kept)
-    torch._foreach_mul_(change, weight)
-    torch._foreach_add_(kept, change)
+    change = torch_private.foreach_sub(list(network.parameters()), kept)
+    torch_private.foreach_mul_(change, weight)
+    torch_private.foreach_add_(kept, change)
     _copy_buffers(average, network)
 
 
 @torch.no_grad()
 def take_average(average: nn.Module, network: nn.Module, optimizer: ScheduleFree) -> None:
     """Copy the optimiser's average of the parameters of ``network``, and its buffers, into ``average``."""
-    torch._foreach_copy_(list(average.parameters()), optimizer.averaged(list(network.parameters())))
+    torch_private.foreach_copy_(list(average.parameters()), optimizer.averaged(list(network.parameters())))
     _copy_buffers(average, network)
 
 

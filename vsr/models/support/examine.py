@@ -12,7 +12,9 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
+from vsr import torch_private
 from vsr.models.restoration import Batch, RestorationModel
+from vsr.ops.recompute import is_in_backward_pass
 
 Finding = dict[str, Any]  # {"pass": "input" | "weights" | "forward" | "loss" | "backward", "where": ..., "what": ...}
 
@@ -35,7 +37,7 @@ def examine(model: RestorationModel, batches: Sequence[Batch], step: int) -> dic
     with watch, _alone(model):
         terms = model.accumulate(list(batches), step)
     gradients = [p.grad for network in watch.networks.values() for p in network.parameters() if p.grad is not None]
-    gradients_finite = not gradients or _finite(torch.stack(torch._foreach_norm(gradients)).norm())
+    gradients_finite = not gradients or _finite(torch.stack(torch_private.foreach_norm(gradients)).norm())
     losses = [name for name, value in terms.items() if not _finite(value)]
     bad_weights = _bad_weights(watch.networks)
     first: Finding | None = None
@@ -105,7 +107,7 @@ class _Watch:
                 seen = all(_finite(argument) for argument in _tensors(arguments))
                 what = "output" if seen else "output, and before it the input"
                 self.forward = {"pass": "forward", "where": named, "what": what}
-            if tensor.requires_grad and not torch._C._current_graph_task_id() >= 0:  # not during recomputation
+            if tensor.requires_grad and not is_in_backward_pass():  # not during recomputation
                 tensor.register_hook(functools.partial(self._came_back, named, "gradient with respect to the output"))
 
     def _came_back(self, where: str, what: str, gradient: Tensor) -> None:

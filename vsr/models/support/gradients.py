@@ -8,6 +8,7 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
+from vsr import torch_private
 from vsr.config import ClipGradOptions
 from vsr.processes import dist
 
@@ -77,16 +78,16 @@ class Gradients:
         if not gradients:
             return torch.zeros((), device=self.device)
         if self.scale is not None:
-            torch._foreach_div_(gradients, self.scale)
-        norm = torch.linalg.vector_norm(torch.stack(torch._foreach_norm(gradients)))
+            torch_private.foreach_div_(gradients, self.scale)
+        norm = torch.linalg.vector_norm(torch.stack(torch_private.foreach_norm(gradients)))
         if self.scale is not None:
             self._adjust(self.scale, norm)
         if self.clip is not None and self.clip.norm is not None:
             # Same formula as torch.nn.utils.clip_grad_norm_, with which published recipes were trained.
-            torch._foreach_mul_(gradients, (self.clip.norm / (norm + 1e-6)).clamp(max=1))
+            torch_private.foreach_mul_(gradients, (self.clip.norm / (norm + 1e-6)).clamp(max=1))
         if self.clip is not None and self.clip.value is not None:
-            torch._foreach_clamp_min_(gradients, -self.clip.value)
-            torch._foreach_clamp_max_(gradients, self.clip.value)
+            torch_private.foreach_clamp_min_(gradients, -self.clip.value)
+            torch_private.foreach_clamp_max_(gradients, self.clip.value)
         return norm
 
     def _adjust(self, scale: Tensor, norm: Tensor) -> None:
@@ -94,7 +95,7 @@ class Gradients:
         loss = dist.mean(sum(self._losses, torch.zeros_like(scale)))  # not finite if that of any process is not
         self._losses.clear()
         overflow = torch.isfinite(loss) & ~torch.isfinite(norm)
-        torch._amp_update_scale_(scale, self._finite_steps, overflow.float(), 2.0, 0.5, _GROWTH_INTERVAL)
+        torch_private.amp_update_scale_(scale, self._finite_steps, overflow.float(), 2.0, 0.5, _GROWTH_INTERVAL)
 
     def state_dict(self) -> dict[str, Tensor]:
         return {} if self.scale is None else {"scale": self.scale, "finite_steps": self._finite_steps}

@@ -5,6 +5,7 @@ import math
 import torch
 from torch import Tensor, nn
 
+from vsr import torch_private
 from vsr.config import OffsetWatchOptions
 from vsr.ops.deform_conv import ModulatedDeformConv2d
 from vsr.processes import dist
@@ -38,7 +39,7 @@ class OffsetWatch:
     def keep_in_place(self) -> None:
         """Promise that the layers' sums keep their addresses: else a network that adds to them gets no CUDA graph."""
         for sums in self._sums:
-            torch._dynamo.mark_static_address(sums)
+            torch_private.mark_static_address(sums)
 
     def read(self, step: int) -> tuple[dict[str, Tensor], Tensor | None]:
         """Read and reset the layers' offsets of a step, over all its micro-batches; call once per step.
@@ -50,7 +51,7 @@ class OffsetWatch:
         if self.options is None or not self.names:
             return {}, None
         totals, counts = torch.stack(self._sums).unbind(1)
-        torch._foreach_zero_(self._sums)
+        torch_private.foreach_zero_(self._sums)
         means = totals / counts.clamp(min=1)  # 0 for a layer that was not called
         self._peaks = torch.maximum(self._peaks, means)  # keeps NaN
         exceeded = ~(means <= self.options.limit).all()  # NaN exceeds every limit
@@ -66,7 +67,7 @@ class OffsetWatch:
     def forget(self) -> None:
         """Discard the offsets recorded since the last ``read``."""
         if self._sums:
-            torch._foreach_zero_(self._sums)
+            torch_private.foreach_zero_(self._sums)
 
     def exceeded(self) -> tuple[dict[str, float], int]:
         """Return the layers that exceeded the limit since the last call, and the first step above it.

@@ -9,6 +9,7 @@ from torch import Tensor, nn
 from torch import distributed as torch_dist
 from torch.nn.parallel import DistributedDataParallel
 
+from vsr import torch_private
 from vsr.processes import dist
 from vsr.utils.text import some
 
@@ -102,7 +103,7 @@ def _flatten(tensors: list[Tensor]) -> Tensor:
 
 def _copy_from_flat(tensors: list[Tensor], flat: Tensor) -> None:
     parts = flat.split([tensor.numel() for tensor in tensors])
-    torch._foreach_copy_(tensors, [part.view(tensor.shape) for part, tensor in zip(parts, tensors, strict=True)])
+    torch_private.foreach_copy_(tensors, [part.view(tensor.shape) for part, tensor in zip(parts, tensors, strict=True)])
 
 
 @torch.no_grad()
