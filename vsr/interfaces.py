@@ -406,6 +406,25 @@ class Metric:
         raise NotImplementedError
 
 
+class OwnMetric(Metric):
+    """Describes a validation value that a model class computes itself, in ``own_values``. It needs no GT.
+
+    Args:
+        definition: The text that is printed with the results. Change it when you change the computation.
+        higher_is_better: Whether a higher value is a better one.
+        of_baselines: Whether baselines, such as the input, get a value too. That is right only if ``own_values``
+            judges the frames that it gets, and does not call the network.
+    """
+
+    needs_gt = False
+    any_picture = True
+
+    def __init__(self, definition: str, *, higher_is_better: bool, of_baselines: bool = False) -> None:
+        self.definition = definition
+        self.higher_is_better = higher_is_better
+        self.of_baselines = of_baselines
+
+
 class Loss(nn.Module):
     """Maps (restored, target), of the same shape and in [0, 1], to a scalar."""
 
@@ -427,6 +446,9 @@ class Model:
     of_pairs: bool = False  # Whether the class restores stereo pairs, which allows metrics of pairs.
     option_sections: tuple[str, ...] = ()  # The optional sections of option files that this class reads.
     outputs_images: bool = True  # Whether network_g returns images, so that its output channels are checked.
+    # Whether the class can train without GT and without train.losses. See ``has_own_objective`` for the default.
+    own_objective: bool = False
+    own_metrics: Mapping[str, OwnMetric] = {}  # The validation values that ``own_values`` returns, by name.
     network_g: nn.Module  # The network.
     metrics: Mapping[str, Metric]  # The metrics, by their names in val.metrics.
 
@@ -453,6 +475,13 @@ class Model:
     def load_state_dict(self, state: Mapping[str, Any], source: str | Path) -> None:
         """Restore a ``state_dict``; ``source`` is its file, for error messages."""
         raise NotImplementedError
+
+
+def has_own_objective(kind: type) -> bool:
+    """Return whether a model class decides itself what it learns from: it says so, or a user's class may do so."""
+    users = [each for each in kind.__mro__ if each.__module__.partition(".")[0] != "vsr"]
+    methods = ("losses", "train_step", "accumulate", "arranged", "prepare")  # the last two may supply GT
+    return getattr(kind, "own_objective", False) or any(name in vars(each) for each in users for name in methods)
 
 
 def with_defaults(thing: object, interface: type[T], **defaults: Any) -> T:

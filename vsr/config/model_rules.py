@@ -11,16 +11,21 @@ import vsr.registry
 from vsr.config.channels import check_channels
 from vsr.config.check import Checker
 from vsr.config.dialects.basicsr import MODEL_TYPES
-from vsr.config.facts import Facts
+from vsr.config.facts import Facts, entries
 from vsr.config.own_sections import own_sections
 from vsr.config.reader import show
-from vsr.config.schema import Options, key_of
+from vsr.config.schema import Component, Options, key_of
 from vsr.registry import suggest
 
 if TYPE_CHECKING:
     from vsr.interfaces import Model
 
 log = logging.getLogger(__name__)
+
+NO_GT = (
+    "expected ground truth for training, got none. Set it, or train.teacher. "
+    "To learn from LQ alone, see 'An objective without GT' in docs/worked-examples.md."
+)
 
 
 def check_model(facts: Facts, checker: Checker) -> None:
@@ -40,9 +45,61 @@ def check_model(facts: Facts, checker: Checker) -> None:
     if not checker.own_step:  # otherwise the class decides what its network gets
         _check_network(facts, entry, checker)
         check_channels(facts, checker, model)
+    _check_own_metrics(facts, checker)
     _check_saved_outputs(facts, checker)
     _warn_of_double_sharpening(facts)
     model.check_options(facts, checker)
+
+
+def check_objective(facts: Facts, checker: Checker) -> None:
+    """Report a training without losses, or without the GT that they need, unless the class has its own objective."""
+    train = facts.get("train")
+    if train is None or states_own_objective(facts):
+        return
+    if facts.get("train", "losses") == {}:
+        text = "expected at least one loss, got none. Add for example losses: {pixel: {type: CharbonnierLoss}}."
+        checker.add(facts.where("train", "losses"), text)
+    dataset = facts.get("datasets", "train", "dataset")
+    without_gt = dataset and dataset.type in vsr.registry.DATASETS.table and dataset.args.get("dataroot_gt", "") is None
+    losses = list(entries(facts.get("train", "losses")).values())
+    if without_gt and train.teacher is None and (not losses or any(map(_compares_with_gt, losses))):
+        checker.add(facts.where("datasets", "train", "dataroot_gt"), NO_GT)
+
+
+def _compares_with_gt(loss: Any) -> bool:
+    """Return whether a loss is known to need GT. One with ``of_step`` shows that only in the first step."""
+    if not isinstance(loss, Component):  # reported already
+        return False
+    reads_batch = hasattr(_entry_if_known(vsr.registry.LOSSES, loss.type), "of_step")
+    return not reads_batch and loss.args.get("target") in (None, "gt")
+
+
+def states_own_objective(facts: Facts) -> bool:
+    """Return whether the model class of an option file has its own objective."""
+    from vsr.interfaces import has_own_objective
+
+    entry = _entry_if_known(vsr.registry.MODELS, facts.get("model_type"))
+    return inspect.isclass(entry) and has_own_objective(entry)
+
+
+def own_metric_names(facts: Facts) -> list[str]:
+    """Return the names of the validation values that the model class of an option file computes itself."""
+    return list(getattr(_entry_if_known(vsr.registry.MODELS, facts.get("model_type")), "own_metrics", ()))
+
+
+def _entry_if_known(table: vsr.registry.Registry, name: str | None) -> Any:
+    """Return the class of a name; None if it is unknown or cannot be imported, which other checks report."""
+    with contextlib.suppress(ImportError):
+        if name in table.names():
+            return table.get(name)
+    return None
+
+
+def _check_own_metrics(facts: Facts, checker: Checker) -> None:
+    for name in own_metric_names(facts):
+        if facts.has("val", "metrics", name):
+            text = f"expected a name that {facts.get('model_type')} does not measure itself, got '{name}'. Rename it."
+            checker.add(facts.where("val", "metrics", name), text)
 
 
 def _as_model(entry: Any) -> "Model":

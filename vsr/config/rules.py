@@ -8,7 +8,7 @@ import vsr.registry
 from vsr.config.bands import check_band_options
 from vsr.config.check import Checker
 from vsr.config.facts import Facts, entries
-from vsr.config.model_rules import check_model
+from vsr.config.model_rules import check_model, check_objective, own_metric_names, states_own_objective
 from vsr.config.reader import Node, show
 from vsr.config.schema import Component, Options
 from vsr.config.traits import out_of_range, top_level, walk
@@ -144,7 +144,7 @@ def _frames(facts: Facts, checker: Checker) -> None:
     """Compare num_frame of data sets and network, except for data sets of clips and for -1 (whole clips)."""
     own = "num_seq" if facts.get("network_g", "num_frame") is None else "num_frame"
     expected = facts.get("network_g", own)
-    if not isinstance(expected, int):
+    if not isinstance(expected, int) or states_own_objective(facts):  # further frames may be its targets
         return
     for path in (*facts.matching("datasets.*.num_frame"), *facts.matching("datasets.*.datasets.*.num_frame")):
         value = facts.get(*path)
@@ -187,9 +187,6 @@ _LOG_COLUMNS |= {"restored", "d_real", "d_fake", "out_d_real", "out_d_fake", "r1
 
 
 def _training(facts: Facts, checker: Checker) -> None:
-    if facts.get("train", "losses") == {}:
-        text = "expected at least one loss, got none. Add for example losses: {pixel: {type: CharbonnierLoss}}."
-        checker.add(facts.where("train", "losses"), text)
     for name in facts.get("train", "losses") or {}:
         if name in _LOG_COLUMNS:
             text = f"expected a unique name for the loss, got '{name}', a key in log.jsonl. Choose another name."
@@ -200,11 +197,7 @@ def _training(facts: Facts, checker: Checker) -> None:
         if facts.get("train", "losses", name, "reduction") == "none":
             text = "expected 'mean' or 'sum' for a scalar loss, got 'none'. Choose one."
             checker.add(facts.where("train", "losses", name, "reduction"), text)
-    dataset = facts.get("datasets", "train", "dataset")
-    without_gt = dataset and dataset.type in vsr.registry.DATASETS.table and dataset.args.get("dataroot_gt", "") is None
-    if without_gt and facts.get("train") and facts.get("train").teacher is None:
-        text = "expected ground truth for training, got none. Set it, or train.teacher."
-        checker.add(facts.where("datasets", "train", "dataroot_gt"), text)
+    check_objective(facts, checker)
     losses = facts.get("train", "losses")
     for name in [name for name in facts.get("train", "teacher", "losses") or () if losses and name not in losses]:
         text = f"expected names in train.losses, got {show(name)}.{suggest(name, list(losses))}"
@@ -279,7 +272,7 @@ def _validation(facts: Facts, checker: Checker) -> None:
     sets = [key for key in entries(facts.get("datasets")) if key != "train"]
     held_out = [key for key in sets if facts.get("datasets", key, "test_only")]
     sets = [key for key in sets if key not in held_out]
-    metrics = list(entries(facts.get("val", "metrics")))
+    metrics = [*entries(facts.get("val", "metrics")), *own_metric_names(facts)]
     if facts.get("model_type") == "PredictionModel" or facts.get("prediction"):  # it measures this itself
         metrics.append("loss")
     for key, known in (("set", sets), ("metric", metrics)):

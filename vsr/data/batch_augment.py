@@ -17,7 +17,7 @@ from torch import Tensor
 
 from vsr.data.checks import check_prob, check_range
 from vsr.data.files.reading import reading_as, require_rgb
-from vsr.interfaces import size_factor
+from vsr.interfaces import size_factor, with_defaults
 from vsr.network_io import flows_among
 from vsr.registry import BATCH_AUGMENTS
 
@@ -36,6 +36,7 @@ class BatchAugment:
         keeps_real: The discriminator gets GT as it was before, as the entry ``real`` of the batch. It must be the last.
         moves_pixels: Whether it flips or shifts the images. Like one that mixes, it is then applied to masks, too.
             The vectors of flows are turned as the pixels are. It must keep the order of the frames.
+        needs_gt: Whether it has no meaning for a batch without GT. The others get LQ in the place of GT then.
         adds: Names of the entries that ``apply_to_batch`` adds.
     """
 
@@ -43,6 +44,7 @@ class BatchAugment:
     mixes = False
     keeps_real = False
     moves_pixels = False
+    needs_gt = False
     adds: tuple[str, ...] = ()
 
     def apply(self, lq: Tensor, gt: Tensor, rng: Rng) -> tuple[Tensor, Tensor]:
@@ -68,6 +70,11 @@ class BatchAugment:
         if entry.shape[-2:] == lq.shape[-2:]:
             return self.apply(entry, entry, rng)[0]
         return self.apply(lq, entry, rng)[1]
+
+
+def with_attributes(augment: object) -> BatchAugment:
+    """Return an augmentation with all attributes of ``BatchAugment``, from which a user's class need not inherit."""
+    return with_defaults(augment, BatchAugment, prob=1.0)
 
 
 def further_images(batch: Mapping[str, Any]) -> list[str]:
@@ -176,6 +183,8 @@ class CutBlur(BatchAugment):
         prob: Probability of applying the augmentation to a batch.
     """
 
+    needs_gt = True
+
     def __init__(self, *, alpha: float = 0.7, prob: float = 1.0) -> None:
         check_range("alpha", (alpha, alpha), above=0, most=1)
         self.alpha, self.prob = alpha, check_prob(prob)
@@ -239,9 +248,9 @@ def build_batch_augments(
         except ValueError as error:
             reason = str(error).removeprefix("train.batch_augment: ")
             raise ValueError(f"train.batch_augment[{number}]: {reason}") from error
-        if augments[-1].keeps_real and number < len(options) - 1:
+        if with_attributes(augments[-1]).keeps_real and number < len(options) - 1:
             raise ValueError(f"train.batch_augment[{number}]: expected {option['type']} as the last one. Move it down.")
-        if augments[-1].mixes and batch_size == 1:
+        if with_attributes(augments[-1]).mixes and batch_size == 1:
             raise ValueError(
                 f"datasets.train.batch_size_per_gpu: expected 2 or more for {option['type']} (train.batch_augment), "
                 "got 1: there is no other sample to mix with. Increase it, or remove the augmentation."
@@ -257,18 +266,34 @@ def augment_batch(
     Args:
         flows: Names of the entries that are flows, besides 'flow'.
     """
+    if augments and "gt" not in batch:
+        return _augmented_without_gt(augments, batch, seeds, flows)
     result = dict(batch)
     for number, augment in enumerate(augments):
         rng = np.random.default_rng([*seeds, number])
-        if augment.keeps_real:
+        if with_attributes(augment).keeps_real:
             result["real"] = result["gt"]
-        if rng.random() >= augment.prob:
+        if rng.random() >= with_attributes(augment).prob:
             continue
         if isinstance(augment, BatchAugment):
             augment.note_loaded(batch)
             result = _applied_with_flows(augment, result, rng, flows)
         else:  # a user's class need not inherit
             result["lq"], result["gt"] = augment.apply(result["lq"], result["gt"], rng)
+    return result
+
+
+def _augmented_without_gt(
+    augments: Sequence[BatchAugment], batch: Mapping[str, Any], seeds: Sequence[int], flows: Collection[str]
+) -> dict[str, Any]:
+    for augment in augments:
+        if with_attributes(augment).needs_gt:
+            raise ValueError(
+                f"train.batch_augment: expected ground truth for {type(augment).__name__}, got none in datasets.train. "
+                "Remove the augmentation, or set dataroot_gt."
+            )
+    result = augment_batch(augments, {**batch, "gt": batch["lq"].clone()}, seeds, flows)
+    del result["gt"]
     return result
 
 

@@ -14,7 +14,7 @@ import numpy as np
 import torch
 from torch import Tensor
 
-from vsr.interfaces import Metric
+from vsr.interfaces import Metric, OwnMetric, viewed
 from vsr.metrics.clip_values import ClipValues
 from vsr.metrics.rounding import Rounding, as_measured, plain, to_floats
 from vsr.processes import dist
@@ -46,6 +46,7 @@ class Frame:
         is_predicted: It is a forecast, which metrics of whole clips take by itself.
         has_16_bits: Its LQ has; without GT, that is the depth in which it is saved.
         sample: What the data set has returned for it, for ``Meter.value_of``.
+        own_values: What the model class has computed for it: the values of each ``OwnMetric``, by name.
     """
 
     key: str
@@ -56,6 +57,7 @@ class Frame:
     is_predicted: bool = False
     has_16_bits: bool = False
     sample: Mapping[str, Any] = field(default_factory=dict)
+    own_values: Mapping[str, float] = field(default_factory=dict)
 
 
 class _Task(NamedTuple):
@@ -64,10 +66,13 @@ class _Task(NamedTuple):
     pictures: Pictures
     before: Pictures | None
     sample: Mapping[str, Any]
+    own_values: Mapping[str, float]
     is_finite: bool
 
-    def suits(self, metric: Metric) -> bool:
+    def suits(self, name: str, metric: Metric) -> bool:
         """Return whether the frame has what a metric needs: most need ground truth, some also the frame before."""
+        if isinstance(viewed(metric), OwnMetric):
+            return name in self.own_values
         _, truth = self.pictures
         if metric.needs_gt and truth is None:
             return False
@@ -168,11 +173,11 @@ class Meter:
             if on_frame:
                 on_frame(frame.key, _to_save(frame, pictures[0], target, rounding))
             if is_counted:
-                yield frame, _Task(pictures, before, frame.sample, is_finite)
+                yield frame, _Task(pictures, before, frame.sample, frame.own_values, is_finite)
 
     def _begin(self, frame: Frame, task: _Task, pool: ThreadPoolExecutor) -> _Pending:
         """Measure a frame by the metrics that need this thread, and leave the others to the pool."""
-        names = [name for name, metric in self.metrics.items() if task.suits(metric)]
+        names = [name for name, metric in self.metrics.items() if task.suits(name, metric)]
         if not task.is_finite:
             self._warn("%s: the restored frame has non-finite values; its metrics are NaN", frame.key)
             all_nan = dict.fromkeys(names, math.nan)
@@ -195,6 +200,9 @@ class Meter:
     def _values(self, names: Iterable[str], task: _Task) -> dict[str, float]:
         values = {}
         for name in names:
+            if name in task.own_values:
+                values[name] = task.own_values[name]
+                continue
             metric = self.metrics[name]
             pictures = task.pictures
             before = task.before

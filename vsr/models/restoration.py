@@ -151,7 +151,7 @@ class RestorationModel(TrainingParts):
         # DDP sees only the calls of self.parallel, and a user's ``forward`` may call self.network_g.
         average = averaging_afterwards if replaces(self, "forward") else averaging
         with average(self.parallel, now=is_last):  # the processes exchange gradients once in a step
-            with torch.set_grad_enabled(trains_g), frozen_d:
+            with torch.set_grad_enabled(trains_g), frozen_d, criteria.explaining_missing_gt(batch):
                 result = self._run_pass(self, batch, step)
             if trains_g:
                 self._check_pass(result, step)
@@ -183,7 +183,9 @@ class RestorationModel(TrainingParts):
         """Return the weighted terms of one loss of train.losses, for its output and its target."""
         route = self.loss_routes.get(name, Route())
         criteria.check_targets({name: route}, batch.keys(), "datasets.train")
-        with_target = {**batch, "gt": self._target_of(name, batch, route.target)}
+        with_target = dict(batch)
+        if "gt" in batch or route.target != "gt":  # a loss with ``of_step`` may need no target
+            with_target["gt"] = self._target_of(name, batch, route.target)
         return criteria.compute_terms(name, self.criteria[name], route, outputs, with_target, self.network_g)
 
     def _judged_images(self, outputs: Mapping[str, Tensor]) -> Tensor:
@@ -194,7 +196,7 @@ class RestorationModel(TrainingParts):
         """Return what a loss compares with: the teacher's output, else this entry ('real': see SharpenGT), else GT."""
         if self.frozen_teacher is not None and loss in self.frozen_teacher.losses:
             entry = "teacher"
-        target: Tensor = batch.get(entry, batch["gt"])
+        target: Tensor = batch[entry if entry in batch else "gt"]
         return target
 
     def _update(self, drop: Tensor | None) -> Tensor:

@@ -10,7 +10,7 @@ from torch import Tensor
 
 from vsr.data.sample import to_float
 from vsr.inference.restore import stacked
-from vsr.interfaces import has_frames, outputs_of, spec_of
+from vsr.interfaces import has_frames, has_own_objective, outputs_of, spec_of
 from vsr.models.restoration import Batch, RestorationModel
 from vsr.models.support.extra_inputs import of_clip, per_frame
 from vsr.models.support.inference_parts import OnDemand
@@ -37,7 +37,9 @@ class VideoModel(RestorationModel):
         spec = self.network_spec
         if spec.temporal == "clip":  # as BasicVSR: a clip in, all its frames out
             return super().forward(batch)
-        if spec.temporal == "window" and batch["gt"].dim() == 4:  # as EDVR: a window in, its centre frame out
+        if spec.temporal == "window" and _is_one_window(
+            batch, spec.num_frame
+        ):  # as EDVR: a window in, its centre frame out
             return super().forward(batch)
 
         # An image network or a window network trains on clips.
@@ -94,6 +96,8 @@ class VideoModel(RestorationModel):
     def streams(self) -> bool:
         if type(self).restore is not VideoModel.restore or replaces(self, "prepare", "arranged"):
             return False  # a subclass has its own way of restoring clips, or changes them first
+        if self.own_metrics:
+            return False  # ``own_values`` gets whole clips
         val = self.options.val
         if val.flip_seq:
             return False
@@ -135,7 +139,10 @@ class VideoModel(RestorationModel):
         check_is_video(sample, where)
         if train:
             self._state_temporal_by(sample)
-        check_fits_network(sample, where, self.network_g, self.options, train=train)
+        method = "forward" if train else "restore"
+        has_own_method = getattr(type(self), method) is not getattr(VideoModel, method)
+        picks_frames = has_own_method and has_own_objective(type(self))  # further frames may be its targets
+        check_fits_network(sample, where, self.network_g, self.options, train=train, picks_frames=picks_frames)
         super().check_sample(sample, where, train=train)
 
     def _state_temporal_by(self, sample: Batch) -> None:
@@ -144,6 +151,13 @@ class VideoModel(RestorationModel):
             if network is not None:
                 state_temporal_by_sample(network, to_float(sample["lq"]))
         self.network_spec = spec_of(self.network_g)
+
+
+def _is_one_window(batch: Batch, num_frame: int | None) -> bool:
+    """Return whether the samples of a batch are windows, and not clips. Without GT, only their length shows it."""
+    if "gt" in batch:
+        return bool(batch["gt"].dim() == 4)
+    return bool(batch["lq"].shape[1] == num_frame)
 
 
 def _there_and_back(frames: Tensor) -> Tensor:

@@ -25,9 +25,10 @@ class BestOptions:
 
     # Key in datasets of the validation set that selects the best weights. null: the first validation set.
     set: str | None = option(None, "measurement")
-    # Name in val.metrics of the metric that selects the best weights. null: the first metric. With null, other commands
-    # use the last weights of a run that has a GAN, a perceptual loss or SharpenGT, unless the first metric is
-    # perceptual. A prediction that trains with L1Loss alone selects by its own metric, loss.
+    # Name of the metric that selects the best weights: one of val.metrics, or one that the model class computes itself.
+    # null: the first metric, in this order. With null, other commands use the last weights of a run that has a GAN, a
+    # perceptual loss or SharpenGT, unless the first metric is perceptual.
+    # A prediction that trains with L1Loss alone selects by its own metric, loss.
     metric: str | None = option(None, "measurement")
 
 

@@ -56,6 +56,8 @@ class Degrade(BatchAugment):
         prob: Probability of degrading a batch. Otherwise the batch keeps the LQ of the data loader.
     """
 
+    needs_gt = True
+
     def __init__(self, *, stages: Sequence[Mapping[str, Any]], prob: float = 1.0) -> None:
         self.stages: list[Stage] = [build_stage(stage) for stage in stages]
         for stage in ungrouped(self.stages):
@@ -159,6 +161,7 @@ class SharpenGT(BatchAugment):
     """
 
     prob, keeps_real = 1.0, True
+    needs_gt = True
 
     def __init__(self, *, weight: float = 0.5, radius: int = 50, threshold: float = 10.0) -> None:
         self.stage = USM(weight=weight, radius=radius, threshold=threshold)

@@ -62,7 +62,7 @@ class PairedImageDataset(Dataset[Sample]):
 
     Args:
         dataroot_gt: Folder of the GT images, or a list of folders. null: there is no GT, which is allowed in tests, and
-            in training with train.teacher.
+            in training with train.teacher or an objective without GT.
         dataroot_lq: Folder of the LQ images, or a list of folders in the same order as dataroot_gt. Several LQ folders
             may share one GT folder. null: vsr makes LQ from GT by antialiased bicubic downscaling, with the bit depth
             of GT.

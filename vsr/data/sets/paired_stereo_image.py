@@ -88,7 +88,7 @@ class PairedStereoImageDataset(Dataset[Sample]):
 
     Args:
         dataroot_gt: Folder of the GT pairs. null: there is no GT, which is allowed in tests, and in training with
-            train.teacher.
+            train.teacher or an objective without GT.
         dataroot_lq: Folder of the LQ pairs. null: vsr makes LQ from GT by antialiased bicubic downscaling, with the bit
             depth of GT.
         dataroot_disparity: Folder of the true disparity maps of the left views, for the metrics that need them. Only

@@ -32,7 +32,7 @@ class TrainClips(Dataset[Sample]):
         dataroot_gt: Root of the ground truth (GT) clips. A root is a folder of clip folders, a folder of video files, a
             folder of frames (one clip), a video file, or an LMDB. With a list of roots, clips are named 'root/clip',
             where 'root' is the name of the root's folder, or its number if several folders have the same name. null:
-            there is no GT, for training with train.teacher.
+            there is no GT, for training with train.teacher or an objective without GT.
         dataroot_lq: Root of the same clips in low quality (LQ), or a list of roots in the same order as dataroot_gt.
             null: vsr makes LQ from GT by antialiased bicubic downscaling, with the bit depth of GT.
         dataroot_flow: Root of the optical flows of the LQ frames, or a list of roots in the same order as dataroot_gt.
@@ -89,7 +89,7 @@ class TrainClips(Dataset[Sample]):
     def __init__(
         self,
         *,
-        dataroot_gt: str | list[str] | None,
+        dataroot_gt: str | list[str] | None = None,
         dataroot_lq: str | list[str] | None = None,
         dataroot_flow: str | list[str] | None = None,
         extra: ExtraOption | None = None,

@@ -150,7 +150,7 @@ def _read_saved(pictures: Path, eval_set: LoadedSet, key: str) -> np.ndarray | N
     return None
 
 
-@torch.inference_mode()
+@torch.no_grad()
 def pictures_of(
     eval_set: LoadedSet, model: RestorationModel, key: str, restored: np.ndarray | None = None
 ) -> tuple[np.ndarray, np.ndarray, np.ndarray | None]:

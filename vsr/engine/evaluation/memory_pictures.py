@@ -29,7 +29,7 @@ def memory_pictures(eval_set: LoadedSet, model: RestorationModel) -> Iterator[tu
     memory = _memory_of(model)
     center_index = spec_of(model.network_g).center_frame_idx
     for index in drawn_indices(len(eval_set.dataset), model.options.val.draw_memory):
-        with torch.inference_mode(), model.uncompiled():
+        with torch.no_grad(), model.uncompiled():
             window = _middle(_window(eval_set, model, index), model)
             weights = _weights(model.inference_network, memory, window)
         center = to_levels(window[0, window.shape[1] // 2 if center_index is None else center_index], 8)

@@ -95,7 +95,7 @@ def _on_validation_set(
     return Comparison(val_set.name, results.totals[name], of_input, gains_on_most=2 * better > len(clips))
 
 
-@torch.inference_mode()
+@torch.no_grad()
 def _on_training_samples(model: RestorationModel, dataset: Any) -> Comparison | None:
     if dataset is None:
         return None

@@ -23,7 +23,7 @@ from vsr.utils.text import and_more
 
 MEASURED_SIDE = 256  # of GT; NIQE and MS-SSIM need about 200
 FRAMES = 5  # of a whole clip
-OF_RESTORING = ("arranged", "prepare", "restore", "restored")  # methods of a model class
+OF_RESTORING = ("arranged", "prepare", "restore", "restored", "own_values")  # methods of a model class
 ERROR = 0.1  # of the frames that the metrics get
 
 
@@ -102,13 +102,13 @@ def _probe_set(model: RestorationModel, part: LoadedSet, found: Findings) -> Non
         if f"val.metrics.{name}" in found.readings:
             found.readings[f"val.metrics.{name}"]["higher is better"] = number(metric.higher_is_better, 0)
     own = [name for name, option in model.options.val.metrics.items() if option.metric.type not in METRICS.table]
-    for name in own:
+    for name in [*own, *(model.own_metrics if replaces(model, "own_values") else ())]:
         if f"val.metrics.{name}" not in found.readings:  # such as one that compares a frame with the one before
             found.unchecked[f"val.metrics.{name}"] = "it has no value for a single sample"
 
     if replaces(model, *OF_RESTORING):
         crop = small(sample, spec_of(model.network_g).valid_side(SIDE), part.scale, length)
-        with torch.inference_mode():
+        with torch.no_grad():
             restored = [frames for _, frames in model.restored([collated([crop])])]
         found.readings.setdefault(RESTORING, {})[part.key] = sketch(restored, FORWARD)
 

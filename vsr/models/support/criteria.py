@@ -1,7 +1,8 @@
 """Build the losses of train.losses, and compute the terms of each from the outputs and the batch."""
 
+import contextlib
 import logging
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from typing import Any
 
 import torch
@@ -30,7 +31,7 @@ def compute_terms(
         criterion: The loss; see ``vsr.interfaces.Loss`` for its three forms.
         route: The outputs that the loss gets.
         outputs: All outputs of the network.
-        batch: A prepared batch, with the target of this loss as ``gt``.
+        batch: A prepared batch, with the target of this loss as ``gt``, if there is one.
         network: network_g.
     """
     option = f"train.losses.{name}"
@@ -38,19 +39,19 @@ def compute_terms(
     terms: dict[str, Tensor] = {}
     for output_name in route.output_names(outputs, option):
         output = outputs[output_name]
-        target = batch["gt"]
         # GT is never reduced to the size of the restored images: that would hide a wrong scale.
         is_main_pair = output_name == "restored" and route.target == "gt"
 
         if of_step is not None:  # the loss reads all outputs and the batch, in any shapes
-            if not is_main_pair:
-                target = reduce_target(target, output)
-            values = {name: of_step({**outputs, "restored": output}, {**batch, "gt": target}, network)}
+            fitting = dict(batch)
+            if "gt" in batch and not is_main_pair:
+                fitting["gt"] = reduce_target(batch["gt"], output)
+            values = {name: of_step({**outputs, "restored": output}, fitting, network)}
         elif is_main_pair:
-            check_output(output, target, type(network).__name__)
-            values = _terms_of_pair(name, criterion, output, target)
+            check_output(output, batch["gt"], type(network).__name__)
+            values = _terms_of_pair(name, criterion, output, batch["gt"])
         else:
-            target = _fitting_target(output, target, option, output_name, route.target)
+            target = _fitting_target(output, batch["gt"], option, output_name, route.target)
             values = _terms_of_pair(name, criterion, output, target)
 
         for term, value in values.items():
@@ -82,7 +83,12 @@ def _fitting_target(output: Any, target: Any, option: str, output_name: str, tar
 
 
 def total_of(terms: Mapping[str, Tensor]) -> Tensor:
-    """Return the sum of the terms; raise ValueError if one is no scalar tensor."""
+    """Return the sum of the terms; raise ValueError if one is no scalar tensor, or if there is none."""
+    if not terms:
+        raise ValueError(
+            "train.losses: expected at least one loss, got none, also from the method losses of the model class. "
+            "Add one, or return a term there."
+        )
     for name, term in terms.items():
         if not isinstance(term, Tensor):
             raise ValueError(
@@ -92,6 +98,25 @@ def total_of(terms: Mapping[str, Tensor]) -> Tensor:
         if term.dim():
             raise ValueError(f"train.losses.{name}: expected a scalar loss. Use reduction: mean.")
     return torch.stack(tuple(terms.values())).sum()
+
+
+def any_compares_with_gt(criteria: Mapping[str, nn.Module], routes: Mapping[str, Route]) -> bool:
+    """Return whether a loss is known to need GT. One with ``of_step`` shows that only in a step."""
+    return any(routes[name].target == "gt" and not hasattr(loss, "of_step") for name, loss in criteria.items())
+
+
+@contextlib.contextmanager
+def explaining_missing_gt(batch: Mapping[str, Any]) -> Iterator[None]:
+    """Raise ValueError, in place of a KeyError, if the block reads the GT of a training batch that has none."""
+    try:
+        yield
+    except KeyError as error:
+        if error.args != ("gt",) or "gt" in batch:
+            raise
+        raise ValueError(
+            "datasets.train.dataroot_gt: expected ground truth, which a loss or the model class reads, got none. "
+            "Set it, or give each loss of train.losses another target, such as target: lq."
+        ) from error
 
 
 def check_targets(routes: Mapping[str, Route], entries: Collection[str], where: str) -> None:

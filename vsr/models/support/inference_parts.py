@@ -25,10 +25,12 @@ from vsr.metrics.rounding import Rounding
 from vsr.models.support.bands import check_network_g, check_restored_bands
 from vsr.models.support.batching import in_batches, is_for_batches, takes_batches
 from vsr.models.support.gradients import autocast
+from vsr.models.support.measures import check_own_names, values_by_frame
 from vsr.models.support.own_code import replaces
 from vsr.models.support.samples import frame_keys
 from vsr.utils.precision import tf32
 from vsr.utils.records import Record
+from vsr.utils.seeds import derive_seed, keeping_random_state
 
 Batch = Mapping[str, Any]
 Restore = Callable[[Batch], Tensor]  # a prepared batch -> its restored frames
@@ -157,7 +159,7 @@ class Restorer(Model):
         precision: str = self.options.val.precision
         dtype = torch.float32 if precision == "tf32" else getattr(torch, precision)
         with tf32(precision == "tf32"), autocast(self.device, dtype):
-            return self.restore(batch).float()
+            return self.restore(batch).detach().float()
 
     @property
     def streams(self) -> bool:
@@ -211,6 +213,20 @@ class Restorer(Model):
     def measured(self, metric: Metric, restored: np.ndarray, target: np.ndarray | None, batch: Batch) -> float:
         """Return the value of a metric for a restored frame; ``batch`` is the data set's item."""
         return float(metric.measure(restored, target))  # type: ignore[arg-type]  # None: the metric takes it
+
+    def own_values(self, restored: Tensor, batch: Batch) -> Mapping[str, Any]:
+        """Return the values of ``own_metrics`` for one sample of a validation or test set, by name.
+
+        A value is a number for the whole sample, or one number for each frame of a clip. None: that frame has no value.
+
+        Args:
+            restored: The result of ``restore`` for the batch, on the device and not clamped.
+            batch: A prepared batch of one sample.
+        """
+        raise ValueError(
+            f"model_type {type(self).__name__}: expected the method own_values(restored, batch) for its own_metrics, "
+            "got none. Add it."
+        )
 
     # ---------------------------------------------------------------- hooks
 
@@ -298,7 +314,8 @@ def meter_of(model: Restorer) -> Meter:
     )
 
 
-@torch.inference_mode()
+# Not inference_mode: a user's ``restore`` could take no gradient, and a tensor that a network caches could not train.
+@torch.no_grad()
 def restore_and_measure(
     model: Restorer,
     batches: Iterable[Batch],
@@ -316,7 +333,9 @@ def restore_and_measure(
 
     def frames(results: Iterable[tuple[Batch, Tensor]]) -> Iterator[Frame]:
         for batch, restored in results:
-            yield from _frames_of(model, batch, restored, after_gaps)
+            own_values = _own_values(model, batch, restored, of_baseline=restore is not None)
+            for frame, values in zip(_frames_of(model, batch, restored, after_gaps), own_values, strict=True):
+                yield dataclasses.replace(frame, own_values=values)
 
     model.inference_network.eval()
     with model._validating():
@@ -334,6 +353,20 @@ def _restore_batches(model: Restorer, restore: Restore, batches: Iterable[Batch]
 
     size = model.options.val.batch_size if is_for_batches(restore) else 1
     return in_batches(prepare_and_restore, batches, size)
+
+
+def _own_values(model: Restorer, batch: Batch, restored: Tensor, *, of_baseline: bool) -> list[dict[str, float]]:
+    """Return the values of ``own_metrics`` for each restored frame of a batch of one."""
+    count = len(_each_frame(restored))
+    names = [name for name, metric in model.own_metrics.items() if metric.of_baselines or not of_baseline]
+    if not names:
+        return [{}] * count
+    # A sample draws the same random numbers in each validation, and in whichever process it is.
+    with keeping_random_state():
+        torch.manual_seed(derive_seed(*batch["key"][0].encode(errors="surrogateescape")))
+        values = model.own_values(restored.to(model.device), model._on_demand(batch))
+    check_own_names(values, model.own_metrics, type(model).__name__)
+    return values_by_frame({name: values[name] for name in names if name in values}, count, type(model).__name__)
 
 
 def _frames_of(model: Restorer, batch: Batch, restored: Tensor, after_gaps: Collection[str]) -> Iterator[Frame]:

@@ -1,12 +1,16 @@
 """Build the metrics of an option file, and check that they suit the model."""
 
+import copy
 import re
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping, Sequence
+from typing import Any
 
+import numpy as np
 import torch
+from torch import Tensor
 
 from vsr.config import Component, Options
-from vsr.interfaces import Metric, as_metric
+from vsr.interfaces import Metric, OwnMetric, as_metric
 from vsr.metrics.base import ImageMetric
 from vsr.registry import METRICS
 
@@ -40,6 +44,53 @@ def build_metrics(options: Options, *, of_pairs: bool, device: torch.device | st
         if options.val.precision != "float32":
             metric.definition += f", network in {options.val.precision}"
     return metrics
+
+
+def described_own_metrics(own_metrics: Mapping[str, OwnMetric], options: Options) -> dict[str, OwnMetric]:
+    """Return copies of the ``own_metrics`` of a model class; their definitions include the precision of the network."""
+    described = {}
+    for name, metric in own_metrics.items():
+        if not isinstance(metric, OwnMetric):
+            raise ValueError(
+                f"model_type {options.model_type}: expected an OwnMetric as own_metrics['{name}'], got {metric!r}. "
+                "Write OwnMetric('what it measures', higher_is_better=False), from vsr.interfaces."
+            )
+        described[name] = copy.copy(metric)
+        if options.val.precision != "float32":
+            described[name].definition += f", network in {options.val.precision}"
+    return described
+
+
+def check_own_names(values: object, own_metrics: Collection[str], model: str) -> None:
+    """Raise ValueError unless the result of ``own_values`` of the class ``model`` has only names of ``own_metrics``."""
+    if isinstance(values, Mapping) and values.keys() <= set(own_metrics):
+        return
+    got = ", ".join(values) if isinstance(values, Mapping) else type(values).__name__
+    raise ValueError(
+        f"model_type {model}: expected a dict from own_values, with names of own_metrics ({', '.join(own_metrics)}), "
+        f"got {got}. Change one of them."
+    )
+
+
+def values_by_frame(values: Mapping[str, Any], count: int, model: str) -> list[dict[str, float]]:
+    """Deal the result of ``own_values`` of the class ``model`` out to the ``count`` frames of its sample."""
+    frames: list[dict[str, float]] = [{} for _ in range(count)]
+    for name, value in values.items():
+        if isinstance(value, Tensor | np.ndarray):
+            numbers = value.flatten().tolist()
+        else:
+            numbers = list(value) if isinstance(value, Sequence) else [value]
+        if len(numbers) == 1:
+            numbers *= count
+        if len(numbers) != count:
+            raise ValueError(
+                f"model_type {model}: expected one number as '{name}' of own_values, or one for each of the {count} "
+                f"restored frames, got {len(numbers)}. Take the mean over the pixels."
+            )
+        for frame, number in zip(frames, numbers, strict=True):
+            if number is not None:
+                frame[name] = float(number)
+    return frames
 
 
 def _built(option: Component, device: torch.device | str, *, bands: bool) -> Metric:

@@ -13,11 +13,11 @@ log = logging.getLogger(__name__)
 OVERRIDABLE = frozenset({
     "forward", "losses", "restore", "train_step", "accumulate", "prepare", "arranged", "extra_inputs_of",
     "check_options", "check_sample", "load_pretrained", "state_dict", "load_state_dict", "loss_terms",
-    "restored", "validate", "validate_set", "measured", "baselines", "compare", "write_results",
+    "restored", "validate", "validate_set", "measured", "own_values", "baselines", "compare", "write_results",
 })  # fmt: skip
 SETTABLE = frozenset({
     "option_sections", "of_pairs", "outputs_images", "takes_teacher", "compares_input", "validates_itself",
-    "enlarges", "network_g",
+    "own_objective", "own_metrics", "forward_only_trains", "enlarges", "network_g",
 })  # fmt: skip
 _SEE = "docs/compatibility.md lists the names that vsr uses"
 

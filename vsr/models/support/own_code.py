@@ -19,11 +19,13 @@ def replaces(model: object, *methods: str) -> bool:
 
 def warn_of_unused_forward(model: object) -> None:
     """Warn if training runs a ``forward`` of the user's, which validation and tests know nothing of."""
+    if getattr(model, "forward_only_trains", False):
+        return
     if replaces(model, "forward") and not replaces(model, "restore", "restored", "validate"):
         log.warning(
             "%s replaces forward and not restore: validation and tests do not use forward, and call the network with "
             "LQ and its extra_inputs only. If it needs more, name these entries in extra_inputs of the network, or "
-            "replace restore too",
+            "replace restore too. If it does not, set forward_only_trains = True in the class",
             type(model).__name__,
         )
 

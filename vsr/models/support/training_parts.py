@@ -12,9 +12,10 @@ import torch
 from torch import Tensor, nn
 
 from vsr.config import Options, TrainOptions
-from vsr.data.batch_augment import build_batch_augments
+from vsr.config.model_rules import NO_GT
+from vsr.data.batch_augment import build_batch_augments, with_attributes
 from vsr.inference import Settings, Tiling
-from vsr.interfaces import Metric, spec_of
+from vsr.interfaces import Metric, has_own_objective, spec_of
 from vsr.losses import build as build_loss
 from vsr.losses.routes import split_route
 from vsr.models.support import criteria
@@ -24,7 +25,7 @@ from vsr.models.support.extra_inputs import DefaultInputs, check_extra_inputs, c
 from vsr.models.support.freezing import Freezing
 from vsr.models.support.gradients import Gradients, TermGradients
 from vsr.models.support.inference_parts import Batch, Restorer
-from vsr.models.support.measures import build_metrics, check_measurable
+from vsr.models.support.measures import build_metrics, check_measurable, described_own_metrics
 from vsr.models.support.offset_watch import OffsetWatch
 from vsr.models.support.own_code import replaces, warn_of_unused_forward
 from vsr.models.support.parallel import share_buffers
@@ -48,6 +49,7 @@ class TrainingParts(Restorer):
 
     of_pairs = False  # whether it restores stereo pairs, which some metrics measure jointly
     takes_teacher = True  # whether ``losses`` compares restored frames, which train.teacher can supply
+    forward_only_trains = False  # True: no warning that validation bypasses a user's ``forward``
     validates_itself = False  # True: ``validate_set`` loads and measures the sets, instead of ``validate``
 
     def __init__(self, *, options: Options, device: torch.device, train: bool = True) -> None:
@@ -58,7 +60,7 @@ class TrainingParts(Restorer):
         self.compiled = train and options.train is not None and bool(options.train.compile)
         self.network_g = self._build_network()
         self.network_ema: nn.Module | None = None
-        self.metrics = self._build_metrics()
+        self.metrics = {**self._build_metrics(), **described_own_metrics(self.own_metrics, options)}
         self.applied_methods: set[str] = set()  # the keys of val, such as tile, that restoring has applied
         self._forward_checked = False
         self._default_inputs = DefaultInputs()
@@ -263,16 +265,21 @@ class TrainingParts(Restorer):
                 warn_of_unused_forward(self)
             return
         if "gt" not in sample:
-            raise ValueError(
-                f"{where}.dataroot_gt: expected ground truth for training, got none. Set it, or train.teacher."
-            )
-        if self.adversary:
+            self._check_without_gt(where)
+        elif self.adversary:
             self.adversary.check_sample(sample.get("real", sample["gt"]), where)
+
+    def _check_without_gt(self, where: str) -> None:
+        """Raise ValueError if a loss needs GT, and the class has no way to supply it."""
+        if has_own_objective(type(self)):
+            return
+        if self.adversary or criteria.any_compares_with_gt(self.criteria, self.loss_routes):
+            raise ValueError(f"{where}.dataroot_gt: {NO_GT}")
 
     def _check_entries(self, entries: list[str], where: str, *, train: bool) -> None:
         """Check that samples with these entries have the extra inputs of the network and the targets of the losses."""
         if train:
-            entries = entries + [name for augment in self.batch_augments for name in augment.adds]
+            entries = entries + [name for augment in self.batch_augments for name in with_attributes(augment).adds]
         may_add_entries = replaces(self, "arranged", "prepare", "forward", "losses", "restore", "feed_data")
         check_flow_inputs(self.network_g)
         self._default_inputs.see(self.network_g, entries, where, train=train, warn=not may_add_entries)
@@ -307,7 +314,7 @@ class TrainingParts(Restorer):
         self.inference_network.eval()
         self.output_name = name
         try:
-            with torch.inference_mode(), self._validating():
+            with torch.no_grad(), self._validating():
                 yield
         finally:
             del self.output_name  # the class has the default

@@ -24,13 +24,17 @@ def check_is_video(sample: Batch, where: str) -> None:
         )
 
 
-def check_fits_network(sample: Batch, where: str, network: nn.Module, options: Options, *, train: bool) -> None:
-    """Raise ValueError unless the network takes the frames and the flows of a sample, with the options of val."""
+def check_fits_network(
+    sample: Batch, where: str, network: nn.Module, options: Options, *, train: bool, picks_frames: bool = False
+) -> None:
+    """Raise ValueError unless the network takes the frames and the flows of a sample, with the options of val.
+
+    With ``picks_frames``, the model class chooses the frames that the network gets, so a sample may have any number.
+    """
     temporal = spec_of(network).temporal
-    if temporal == "window":
-        _check_window(sample, where, network, options, train=train)
-    else:
-        _check_clip(sample, where, network, options, train=train)
+    if not picks_frames:
+        check_frames = _check_window if temporal == "window" else _check_clip
+        check_frames(sample, where, network, options, train=train)
     if temporal != "clip":
         for key in ("flip_seq", "center_frame_only"):
             if getattr(options.val, key):
@@ -46,7 +50,8 @@ def _check_window(sample: Batch, where: str, network: nn.Module, options: Option
     if spec.num_frame is None:
         raise ValueError(f"network_g: expected num_frame, the length of the window of {name}, got none. Set it.")
     length = len(sample["lq"])
-    trains_on_clip = train and _has_gt_for_each_frame(sample)
+    is_clip = _has_gt_for_each_frame(sample) if "gt" in sample else length > spec.num_frame
+    trains_on_clip = train and is_clip
     if trains_on_clip and length < spec.num_frame:
         raise ValueError(
             f"{where}.num_frame: expected {spec.num_frame} or more, the window of network_g ({name}), got "

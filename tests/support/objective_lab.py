@@ -1,0 +1,90 @@
+"""Model classes with an objective of their own, and networks for them."""
+
+import copy
+
+import torch
+import torch.nn.functional as F
+from torch import nn
+
+from vsr.interfaces import OwnMetric
+from vsr.models import ImageModel, VideoModel
+from vsr.registry import BATCH_AUGMENTS, LOSSES, MODELS, NETWORKS
+
+
+@NETWORKS.register
+class CachingNet(nn.Module):
+    """Keeps a tensor for each size, as VRT keeps its attention mask."""
+
+    def __init__(self):
+        super().__init__()
+        self.conv = nn.Conv2d(3, 3, 3, padding=1)
+        self.masks = {}
+
+    def forward(self, x):
+        return x + self.conv(x) * self.masks.setdefault(x.shape[-2:], torch.full(x.shape[-2:], 0.1))
+
+
+@NETWORKS.register
+class ThreeFrames(nn.Module):
+    temporal, num_frame, scale = "window", 3, 1
+
+    def __init__(self):
+        super().__init__()
+        self.conv = nn.Conv2d(9, 3, 3, padding=1)
+
+    def forward(self, x):
+        return x[:, 1] + 0.1 * self.conv(x.flatten(1, 2))
+
+
+@MODELS.register
+class SmoothModel(ImageModel):
+    own_metrics = {  # noqa: RUF012
+        "change": OwnMetric("mean change", higher_is_better=False, of_baselines=True),
+        "drawn": OwnMetric("a random number", higher_is_better=True),
+    }
+
+    def losses(self, outputs, batch, step):
+        return super().losses(outputs, batch, step) | {"smooth": outputs["restored"].diff().abs().mean()}
+
+    def own_values(self, restored, batch):
+        return {"change": F.l1_loss(restored, batch["lq"]), "drawn": torch.rand(())}
+
+
+@MODELS.register
+class NextFrameModel(VideoModel):
+    """The network gets every second frame of five. Each frame of a clip but the last has a value: its number."""
+
+    own_objective = True
+    forward_only_trains = True
+    own_metrics = {"number": OwnMetric("number of the frame", higher_is_better=False)}  # noqa: RUF012
+
+    def forward(self, batch):
+        return super().forward({**batch, "lq": batch["lq"][:, ::2]})
+
+    def losses(self, outputs, batch, step):
+        return {"next": F.l1_loss(outputs["restored"], batch["lq"][:, 3])}
+
+    def own_values(self, restored, batch):
+        return {"number": [*range(restored.shape[1] - 1), None]}
+
+
+@MODELS.register
+class GradientModel(ImageModel):
+    def restore(self, batch):
+        network = copy.deepcopy(self.inference_network).requires_grad_(True)
+        with torch.enable_grad():
+            F.mse_loss(network(batch["lq"]), batch["lq"]).backward()
+            torch.optim.SGD(network.parameters(), 0.1).step()
+            return network(batch["lq"])
+
+
+@LOSSES.register
+class VariationLoss(nn.Module):
+    def of_step(self, outputs, batch, network):
+        return outputs["restored"].diff().abs().mean()
+
+
+@BATCH_AUGMENTS.register
+class BareFlip:
+    def apply(self, lq, gt, rng):
+        return lq.flip(-1), gt.flip(-1)
