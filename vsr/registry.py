@@ -35,6 +35,8 @@ _YIELDING = (
     "calculate_frame_mse",
     "MotionBlur",
     "QuickDeblur",
+    "calculate_aligned_psnr",
+    "calculate_aligned_ssim",
 )
 
 
@@ -449,6 +451,8 @@ LOSSES = Registry(
 METRICS = Registry(
     "metric",
     {
+        "calculate_aligned_psnr": "vsr.metrics.aligned",
+        "calculate_aligned_ssim": "vsr.metrics.aligned",
         "calculate_bad_disparity": "vsr.metrics.stereo_consistency",
         "calculate_clip_iqa": "vsr.metrics.learned",
         "calculate_disparity_error": "vsr.metrics.stereo_consistency",

@@ -123,6 +123,16 @@ class SSIM(ImageMetric, OnHost):
             raise ValueError(f"restored: expected at least {side} x {side} after the crop, got {height} x {width}")
 
 
+def similarity_map(restored: Array, target: Array) -> Array:
+    """Return the SSIM of each window that lies inside images (h, w, c) in [0, 255], as (h - 10, w - 10, c)."""
+
+    def blur(values: Array) -> Array:
+        return cv2.sepFilter2D(values, -1, _WINDOW, _WINDOW)[_RADIUS:-_RADIUS, _RADIUS:-_RADIUS]
+
+    channels = zip(*(image.astype(np.float64).transpose(2, 0, 1) for image in (restored, target)), strict=True)
+    return np.stack([_similarity(x, y, blur) for x, y in channels], axis=2)
+
+
 def _similarity(x: Values, y: Values, blur: Callable[[Any], Any], level: float = 0.0) -> Any:
     """Return the similarity map of x + level and y + level, in [0, 255]; ``blur`` makes it smaller."""
     mean_x, mean_y = blur(x), blur(y)
