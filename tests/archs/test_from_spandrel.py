@@ -11,9 +11,12 @@ from torch import nn
 
 import vsr
 from vsr.archs import from_spandrel
-from vsr.archs.from_spandrel import PUBLISHED, Spandrel, recognise
+from vsr.archs.from_spandrel import EXTRA, PUBLISHED, Spandrel, recognise
 from vsr.cli.launch import train_main
+from vsr.config import load_options
+from vsr.config.dialects.hints import OF_SPANDREL_EXTRA
 from vsr.inference.export import export_program
+from vsr.interfaces import outputs_of
 from vsr.models.support.gradients import check_gradients
 from vsr.registry import NETWORKS
 from vsr.weights.describe import describe_use
@@ -106,6 +109,59 @@ def test_the_torchvision_that_is_needed_is_named(kind: type[Exception], monkeypa
     monkeypatch.setattr(torch, "__version__", "2.13.0+cpu")
     with pytest.raises(ValueError, match=r"nms does not exist.*'spandrel>=0.4.2'.*'torchvision==0\.28\.\*'"):
         from_spandrel.library()
+
+
+SMALL_EXTRA: dict[str, dict[str, Any]] = {
+    "M3SNet": {"width": 8, "enc_blk_nums": [1, 1, 1, 1]},
+    "MIRNet2": {"n_feat": 16},
+    "MPRNet": {"n_feat": 8, "scale_unetfeats": 4, "scale_orsnetfeats": 4, "num_cab": 1},
+    "Restormer": {"dim": 8, "num_blocks": [1, 1, 1, 1], "num_refinement_blocks": 1},
+    "SRFormer": {"depths": [2], "num_heads": [6]},
+}
+
+
+@pytest.fixture
+def extra_package(spandrel: Any) -> Any:
+    return pytest.importorskip("spandrel_extra_arches")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("arch", EXTRA)
+def test_a_network_of_the_extra_package_learns_and_its_file_opens(
+    arch: str, extra_package: Any, tmp_path: Path
+) -> None:
+    network = Spandrel(arch=arch, arguments=SMALL_EXTRA.get(arch)).train()
+    x = torch.rand(1, 3, 64, 64)
+    outputs_of(network(x))["restored"].square().mean().backward()
+    assert check_gradients(network)
+    of_losses = {"vgg_feat_extractor.mean": torch.zeros(3)} if arch in ("AdaCode", "FeMaSR") else {}
+    torch.save({"params": network.state_dict() | of_losses}, tmp_path / "net.pth")
+    expected = extra_package.EXTRA_REGISTRY.load(network.state_dict()).eval()(x)
+    restored = vsr.restore(vsr.load_network(tmp_path / "net.pth"), x)
+    torch.testing.assert_close(restored.clamp(0, 1), expected, atol=1e-4, rtol=0)
+
+
+def test_names_are_checked_after_a_program_has_installed_the_extra_networks(
+    spandrel: Any, extra_package: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    registry = spandrel.MAIN_REGISTRY.copy()
+    registry.add(*extra_package.EXTRA_REGISTRY)
+    monkeypatch.setattr(spandrel, "MAIN_REGISTRY", registry)
+    assert Spandrel(arch="Restormer", arguments=SMALL_EXTRA["Restormer"]).size_multiple == 8
+    with pytest.raises(ValueError, match=r"got 'Restomer'\. Did you mean 'Restormer'\?"):
+        Spandrel(arch="Restomer")
+
+
+def test_the_missing_extra_package_is_named(tiny: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(from_spandrel, "has_extra_package", lambda: False)
+    with pytest.raises(ValueError, match=r"for Restormer, but it is not installed\. pip install spandrel_extra_arches"):
+        Spandrel(arch="Restormer")
+    torch.save({"down3_4.body.0.weight": torch.zeros(1)}, tiny.with_name("net.pth"))
+    with pytest.raises(ValueError, match=r"got those of Restormer\. .* pip install spandrel_extra_arches"):
+        vsr.load_network(tiny.with_name("net.pth"))
+    with pytest.raises(ValueError, match=r"write {type: Spandrel, arch: Restormer}"):
+        load_options(tiny, ["network_g={type: Restormer}"])
+    assert tuple(EXTRA) == OF_SPANDREL_EXTRA
 
 
 @NETWORKS.register

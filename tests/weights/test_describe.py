@@ -30,7 +30,11 @@ def weights(name: str, **arguments: Any) -> dict[str, torch.Tensor]:
         ),
         (
             lambda: {"down3_4.body.0.weight": torch.zeros(1)},
-            "weights of Restormer, which vsr does not support, for path.",
+            "weights like those of Restormer, which the package spandrel_extra_arches",
+        ),
+        (
+            lambda: {"encoderlayer_0.weight": torch.zeros(1)},
+            "weights of Uformer, which vsr does not support, for path.",
         ),
         (lambda: {"mine.weight": torch.zeros(1)}, "weights of a network, for path.pretrain_network_g"),
         (lambda: {"step": 8, "draw": 16, "model": {}}, "a training state of vsr after step 8, for path.resume_state"),

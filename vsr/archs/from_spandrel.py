@@ -5,10 +5,12 @@ Their weights can be loaded without naming the network. In an option file::
     imports: [vsr.archs.from_spandrel]
     network_g: {type: Spandrel, arch: DAT, arguments: {upscale: 4}}
 
+The package spandrel_extra_arches adds Restormer, MPRNet and others, whose licences may restrict their use.
 If vsr has the network itself (SwinIR, HAT, SPAN, ESRGAN ...), use that one.
 """
 
 import importlib
+import importlib.util
 import logging
 from collections.abc import Mapping
 from typing import Any, cast
@@ -60,8 +62,22 @@ PUBLISHED: dict[str, tuple[str, dict[str, Any]]] = {
     "SCUNet": ("Apache-2.0", {}),
     "Swin2SR": ("Apache-2.0", {**_TRANSFORMER, "window_size": 8, "upscale": 4}),
 }  # fmt: skip
-# Classes whose networks need more than an image (a mask, noise), or images of a fixed size
-_NOT_PLAIN = frozenset(("GFPGANv1Clean", "IPT", "LaMa", "RestoreFormer", "UnetUpsampler"))
+EXTRA_PACKAGE = "spandrel_extra_arches"
+# The networks of that package, with the arguments of their authors that differ from the defaults of its classes
+EXTRA: dict[str, dict[str, Any]] = {
+    "AdaCode": {},
+    "FeMaSR": {},
+    "M3SNet": {},
+    "MIRNet2": {},
+    "MPRNet": {"n_feat": 96, "scale_unetfeats": 48, "scale_orsnetfeats": 32},  # for deblurring
+    "Restormer": {},
+    "SRFormer": {**_TRANSFORMER, "img_size": 48, "window_size": 24, "upscale": 4},
+}
+_EXTRA_NAMES = {"AdaCodeSRNet_Contrast": "AdaCode", "FeMaSRNet": "FeMaSR", "MIRNet_v2": "MIRNet2"}  # by class
+# Classes whose networks need more than an image (a mask, noise, a change of colour space), or images of a fixed size
+_NOT_PLAIN = frozenset(
+    ("CodeFormer", "DDColor", "GFPGANv1Clean", "IPT", "LaMa", "MAT", "RestoreFormer", "UnetUpsampler")
+)
 _NOISE = 15 / 255  # noise level for DRUNet and FDnCNN, as in spandrel
 
 
@@ -82,9 +98,28 @@ def library() -> Any:
         ) from error
 
 
+def _registry() -> Any:
+    """Return spandrel's architectures, with those of the extra package if it is installed."""
+    registry = library().MAIN_REGISTRY.copy()  # the original is the user's, too
+    if has_extra_package():
+        try:
+            extra = importlib.import_module(EXTRA_PACKAGE)
+        except ImportError as error:
+            raise ValueError(
+                f"{EXTRA_PACKAGE}: expected a package that imports, got: {error}. pip install -U {EXTRA_PACKAGE}"
+            ) from error
+        registry.add(*extra.EXTRA_REGISTRY, ignore_duplicates=True)
+    return registry
+
+
+def has_extra_package() -> bool:
+    return importlib.util.find_spec(EXTRA_PACKAGE) is not None
+
+
 def listing() -> str:
     """Return the networks that can be trained from scratch as published, with the licence of their code."""
-    return ", ".join(f"{name} ({licence})" for name, (licence, _) in PUBLISHED.items())
+    published = ", ".join(f"{name} ({licence})" for name, (licence, _) in PUBLISHED.items())
+    return f"{published}. With {EXTRA_PACKAGE}, each under its authors' own licence: {', '.join(EXTRA)}"
 
 
 def recognise(weights: Mapping[str, Tensor]) -> dict[str, Any] | None:
@@ -94,15 +129,17 @@ def recognise(weights: Mapping[str, Tensor]) -> dict[str, Any] | None:
         ValueError: The network is not for single images, or spandrel is not installed.
     """
     package = library()
+    registry = _registry()
     try:
         with torch.device("cpu"):  # some networks read their own buffers during construction
-            facts = package.MAIN_REGISTRY.load(dict(weights))
+            facts = registry.load(dict(weights))
     except (package.UnsupportedModelError, KeyError, ValueError, RuntimeError, AssertionError):
         return None
     model = facts.model
-    _check_plain(type(model).__name__, square=facts.size_requirements.square)
+    arch = _name_of(type(model))
+    _check_plain(arch, square=facts.size_requirements.square)
     arguments = {name: _plain(value) for name, value in model.hyperparameters.items() if _is_plain(value)}
-    return {"type": "Spandrel", "arch": type(model).__name__, "arguments": arguments}
+    return {"type": "Spandrel", "arch": arch, "arguments": arguments}
 
 
 @NETWORKS.register
@@ -110,16 +147,18 @@ def Spandrel(*, arch: str, arguments: Mapping[str, Any] | None = None) -> nn.Mod
     """Build a network of spandrel that maps an image to an image.
 
     Args:
-        arch: Name of its class: a key of ``PUBLISHED``, or another class of spandrel.
-        arguments: Arguments of the class; they override those in ``PUBLISHED``.
+        arch: A key of ``PUBLISHED`` or of ``EXTRA``, or the name of another class of spandrel.
+        arguments: Arguments of the class; they override those in these two tables.
 
     Raises:
         ValueError: The network is unknown, does not accept these arguments, or spandrel is not installed.
     """
+    arch = _EXTRA_NAMES.get(arch, arch)
     support, kind = _find(arch)
+    published = PUBLISHED[arch][1] if arch in PUBLISHED else EXTRA.get(arch, {})
     try:
         with torch.device("cpu"):
-            network: Any = kind(**{**PUBLISHED.get(arch, ("", {}))[1], **(arguments or {})})
+            network: Any = kind(**{**published, **(arguments or {})})
             facts = support.architecture.load(dict(network.state_dict()))
     except (TypeError, AssertionError, ValueError, KeyError, RuntimeError, NotImplementedError) as error:
         reason = str(error).partition("\n")[0]
@@ -148,6 +187,11 @@ def _make_plain(network: Any) -> None:
         network.register_forward_pre_hook(_add_noise_level)
     if name in ("FBCNN", "MMRRDBNet_test"):
         network.register_forward_hook(_take_first)
+    if name == "MPRNet":
+        network.register_forward_hook(_name_stages)
+    if _name_of(type(network)) in ("AdaCode", "FeMaSR"):
+        log.info("%s: its codebooks are not trained, because spandrel's class has no loss for them", name)
+        network.quantize_group.requires_grad_(False)
     if name == "MixDehazeNet":
         network.register_forward_hook(_shift)
     for block in network.modules():
@@ -163,6 +207,11 @@ def _take_first(_: nn.Module, images: tuple[Tensor], outputs: tuple[Tensor, ...]
     return outputs[0]
 
 
+def _name_stages(_: nn.Module, images: tuple[Tensor], outputs: tuple[Tensor, ...]) -> dict[str, Tensor]:
+    """Name the results of MPRNet, which returns its last stage first."""
+    return dict(zip(("restored", "stage2", "stage1"), outputs, strict=True))
+
+
 def _shift(_: nn.Module, images: tuple[Tensor], output: Tensor) -> Tensor:
     """Map [-1, 1] to [0, 1]."""
     return output * 0.5 + 0.5
@@ -170,16 +219,25 @@ def _shift(_: nn.Module, images: tuple[Tensor], output: Tensor) -> Tensor:
 
 def _find(arch: str) -> tuple[Any, Any]:
     """Return spandrel's entry and the class of a network."""
-    registry = library().MAIN_REGISTRY
     _check_plain(arch)
+    if arch in EXTRA and not has_extra_package():
+        raise ValueError(
+            f"network_g.arch: expected the package {EXTRA_PACKAGE} for {arch}, but it is not installed. "
+            f"pip install {EXTRA_PACKAGE}, and read the licence of {arch}, which may forbid commercial use."
+        )
     if arch in NETWORKS.table and arch != "DnCNN":  # spandrel's class of this name is also FDnCNN
         raise ValueError(f"network_g: {arch} is one of vsr's own networks. Use {{type: {arch}, ...}}")
-    for support in registry:
-        parts = vars(importlib.import_module(f"spandrel.architectures.{support.architecture.id}")).values()
+    for support in _registry():
+        parts = vars(importlib.import_module(type(support.architecture).__module__)).values()
         for kind in parts:
-            if isinstance(kind, type) and issubclass(kind, nn.Module) and kind.__name__ == arch:
+            if isinstance(kind, type) and issubclass(kind, nn.Module) and _name_of(kind) == arch:
                 return support, kind
-    raise ValueError(f"network_g.arch: expected a network of spandrel, got '{arch}'.{suggest(arch, PUBLISHED)}")
+    known = [*PUBLISHED, *EXTRA]
+    raise ValueError(f"network_g.arch: expected a network of spandrel, got '{arch}'.{suggest(arch, known)}")
+
+
+def _name_of(kind: type) -> str:
+    return _EXTRA_NAMES.get(kind.__name__, kind.__name__)
 
 
 def _is_plain(value: Any) -> bool:

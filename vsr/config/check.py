@@ -14,7 +14,7 @@ from typing import Any
 import vsr.registry
 from vsr.config import annotations
 from vsr.config.annotations import MismatchError
-from vsr.config.dialects.hints import advice, advice_on_noise
+from vsr.config.dialects.hints import advice, advice_on_network, advice_on_noise
 from vsr.config.dump import to_data
 from vsr.config.fields import rest_of
 from vsr.config.reader import Mark, Node, one, plain, show
@@ -179,7 +179,7 @@ class Checker:
         if name not in table.names():
             if not self._missing:  # its module may register the name
                 hint = self._unregistered(table_name, name) or advice_on_noise(node)
-                hint = hint or suggest(name, table.names()) + self.how_to_load()
+                hint = hint or advice_on_network(name) + suggest(name, table.names()) + self.how_to_load()
                 self.add(node.where("type"), f"expected the name of {one(table.kind)}, got {show(name)}.{hint}")
             return INVALID
         entry = self.entry(table, name, node.where("type"))

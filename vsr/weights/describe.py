@@ -16,7 +16,7 @@ from vsr.weights.fmanet_weights import is_official
 from vsr.weights.key_maps import translate, unwrap
 from vsr.weights.layouts import as_mapping, describe_state, find_network
 from vsr.weights.load import find_option
-from vsr.weights.other_networks import IN_SPANDREL, name_other
+from vsr.weights.other_networks import EXTRA_PACKAGE, IN_SPANDREL, IN_SPANDREL_EXTRA, name_other
 from vsr.weights.trained_with import trained_with
 
 
@@ -79,12 +79,13 @@ def _describe_other(path: Path, network: str | None) -> str:
     """Describe weights of a network that vsr lacks. Names show only the family: spandrel may refuse this member."""
     if network is None:
         return "weights of a network"
-    if network not in IN_SPANDREL:
+    if network not in IN_SPANDREL | IN_SPANDREL_EXTRA:
         return f"weights of {network}, which vsr does not support"
-    if not installed_version("spandrel"):
-        return f"weights like those of {network}, which the package spandrel may load (it is not installed)"
+    package = EXTRA_PACKAGE if network in IN_SPANDREL_EXTRA else "spandrel"
+    if not installed_version(package):
+        return f"weights like those of {network}, which the package {package} may load (it is not installed)"
     try:
         find_option(path)
     except ValueError:
-        return f"weights like those of {network}, which the package spandrel cannot load"
-    return f"weights of {network}, which the package spandrel loads"
+        return f"weights like those of {network}, which the package {package} cannot load"
+    return f"weights of {network}, which the package {package} loads"

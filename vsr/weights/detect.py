@@ -42,7 +42,7 @@ from vsr.weights.detect_images import (
     vgg_discriminator,
 )  # fmt: skip
 from vsr.weights.detect_prediction import convlstm, simvp, simvp_v2
-from vsr.weights.other_networks import IN_SPANDREL, name_other
+from vsr.weights.other_networks import EXTRA_PACKAGE, IN_SPANDREL, IN_SPANDREL_EXTRA, name_other
 from vsr.weights.shapes import Assumed, Shapes, count, has_any, in_out, root, unless_rgb, upsampled_by
 
 log = logging.getLogger(__name__)
@@ -83,10 +83,14 @@ def deduce(weights: Mapping[str, Tensor], *, source: str) -> dict[str, Any]:
 def _of_spandrel(weights: Mapping[str, Tensor], text: str, error: UnknownNetworkError) -> dict[str, Any]:
     """Return the option of a network from the package spandrel; ``text``: error message if there is none."""
     adapter = importlib.import_module("vsr.archs.from_spandrel")  # registers its type; only imported when needed
+    other = name_other(weights)
+    if other in IN_SPANDREL_EXTRA and not adapter.has_extra_package():
+        advice = f"pip install {EXTRA_PACKAGE}, and read the licence of this network, which may forbid commercial use."
+        raise ValueError(f"{text} The extra package of spandrel has it: {advice}") from error
     try:
         option: dict[str, Any] | None = adapter.recognise(weights)
     except ValueError as refused:  # the package is missing, or the network is not for images
-        advice = str(refused) if name_other(weights) in IN_SPANDREL else f"{_ADVICE} {_PACKAGE}"
+        advice = str(refused) if other in IN_SPANDREL | IN_SPANDREL_EXTRA else f"{_ADVICE} {_PACKAGE}"
         raise ValueError(f"{text} {advice}") from error
     if option is None:
         raise ValueError(f"{text} {_ADVICE}") from error

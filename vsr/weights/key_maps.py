@@ -118,6 +118,11 @@ _OPENMMLAB_UNET: tuple[Rule, ...] = ((r"^conv_(\d)\.", r"conv\1."),)
 _OPENSTL_MARK = r"cell_list\.0\.conv_o\."
 _OPENSTL: tuple[Rule, ...] = ((r"^cell_list\.\d+\.conv_(o|last)\..*", ""),)
 
+# Checkpoints of FeMaSR and AdaCode hold the networks of their losses, and layers that never run.
+_FEMASR_PARTS = r"(vgg_feat_extractor|conv_semantic|sft_fusion_group|multiscale_encoder\.upsampler|\w+_cri)\."
+_FEMASR_MARK = r"multiscale_encoder\.in_conv\."
+_FEMASR: tuple[Rule, ...] = ((f"^{_FEMASR_PARTS}.*", ""),)
+
 # name, pattern that identifies it, and its rules or a function that returns them; the first match is used
 _DIALECTS = (
     ("ESRGAN of 2018", re.compile(_RRDB_2018_MARK), _rrdb_2018),
@@ -129,6 +134,7 @@ _DIALECTS = (
     ("RRDBNet of 2019", re.compile(_RRDB_2019_MARK), _RRDB_2019),
     ("MSRResNet of 2019", re.compile(_SRRESNET_2019_MARK), _SRRESNET_2019),
     ("OpenSTL", re.compile(_OPENSTL_MARK), _OPENSTL),
+    ("FeMaSR", re.compile(_FEMASR_MARK), _FEMASR),
 )
 
 # Prefixes of DataParallel and DistributedDataParallel, and of wrappers around a part of a network.

@@ -42,6 +42,9 @@ _MARKS = tuple(
         (r"down3_4\.", "Restormer"),
         (r"encoderlayer_0\.", "Uformer"),
         (r"shallow_feat1\.", "MPRNet"),
+        (r"middle_ups\.", "M3SNet"),
+        (r"body\.0\.body\.0\.dau_top\.", "MIRNet2"),
+        (r"multiscale_encoder\.in_conv\.", "FeMaSR or AdaCode"),
         (r"stylegan_decoder\.", "GFPGAN"),
         (r"quantize\.embedding\.", "CodeFormer or RestoreFormer"),
         (r"(patch_embed\.)?stage1\.(reshape|linear1|residual_group1)\.", "VRT"),
@@ -57,6 +60,9 @@ IN_SPANDREL = frozenset(
     ("ATD", "CRAFT", "DAT", "DCTLSA", "DITN", "DRCT", "DRUNet", "FBCNN", "FDAT", "GRL", "KBNet", "MM-RealSR", "MoESR",
      "MoSR", "OmniSR", "PLKSR or RealPLKSR", "RGT", "Real-CUGAN", "SAFMN", "SCUNet", "Swin2SR")
 )  # fmt: skip
+# Those that need its extra package, too
+IN_SPANDREL_EXTRA = frozenset(("FeMaSR or AdaCode", "M3SNet", "MIRNet2", "MPRNet", "Restormer", "SRFormer"))
+EXTRA_PACKAGE = "spandrel_extra_arches"
 
 
 def name_other(names: Collection[str]) -> str | None:

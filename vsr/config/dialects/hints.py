@@ -9,6 +9,7 @@ _BFLOAT16 = ("amp_bf16", "bfloat16", "bf16", "use_bf16")
 _SIGMA = ("sigma", "sigma_range", "sigma_test", "noise_level", "noise_sigma", "noise_std")
 _SIGMA_OF_A_STAGE = (*_SIGMA, "std", "level")
 _GAUSSIAN_NOISE = ("GaussianNoise", "GaussNoise", "RandomGaussianNoise", "AWGN")  # types of other programs
+OF_SPANDREL_EXTRA = ("AdaCode", "FeMaSR", "M3SNet", "MIRNet2", "MPRNet", "Restormer", "SRFormer")
 
 
 def gaussian_noise(sigma: Any) -> str:
@@ -19,6 +20,16 @@ def gaussian_noise(sigma: Any) -> str:
     if max(ends) < 1:  # as a share of white
         ends = [255 * end for end in ends]
     return f"{{type: Noise, gaussian_noise_prob: 1, gray_noise_prob: 0, noise_range: [{ends[0]:g}, {ends[1]:g}]}}"
+
+
+def advice_on_network(name: str) -> str:
+    """Return how to name a network of spandrel's extra package; '' for other names."""
+    if name not in OF_SPANDREL_EXTRA:
+        return ""
+    return (
+        f" The package spandrel_extra_arches has it: write {{type: Spandrel, arch: {name}}}, and "
+        "imports: [vsr.archs.from_spandrel]."
+    )
 
 
 def advice_on_noise(stage: Mapping[str, Any]) -> str:
