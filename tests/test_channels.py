@@ -52,8 +52,9 @@ def test_a_discriminator_judges_what_the_data_set_gives(tmp_path: Path) -> None:
     (line,) = problems(tmp_path, images, "network_d.num_in_ch=1")
     assert "network_d.num_in_ch=1: expected 3 channels" in line
     pairs = images.replace("ImageModel", "StereoModel").replace("PairedImage", "PairedStereoImage")
-    (line,) = problems(tmp_path, pairs)
-    assert "network_d.num_in_ch: expected 6 channels for stereo pairs of two RGB images, got 3 by default." in line
+    assert problems(tmp_path, pairs) == []  # it judges each view
+    (line,) = problems(tmp_path, pairs, "network_d.num_in_ch=4")
+    assert "expected 6 channels for stereo pairs of two RGB images, got 4. Set it to 6, or to 3 to judge" in line
     assert problems(tmp_path, pairs, "network_d.num_in_ch=6") == []
     (line,) = problems(tmp_path, pairs, "network_d.num_in_ch=6", "network_g={type: NAFSSR, img_channel: 1}")
     assert "img_channel: expected 3 channels" in line  # of one view

@@ -77,12 +77,15 @@ def _check_argument(facts: Facts, checker: Checker, key: str, argument: str, mod
     of_both_views = model.of_pairs and argument not in _OF_ONE_VIEW and (key == "network_d" or _takes_pairs(name))
     expected = (1 if grey else 3) * (2 if of_both_views else 1)
     value = facts.get(key, argument)
-    if value == expected:
+    judges_views = key == "network_d" and value == (1 if grey else 3)
+    if value == expected or judges_views:
         return
     if name not in vsr.registry.NETWORKS.table and value != (3 if grey else 1):
         return
     advice = f"Set it to {expected}"
-    if expected == 3 and value == 1:
+    if key == "network_d" and of_both_views:
+        advice += f", or to {expected // 2} to judge each view alone"
+    elif expected == 3 and value == 1:
         advice += ", or color: gray for the whole file"
     elif not model.of_pairs and value not in (1, 3):
         advice += f", or color: bands for data with {value} bands"

@@ -36,12 +36,14 @@ class FMANetModel(RestorationModel):
     R_TA        2 like D_TA, for Net^R
     ======= ===== ===========================================================================================
 
+    A loss with another name works as in the base class, and so does a discriminator. Their ``restored`` and ``gt`` are
+    the frames that validation compares. A teacher is the target of these, and of ``output``.
+
     Validation measures the restored frame in stage 2, and ``recon`` against x_c in stage 1. The latter needs y, so the
     data set must provide GT of all frames of a window.
     """
 
     check_options = staticmethod(check_fmanet)
-    takes_teacher = False
 
     def forward(self, batch: Batch) -> dict[str, Tensor]:
         # A batch has (b, t, c, h, w); the network takes and returns (b, c, t, h, w).
@@ -53,24 +55,28 @@ class FMANetModel(RestorationModel):
         return {"restored": restored, **outputs}
 
     def losses(self, outputs: Mapping[str, Tensor], batch: Batch, step: int) -> dict[str, Tensor]:
-        """Return the terms of the table above. train.losses gives each its function, such as L1, and its weight."""
+        """Return the terms of the table above, each with its function and weight in train.losses, and further ones."""
         x = batch["lq"].transpose(1, 2)
         y = batch["gt_frames"].transpose(1, 2)
         sharp = batch["lq_sharp"].transpose(1, 2)
         flow = batch.get("flow")
         if flow is not None:
             flow = flow.transpose(1, 2)
+        sharp_center = self._target_of("output", batch, "gt") if self.frozen_teacher else _center(y)
         compared = {  # term: (name of the network's output, its target)
             "recon": ("recon", _center(x)),
             "hr_warp": ("hr_warp", _center_repeated(y)),
             "flow": ("image_flow", flow),
             "D_TA": ("F_sharp_D", sharp),
-            "output": ("output", _center(y)),
+            "output": ("output", sharp_center),
             "lr_warp": ("lr_warp", _center_repeated(x)),
             "R_TA": ("F_sharp_R", sharp),
         }
         terms = {}
         for name, criterion in self.criteria.items():
+            if name not in compared:
+                terms |= self._terms_of_loss(name, _frames_first(outputs), batch)
+                continue
             output_name, target = compared[name]
             if target is not None:  # a data set may have no flow
                 terms[name] = criterion(outputs[output_name], target)
@@ -112,9 +118,19 @@ class FMANetModel(RestorationModel):
             for metric in self.metrics.values():
                 metric.definition += ", of the blurred LQ frame as reconstructed from GT (stage 1)"
         if train:
-            weights = {name: with_defaults(loss, Loss).loss_weight for name, loss in self.criteria.items()}
-            disabled = [name for name in FMANET_LOSSES[self.stage] if weights.get(name, 0) == 0]
-            log.info("FMA-Net, stage %d; loss terms disabled by the options: %s", stage, ", ".join(disabled) or "none")
+            self._log_losses()
+
+    def _log_losses(self) -> None:
+        own = FMANET_LOSSES[self.stage]
+        weights = {name: with_defaults(loss, Loss).loss_weight for name, loss in self.criteria.items()}
+        disabled = [name for name in own if weights.get(name, 0) == 0]
+        log.info("FMA-Net, stage %d; loss terms disabled by the options: %s", self.stage, ", ".join(disabled) or "none")
+        further = [name for name in self._train_options.losses if name not in own]
+        if further and self.stage == 1:
+            log.info("%s: in stage 1, 'restored' and GT are the blurred LQ frame, as for recon", ", ".join(further))
+        if self.frozen_teacher and not self.frozen_teacher.losses:
+            untaught = ", ".join(name for name in own if name != "output")
+            log.info("train.teacher: it gives only the restored frame, so these keep their targets: %s", untaught)
 
     def load_pretrained(self, source: str) -> set[str]:
         """Load a checkpoint. If stage 2 starts without Net^R, as from stage 1, the weights of Net^D must be complete.
@@ -167,6 +183,9 @@ class FMANetModel(RestorationModel):
                 "train.losses.flow: disabled, since %s has no flow. Compute it with `vsr data flow` and set "
                 "dataroot_flow, or set find_flow: true, or remove the loss", where,
             )  # fmt: skip
+        if train:  # the entries that ``arranged`` gives to further losses and to a discriminator
+            measured = sample["lq"] if self.stage == 1 else sample["gt"]
+            sample = {**sample, "gt_frames": sample["gt"], "real": measured[window // 2]}
         super().check_sample(sample, where, train=train)
 
 
@@ -184,6 +203,15 @@ class _Blur:
         y = F.pixel_shuffle(joined[:, :, channels:], self.factor)
         outputs: dict[str, Tensor] = self.network(x.transpose(1, 2), y.transpose(1, 2), **channels_first(extras, x))
         return outputs["recon"]
+
+
+def _frames_first(outputs: Mapping[str, Tensor]) -> dict[str, Tensor]:
+    """Give the outputs with frames, (b, channels, t, h, w), the axes of a batch's entries, (b, t, channels, h, w)."""
+    arranged = dict(outputs)
+    for name, output in outputs.items():
+        if isinstance(output, Tensor) and output.dim() == 5:
+            arranged[name] = output.transpose(1, 2)
+    return arranged
 
 
 def _center(frames: Tensor) -> Tensor:

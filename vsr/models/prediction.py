@@ -12,6 +12,7 @@ from torch import Tensor
 
 from vsr.config import Options, PredictionOptions
 from vsr.interfaces import Metric
+from vsr.losses.routes import Route
 from vsr.models.restoration import Batch, RestorationModel
 from vsr.models.support.batching import is_for_batches, takes_batches
 from vsr.models.support.inference_parts import OnFrame, Restore, Totals
@@ -20,6 +21,7 @@ from vsr.models.support.prediction_metrics import DEFINITIONS, ItemLoss, Unround
 from vsr.models.support.prediction_options import check_prediction
 from vsr.models.support.prediction_results import PredictionResults, write_pictures
 from vsr.models.support.prediction_rollout import Forecast, Rollout, as_frame, with_time
+from vsr.models.support.prediction_teacher import TEACHER_FLOW, PredictionTeacher
 from vsr.models.support.prediction_verdict import (
     CONSTANT,
     COPY,
@@ -30,6 +32,7 @@ from vsr.models.support.prediction_verdict import (
     log_verdict,
 )
 from vsr.models.support.samples import frame_keys
+from vsr.models.support.teacher import Teacher
 from vsr.models.support.terms import Term
 from vsr.ops import accelerated
 from vsr.registry import MODELS
@@ -39,6 +42,7 @@ SUPERVISED = "wsupervised"  # name of the loss term for the memory's weights
 READS_TRUTH = "reads_truth"  # entry of a training batch: whether each true frame replaces its prediction as an input
 UNROUNDED = "unrounded"  # entry of a validation batch: for each sample its ``Unrounded`` frames, by key
 OF_INPUTS = "of_inputs"  # output with the predictions of the input frames
+FRAMES = "predicted_frames"  # output with the predicted frames, whatever the network returns
 
 
 @MODELS.register
@@ -53,6 +57,9 @@ class PredictionModel(RestorationModel):
     opticalflow the flow from x to y, in pixels x warped by the output: x(p - flow(p)), which holds
                 (the data set's with_flow)      where the flow is smooth
     =========== =============================== ==================================================
+
+    A discriminator, and a loss with ``output: predicted_frames``, get the prediction and y in every case. A teacher's
+    prediction takes the place of y, or of the flow.
 
     The loss of a flow uses dx / width and dy / height. prediction.wsupervised adds the cross-entropy of the
     bottleneck's weights in the last hop: all weight should be on the slot whose frame is most similar to y.
@@ -69,7 +76,6 @@ class PredictionModel(RestorationModel):
     option_sections = ("prediction",)
     outputs_images = False
     check_options = staticmethod(check_prediction)
-    takes_teacher = False
     _flow: Tensor | None  # of the last prediction
 
     def forward(self, batch: Batch) -> dict[str, Tensor]:
@@ -97,6 +103,7 @@ class PredictionModel(RestorationModel):
 
         outputs = dict(forecast.outputs)
         outputs["restored"] = _like_gt(outputs["restored"], batch)
+        outputs[FRAMES] = _like_gt(forecast.frames, batch)
         if forecast.of_inputs is not None:
             outputs[OF_INPUTS] = forecast.of_inputs
         if self.prediction.wsupervised:
@@ -105,12 +112,19 @@ class PredictionModel(RestorationModel):
 
     def losses(self, outputs: Mapping[str, Tensor], batch: Batch, step: int) -> dict[str, Tensor]:
         predicted = outputs["restored"]
-        target = self._target(batch)
         if self.prediction.loss_on_inputs:  # the network has also predicted each input frame after the first
             predicted = torch.cat((outputs[OF_INPUTS], with_time(predicted)), 1)
-            target = torch.cat((batch["lq"][:, 1:], with_time(target)), 1)
-        unit = self._unit(target)
-        terms = super().losses({**outputs, "restored": predicted / unit}, {**batch, "gt": target / unit}, step)
+        of_network = {name: output for name, output in outputs.items() if name != FRAMES}  # for 'output: all'
+        of_network["restored"] = predicted / self._unit(predicted)
+
+        terms: dict[str, Tensor] = {}
+        for name in self.criteria:
+            if self._compares_frames(name):
+                terms |= self._terms_of_loss(name, outputs, batch)
+            else:
+                entries = ("gt", "teacher") if self._is_taught(name) else ("gt",)
+                targets = dict.fromkeys(entries, self._target_of_output(name, batch))
+                terms |= self._terms_of_loss(name, of_network, {**batch, **targets})
 
         if self.prediction.wsupervised:
             weights = outputs["slots"]  # (b, slots)
@@ -141,14 +155,28 @@ class PredictionModel(RestorationModel):
             self._flow = output
         return as_frame(output, batch["lq"][:, -1], self.test_type)
 
-    def _target(self, batch: Batch) -> Tensor:
-        """Return the target of the network's output for a prepared batch."""
+    def _target_of_output(self, loss: str, batch: Batch) -> Tensor:
+        """Return what a loss compares the network's output with: frames, differences, or flows in their ``_unit``."""
         if self.test_type == "opticalflow":
-            return batch["flow"]
+            flow = batch[TEACHER_FLOW if self._is_taught(loss) else "flow"]
+            return flow / self._unit(flow)
+        frames = self._target_of(loss, batch, "gt")
         if self.test_type == "subtract":
-            last_frame = _like_gt(batch["lq"][:, -1:], batch)
-            return batch["gt"] - last_frame
-        return batch["gt"]
+            return frames - _like_gt(batch["lq"][:, -1:], batch)
+        if self.prediction.loss_on_inputs:
+            return torch.cat((batch["lq"][:, 1:], with_time(frames)), 1)
+        return frames
+
+    def _compares_frames(self, loss: str) -> bool:
+        return FRAMES in self.loss_routes.get(loss, Route()).outputs
+
+    def _is_taught(self, loss: str) -> bool:
+        """Return whether a loss compares with the teacher, and not with GT or another entry of the batch."""
+        has_own_target = self.loss_routes.get(loss, Route()).target != "gt"
+        return self.frozen_teacher is not None and self.frozen_teacher.is_target_of(loss) and not has_own_target
+
+    def _judged_images(self, outputs: Mapping[str, Tensor]) -> Tensor:
+        return outputs["restored" if self.test_type == "nextframe" else FRAMES]
 
     def _unit(self, target: Tensor) -> Tensor | float:
         """Return the divisor of an output in losses: width and height for a flow, else 1."""
@@ -322,6 +350,31 @@ class PredictionModel(RestorationModel):
         self.metrics = {LOSS: self.item_loss, **self.metrics}
         self._flow = None
         self._is_blank: dict[str, bool] = {}  # by the name of a set, from its validation until ``compare``
+        if train:
+            self._check_losses()
+
+    def _teacher(self) -> Teacher:
+        if not self.takes_teacher:
+            return super()._teacher()  # which refuses
+        return PredictionTeacher(self.options, self.device)
+
+    def _check_losses(self) -> None:
+        """Raise ValueError if a loss would compare frames with differences or flows."""
+        teacher = self.frozen_teacher
+        teaches_flow = isinstance(teacher, PredictionTeacher) and teacher.trained.test_type == "opticalflow"
+        for name in self.criteria:
+            if self._compares_frames(name):
+                if len(self.loss_routes[name].outputs) > 1:
+                    raise ValueError(
+                        f"train.losses.{name}.output: expected {FRAMES} alone, because the other outputs have the "
+                        "target of prediction.test_type, got a list. Write two losses."
+                    )
+            elif self.test_type == "opticalflow" and self._is_taught(name) and not teaches_flow:
+                raise ValueError(
+                    f"train.teacher.weights: expected a network that predicts flows, because train.losses.{name} "
+                    f"compares flows, got one that predicts frames. Give this loss 'output: {FRAMES}', or list only "
+                    "other losses in train.teacher.losses."
+                )
 
     def check_sample(self, sample: Batch, where: str, *, train: bool) -> None:
         check_sequence(sample, where, self.network_g, self.options, self.prediction, train=train)

@@ -61,6 +61,8 @@ class StereoModel(RestorationModel):
 
     def __init__(self, *, options: Options, device: torch.device, train: bool = True) -> None:
         super().__init__(options=options, device=device, train=train)
+        if train and self.adversary:
+            self.adversary.of_pairs = True
         for metric in self.metrics.values():
             if not (metric.left_only or metric.of_pairs):
                 metric.definition += ", mean of both views"

@@ -9,7 +9,7 @@ from torch import Tensor, nn
 
 from vsr.config import Options
 from vsr.data.sample import to_float
-from vsr.interfaces import Loss, with_defaults
+from vsr.interfaces import Loss, spec_of, with_defaults
 from vsr.losses.gan import gradient_penalty_loss, r1_penalty
 from vsr.models.support.gradients import Gradients
 from vsr.models.support.parallel import averaging, parallel
@@ -23,7 +23,8 @@ class Adversary:
     """network_d, which learns to distinguish restored from real images, and the adversarial loss of network_g.
 
     In each step first network_g is trained against the current discriminator, then the discriminator on the same
-    restored images. Clips are judged frame by frame.
+    restored images. Clips are judged frame by frame. Stereo pairs are judged view by view, if network_d has the
+    channels of one view.
 
     Sources: Goodfellow et al., NeurIPS 2014; Ledig et al., SRGAN, CVPR 2017; the relativistic average form:
     Jolicoeur-Martineau, ICLR 2019, in ESRGAN (Wang et al., ECCVW 2018); R1: Mescheder et al., ICML 2018; the
@@ -35,6 +36,8 @@ class Adversary:
         criterion: The adversarial loss.
         device: Device to train on. With several processes the process group must exist already.
     """
+
+    of_pairs = False  # StereoModel sets it
 
     def __init__(self, options: Options, name: str, criterion: nn.Module, device: torch.device) -> None:
         train = options.training
@@ -49,6 +52,7 @@ class Adversary:
                 f"network_d.type: expected a discriminator, got {options.network_d.type} ({self.network.kind}). "
                 "Use VGGStyleDiscriminator or UNetDiscriminatorSN."
             )
+        self._channels = spec_of(self.network).channels or options.network_d.args.get("num_in_ch")
         self.path = options.path
         if train.channels_last:
             self.network.to(memory_format=torch.channels_last)  # type: ignore[call-overload]
@@ -75,7 +79,7 @@ class Adversary:
     def check_sample(self, gt: Tensor, where: str) -> None:
         """Raise ValueError if the discriminator does not accept this ground truth, which has no batch dimension."""
         self.network.eval()  # keep running statistics unchanged
-        images = _images(to_float(gt[None].to(next(self.network.parameters()).device)))
+        images = self._images(to_float(gt[None].to(next(self.network.parameters()).device)))
         try:
             with torch.no_grad():
                 self.network(images)
@@ -111,7 +115,7 @@ class Adversary:
 
     def loss(self, restored: Tensor, real: Tensor) -> Tensor:
         """Return the weighted adversarial loss of network_g, a scalar."""
-        restored, real = _images(restored), _images(real)
+        restored, real = self._images(restored), self._images(real)
         with self.frozen(), self.gradients.autocast():
             if self.options.relativistic:  # first, as in ESRGAN's code: each call refines the spectral norms
                 with torch.no_grad():
@@ -135,7 +139,7 @@ class Adversary:
             Detached scalars: d_real and d_fake, the two losses, and the mean outputs out_d_real and out_d_fake;
             also r1 and gp, the unweighted penalties, in steps that compute them.
         """
-        restored, real = _images(restored).detach(), _images(real)
+        restored, real = self._images(restored).detach(), self._images(real)
         due = {"r1": self.options.r1_reg_weight > 0 and step % self.options.net_d_reg_every == 0}
         due["gp"] = self.options.gp_weight > 0
         penalties = [name for name, now in due.items() if now]
@@ -186,6 +190,14 @@ class Adversary:
         """Apply the gradient, unless ``skipped`` (a tensor on the device) is 1."""
         take_step(self.optimizer, skipped)
 
+    def _images(self, batch: Tensor) -> Tensor:
+        """Return what network_d takes: the frames of clips (b, t, c, h, w), or the views of pairs, as images."""
+        if batch.dim() == 5:
+            return batch.flatten(0, 1)
+        if self.of_pairs and self._channels == batch.shape[1] // 2:
+            return torch.cat(batch.chunk(2, 1))
+        return batch
+
     def _judged(self, output: Tensor, *, is_real: bool, is_disc: bool) -> Tensor:
         loss: Tensor = self.criterion(output, is_real, is_disc=is_disc)
         return loss
@@ -209,11 +221,6 @@ class Adversary:
         except ValueError as error:
             raise ValueError(f"{source}: {error}") from error
         self.gradients.load_state_dict(state["gradients"])
-
-
-def _images(batch: Tensor) -> Tensor:
-    """Return the frames of clips (b, t, c, h, w) as images (b * t, c, h, w)."""
-    return batch.flatten(0, 1) if batch.dim() == 5 else batch
 
 
 def take_adversary(options: Options, criteria: dict[str, nn.Module], device: torch.device) -> Adversary | None:

@@ -6,7 +6,6 @@ import vsr.registry
 from vsr.config.check import Checker
 from vsr.config.facts import Facts
 from vsr.config.reader import show
-from vsr.registry import suggest
 
 # The terms of the loss by stage; see FMANetModel.
 _OF_NET_D = ("recon", "hr_warp", "flow", "D_TA")
@@ -40,11 +39,10 @@ def check_fmanet(facts: Facts, checker: Checker) -> None:
     if not is_fmanet or stage not in FMANET_LOSSES:
         return
     _check_losses(facts, stage, checker)
+    _check_teacher(facts, stage, checker)
     if facts.get("train", "batch_augment"):
-        text = "expected none for FMA-Net, because it does not support GT, sharp LQ and flow. Remove it."
+        text = "expected none for FMA-Net, because sharp LQ and flow would no longer match LQ and GT. Remove it."
         checker.add(facts.where("train", "batch_augment"), text)
-    if facts.get("network_d") is not None:
-        checker.add(facts.where("network_d"), "expected none for model_type FMANetModel. Remove it.")
     if facts.get("val", "save_outputs"):
         text = "expected none for model_type FMANetModel, whose validation computes only the measured frame. Remove it."
         checker.add(facts.where("val", "save_outputs"), text)
@@ -65,14 +63,45 @@ def _check_losses(facts: Facts, stage: int, checker: Checker) -> None:
         return
     losses, known = facts.get("train", "losses") or {}, FMANET_LOSSES[stage]
     for name in losses:
-        if name not in known:
-            text = f"expected a term of FMA-Net's loss in stage {stage}, got {show(name)}.{suggest(name, known)}"
-            checker.add(facts.where("train", "losses", name), text)
-        for key in ("output", "target"):
-            if facts.get("train", "losses", name, key) is not None:
-                text = "expected none for model_type FMANetModel: the name of a term says what it compares. Remove it."
-                checker.add(facts.where("train", "losses", name, key), text)
+        if name in known:
+            _check_no_route(facts, name, checker)
+        elif name in FMANET_LOSSES[2]:
+            text = f"expected a term of FMA-Net's loss in stage 1, got {show(name)}, which needs Net^R of stage 2."
+            checker.add(facts.where("train", "losses", name), f"{text} Remove it.")
+        elif meant := _misspelt(name, known):
+            text = f"expected a term of FMA-Net's loss in stage {stage}, got {show(name)}. Did you mean '{meant}'?"
+            checker.add(facts.where("train", "losses", name), f"{text} Give a further loss a less similar name.")
     missing = [name for name in known if name not in losses and name != "flow"]
     if losses and missing:
         text = f"expected all terms of FMA-Net's loss in stage {stage}, {', '.join(missing)} missing."
         checker.add(facts.where("train", "losses"), f"{text} Add them; loss_weight: 0 disables one.")
+
+
+def _misspelt(name: str, known: tuple[str, ...]) -> str | None:
+    """Return the term whose name has the same letters: in another order or case, or without the underscore."""
+
+    def letters(word: str) -> list[str]:
+        return sorted(word.lower().replace("_", ""))
+
+    return next((term for term in known if letters(term) == letters(name)), None)
+
+
+def _check_no_route(facts: Facts, name: str, checker: Checker) -> None:
+    for key in ("output", "target"):
+        if facts.get("train", "losses", name, key) is not None:
+            text = f"expected none, because the name {name} says what this term of FMA-Net compares."
+            checker.add(facts.where("train", "losses", name, key), f"{text} Add a loss with another name for it.")
+
+
+def _check_teacher(facts: Facts, stage: int, checker: Checker) -> None:
+    """Check that a teacher is only the target of losses of the restored frame."""
+    if facts.get("train", "teacher") is None:
+        return
+    if stage == 1:
+        text = "expected none in stage 1, because a teacher restores frames, and Net^D learns to blur them."
+        checker.add(facts.where("train", "teacher"), f"{text} Use it in stage 2.")
+        return
+    for name in facts.get("train", "teacher", "losses") or ():
+        if name in FMANET_LOSSES[2] and name != "output":
+            text = f"expected output or a further loss, because a teacher gives only the restored frame, got {name}."
+            checker.add(facts.where("train", "teacher", "losses"), f"{text} Remove it.")

@@ -12,6 +12,8 @@ from vsr.models.support.inference_parts import Batch
 from vsr.registry import NETWORKS
 from vsr.utils.records import names_ahead
 
+_REQUIRED = {"num_frame": "the number of input frames", "num_out_ch": "the channels of its output"}
+
 
 def check_network(network: nn.Module, options: Options, prediction: PredictionOptions, *, train: bool) -> None:
     """Raise ValueError unless network_g predicts, takes the arguments that it will get, and returns the channels."""
@@ -21,6 +23,12 @@ def check_network(network: nn.Module, options: Options, prediction: PredictionOp
             f"network_g.type: expected a prediction network for model_type PredictionModel, got {name}. "
             "Use MemoryPrediction, ConvLSTM or SimVP, or model_type: VideoModel."
         )
+    for attribute, meaning in _REQUIRED.items():
+        if getattr(network, attribute, None) is None:
+            raise ValueError(
+                f"network_g.type: expected a prediction network with the attribute {attribute}, {meaning}, got {name} "
+                "without it. Set it in the constructor."
+            )
     if not _takes_weights(network.forward):
         raise ValueError(
             f"network_g.type: expected a prediction network whose forward takes with_weights, got {name}. "
@@ -116,7 +124,7 @@ def _check_size(shape: tuple[int, ...], where: str, network: Any, name: str) -> 
             f"{where}.input_size: expected {network.num_frame}, the sequence of network_g ({name}), "
             f"got {length}. Make them equal."
         )
-    multiple = network.size_multiple
+    multiple = spec_of(network).size_multiple
     if width % multiple or height % multiple:
         raise ValueError(f"{where}.W and H: expected multiples of {multiple} for {name}, got {width} and {height}.")
     size = getattr(network, "fixed_size", (0, 0))  # not that of its spec: input_size counts frames here

@@ -10,7 +10,6 @@ _USELESS: dict[tuple[str, ...], Any] = {  # keys without effect, each with its n
     ("val", "self_ensemble"): False,
     ("val", "save_outputs"): [],
     ("val", "draw_memory"): 0,
-    ("network_d",): None,
     ("train", "batch_augment"): [],
 }
 

@@ -1,5 +1,6 @@
 """A frozen network whose output is the target of losses: distillation, and training without ground truth."""
 
+import functools
 import logging
 from collections.abc import Mapping
 from typing import Any
@@ -44,11 +45,11 @@ class Teacher:
             self.network = load_network(
                 train.teacher.weights, network or None, device, param_key=train.teacher.param_key
             )
-            check_restores(self.network.requires_grad_(False))
+            self._spec = spec_of(self.network.requires_grad_(False))
+            self._check_network()
         warn_of_other_settings("train.teacher", TrainedWith(arrays=array_settings_of(self.network)), options)
         uses_tf32 = train.precision == "float32" and train.tf32
-        self._runner = Runner(self.network, Settings(device=device, precision="tf32" if uses_tf32 else train.precision))
-        self._spec = spec_of(self.network)
+        self._settings = Settings(device=device, precision="tf32" if uses_tf32 else train.precision)
         self._default_inputs = DefaultInputs()
         self._splits_pairs = of_pairs and not self._spec.is_stereo
         self._scale = options.scale
@@ -58,6 +59,17 @@ class Teacher:
         self.losses = set(train.teacher.losses) if some_compare_with_gt else set()
         losses = ", ".join(sorted(self.losses)) or "all losses, instead of GT"
         log.info("train.teacher: %s is the target of %s", type(self.network).__name__, losses)
+
+    def _check_network(self) -> None:
+        check_restores(self.network)
+
+    @functools.cached_property
+    def _runner(self) -> Runner:
+        return Runner(self.network, self._settings)
+
+    def is_target_of(self, loss: str) -> bool:
+        """Return whether the loss with this name compares with the teacher's output."""
+        return not self.losses or loss in self.losses
 
     def with_gt(self, batch: Mapping[str, Any]) -> dict[str, Any]:
         """Return a batch with ``gt``, which augmentations need; without GT, that is the LQ to restore."""
@@ -79,12 +91,15 @@ class Teacher:
             output = torch.cat(output.chunk(2), 1)
         else:
             output = self._restore_images(lq, extras)
-        output = output.to(lq).clamp(0, 1)
+        return self._with_output(batch, output)
+
+    taught = add_teacher_targets  # its name in earlier versions
+
+    def _with_output(self, batch: Mapping[str, Any], output: Tensor) -> dict[str, Any]:
+        output = output.to(batch["lq"]).clamp(0, 1)
         if self.losses:
             return {**batch, "teacher": output}
         return {**batch, "gt": output, "real": output}
-
-    taught = add_teacher_targets  # its name in earlier versions
 
     def _restore_images(self, lq: Tensor, extras: Mapping[str, Any]) -> Tensor:
         """Restore images (b, c, h, w) as clips of one frame."""
