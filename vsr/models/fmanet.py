@@ -72,7 +72,7 @@ class FMANetModel(RestorationModel):
             "lr_warp": ("lr_warp", _center_repeated(x)),
             "R_TA": ("F_sharp_R", sharp),
         }
-        terms = {}
+        terms: dict[str, Tensor] = {}
         for name, criterion in self.criteria.items():
             if name not in compared:
                 terms |= self._terms_of_loss(name, _frames_first(outputs), batch)
@@ -185,7 +185,7 @@ class FMANetModel(RestorationModel):
             )  # fmt: skip
         if train:  # the entries that ``arranged`` gives to further losses and to a discriminator
             measured = sample["lq"] if self.stage == 1 else sample["gt"]
-            sample = {**sample, "gt_frames": sample["gt"], "real": measured[window // 2]}
+            sample = {**sample, "gt_frames": sample["gt"], "real": measured[len(measured) // 2]}
         super().check_sample(sample, where, train=train)
 
 
