@@ -3,8 +3,6 @@
 import enum
 from typing import NamedTuple
 
-import PIL
-
 from vsr.media.image_tags import Directory
 
 CMYK = "CMYK colours"  # a value of Header.trouble
@@ -101,9 +99,6 @@ def tiff_decoder(page: Directory, form: TiffForm) -> str:
         return "opencv" if is_usual and not form.in_planes and form.samples != 2 else "tifffile"
     is_opaque = form.bits == 8 and form.kind in (GREY, RGB) and form.extra in ("", "band")
     if is_opaque and is_usual and not page.numbers(Tag.TILE_OFFSETS):
-        return "opencv"
-    is_raw_ycbcr = form.kind == YCBCR and page.number(Tag.COMPRESSION, 1) == 1
-    if is_raw_ycbcr and int(PIL.__version__.partition(".")[0]) < 13:  # which takes these files for truncated
         return "opencv"
     in_pillow = {
         "": True,
