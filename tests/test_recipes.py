@@ -294,3 +294,9 @@ def test_a_former_name_keeps_its_values_and_its_run_folder(former: str, run: str
     assert options == dataclasses.replace(recipes.load(renamed), name=run)
     assert renamed in TRAIN
     assert path not in TRAIN
+
+
+def test_the_former_name_of_the_test_on_vid4_gives_the_same_options() -> None:
+    tests = ROOT / "options" / "test"
+    former = recipes.load(tests / "GatedLKVSR" / "builtin_vid4.yml")
+    assert former == recipes.load(tests / "RelayLKVSR" / "builtin_clean_x4_vid4.yml")

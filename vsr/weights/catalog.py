@@ -88,7 +88,7 @@ CATALOG["clean video, x4"] = [
         "test/BasicVSR/basicvsr_reds4", "basicvsr_reds4",
         checked="the weights give the official code's PSNR on one clip", weights_were_run=True),
     Entry("RelayLKVSR, [built in](builtin-weights.md)", "builtin/clean_x4",
-        "test/GatedLKVSR/builtin_vid4", "builtin_clean_x4", weights_were_run=True,
+        "test/RelayLKVSR/builtin_clean_x4_vid4", "builtin_clean_x4", weights_were_run=True,
         checked="measured on Vid4; after the first ten frames, it takes 1.6 times these GMACs"),
     Entry("BasicVSR++", "train/BasicVSR/basicvsrpp_reds", "test/BasicVSR/basicvsrpp_reds4", "basicvsrpp_reds4"),
     Entry("IconVSR", "train/BasicVSR/iconvsr_reds", "test/BasicVSR/iconvsr_reds4", "iconvsr_reds4"),
