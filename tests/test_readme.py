@@ -6,92 +6,69 @@ third.
 
 import os
 import re
+import runpy
 import shlex
 import subprocess
 import sys
 
 import numpy as np
 import pytest
-import torch
 import yaml
 from kit import ROOT
 from videos import counting, write_video
 
-import vsr
 from vsr.cli.main import main
 from vsr.media.photo_files import Photo, write_photo
 
 pytestmark = pytest.mark.slow
+README = (ROOT / "README.md").read_text(encoding="utf-8")
 SHORT = [
     "train.total_iter=4", "datasets.train.frames=[0, 9]", "datasets.val.frames=[20, 24]", "val.val_freq=4",
     "datasets.train.batch_size_per_gpu=1", "logger.use_tb_logger=false", "logger.save_checkpoint_freq=4",
 ]  # fmt: skip
-BASICSR = {
-    "name": "theirs", "model_type": "SRModel", "scale": 2, "num_gpu": 1, "manual_seed": 0,
-    "datasets": {"train": {
-        "name": "photos", "type": "PairedImageDataset", "dataroot_gt": "photos", "dataroot_lq": "small",
-        "io_backend": {"type": "disk"}, "gt_size": 16, "use_hflip": True, "use_rot": True, "use_shuffle": True,
-        "num_worker_per_gpu": 0, "batch_size_per_gpu": 1, "dataset_enlarge_ratio": 1, "prefetch_mode": None,
-    }},
-    "network_g": {"type": "MSRResNet", "num_in_ch": 3, "num_out_ch": 3, "num_feat": 8, "num_block": 1, "upscale": 2},
-    "path": {"pretrain_network_g": None, "strict_load_g": True, "resume_state": None},
-    "train": {
-        "optim_g": {"type": "Adam", "lr": 1e-4}, "scheduler": {"type": "MultiStepLR", "milestones": [2], "gamma": 0.5},
-        "total_iter": 2, "warmup_iter": -1, "pixel_opt": {"type": "L1Loss", "loss_weight": 1.0, "reduction": "mean"},
-    },
-    "logger": {"print_freq": 1, "save_checkpoint_freq": 2, "use_tb_logger": False, "wandb": {"project": None}},
-    "dist_params": {"backend": "nccl", "port": 29500},
-}  # fmt: skip
 
 
 def blocks(language: str) -> list[str]:
-    return re.findall(rf"^```{language}\n(.*?)^```", (ROOT / "README.md").read_text(encoding="utf-8"), re.S | re.M)
+    return re.findall(rf"^```{language}\n(.*?)^```", README, re.S | re.M)
 
 
-def commands() -> list[str]:
-    """Return the commands after the first two, those of the published systems and those of the idea."""
-    return [line for block in blocks("sh")[4:] for line in block.splitlines()]
+def named_block(language: str, file: str) -> str:
+    """Return the block whose first line is a comment with the name of this file."""
+    (block,) = [block for block in blocks(language) if block.startswith(f"# {file}\n")]
+    return block
 
 
-def save(network: dict, *paths) -> None:
-    torch.manual_seed(0)
-    for path in paths:
-        path.parent.mkdir(parents=True, exist_ok=True)
-        torch.save({"params": vsr.build_network(network).state_dict()}, path)
+def test_the_option_file_trains_by_its_commands_and_from_python(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    options = yaml.safe_load(named_block("yaml", "mine.yml"))
+    options["train"]["total_iter"] = 2
+    options["logger"] = {"use_tb_logger": False}
+    for part, frames in {"train": [0, 9], "val": [20, 24]}.items():
+        options["datasets"][part] |= {"frames": frames, "gt_downscale": 10, "num_worker_per_gpu": 0}
+    (tmp_path / "mine.yml").write_text(yaml.safe_dump(options), encoding="utf-8")
+    for line in re.findall(r"`vsr ([^`]* mine\.yml)`", README):
+        assert main(shlex.split(line)) == 0, line
+    assert (tmp_path / "results" / "mine" / "report.html").is_file()
+
+    write_video(tmp_path / "in.mp4", counting(6))
+    (tmp_path / "program.py").write_text(blocks("python")[0], encoding="utf-8")
+    runpy.run_path("program.py")
+    assert (tmp_path / "out.mp4").is_file()
 
 
-@pytest.fixture
-def _data(tmp_path, monkeypatch):
-    """A folder with the files used by the commands; small networks replace the published weights."""
+def test_the_commands_that_restore_need_no_download(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     write_video(tmp_path / "in.mp4", counting(6))
-    for folder, side in (("photos", 32), ("small", 16)):
-        (tmp_path / folder).mkdir()
-        for name in "ab":
-            write_photo(tmp_path / folder / f"{name}.png", Photo(np.full((side, side, 3), 90, np.uint8)))
-    published = tmp_path / "experiments" / "pretrained_models"
-    save({"type": "BasicVSR", "num_feat": 8, "num_block": 1}, published / "BasicVSR_REDS4.pth")
-    image = {"type": "RRDBNet", "num_in_ch": 3, "num_out_ch": 3, "num_feat": 8, "num_block": 1, "num_grow_ch": 4}
-    save(
-        image, published / "RealESRGAN_x4plus.pth", tmp_path / "experiments" / "my_run" / "models" / "net_g_8.pth",
-        tmp_path / "net_g_latest.pth",
-    )  # fmt: skip
-    (tmp_path / "train_EDVR_M_x4_SR_REDS_woTSA.yml").write_text(yaml.safe_dump(BASICSR), encoding="utf-8")
-
-
-@pytest.mark.usefixtures("_data")
-def test_every_command_of_the_readme_runs(tmp_path):
-    assert len(commands()) >= 10
-    for line in commands():
-        words = shlex.split(line, comments=True)
-        short = ["--set", *SHORT] if "mine.yml" in words and {"train", "test", "check"} & set(words) else []
-        assert main([*words[1:], *short]) == 0, line
-    for name in ("out.mp4", "restored/a.png", "sharp_compared.html", "results/edvr_bunny_x4/report.html"):
+    (tmp_path / "photos").mkdir()
+    write_photo(tmp_path / "photos" / "a.png", Photo(np.full((32, 32, 3), 90, np.uint8)))
+    for line in blocks("sh")[4].splitlines():
+        assert main(shlex.split(line)[1:]) == 0, line
+    for name in ("out.mp4", "restored/a.png"):
         assert (tmp_path / name).is_file()
 
 
 def test_the_idea_of_the_readme_gives_a_table_in_an_empty_folder(tmp_path):
-    (idea,), (sweep,) = blocks("python"), blocks("yaml")
+    idea, sweep = named_block("python", "idea.py"), named_block("yaml", "sweep.yml")
     (tmp_path / "idea.py").write_text(idea, encoding="utf-8")
     (tmp_path / "sweep.yml").write_text(sweep.replace("[0, 1, 2]", "[0]"), encoding="utf-8")
     environment = {**os.environ, "PYTHONPATH": os.pathsep.join((".", str(ROOT)))}
