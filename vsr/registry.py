@@ -37,6 +37,7 @@ _YIELDING = (
     "QuickDeblur",
     "calculate_aligned_psnr",
     "calculate_aligned_ssim",
+    "NoisyVideoModel",
 )
 
 
@@ -520,6 +521,7 @@ MODELS = Registry(
         "ImageModel": "vsr.models.image",
         "PredictionModel": "vsr.models.prediction",
         "StereoModel": "vsr.models.stereo",
+        "NoisyVideoModel": "vsr.models.noisy_video",
         "VideoModel": "vsr.models.video",
     },
 )

@@ -32,6 +32,21 @@ def matching_flow(reference: Tensor, other: Tensor) -> Tensor:
     return flow
 
 
+def far_flow(reference: Tensor, other: Tensor) -> Tensor:
+    """Return ``matching_flow`` from frames of half the size: it reaches twice as far, in a third of the time.
+
+    The frames may have any size.
+    """
+    height, width = reference.shape[2:]
+    to_multiple = (0, -width % 8, 0, -height % 8)
+    reference, other = (
+        F.pad(frame.detach().mean(1, keepdim=True), to_multiple, "replicate") for frame in (reference, other)
+    )
+    coarse = matching_flow(F.avg_pool2d(reference, 2), F.avg_pool2d(other, 2))
+    flow = _refined(2 * F.interpolate(coarse, scale_factor=2, mode="bilinear"), reference, other)
+    return flow[..., :height, :width]
+
+
 def _search(reference: Tensor, other: Tensor) -> Tensor:
     """Return the flow (b, 2, h, w) within about a pixel, for grey frames at half the size."""
     radius = REACH // 2

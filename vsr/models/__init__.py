@@ -11,6 +11,7 @@ from vsr.registry import MODELS, importable
 if TYPE_CHECKING:  # for type checkers and editors; a test compares them with the registry
     from vsr.models.fmanet import FMANetModel as FMANetModel
     from vsr.models.image import ImageModel as ImageModel
+    from vsr.models.noisy_video import NoisyVideoModel as NoisyVideoModel
     from vsr.models.prediction import PredictionModel as PredictionModel
     from vsr.models.restoration import RestorationModel as RestorationModel
     from vsr.models.stereo import StereoModel as StereoModel

@@ -32,6 +32,7 @@ from vsr.weights.trained_with import TrainedWith, stored_with
 
 log = logging.getLogger(__name__)
 
+_FOR_VIDEOS = ("VideoModel", "NoisyVideoModel")
 CARD = "README.md"
 EXAMPLE = "example.py"
 PRIVATE = ("path", "logger", "dist")  # sections about this machine, which may contain names of users and servers
@@ -168,7 +169,7 @@ def model_card(
 def _purpose(options: Mapping[str, Any]) -> str:
     if TrainedWith.of(options).prediction:
         return "predicts the frames that follow a clip"
-    material = "videos" if options["model_type"] == "VideoModel" else "pictures"
+    material = "videos" if options["model_type"] in _FOR_VIDEOS else "pictures"
     scale = options.get("scale", 1)
     if scale > 1:
         return f"restores {material} at {scale} times their size"
@@ -179,7 +180,7 @@ def _usage(options: Mapping[str, Any], folder: str, trained: TrainedWith) -> lis
     """Return two paragraphs: the command that uses the published folder, and what it needs."""
     if folder.startswith("-"):  # it would be read as a flag
         folder = f"./{folder}"
-    suffix = "mp4" if options["model_type"] == "VideoModel" or trained.prediction else "png"
+    suffix = "mp4" if options["model_type"] in _FOR_VIDEOS or trained.prediction else "png"
     if trained.arrays.bands or trained.arrays.input_rules.range:
         suffix = "npy"
     command = f"vsr restore in.{suffix} out.{suffix} --weights {shlex.quote(folder)}"

@@ -271,11 +271,13 @@ def _sections_of_own_class(test: Mapping[str, Any], run: Mapping[str, Any]) -> A
 
 
 def _needs_class_of_test(run: Options, of_test: str) -> bool:
-    """Return whether a network of single images was trained on another kind of data than the test has.
+    """Return whether a network was trained on another kind of data than the test has, and can take both.
 
-    Images, frames and the views of a pair are all the same to it, unless the run's class restores in a way of its own.
+    Images, frames and the views of a pair are the same to an image network, unless its class restores in its own way.
     """
     base = base_of_vsr(run.model_type)
+    if "NoisyVideoModel" in (base, of_test):  # it restores as VideoModel does, but takes longer windows
+        return not restores_in_own_way(run.model_type)
     if base == of_test or not {base, of_test} <= _FOR_ANY_IMAGE_NETWORK or restores_in_own_way(run.model_type):
         return False
     with logs.muted(logging.WARNING), on_meta():
