@@ -271,6 +271,18 @@ class RecurrentNetwork(Network):
         clips: Tensor = propagation.stacked(frames, on_cpu=propagation.offloads(self, x.shape[1]))
         return clips
 
+    def continue_clip(self, x: Tensor, state: Any, **extras: Any) -> tuple[Tensor, Any]:
+        """Restore the next piece (b, t, c, h, w) of clips; return its frames, and the state for the piece after it.
+
+        ``state`` is None for the first piece. Backward branches start anew at the end of each piece.
+        """
+        start, states = state or (0, {})
+        frames = range(x.shape[1])
+        chunk = Chunk(frames, frames, states=states, start=start, exact=True, extras=extras)
+        clips = propagation.stacked(self.propagate(x, chunk), on_cpu=False)
+        onward = {name: left for name, left in chunk.final_states.items() if not propagation.is_backward(name)}
+        return clips, (start + len(frames), onward)
+
     def propagate(self, x: Tensor, chunk: Chunk | None = None) -> Iterator[Tensor]:
         """Yield the restored frames (b, c, s*h, s*w) of clips x, or of a chunk of them, as soon as each exists."""
         if chunk is not None and chunk.extras:
@@ -426,18 +438,18 @@ class OwnMetric(Metric):
 
 
 class Loss(nn.Module):
-    """Maps (restored, target), of the same shape and in [0, 1], to a scalar."""
+    """Maps (restored, target), of the same shape and in [0, 1], to a scalar, or to a dict of scalar terms."""
 
     loss_weight: float  # The weight that the result includes. It is optional, and lets vsr log the value without it.
     reduction: str = "mean"  # The reduction over the values. With 'sum', the mean is logged, too.
     decibels: bool = False  # Whether the unweighted value is the negative PSNR.
     adversarial: bool = False  # Whether the loss is called with the outputs of a discriminator, like GANLoss.
     parts: Callable[[Tensor, Tensor], Mapping[str, Tensor]]  # Returns the terms by name, to log each of them; optional.
-    part_weights: Mapping[str, float | None]  # The weights of the terms of ``parts``.
+    part_weights: Mapping[str, float | None]  # The weights of the named terms, to log them without; optional.
 
     # Optional, for losses of more than two tensors: called instead of the loss itself, with all outputs of the model
     # class's ``forward`` ('restored' and others), the batch, and network_g.
-    of_step: Callable[[Mapping[str, Tensor], Mapping[str, Any], nn.Module], Tensor]
+    of_step: Callable[[Mapping[str, Tensor], Mapping[str, Any], nn.Module], Tensor | Mapping[str, Tensor]]
 
 
 class Model:

@@ -6,7 +6,7 @@ import torch
 import torch.nn.functional as F
 from torch import nn
 
-from vsr.interfaces import OwnMetric
+from vsr.interfaces import OwnMetric, RecurrentNetwork
 from vsr.models import ImageModel, VideoModel
 from vsr.registry import BATCH_AUGMENTS, LOSSES, MODELS, NETWORKS
 
@@ -88,3 +88,41 @@ class VariationLoss(nn.Module):
 class BareFlip:
     def apply(self, lq, gt, rng):
         return lq.flip(-1), gt.flip(-1)
+
+
+@NETWORKS.register
+class RunningSum(RecurrentNetwork):
+    """Returns the sum of the frames so far, in which each step multiplies the state by one weight."""
+
+    scale = 1
+
+    def __init__(self):
+        super().__init__()
+        self.keep = nn.Parameter(torch.tensor(0.5))
+
+    def update(self, branch, features, state, flow):
+        state = self.keep * (0 if state is None else state) + features["frame"]
+        return {"sum": state}, state
+
+    def decode(self, features):
+        return features["sum"]
+
+
+@MODELS.register
+class PiecesModel(VideoModel):
+    def piece_frames(self, step):
+        return 2
+
+
+@MODELS.register
+class ShowingModel(ImageModel):
+    def losses(self, outputs, batch, step):
+        self.log_picture("inputs", batch["lq"], step)
+        self.log_histogram("numbers", torch.tensor([1.0, 2.0, torch.nan, step]), step)
+        return {"smooth": outputs["restored"].diff().abs().mean()}
+
+
+@LOSSES.register
+class TwoTermsLoss(nn.Module):
+    def forward(self, restored, target):
+        return {"l1": F.l1_loss(restored, target), "l2": F.mse_loss(restored, target)}

@@ -275,8 +275,13 @@ def _validation(facts: Facts, checker: Checker) -> None:
     metrics = [*entries(facts.get("val", "metrics")), *own_metric_names(facts)]
     if facts.get("model_type") == "PredictionModel" or facts.get("prediction"):  # it measures this itself
         metrics.append("loss")
-    for key, known in (("set", sets), ("metric", metrics)):
-        name = facts.get("val", "best", key)
+    stated = facts.get("val", "best", "set")
+    selecting = stated if isinstance(stated, list) else [stated]
+    if not selecting or len(set(selecting)) < len(selecting):
+        text = f"expected one or more different keys of datasets, got {show(stated)}. Name each set once."
+        checker.add(facts.where("val", "best", "set"), text)
+    named = [*(("set", name, sets) for name in selecting), ("metric", facts.get("val", "best", "metric"), metrics)]
+    for key, name, known in named:
         if key == "set" and name in held_out:
             text = f"expected a validation set, got {show(name)}, which has test_only. Name another, or remove one key."
             checker.add(facts.where("val", "best", key), text)

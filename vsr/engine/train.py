@@ -29,6 +29,7 @@ from vsr.engine.validating.callback import Callback, CallbackFunction
 from vsr.engine.validating.from_weights import validate_from_weights
 from vsr.engine.validating.validation import Validation
 from vsr.models.support.algorithms import deterministic
+from vsr.models.support.showing import logging_to
 from vsr.processes import dist, hangs, logs
 from vsr.reports.ema_lag import warn_of_lagging_average
 from vsr.reports.tracking.log import TrainLog
@@ -113,6 +114,7 @@ def _train(run: StartedRun, folder: RunFolder, recorder: RunRecorder, launch: La
         StopRequest() as stop,
         closing(BadSamples(folder.root / BAD_SAMPLES, options.datasets["train"].max_bad_samples)) as bad_samples,
         closing(TrainLog(options.logger, folder.root, step, plan.last_step)) as progress,
+        logging_to(model, progress),
         breaking_silence(progress.signs_of_life.what_is_going_on),
         closing(data.steps(model, bad_samples, progress)) as steps,
         EmergencyCheckpoint(checkpoint.Saver(folder, model, plan.stated), step, data.draw_after) as checkpoints,

@@ -26,6 +26,7 @@ from vsr.models.support.gradients import check_gradients, check_learns
 from vsr.models.support.inference_parts import Batch as Batch
 from vsr.models.support.own_code import replaces, warn_of_own_step
 from vsr.models.support.parallel import averaging, averaging_afterwards, check_equal_weights, parallel
+from vsr.models.support.pieces import Carry, Piece
 from vsr.models.support.terms import Term, describe_terms
 from vsr.models.support.training_parts import TrainingParts
 from vsr.ops import accelerated, synchronized
@@ -59,6 +60,8 @@ class RestorationModel(TrainingParts):
         device: Device to use. With several processes the process group must exist already.
         train: Also build what training needs.
     """
+
+    _carry: Carry | None = None  # only while a micro-batch runs in pieces
 
     def forward(self, batch: Batch) -> dict[str, Tensor]:
         """Run the network on a prepared batch; return ``restored`` and further outputs that the losses need.
@@ -122,16 +125,23 @@ class RestorationModel(TrainingParts):
             self.adversary.start_step()
         count = self.batches_per_process or len(batches)  # with train.fit_batch, processes may have different numbers
         means: dict[str, Tensor] = {}
+        is_first = True
         for index, batch in enumerate(batches):
-            is_last = index == len(batches) - 1
-            prepared = self._augmented_batch(batch, step, index)
-            with self.benchmark.of(prepared), attention_kernels(self._train_options, self.device):
-                terms = self._backward(prepared, step, count, is_last=is_last)
-            if self._replays and index == 0 and not is_last:  # the next replay of the CUDA graph would overwrite them
-                own_gradients(self.network_g.parameters())
-            for name, term in terms.items():
-                means[name] = means.get(name, 0) + term.detach() / count
+            for piece in self._pieces(self._augmented_batch(batch, step, index), step):
+                is_last = piece.is_last and index == len(batches) - 1
+                divisor = count / piece.share
+                with self.benchmark.of(piece.batch), attention_kernels(self._train_options, self.device):
+                    terms = self._backward(piece.batch, step, divisor, is_last=is_last)
+                if self._replays and is_first and not is_last:  # the next replay of the CUDA graph would overwrite them
+                    own_gradients(self.network_g.parameters())
+                is_first = False
+                for name, term in terms.items():
+                    means[name] = means.get(name, 0) + term.detach() / divisor
         return means
+
+    def _pieces(self, batch: Batch, step: int) -> Iterator[Piece]:
+        """Yield the parts of a micro-batch that each get a pass. Only ``VideoModel`` may have more than one."""
+        yield Piece(batch)
 
     def _augmented_batch(self, batch: Batch, step: int, index: int) -> dict[str, Any]:
         """Prepare and augment micro-batch ``index`` of a step."""
@@ -148,8 +158,8 @@ class RestorationModel(TrainingParts):
             batch = self.frozen_teacher.add_teacher_targets(batch)
         trains_g = self.adversary is None or self.adversary.teaches(step)
         frozen_d = self.adversary.frozen() if self.adversary else contextlib.nullcontext()
-        # DDP sees only the calls of self.parallel, and a user's ``forward`` may call self.network_g.
-        average = averaging_afterwards if replaces(self, "forward") else averaging
+        # DDP sees only the calls of self.parallel. A user's ``forward`` may call self.network_g, as pieces do.
+        average = averaging_afterwards if replaces(self, "forward") or self._carry else averaging
         with average(self.parallel, now=is_last):  # the processes exchange gradients once in a step
             with torch.set_grad_enabled(trains_g), frozen_d, criteria.explaining_missing_gt(batch):
                 result = self._run_pass(self, batch, step)

@@ -15,6 +15,7 @@ from vsr.models.restoration import Batch, RestorationModel
 from vsr.models.support.extra_inputs import of_clip, per_frame
 from vsr.models.support.inference_parts import OnDemand
 from vsr.models.support.own_code import replaces
+from vsr.models.support.pieces import Carry, Piece, check_carries, split_clips
 from vsr.models.support.video_checks import check_fits_network, check_is_video
 from vsr.network_io import flow_there_and_back, is_clip_flow
 from vsr.network_spec import FLOW
@@ -35,6 +36,8 @@ class VideoModel(RestorationModel):
 
     def forward(self, batch: Batch) -> dict[str, Tensor]:
         spec = self.network_spec
+        if self._carry:  # a piece of clips, which continues from the state of the piece before
+            return outputs_of(self._carry.run(self.network_g, batch["lq"], self.extra_inputs_of(batch)))
         if spec.temporal == "clip":  # as BasicVSR: a clip in, all its frames out
             return super().forward(batch)
         if spec.temporal == "window" and _is_one_window(
@@ -89,6 +92,36 @@ class VideoModel(RestorationModel):
             mirrored[FLOW] = flow_there_and_back(extras[FLOW])
         there, back = stacked(self.runner, _there_and_back(frames), mirrored, name=name).chunk(2)
         return (there + back.flip(0)) / 2
+
+    # ---------------------------------------------------------------- training on long clips, piece by piece
+
+    def piece_frames(self, step: int) -> int:
+        """Return the number of frames through which gradients flow in ``step``; 0: all frames of a clip.
+
+        Each piece of that length gets its own forward and backward pass. The network carries its state from one piece
+        to the next, and the step updates the weights once, after the last piece.
+        """
+        return 0
+
+    def _pieces(self, batch: Batch, step: int) -> Iterator[Piece]:
+        frames = self.piece_frames(step)
+        name = type(self).__name__
+        if not isinstance(frames, int) or frames < 0:
+            raise ValueError(f"model_type {name}: expected 0 or more frames from piece_frames, got {frames!r}.")
+        if not frames:
+            self._carry = None  # a step that has failed may have left one
+            yield Piece(batch)
+            return
+        check_carries(self.network_g, self.options.network_g.type)
+        self._carry = carry = Carry()
+        for number, piece in enumerate(split_clips(batch, frames), start=1):
+            yield piece
+            if carry.calls != number:
+                raise ValueError(
+                    f"model_type {name}: expected one call of super().forward(batch) for each piece, which carries "
+                    f"the state, got {carry.calls - number + 1}. Call it once in forward."
+                )
+        self._carry = None
 
     # ---------------------------------------------------------------- long clips, frame by frame
 

@@ -23,13 +23,19 @@ class MetricOptions:
 class BestOptions:
     """How the best weights, net_g_best.pth, are chosen."""
 
-    # Key in datasets of the validation set that selects the best weights. null: the first validation set.
-    set: str | None = option(None, "measurement")
+    # Key in datasets of the validation set that selects the best weights. With a list of keys, the mean of the
+    # results of these sets selects them; each set counts equally. null: the first validation set.
+    set: str | list[str] | None = option(None, "measurement")
     # Name of the metric that selects the best weights: one of val.metrics, or one that the model class computes itself.
     # null: the first metric, in this order. With null, other commands use the last weights of a run that has a GAN, a
     # perceptual loss or SharpenGT, unless the first metric is perceptual.
     # A prediction that trains with L1Loss alone selects by its own metric, loss.
     metric: str | None = option(None, "measurement")
+
+    @property
+    def sets(self) -> list[str]:
+        """The keys of ``set``; empty if it names none."""
+        return [self.set] if isinstance(self.set, str) else list(self.set or ())
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -4,10 +4,12 @@ from collections.abc import Mapping
 from typing import Annotated, Any
 
 import numpy as np
+import torch
 from torch import Tensor
 from torch.utils.data import Dataset
 
 from vsr.config.schema import DatasetPart
+from vsr.data.checks import RESERVED
 from vsr.data.files.clips import check_seed
 from vsr.data.loading.sampler import TrainSampler
 from vsr.data.sample import Item, Sample, index_and_draw, prefixed
@@ -31,6 +33,8 @@ class MixedDataset(Dataset[Sample]):
     Args:
         datasets: The data sets to mix. Each entry has a ``type`` and the arguments of that type, and may have
             ``weight``, ``name`` and ``degradations``.
+        label: Name of an entry of each sample that says from which data set it is, such as task. The entry is the
+            number of that set in datasets, counted from 0. null: samples have no such entry.
         scale: Upscaling factor of all the data sets: GT size / LQ size.
         seed: Random seed of the run.
 
@@ -40,10 +44,18 @@ class MixedDataset(Dataset[Sample]):
 
     is_train = True
 
-    def __init__(self, *, datasets: Annotated[list[Mapping[str, Any]], DatasetPart], scale: int, seed: int = 0) -> None:
+    def __init__(
+        self,
+        *,
+        datasets: Annotated[list[Mapping[str, Any]], DatasetPart],
+        label: str | None = None,
+        scale: int,
+        seed: int = 0,
+    ) -> None:
         if not datasets:
             raise ValueError("datasets: expected at least one data set to mix, got none.")
         self.scale, self.seed = scale, check_seed(seed)
+        self.label = label
         weights = [part.get("weight") for part in datasets]
         names = [str(part.get("name") or number) for number, part in enumerate(datasets)]
         if twice := next((name for name in names if names.count(name) > 1), None):
@@ -95,6 +107,8 @@ class MixedDataset(Dataset[Sample]):
         with prefixed(f"datasets[{number}]"):
             sample: Sample = self._sets[number][inner, draw]
         sample["key"] = f"{self._names[number]}/{sample['key']}"
+        if self.label is not None:
+            sample[self.label] = torch.tensor(number)  # type: ignore[literal-required]
         return sample
 
     def _check_shapes(self) -> None:
@@ -103,6 +117,8 @@ class MixedDataset(Dataset[Sample]):
         for number, part in enumerate(self._sets):
             with prefixed(f"datasets[{number}]"):
                 sample = part[0, 0]
+            if self.label in (*RESERVED, *sample):
+                raise ValueError(f"label: expected a name that no other entry has, got '{self.label}'. Rename it.")
             shape = ", ".join(
                 f"{key} {tuple(value.shape)}" if isinstance(value, Tensor) else key
                 for key, value in sorted(sample.items())

@@ -16,7 +16,7 @@ from vsr.engine.guards.memory import memory_advice, trial_step
 from vsr.engine.planning.size_schedule import Phase
 from vsr.engine.steps import StepBatches
 from vsr.models.restoration import Batch, RestorationModel
-from vsr.models.support.terms import term_name
+from vsr.models.support.criteria import terms_of_pair
 from vsr.processes import dist, logs
 from vsr.reports.tracking.log import memory as peak_megabytes
 from vsr.utils.devices import device_name
@@ -254,9 +254,7 @@ def _probe_losses(model: RestorationModel, sample: Batch) -> tuple[list[str], li
 
 @torch.no_grad()
 def _terms_of(name: str, criterion: Any, restored: Tensor, target: Tensor) -> dict[str, float]:
-    if getattr(criterion, "parts", None) is None:
-        return {name: float(criterion(restored, target))}
-    return {term_name(name, part): float(value) for part, value in criterion.parts(restored, target).items()}
+    return {term: float(value) for term, value in terms_of_pair(name, criterion, restored, target).items()}
 
 
 def _parts_that_see_the_batch(model: RestorationModel) -> list[str]:

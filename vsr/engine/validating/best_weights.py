@@ -18,6 +18,7 @@ from vsr.engine.evaluation.sets import LoadedSet
 from vsr.engine.machines.run_files import weights_of_rank_0
 from vsr.engine.run_folder import RunFolder
 from vsr.engine.states import abandoned
+from vsr.engine.validating.mean_of_sets import mean_of_sets, name_of_mean
 from vsr.models.restoration import RestorationModel
 from vsr.processes import dist
 from vsr.reports.results import Best, format_bests
@@ -33,7 +34,7 @@ log = logging.getLogger(__name__)
 
 
 class Selection(NamedTuple):
-    """The names of the set and the metric that select the best weights."""
+    """The names of the set, or of the mean of several sets, and of the metric that select the best weights."""
 
     set: str
     metric: str | None  # None: the run has no metrics
@@ -41,9 +42,9 @@ class Selection(NamedTuple):
 
 @dataclass(frozen=True)
 class Remeasured:
-    """New results of the best weights, which are those of ``step``."""
+    """New results of the best weights, which are those of ``step``, by the names of the sets."""
 
-    results: Results
+    results: Mapping[str, Results]
     step: int
 
 
@@ -63,9 +64,14 @@ class BestWeights:
         self._default_metric = self.first_metric
 
     @property
+    def selecting_sets(self) -> Sequence[LoadedSet]:
+        keys = self.model.options.val.best.sets
+        return [val_set for val_set in self.sets if val_set.key in keys] if keys else self.sets[:1]
+
+    @property
     def selecting_set(self) -> LoadedSet:
-        key = self.model.options.val.best.set
-        return next(val_set for val_set in self.sets if key in (None, val_set.key))
+        """The first of ``selecting_sets``, for whatever needs the samples of one set."""
+        return self.selecting_sets[0]
 
     @property
     def first_metric(self) -> str | None:
@@ -73,7 +79,15 @@ class BestWeights:
 
     @property
     def selection(self) -> Selection:
-        return Selection(self.selecting_set.name, self.model.options.val.best.metric or self._default_metric)
+        name = name_of_mean([val_set.name for val_set in self.selecting_sets])
+        return Selection(name, self.model.options.val.best.metric or self._default_metric)
+
+    def with_mean(self, found: Sequence[Results]) -> list[Results]:
+        """Return the results of some sets, followed by the mean of the selecting sets if there are several."""
+        selecting = [val_set.name for val_set in self.selecting_sets]
+        if len(selecting) == 1:
+            return list(found)
+        return [*found, mean_of_sets([results for results in found if results.name in selecting])]
 
     def follow(self, state: ValidationState) -> None:
         """Choose the metric for a run whose val.best names none."""
@@ -128,15 +142,18 @@ class BestWeights:
             for val_set in self.sets
         )
 
-    def evaluate_weights(self, state: ValidationState, weights: Mapping[str, Tensor]) -> Results | None:
-        """Measure other weights on the selecting set; None if they do not fit the network. Every process calls it."""
+    def evaluate_weights(self, state: ValidationState, weights: Mapping[str, Tensor]) -> dict[str, Results]:
+        """Measure other weights on the selecting sets, by name; {} if they do not fit. Every process calls it."""
         network = self.model.inference_network
         if dist.any_process(_shapes(weights) != _shapes(network.state_dict())):
-            return None
+            return {}
+        found = []
         with _swapped(network, weights):
-            results = evaluate(network_of(self.model), self.selecting_set, with_alone=False)
-            assert results is not None, "nothing stops it"
-            return self.comparable(state, self.selecting_set, results)
+            for val_set in self.selecting_sets:
+                results = evaluate(network_of(self.model), val_set, with_alone=False)
+                assert results is not None, "nothing stops it"
+                found.append(self.comparable(state, val_set, results))
+        return {results.name: results for results in self.with_mean(found)}
 
     # ---------------------------------------------------------------- before new results compete
 
@@ -185,7 +202,8 @@ class BestWeights:
         if self.model.inference_network is self.model.network_ema:
             weights = entries.get("params_ema") or weights
         step = dist.broadcast_json(step_of(self.file, state) if dist.is_main() and entries else None)
-        results = None if step is None else self.evaluate_weights(state, weights)
+        found = {} if step is None else self.evaluate_weights(state, weights)
+        results = found.get(set_name)
 
         bests = state.bests.setdefault(set_name, {})
         bests.pop(metric, None)
@@ -197,7 +215,7 @@ class BestWeights:
         bests[metric] = BestValue(step, value)
         state.best = BestCheckpoint(step, set_name, metric, value)
         state.weights = results.origin.weights if results.origin else None
-        return Remeasured(results, step)
+        return Remeasured(found, step)
 
     def drop(self, state: ValidationState) -> None:
         """Forget the best weights, and move their file aside."""

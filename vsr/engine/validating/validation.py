@@ -120,13 +120,16 @@ class Validation:
 
     def _record(self, state: ValidationState, set_results: Sequence[Results], step: int) -> None:
         """Write the results of a complete validation, keep the best weights, and decide whether to stop early."""
-        remeasured = self._best.refresh(state, set_results)
+        with_mean = self._best.with_mean(set_results)
+        remeasured = self._best.refresh(state, with_mean)
         for results in set_results:
             self._log_totals(results, step, remeasured)
+        for mean in with_mean[len(set_results) :]:  # not in log.jsonl, where tables would take it for a set
+            self.progress.scalars({f"val/{mean.name}/{name}": value for name, value in mean.totals.items()}, step)
         if dist.is_main():
             self.progress.guarded("the values of each frame", self._write_frame_values, set_results, step, again=True)
-            self._best.update(state, set_results, step)
-            self._extend_history(state, set_results, step)
+            self._best.update(state, with_mean, step)
+            self._extend_history(state, with_mean, step)
             state.step = step
             self._decide_stop(state, step)
             self._store_state(state)
@@ -258,8 +261,8 @@ class Validation:
         values |= {f"{name}_alone": value for name, value in results.totals_alone.items()}
         self.progress.scalars({f"val/{results.name}/{name}": value for name, value in values.items()}, step)
         entry = {**_log_entry(results, step), **values}
-        if remeasured and remeasured.results.name == results.name:
-            entry["best_again"] = _log_entry(remeasured.results, remeasured.step)
+        if remeasured and results.name in remeasured.results:
+            entry["best_again"] = _log_entry(remeasured.results[results.name], remeasured.step)
         self.progress.write(entry)
 
     def _write_frame_values(self, set_results: Sequence[Results], step: int) -> None:
@@ -323,7 +326,7 @@ class Validation:
 
     def _best_of_first_metric(self) -> BestValue | None:
         """Return the best value of the first metric, on the set that selects the best weights."""
-        bests = self._state.bests.get(self._best.selecting_set.name, {})
+        bests = self._state.bests.get(self._best.selection.set, {})
         return bests.get(str(self._best.first_metric))
 
     # ---------------------------------------------------------------- the stored state

@@ -53,7 +53,7 @@ def measure_start(best: BestWeights, state: ValidationState) -> bool:
     if state.start is not None and state.start.definition == definition:
         return True
     log.info("measuring the weights that the run started from, on %s", set_name)
-    results = best.evaluate_weights(state, _starting_weights(best.model, best.folder.root))
+    results = best.evaluate_weights(state, _starting_weights(best.model, best.folder.root)).get(set_name)
     if results is None:
         log.info("no verdict: the run has no %s, and path.pretrain_network_g cannot replace it", STARTING_WEIGHTS)
         return False

@@ -46,25 +46,30 @@ def compute_terms(
             fitting = dict(batch)
             if "gt" in batch and not is_main_pair:
                 fitting["gt"] = reduce_target(batch["gt"], output)
-            values = {name: of_step({**outputs, "restored": output}, fitting, network)}
+            values = _named(name, of_step({**outputs, "restored": output}, fitting, network))
         elif is_main_pair:
             check_output(output, batch["gt"], type(network).__name__)
-            values = _terms_of_pair(name, criterion, output, batch["gt"])
+            values = terms_of_pair(name, criterion, output, batch["gt"])
         else:
             target = _fitting_target(output, batch["gt"], option, output_name, route.target)
-            values = _terms_of_pair(name, criterion, output, target)
+            values = terms_of_pair(name, criterion, output, target)
 
         for term, value in values.items():
             terms[term] = terms[term] + value if term in terms else value
     return terms
 
 
-def _terms_of_pair(name: str, criterion: nn.Module, output: Tensor, target: Tensor) -> dict[str, Tensor]:
-    """Return the one term of a loss that compares two tensors; or several, if it has the method ``parts``."""
-    parts = getattr(criterion, "parts", None)
-    if parts is None:
-        return {name: criterion(output, target)}
-    return {term_name(name, part): value for part, value in parts(output, target).items()}
+def terms_of_pair(name: str, criterion: nn.Module, output: Tensor, target: Tensor) -> dict[str, Tensor]:
+    """Return the terms of a loss that compares two tensors; by its method ``parts``, if it has one."""
+    compare = getattr(criterion, "parts", None) or criterion
+    return _named(name, compare(output, target))
+
+
+def _named(name: str, result: Tensor | Mapping[str, Tensor]) -> dict[str, Tensor]:
+    """Return what the loss ``name`` has returned, one term or a dict of them, by the names in the log."""
+    if isinstance(result, Mapping):
+        return {term_name(name, part): value for part, value in result.items()}
+    return {name: result}
 
 
 def _fitting_target(output: Any, target: Any, option: str, output_name: str, target_name: str) -> Tensor:

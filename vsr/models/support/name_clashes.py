@@ -14,6 +14,7 @@ OVERRIDABLE = frozenset({
     "forward", "losses", "restore", "train_step", "accumulate", "prepare", "arranged", "extra_inputs_of",
     "check_options", "check_sample", "load_pretrained", "state_dict", "load_state_dict", "loss_terms",
     "restored", "validate", "validate_set", "measured", "own_values", "baselines", "compare", "write_results",
+    "piece_frames",
 })  # fmt: skip
 SETTABLE = frozenset({
     "option_sections", "of_pairs", "outputs_images", "takes_teacher", "compares_input", "validates_itself",

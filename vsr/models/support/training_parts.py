@@ -30,6 +30,7 @@ from vsr.models.support.offset_watch import OffsetWatch
 from vsr.models.support.own_code import replaces, warn_of_unused_forward
 from vsr.models.support.parallel import share_buffers
 from vsr.models.support.samples import check_sizes
+from vsr.models.support.showing import Showing
 from vsr.models.support.teacher import Teacher
 from vsr.network_spec import extra_inputs_of
 from vsr.optim import build_optimizer, build_schedule, load_by_name, state_by_name
@@ -44,7 +45,7 @@ from vsr.weights.trained_with import trained_with, warn_of_other_settings
 log = logging.getLogger(__name__)
 
 
-class TrainingParts(Restorer):
+class TrainingParts(Restorer, Showing):
     """The network with its metrics; for training also its losses, optimiser, schedule and moving average."""
 
     of_pairs = False  # whether it restores stereo pairs, which some metrics measure jointly

@@ -19,6 +19,7 @@ from vsr.config import LoggerOptions
 from vsr.models.support.offset_watch import PREFIX as OFFSET
 from vsr.models.support.terms import Term, readings
 from vsr.processes import dist
+from vsr.reports.tracking.histograms import histogram_picture
 from vsr.reports.tracking.signs_of_life import SignsOfLife
 from vsr.reports.tracking.trackers import Tracker, start_trackers
 from vsr.runs.names import LOG, TENSORBOARD
@@ -60,6 +61,7 @@ class TrainLog:
         self._step_end = self._since
         self.data_advice = ""  # for a loop that waits; it depends on the loader
         self._warned_of_data = False
+        self._warned_of_pictures = False
         self._writer: Any = None
         self._failed: set[str] = set()
         self._trackers: list[Tracker] = []
@@ -230,6 +232,21 @@ class TrainLog:
         self._tensorboard("add_image", tag, image, step, dataformats="HWC")
         for tracker in self._trackers:
             tracker.image(tag, image, step)
+
+    def histogram(self, tag: str, values: np.ndarray, step: int) -> None:
+        """Show the distribution of finite numbers. The trackers get a picture of it: not all have histograms."""
+        self._tensorboard("add_histogram", tag, values, step)
+        if self._trackers:
+            picture = histogram_picture(values)
+            for tracker in self._trackers:
+                tracker.image(tag, picture, step)
+
+    def accepts_pictures(self, tag: str) -> bool:
+        """Return ``shows_pictures``, for a picture or a histogram of the model class; warn once if it is lost."""
+        if dist.is_main() and not self.shows_pictures and not self._warned_of_pictures:
+            self._warned_of_pictures = True
+            log.warning("%s: is not logged, as the run has no writer for it. Set logger.use_tb_logger: true", tag)
+        return self.shows_pictures
 
     def _tensorboard(self, method: str, *arguments: Any, **keywords: Any) -> None:
         if self.options.use_tb_logger and dist.is_main():

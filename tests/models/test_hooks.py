@@ -1,4 +1,6 @@
-"""Training and validation without GT, gradients in ``restore``, and networks that cache tensors."""
+"""The hooks for a user's method: no GT, gradients in ``restore``, pieces of clips, pictures, terms, means of sets."""
+
+from unittest import mock
 
 import objective_lab
 import pytest
@@ -6,8 +8,10 @@ import torch
 from kit import history, validations, write_frames
 
 from vsr.config import OptionError, load_options
+from vsr.data.sets.mixed import MixedDataset
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
+from vsr.models import build_model
 from vsr.runs.validations import read_state
 
 OPTIONS = """
@@ -110,3 +114,72 @@ def test_wrong_values_stop_the_run_before_its_first_step(trained, monkeypatch, t
     with pytest.raises(ValueError, match=message):
         trained()
     assert not history(tmp_path / "experiments" / "run")
+
+
+def test_pieces_carry_the_state_and_cut_its_gradient(trained) -> None:
+    overrides = ["model_type=PiecesModel", "network_g={type: RunningSum}", *WITH_GT]
+    model = build_model(load_options("run.yml", overrides), "cpu")
+    batch = {"lq": torch.ones(1, 3, 3, 2, 2), "gt": torch.zeros(1, 3, 3, 2, 2)}
+    for step in (1, 2):  # each clip starts without a state
+        terms = model.accumulate([batch], step)
+        # By hand: the frames are 1, 1.5 and 1.75. Their gradients are 0, 1 and 1.5; uncut, the last would be 2.
+        assert terms["pixel"].item() == pytest.approx(4.25 / 3)
+        assert model.network_g.keep.grad.item() == pytest.approx(2.5 / 3)
+
+
+def test_pieces_refuse_a_network_without_a_state(trained) -> None:
+    with pytest.raises(ValueError, match="expected a network that carries a state, for piece_frames"):
+        trained(
+            "model_type=PiecesModel",
+            *VIDEO,
+            clips("VideoRecurrentTrainDataset", 4),
+            *WITH_GT[1:],
+            "train.losses.pixel.target=lq",
+        )
+
+
+def test_a_class_logs_pictures_and_histograms_to_tensorboard_and_trackers(trained, monkeypatch) -> None:
+    board, tracker = mock.Mock(), mock.Mock()
+    monkeypatch.setattr("vsr.reports.tracking.log.summary_writer_class", lambda: lambda *_, **__: board)
+    monkeypatch.setattr("vsr.reports.tracking.log.start_trackers", lambda *_, **__: [tracker])
+    trained("model_type=ShowingModel", "logger.use_tb_logger=true", "datasets.val=null")
+    histograms = [(tag, values.tolist(), step) for (tag, values, step), _ in board.add_histogram.call_args_list]
+    assert histograms == [("numbers", [1, 2, 1], 1), ("numbers", [1, 2, 2], 2)]
+    assert [call.args[1].shape for call in board.add_image.call_args_list] == [(16, 32, 3)] * 2
+    assert [call.args[0] for call in tracker.image.call_args_list] == ["inputs", "numbers"] * 2
+
+
+def test_a_run_without_writers_warns_once_of_a_lost_picture(trained, caplog) -> None:
+    trained("model_type=ShowingModel")
+    assert caplog.text.count("is not logged, as the run has no writer") == 1
+
+
+def test_a_loss_returns_several_terms(trained) -> None:
+    logged = history(trained("model_type=ImageModel", "train.losses.both={type: TwoTermsLoss, target: lq}"))[1]
+    assert logged["total"] == pytest.approx(logged["both_l1"] + logged["both_l2"])
+
+
+def test_the_label_of_a_mix_is_the_number_of_the_set(trained) -> None:
+    parts = [{"type": "PairedImageDataset", "dataroot_lq": root, "gt_size": 8} for root in ("train/a", "val/b")]
+    mix = MixedDataset(datasets=parts, label="task", scale=1)
+    assert [mix[index]["task"].item() for index in range(len(mix))] == [0] * 6 + [1] * 4
+    with pytest.raises(ValueError, match="label: expected a name that no other entry has, got 'gt'"):
+        MixedDataset(datasets=parts, label="gt", scale=1)
+
+
+def test_the_mean_of_sets_selects_the_best_weights_also_of_a_finished_run(trained, tmp_path) -> None:
+    write_frames(tmp_path / "other", 1, (16, 16), seed=2)
+    second_set = "datasets.val_2={type: PairedImageDataset, dataroot_lq: other, num_worker_per_gpu: 0}"
+    assert best_of(trained(second_set))["set"] == "val"
+    for name in ("run", "new"):
+        root = trained(second_set, "val.best.set=[val, val_2]", f"name={name}").with_name(name)
+        logged = validations(root)
+        means = [(logged[step, "val"]["change"] + logged[step, "val_2"]["change"]) / 2 for step in (1, 2)]
+        assert best_of(root)["set"] == "mean(val, val_2)"
+        assert best_of(root)["value"] == pytest.approx(min(means))
+
+
+@pytest.mark.parametrize(("sets", "message"), [("[val, val]", "Name each set once"), ("[val, vol]", "got 'vol'")])
+def test_a_wrong_list_of_sets_is_refused(trained, sets, message) -> None:
+    with pytest.raises(OptionError, match=message):
+        trained(f"val.best.set={sets}")
