@@ -274,14 +274,13 @@ class RecurrentNetwork(Network):
     def continue_clip(self, x: Tensor, state: Any, **extras: Any) -> tuple[Tensor, Any]:
         """Restore the next piece (b, t, c, h, w) of clips; return its frames, and the state for the piece after it.
 
-        ``state`` is None for the first piece. Backward branches start anew at the end of each piece.
+        ``state`` is None for the first piece. Backward branches and ``encode_clip`` take each piece for a whole clip.
         """
-        start, states = state or (0, {})
         frames = range(x.shape[1])
-        chunk = Chunk(frames, frames, states=states, start=start, exact=True, extras=extras)
+        chunk = Chunk(frames, frames, states=state or {}, exact=True, extras=extras)
         clips = propagation.stacked(self.propagate(x, chunk), on_cpu=False)
         onward = {name: left for name, left in chunk.final_states.items() if not propagation.is_backward(name)}
-        return clips, (start + len(frames), onward)
+        return clips, onward
 
     def propagate(self, x: Tensor, chunk: Chunk | None = None) -> Iterator[Tensor]:
         """Yield the restored frames (b, c, s*h, s*w) of clips x, or of a chunk of them, as soon as each exists."""
