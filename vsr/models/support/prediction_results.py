@@ -164,7 +164,7 @@ def _samples(model: Predictor, dataset: Any) -> Iterator[tuple[Pictures, Picture
     model.inference_network.eval()
     for index in drawn_indices(len(dataset), model.prediction.pictures):
         sample = dataset[index]
-        with torch.inference_mode(), model.uncompiled():
+        with torch.no_grad(), model.uncompiled():
             batch = model.prepare(torch.utils.data.default_collate([sample]))
             forecast = model.forecast(model.inference_network, batch, with_weights=True)
             images = _pictures(model, forecast, batch)
