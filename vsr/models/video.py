@@ -40,10 +40,8 @@ class VideoModel(RestorationModel):
             return outputs_of(self._carry.run(self.network_g, batch["lq"], self.extra_inputs_of(batch)))
         if spec.temporal == "clip":  # as BasicVSR: a clip in, all its frames out
             return super().forward(batch)
-        if spec.temporal == "window" and _is_one_window(
-            batch, spec.num_frame
-        ):  # as EDVR: a window in, its centre frame out
-            return super().forward(batch)
+        if spec.temporal == "window" and _is_one_window(batch, spec.num_frame):
+            return super().forward(batch)  # as EDVR: a window in, its centre frame out
 
         # An image network or a window network trains on clips.
         # Their frames become one batch, each alone or with the window around it.
