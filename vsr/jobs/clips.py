@@ -4,8 +4,8 @@ A clip is restored in segments, so that an interrupted job continues and several
 """
 
 import logging
-from collections.abc import Iterator, Sequence
-from contextlib import AbstractContextManager
+from collections.abc import Generator, Iterator, Sequence
+from contextlib import AbstractContextManager, ExitStack
 from functools import partial
 from pathlib import Path
 from typing import Protocol
@@ -65,7 +65,7 @@ def restore_segments(chain: Chain, clip: Frames, sink: Sink, size: tuple[int, in
         quicker: See ``Forecast``.
     """
     source: Frames | PipeBuffer = clip
-    with sink.running():
+    with sink.running(), ExitStack() as claims:
         if isinstance(clip, PipeSource):
             source = PipeBuffer(clip, chain.context)
             total = None
@@ -75,6 +75,8 @@ def restore_segments(chain: Chain, clip: Frames, sink: Sink, size: tuple[int, in
             total = clip.frames
             done = list(filter(sink.has, segments_of(total)))
             todo = sink.free(segments_of(total))
+        if isinstance(todo, Generator):  # an error's traceback would keep it alive, with the lock of its segment
+            claims.callback(todo.close)
         frames_done = sum(map(len, done))
         progress = Progress(sink.name, total, unit="frame" if total == 1 else "frames", done=frames_done)
         forecast = Forecast(sink.name, chain, total, frames_done, sink.space, quicker)
