@@ -43,6 +43,7 @@ class ArrayClip(FrameFolder):
         self.height, self.width = self.array.size
         self.names = numbered(Path(f"frame_%06d{path.suffix}"), self.frames)
         self.bits = 8 if self.array.dtype == np.uint8 else 16
+        self.grey = self.array.bands == 1
         self.icc_profile = None
 
     def marks(self, number: int) -> TiffMarks:
@@ -68,18 +69,27 @@ class ArraySegments:
     Args:
         results: The target's folder, in which the joined file is recorded.
         wait: See ``claim_segments``: several processes may share the clip.
+        grey: Store one channel of the frames, whose channels are equal.
     """
 
     bits = FLOAT_BITS
 
     def __init__(
-        self, clip: FrameFolder | VideoSource, target: Path, files: PictureFiles, results: ResultFolder, *, wait: bool
+        self,
+        clip: FrameFolder | VideoSource,
+        target: Path,
+        files: PictureFiles,
+        results: ResultFolder,
+        *,
+        wait: bool,
+        grey: bool = False,
     ) -> None:
         self.name = str(target)
         self._clip = clip
         self._target = target
         self._results = results
         self._wait = wait
+        self._bands = slice(1 if grey else None)
         like = clip.array if isinstance(clip, FrameFolder) else None
         self._files = files if like else PictureFiles()  # no range was applied to ordinary frames
         levels = np.dtype(np.uint16 if clip.bits > 8 else np.uint8)
@@ -115,12 +125,12 @@ class ArraySegments:
         self.work.path.mkdir(parents=True, exist_ok=True)
         for leftover in self.work.path.glob(f".{self._path(segment).name}.*.tmp"):  # of a killed process
             remove(leftover)
-        values = (self._files.file_values(frame, self._like) for frame in frames)
+        values = (self._files.file_values(frame[..., self._bands], self._like) for frame in frames)
         as_segment = dataclasses.replace(self._like, layout="thwc")
         write_stored(self._path(segment), values, len(segment), as_segment)
 
     def space(self, sample: Sequence[Array], left: int) -> Space:
-        frame_bytes = self._files.file_values(sample[0], self._like).nbytes
+        frame_bytes = self._files.file_values(sample[0][..., self._bands], self._like).nbytes
         size = frame_bytes * self._clip.frames
         return Space(self._target.parent, size, size + frame_bytes * left)
 

@@ -20,6 +20,7 @@ from vsr.inference import AnyNetwork, FrameSource, NetworkDescriptor, Runner, Se
 from vsr.inference.inputs import upload
 from vsr.interfaces import Array, spec_of
 from vsr.jobs.feed import Extra, Feed, Trial
+from vsr.jobs.grey_clips import CHANNELS, GreyRunner
 from vsr.jobs.mixing import mix_with_bicubic
 from vsr.media.colour import is_grey
 from vsr.media.pictures import Picture
@@ -52,6 +53,7 @@ class Chain:
         networks: The networks, at least one.
         bicubic_share: The share of bicubic enlargement in the first network's result; see ``vsr.jobs.mixing``.
         feed: The feed of the source; None: RGB without extra inputs.
+        is_stored_grey: The source is stored in grey, so nothing has to search its frames for colours.
     """
 
     def __init__(
@@ -61,12 +63,16 @@ class Chain:
         *,
         bicubic_share: float = 0,
         feed: Feed | None = None,
+        is_stored_grey: bool = False,
     ) -> None:
         self.feed = feed or Feed()
         self.networks = list(networks)
         self.settings = settings
         self._bicubic_share = bicubic_share
+        self._is_stored_grey = is_stored_grey
         self._has_logged_grey = False
+        self._has_colour: dict[range, bool] = {}  # by the frames that were searched
+        self._channel_runners: dict[Runner, GreyRunner] = {}  # of the grey networks, once they have met colours
         self.runners: list[Runner] = []
         self._meters: list[_Meter] = []
         tiling = settings.tiling or Tiling(shrink=True)
@@ -83,6 +89,11 @@ class Chain:
         if not is_stated and (self.feed.bands or self.feed.extras):
             return Trial.of(self.networks, self.feed).scale
         return math.prod(network.spec.scale or _measured_scale(network) for network in self.networks)
+
+    @property
+    def takes_grey(self) -> bool:
+        """Whether all networks take one channel."""
+        return all(network.spec.input_channels == 1 for network in self.networks)
 
     @property
     def context(self) -> int:
@@ -123,7 +134,8 @@ class Chain:
         extremes: list[Tensor] = []  # of each result of any network, until they are checked
         for number, (runner, meter) in enumerate(zip(self.runners, self._meters, strict=True), 1):
             extras = self.feed.extras_of(runner.descriptor)
-            clip = _Restored(runner, clip, extras, meter, extremes, features and features / f"network{number}")
+            fitting = self._fitting_runner(runner, source, segment)
+            clip = _Restored(fitting, clip, extras, meter, extremes, features and features / f"network{number}")
             stages.append(clip)
         stages[0].bicubic_share = self._bicubic_share
         last = stages[-1]
@@ -147,8 +159,34 @@ class Chain:
 
         return last.meter.timed(rounded())
 
+    def _fitting_runner(self, runner: Runner, source: Frames | SomeFrames, segment: range) -> Runner | GreyRunner:
+        """Return a runner that takes the frames of a segment, even if they are RGB and its network is grey."""
+        if self.feed.bands or runner.spec.input_channels != 1:
+            return runner
+        if not self._depends_on_colours(source, segment):
+            return GreyRunner([runner])
+        if not self._channel_runners:
+            log.info("the network takes one channel, so it restores each channel of a colour clip separately")
+        if runner not in self._channel_runners:
+            further = [Runner(runner.descriptor, runner.settings) for _ in CHANNELS[1:]]
+            self._channel_runners[runner] = GreyRunner([runner, *further])
+        return self._channel_runners[runner]
+
+    def _depends_on_colours(self, source: Frames | SomeFrames, segment: range) -> bool:
+        """Return whether any frame has colours that the result of a segment depends on.
+
+        Most grey videos are stored as YUV, and a colour video may begin with grey frames, so only the pixels show it.
+        """
+        if self._is_stored_grey:
+            return False
+        context = source.frames if self.settings.exact else self.context
+        seen = range(max(0, segment.start - context), min(source.frames, segment.stop + context))
+        if seen not in self._has_colour:
+            self._has_colour[seen] = not all(map(_has_no_colour, source.read(seen.start, seen.stop)))
+        return self._has_colour[seen]
+
     def _log_grey(self, number: int) -> None:
-        if not self._has_logged_grey:
+        if not self._has_logged_grey and not self.takes_grey:
             self._has_logged_grey = True
             log.info("frame %d has no colour: the results of all such frames are made grey, too", number + 1)
 
@@ -199,7 +237,7 @@ class _Meter:
 class _Restored:
     """The frames of a clip after a network, restored whenever they are read."""
 
-    runner: Runner
+    runner: Runner | GreyRunner
     clip: FrameSource
     extras: Mapping[str, Extra]
     meter: _Meter

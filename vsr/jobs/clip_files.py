@@ -81,18 +81,20 @@ def restore_source(
             if job.predictor:
                 clip, chain = _prediction(job, clip, feed, as_video=has_rate)
             else:
-                chain = chain_for(job, source, feed)
+                chain = chain_for(job, source, feed, is_stored_grey=clip.grey)
             size = result_size(clip, chain, options, step=2 if has_rate else 1)
             _check_memory(clip, options.size, *size)
+            # Arrays keep all bands that the networks return.
+            stays_grey = chain.takes_grey and clip.grey and not feed.bands
             sink: Sink
             if to_array:
-                sink = ArraySegments(clip, target, job.files, results, wait=wait)
+                sink = ArraySegments(clip, target, job.files, results, wait=wait, grey=stays_grey)
             elif not has_rate:
-                sink = _picture_sink(job, clip, target, _picture_hash(job, whole), size, wait)
+                sink = _picture_sink(job, clip, target, _picture_hash(job, whole), size, wait, grey=stays_grey)
             elif to_video:
-                sink = _video_sink(job, clip, target, results, size, wait)
+                sink = _video_sink(job, clip, target, results, size, wait, grey_network=chain.takes_grey)
             else:
-                sink = _pipe_sink(job, clip, target, size, pipes)
+                sink = _pipe_sink(job, clip, target, size, pipes, grey_network=chain.takes_grey)
             _warn_of_lost_place(clip, target, keeps_formats=not (has_rate or to_array or is_pattern(target)))
             job.begin()
             try:
@@ -181,7 +183,7 @@ def feed_of(job: RestoreJob, whole: Clip, among: Found | None) -> Feed:
     return job.extras.with_numbers(Feed(size, bands, job.extras.of_files(values, size)))
 
 
-def chain_for(job: RestoreJob, source: Path, feed: Feed | None = None) -> Chain:
+def chain_for(job: RestoreJob, source: Path, feed: Feed | None = None, *, is_stored_grey: bool = False) -> Chain:
     """Return the networks of a job as they run on this source, and warn if other weights suit it better."""
     weights = job.options.weights or checkpoint_of(job.networks[0].network)
     if source.suffix.lower() in ARRAY_SUFFIXES:
@@ -191,7 +193,7 @@ def chain_for(job: RestoreJob, source: Path, feed: Feed | None = None) -> Chain:
         if advice:
             log.warning("%s", advice)
     share = 0 if job.settings.exact else bicubic_share(source, job.networks[0].network)
-    return Chain(job.networks, job.settings, bicubic_share=share, feed=feed)
+    return Chain(job.networks, job.settings, bicubic_share=share, feed=feed, is_stored_grey=is_stored_grey)
 
 
 def _quicker_weights(job: RestoreJob, source: Path) -> str:
@@ -230,11 +232,18 @@ def _check_memory(clip: Clip, size: Size, height: int, width: int) -> None:
 
 
 def _video_sink(
-    job: RestoreJob, clip: Clip, target: Path, results: ResultFolder, size: tuple[int, int], wait: bool
+    job: RestoreJob,
+    clip: Clip,
+    target: Path,
+    results: ResultFolder,
+    size: tuple[int, int],
+    wait: bool,
+    *,
+    grey_network: bool,
 ) -> Sink:
     assert isinstance(clip, VideoSource)
     results.create()
-    plan = plan_output(clip, target, **job.options.encoding(*size))
+    plan = plan_output(clip, target, **job.options.encoding(*size), keep_form=grey_network)
     for note in plan.notes:
         log.info("%s: %s", target, note)
     segments = Segments(plan, results.job_hash, results=results, wait=wait)
@@ -245,9 +254,12 @@ def _video_sink(
     return segments
 
 
-def _pipe_sink(job: RestoreJob, clip: Clip, target: Path, size: tuple[int, int], pipes: contextlib.ExitStack) -> Sink:
+def _pipe_sink(
+    job: RestoreJob, clip: Clip, target: Path, size: tuple[int, int], pipes: contextlib.ExitStack, *, grey_network: bool
+) -> Sink:
     assert isinstance(clip, VideoSource)
-    writer = Y4mWriter(clip, pipes.enter_context(opened_pipe(target, "wb")), **job.options.encoding(*size))
+    stream = pipes.enter_context(opened_pipe(target, "wb"))
+    writer = Y4mWriter(clip, stream, **job.options.encoding(*size), keep_form=grey_network)
     for note in writer.plan.notes:
         log.info("%s: %s", target, note)
     return PipeSink(target, writer, exact=job.settings.exact)
@@ -260,7 +272,7 @@ def _picture_hash(job: RestoreJob, whole: Clip) -> JobHash:
 
 
 def _picture_sink(
-    job: RestoreJob, clip: Clip, target: Path, job_hash: JobHash, size: tuple[int, int], wait: bool
+    job: RestoreJob, clip: Clip, target: Path, job_hash: JobHash, size: tuple[int, int], wait: bool, *, grey: bool
 ) -> Sink:
     pictures = FrameSequence(
         target,
@@ -271,6 +283,7 @@ def _picture_sink(
         wait=wait,
         files=job.files,
         suffix=_result_suffix(job, clip),
+        grey=grey,
     )
     check_room(pictures.names[0], *size)
     in_place = isinstance(clip, FrameFolder) and same_file(target, clip.path)

@@ -100,6 +100,9 @@ class Trial:
         frames = torch.zeros(FRAMES, views * feed.bands if feed.bands else first.input_channels, height, width)
         tile = SIDE // 2 if in_tiles and not first.fixed_size else 0
         for network in networks:
+            channels = network.spec.input_channels
+            if not feed.bands and 1 in (channels, frames.shape[1]):  # grey and colour networks may follow each other
+                frames = torch.zeros(FRAMES, channels, *frames.shape[-2:])
             extras = {
                 name: extra if isinstance(extra, Tensor) else [next(extra.read(0, 1))] * FRAMES
                 for name, extra in feed.extras_of(network).items()

@@ -48,6 +48,7 @@ class FrameFolder:
         frames: Number of frames.
         width, height: The size of every frame.
         bits: The bits per channel, 8 or 16; if frames differ, all are read with 16.
+        grey: Whether all frames are stored without colours.
         names: The names of the files.
         icc_profile, array: The colour profile and array header of the first frame, see ``Photo``.
 
@@ -80,6 +81,7 @@ class FrameFolder:
                     "one by one with an image network."
                 )
         self.bits = 16 if any(header.bits > 8 for header in headers) else 8
+        self.grey = all(header.bands == 1 if isinstance(header, ArrayHeader) else header.grey for header in headers)
         transparent = sum(header.alpha for header in headers)
         first = self._files.read(paths[0], limit=limit)
         self.icc_profile = first.icc_profile
@@ -158,6 +160,7 @@ class FrameSequence:
         wait: See ``claim_segments``: several processes may share the clip.
         files: Encodes the frames of a source of arrays.
         suffix: The suffix of the results in a folder; '': that of each source.
+        grey: Store one channel of the frames, whose channels are equal.
 
     Attributes:
         bits: The bits per channel: 16 if the source has more than 8, and the format supports them; FLOAT_BITS for
@@ -179,12 +182,14 @@ class FrameSequence:
         wait: bool = True,
         files: PictureFiles | None = None,
         suffix: str = "",
+        grey: bool = False,
     ) -> None:
         check_quality(quality)
         self.name = str(target)
         self._target = Path(target)
         self._quality = quality
         self._wait = wait
+        self._grey = grey
         self._complete: set[range] = set()
         self._is_finished = False
         self._sources = [] if isinstance(source, int) else [source.path]
@@ -279,7 +284,7 @@ class FrameSequence:
         name = self.names[number]
         marks = self._frames.marks(number) if self._frames else None
         array = self._array and dataclasses.replace(self._array, marks=marks or TiffMarks())
-        photo = Photo(frame, self._profile, array=array, marks=marks)
+        photo = Photo(frame[..., :1] if self._grey else frame, self._profile, array=array, marks=marks)
         return name, self._files.encode(name, photo, quality=self._quality)
 
     def _remove_surplus(self, count: int) -> list[str]:

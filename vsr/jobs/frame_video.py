@@ -20,6 +20,7 @@ class FrameVideo(VideoSource):
         self.path = self.folder.path
         self.frames = self.folder.frames
         self.bits = self.folder.bits
+        self.grey = self.folder.grey
         self.width = self.folder.width
         self.height = self.folder.height
         self.rate = Fraction(rate).limit_denominator(1001)  # 23.976 is 24000 / 1001

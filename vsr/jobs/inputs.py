@@ -198,8 +198,9 @@ class Inputs:
     def find(self, spec: NetworkSpec, files: PictureFiles | None = None) -> Found:
         """Return what a network restores of the inputs.
 
-        An image network, and one that ``takes_photos``, restores each picture separately. For other video networks, or
-        if the output is a video or a pattern, the pictures of a folder are a clip; for a stereo network they are pairs.
+        An image network, and an upscaler that ``takes_photos``, restores each picture separately. For other video
+        networks, or if the output is a video or a pattern, the pictures of a folder are a clip; for a stereo network
+        they are pairs.
         Earlier results in an output among the inputs, and the segments of unfinished videos, are skipped.
 
         Args:
@@ -228,7 +229,9 @@ class Inputs:
         if spec.is_stereo:
             self._add_pairs(found, pictures, folders)
         else:
-            needs_clips = spec.temporal != "image" and not spec.takes_photos
+            # A video denoiser averages its frames, which gains nothing if all are the same photo.
+            suits_photos = spec.takes_photos and spec.scale != 1
+            needs_clips = spec.temporal != "image" and not suits_photos
             as_clips = needs_clips or (self.output is not None and _is_clip(self.output))
             _add_pictures(found, pictures, as_clips=as_clips)
             for folder in folders:

@@ -3,6 +3,7 @@
 All output is 8-bit RGB with the transfer curve of BT.709, and wide gamuts are converted to its primaries.
 """
 
+import functools
 from typing import NamedTuple
 
 import numpy as np
@@ -88,4 +89,10 @@ def is_grey(picture: NDArray[np.uint8] | NDArray[np.uint16]) -> bool:
     """Return whether the channels of a picture (h, w, 3) are equal, up to the rounding of a conversion from YUV."""
     level = 1 if picture.dtype == np.uint8 else 257
     sparse_first = (picture[::16, ::16], picture)  # most pictures fail the first test
-    return all(int(np.ptp(part, axis=2).max()) <= level for part in sparse_first)
+    return all(_largest_spread(part) <= level for part in sparse_first)
+
+
+def _largest_spread(picture: NDArray[np.uint8] | NDArray[np.uint16]) -> int:
+    """Return the largest difference between the channels of a pixel; np.ptp is slow along so short an axis."""
+    planes = list(np.moveaxis(picture, 2, 0))
+    return int((functools.reduce(np.maximum, planes) - functools.reduce(np.minimum, planes)).max())

@@ -104,6 +104,7 @@ class VideoSource:
         hdr: PQ or HLG if ``read`` returns HDR; None if it returns SDR.
         light: HDR metadata, if HDR is kept.
         bits: The bits per stored value.
+        grey: Whether the frames are stored without colours, as with the pixel format gray.
         interlaced: Whether the stored frames consist of two fields.
         treatment: What ``read`` does about fields; None: the video is progressive.
         damaged: Whether damaged frames have been met so far.
@@ -126,6 +127,7 @@ class VideoSource:
     clock = Clock()
     treatment: Treatment | None = None
     damaged = False
+    grey = False
 
     def __init__(self, path: str | Path, *, hdr: str = "bt709", deinterlace: str = "auto") -> None:
         check_options(hdr, deinterlace)
@@ -245,6 +247,7 @@ class VideoSource:
         self.codec = stream.codec_context.codec.canonical_name
         self.pixel_format = frame.format.name
         self.bits = max(part.bits for part in frame.format.components)
+        self.grey = frame.format.name.startswith(("gray", "ya", "mono"))
         self.colour = Colour.of(frame)
         self.interlaced = bool(frame.interlaced_frame)
         self.hdr = self.colour.hdr if hdr == "keep" else None

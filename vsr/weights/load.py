@@ -119,6 +119,8 @@ def load_network(
         warn_of_other_network(path, options)
         warn_of_unused_model_class(path, options)
         warn_of_edited_network(path, options, build_network)
+        if options.color == "gray" and spec_of(network).channels is None:  # a user's class need not state them
+            network.num_in_ch = 1  # type: ignore[assignment]
     if option["type"] not in NETWORKS.table:
         state_size_multiple(network, option)
     channels = spec_of(network).input_channels

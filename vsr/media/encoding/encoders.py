@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import NamedTuple
 
 import av.codec
 
@@ -57,6 +58,14 @@ CODECS = {
                   options={"level": "3", "slicecrc": "1"}),
 }  # fmt: skip
 _BY_DEFAULT = {"webm": "vp9"}  # all others: h264
+_GREY = {8: "gray", 10: "gray10le", 12: "gray12le", 16: "gray16le"}  # of FFV1, by their bits
+
+
+class PixelForm(NamedTuple):
+    """How a source stores its pixels."""
+
+    bits: int
+    grey: bool
 
 
 @dataclass(frozen=True)
@@ -79,6 +88,15 @@ class Encoding:
     def is_rgb(self) -> bool:
         return self.pix_fmt.startswith(("rgb", "bgr", "gbr"))
 
+    @property
+    def is_grey(self) -> bool:
+        return self.pix_fmt in _GREY.values()
+
+    @property
+    def bits(self) -> int:
+        """The bits per stored value."""
+        return av.VideoFormat(self.pix_fmt).components[0].bits
+
 
 def container_of(target: Path) -> str:
     """Return ffmpeg's name of the container for a file's suffix.
@@ -92,13 +110,22 @@ def container_of(target: Path) -> str:
 
 
 def choose_encoding(
-    container: str, *, codec: str | None, crf: int | None, pix_fmt: str | None, lossless: bool, hdr: bool, deep: bool
+    container: str,
+    *,
+    codec: str | None,
+    crf: int | None,
+    pix_fmt: str | None,
+    lossless: bool,
+    hdr: bool,
+    deep: bool,
+    kept: PixelForm | None = None,
 ) -> Encoding:
     """Return the encoding for a container and the user's options; None selects a default.
 
     Args:
         lossless: Preserve each value of the frames.
         deep: Whether the frames have more than 8 bits.
+        kept: The form that the default pixel format keeps, as far as the codec can.
 
     Raises:
         ValueError: The options cannot be combined; the message names alternatives.
@@ -118,6 +145,8 @@ def choose_encoding(
     if lossless and crf is not None:
         raise ValueError(f"crf: expected none for lossless video, got {crf}. Remove it.")
     formats = _formats(name, lossless=lossless, hdr=hdr, deep=deep)
+    if kept:
+        formats = _keeping(formats, kept, has_grey=name == "ffv1" and lossless)
     chosen = pix_fmt or formats[0]
     if chosen not in formats:
         raise ValueError(f"pix_fmt: expected one of {_listed(formats)} for {name}, got {chosen!r}.")
@@ -144,6 +173,16 @@ def _formats(name: str, *, lossless: bool, hdr: bool, deep: bool) -> Sequence[st
         return [other for other in CODECS[name].pix_fmts if "10" in other]
     fitting = [key for key, kind in CODECS.items() if kind.hdr]
     raise ValueError(f"codec: expected one of {_listed(fitting)} to keep HDR, got {name!r}. Or convert it to BT.709.")
+
+
+def _keeping(formats: Sequence[str], form: PixelForm, *, has_grey: bool) -> Sequence[str]:
+    """Return the pixel formats with the one first that is closest to a form."""
+    if form.grey and has_grey:
+        bits = min((bits for bits in _GREY if bits >= form.bits), default=max(_GREY))
+        return [_GREY[bits], *formats]
+    if form.bits > 8:
+        return sorted(formats, key=lambda name: "10" not in name)
+    return formats
 
 
 def _default_codec(container: str, *, lossless: bool, hdr: bool, deep: bool) -> str:

@@ -204,12 +204,14 @@ class Y4mWriter:
         crf: int | None = None,
         pix_fmt: str | None = None,
         lossless: bool = False,
+        keep_form: bool = False,
     ) -> None:
         if codec or crf is not None or lossless:
             raise ValueError(
                 "codec, crf, lossless: expected none for a pipe, whose frames are not compressed. Remove it."
             )
-        pix_fmt = pix_fmt or ("yuv420p10le" if source.hdr else "yuv420p")
+        is_deep = source.hdr or (keep_form and source.bits > 8)
+        pix_fmt = pix_fmt or ("yuv420p10le" if is_deep else "yuv420p")
         if pix_fmt not in _Y4M_FORMATS:
             raise ValueError(f"pix_fmt: expected one of {', '.join(_Y4M_FORMATS)} for a pipe, got {pix_fmt!r}.")
         source = source.but(pixel_aspect=pixel_aspect or source.pixel_aspect, tracks=())

@@ -12,7 +12,7 @@ import av
 
 from vsr.media.colour import RGB, UNKNOWN, Colour, matrix_of_size
 from vsr.media.encoding.cropping import EVEN_CODECS
-from vsr.media.encoding.encoders import CODECS, Encoding, check_available, choose_encoding, container_of
+from vsr.media.encoding.encoders import CODECS, Encoding, PixelForm, check_available, choose_encoding, container_of
 from vsr.media.encoding.tracks import Transfer, plan_tracks
 from vsr.media.hdr import LIGHT_OPTIONS
 from vsr.media.source import VideoSource
@@ -60,8 +60,7 @@ class Plan:
     @property
     def bits(self) -> int:
         """Bits per channel of the RGB frames that the encoder should get: 16 if it stores more than 8."""
-        stored = av.VideoFormat(self.encoding.pix_fmt).components[0].bits
-        return 16 if stored > 8 else 8
+        return 16 if self.encoding.bits > 8 else 8
 
     @property
     def rate(self) -> Fraction:
@@ -105,6 +104,7 @@ def draft_plan(
     crf: int | None,
     pix_fmt: str | None,
     lossless: bool,
+    keep_form: bool = False,
 ) -> Plan:
     """Return a plan based on known properties, without a test; see ``plan_output``.
 
@@ -122,9 +122,12 @@ def draft_plan(
         lossless=lossless,
         hdr=source.hdr is not None,
         deep=source.bits > 8,
+        kept=PixelForm(source.bits, source.grey) if keep_form else None,
     )
     check_available(encoding)
     transfers, notes = plan_tracks(source.tracks, container)
+    if keep_form and not pix_fmt and encoding.bits < source.bits:
+        notes += (f"{source.bits} bits become {encoding.bits}; --lossless keeps them in an .mkv file",)
     if source.captions:
         notes += ("embedded closed captions are dropped",)
     if source.alpha:
@@ -168,6 +171,8 @@ def _colour(source: VideoSource, size: tuple[int, int], encoding: Encoding) -> C
             primaries = _usual_primaries(source)
     if encoding.is_rgb:
         return Colour(RGB, _FULL, transfer, primaries)
+    if encoding.is_grey:
+        return Colour(matrix, _FULL, transfer, primaries)
     return Colour(matrix, _LIMITED, transfer, primaries)
 
 

@@ -12,6 +12,7 @@ from av.video.reformatter import ColorRange, Colorspace, Interpolation, VideoRef
 from av.video.stream import VideoStream
 
 from vsr.media.colour import RGB
+from vsr.media.encoding.encoders import Encoding
 from vsr.media.encoding.plan import Plan
 from vsr.media.hdr import LIGHT_OPTIONS
 from vsr.media.opening import create_media
@@ -115,8 +116,19 @@ class Converter:
             )
         if right or bottom:
             picture = cast("Picture", np.pad(picture, ((0, bottom), (0, right), (0, 0)), "edge"))
-        frame = VideoFrame.from_ndarray(picture, format="rgb24" if picture.dtype == np.uint8 else "rgb48le")
-        frame = self._reformatter.reformat(frame, **self._arguments)
+        if self._plan.encoding.is_grey:
+            frame = _grey_frame(picture, self._plan.encoding)
+        else:
+            frame = VideoFrame.from_ndarray(picture, format="rgb24" if picture.dtype == np.uint8 else "rgb48le")
+            frame = self._reformatter.reformat(frame, **self._arguments)
         # most encoders read the tags from their context, ProRes from the frames
         frame.colorspace, frame.color_range, frame.color_trc, frame.color_primaries = self._plan.colour
         return frame
+
+
+def _grey_frame(picture: Picture, encoding: Encoding) -> VideoFrame:
+    """Return a picture with equal channels in a grey pixel format, rounded once: ffmpeg would dither."""
+    white = 2**encoding.bits - 1
+    step = 2 ** (8 * picture.itemsize - encoding.bits)  # by which ffmpeg multiplies 10 or 12 bits when it reads them
+    levels = np.rint(picture[..., 0] / step).clip(max=white)
+    return VideoFrame.from_ndarray(levels.astype(np.min_scalar_type(white)), format=encoding.pix_fmt)

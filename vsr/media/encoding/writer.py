@@ -33,6 +33,7 @@ def plan_output(
     pix_fmt: str | None = None,
     lossless: bool = False,
     pixel_aspect: Fraction | None = None,
+    keep_form: bool = False,
 ) -> Plan:
     """Decide how to write a video, and encode one frame as a test.
 
@@ -46,6 +47,7 @@ def plan_output(
         pix_fmt: ffmpeg's name. None: yuv420p, which all players support; 10 bits if HDR is kept.
         lossless: Preserve each value.
         pixel_aspect: Width / height of the new pixels; None: that of the source.
+        keep_form: Without ``pix_fmt``, keep the bits of the source, and its grey, as far as the codec can.
 
     Returns:
         The plan; ``notes`` has a line for each thing that is converted or dropped.
@@ -58,7 +60,9 @@ def plan_output(
     if pixel_aspect:
         source = source.but(pixel_aspect=pixel_aspect)
     size = size or (max(1, round(source.width * scale)), max(1, round(source.height * scale)))
-    plan = draft_plan(source, target, size, codec=codec, crf=crf, pix_fmt=pix_fmt, lossless=lossless)
+    plan = draft_plan(
+        source, target, size, codec=codec, crf=crf, pix_fmt=pix_fmt, lossless=lossless, keep_form=keep_form
+    )
     target.parent.mkdir(parents=True, exist_ok=True)
     tempfile.TemporaryFile(dir=target.parent).close()  # raises if the folder is not writable
     with tempfile.TemporaryDirectory(prefix="vsr-") as folder:  # not beside the target, where a kill would leave it
