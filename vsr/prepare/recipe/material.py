@@ -444,11 +444,11 @@ def _version(storage: Storage, clip: Clip, scan: _Scan | None) -> _Version:
 
 
 def picture_at(storage: Storage, clip: Clip, position: int, deinterlace: str | None) -> Frame:
-    """Return one frame of a clip, (h, w, 3), without decoding a video into the cache."""
+    """Return one frame of a clip, RGB (h, w, 3), without decoding a video into the cache."""
     if not clip.is_video:
         return storage.read(clip.path(position))
     for picture in video_pictures(clip.folder, position, position, False, deinterlace):
-        return picture
+        return picture[..., ::-1].copy()  # it is decoded as BGR
     raise ValueError(f"{clip.folder}: expected a frame number {position}, got none. Copy the video again.")
 
 
