@@ -1,5 +1,6 @@
 """Write an option file that trains on your own videos, frames, photos or pairs.
 
+    vsr recipes new mine.yml --data night.mp4 --task denoise --noisy
     vsr recipes new mine.yml --data film.mp4 --task x4
     vsr recipes new mine.yml --data film.mp4 --task x4 --from basicvsr_reds4
     vsr recipes new mine.yml --data photos/ --task denoise
@@ -13,6 +14,9 @@ that list. From long videos vsr takes excerpts, and it reports everything that i
 If the folder holds several versions of the same pictures, such as dark copies or masks, vsr does not guess which is
 the ground truth. It prints a command for each likely reading. A pattern in quotes selects folders, videos or photos,
 and vsr takes all that it matches. FILE_pairs.png shows some of the pairs that were taken.
+
+With --noisy, --data is the noisy footage itself: videos or frames, but no photos. The network learns from the
+neighbours of each frame, and needs no clean frames.
 
 For x2 and x4 on videos or frames, the file fine-tunes vsr's built-in weights.
 
@@ -39,6 +43,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--task", required=True, choices=TASKS,
         help="what the network shall learn; without pairs, deblur learns motion blur and compression, not defocus",
     )  # fmt: skip
+    parser.add_argument(
+        "--noisy", action="store_true", help="with --task denoise: learn from noisy video alone, without clean frames"
+    )
     start = parser.add_mutually_exclusive_group()
     start.add_argument(
         "--from", dest="weights", metavar="WEIGHTS",
@@ -56,7 +63,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )  # fmt: skip
     parser.add_argument(
         "--steps", type=int,
-        help="number of training steps (iterations); default: 100000, or 10000 to fine-tune; on a CPU, a tenth",
+        help="number of training steps (iterations); default: 100000, or 10000 to fine-tune; on a CPU, a tenth. "
+        "--noisy has its own default",
     )  # fmt: skip
     parser.add_argument("--force", action="store_true", help="overwrite an existing file")
 
@@ -64,13 +72,34 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 @printing
 def run(given: argparse.Namespace) -> Iterator[str]:
     from vsr.engine.planning.forecast import training_time
+    from vsr.prepare.recipe.noisy import write_noisy_recipe
     from vsr.prepare.recipe.option_file import write_recipe
     from vsr.utils.devices import choose_device
 
     device = choose_device()
-    yield from write_recipe(
-        given.file, data=given.data, task=given.task, device=device, lq=given.lq, weights=given.weights,
-        steps=given.steps, kind=given.kind, force=given.force, new_network=given.new_network,
-    )  # fmt: skip
+    if given.noisy:
+        _check_noisy(given)
+        yield from write_noisy_recipe(
+            given.file, data=given.data, device=device, weights=given.weights, steps=given.steps, kind=given.kind,
+            force=given.force,
+        )  # fmt: skip
+    else:
+        yield from write_recipe(
+            given.file, data=given.data, task=given.task, device=device, lq=given.lq, weights=given.weights,
+            steps=given.steps, kind=given.kind, force=given.force, new_network=given.new_network,
+        )  # fmt: skip
     yield f"wrote {given.file}; start with: vsr train -opt {shlex.quote(str(given.file))}"
     yield training_time(given.file, device)
+
+
+def _check_noisy(given: argparse.Namespace) -> None:
+    if given.task != "denoise":
+        raise ValueError(
+            f"--task: expected denoise with --noisy, got {given.task}. Only noise is new in each frame, so a video "
+            "alone teaches nothing else. Denoise it first, and then restore the result with another network."
+        )
+    if given.lq is not None:
+        raise ValueError(
+            "--lq: expected no pairs with --noisy, which learns from --data alone. If you have clean frames, remove "
+            "--noisy; else give the noisy footage as --data."
+        )

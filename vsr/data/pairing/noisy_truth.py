@@ -51,7 +51,7 @@ def noise_warning(pictures: Iterable[Frame]) -> str:
     return (
         f"GT seems to be noisy itself, with about {level:.0f} levels of 255. A denoiser learns to keep the noise of "
         "its GT, and to remove only what is added. Train on clean material, on pairs of noisy and clean frames, or on "
-        "frames that gt_downscale has reduced"
+        "frames that gt_downscale has reduced. For noisy video, `vsr recipes new --noisy` needs no clean frames"
     )
 
 

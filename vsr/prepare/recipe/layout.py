@@ -92,6 +92,28 @@ def find_parts(data: str, lq: str | None, has_scale: HasScale, left_out: LeftOut
     return parts
 
 
+def find_noisy_parts(data: str, left_out: LeftOut) -> list[Part]:
+    """Return the roots of footage that has no GT, whatever its folders are named. Only a split is followed.
+
+    Raises:
+        ValueError: The folder holds pairs.
+    """
+    top = _tree(Path(data))
+    if pair := next(_choices(top, split=""), None):
+        gt, lq = (shlex.quote(root.path.as_posix()) for root in (pair.gt, pair.lq[0]))
+        raise ValueError(
+            f"--data: expected only noisy footage for --noisy, got the pairs {gt} and {lq}. Pairs teach more, so "
+            f"remove --noisy; or give --data {lq}."
+        )
+    splits = _split_folders(top)
+    if not _is_split(splits):
+        return [Part([top.path])]
+    parts = [Part(splits[split], split=split) for split in (TRAIN, VAL, TEST) if split in splits]
+    unused = _unused(top, [root for part in parts for root in part.gt])
+    left_out.add("folder", "outside the folders of the split", (_below(top, folder.path) for folder in unused))
+    return with_validation(parts, left_out)
+
+
 def _tree(root: Path) -> _Folder:
     top = _Folder(root, Role())
     if not root.is_dir() or holds_lmdb(root):
@@ -330,9 +352,8 @@ def _with_data(top: _Folder) -> Iterator[_Folder]:
 # --- what is not used ----------------------------------------------------------------------------
 
 
-def _check_unused(top: _Folder, parts: Sequence[Part], left_out: LeftOut, *, has_given_lq: bool) -> None:
-    """Report the folders outside the roots; raise UnclearTruthError if others were preferred to one named like GT."""
-    roots = [root for part in parts for root in (*part.gt, *part.lq)]
+def _unused(top: _Folder, roots: Sequence[Path]) -> list[_Folder]:
+    """Return the outermost folders that neither are a root nor hold one."""
     used = set(roots)
     above = {folder for root in roots for folder in root.parents}
 
@@ -342,7 +363,12 @@ def _check_unused(top: _Folder, parts: Sequence[Part], left_out: LeftOut, *, has
         elif folder.path not in used:
             yield folder
 
-    folders = list(unused(top))
+    return list(unused(top))
+
+
+def _check_unused(top: _Folder, parts: Sequence[Part], left_out: LeftOut, *, has_given_lq: bool) -> None:
+    """Report the folders outside the roots; raise UnclearTruthError if others were preferred to one named like GT."""
+    folders = _unused(top, [root for part in parts for root in (*part.gt, *part.lq)])
     left_out.add("folder", "outside the chosen GT and LQ", (_below(top, folder.path) for folder in folders))
     named_gt = [
         each.path

@@ -28,7 +28,7 @@ from vsr.data.pairing.roles import TEST, TRAIN, VAL, pairs_among
 from vsr.media.images import Frame
 from vsr.media.reader import is_deep
 from vsr.prepare.recipe.kinds import Guess, content_of, guess_kind, used_as_gt
-from vsr.prepare.recipe.layout import find_parts
+from vsr.prepare.recipe.layout import find_noisy_parts, find_parts
 from vsr.prepare.recipe.left_out import LeftOut
 from vsr.prepare.recipe.parts import Part, is_pattern, named_by_clips, parts_by_patterns
 from vsr.prepare.recipe.versions import check_pool
@@ -112,7 +112,13 @@ class Material:
 
 
 def find_material(
-    data: str, lq: str | None, left_out: LeftOut, *, kind: str | None = None, scale: int | None = None
+    data: str,
+    lq: str | None,
+    left_out: LeftOut,
+    *,
+    kind: str | None = None,
+    scale: int | None = None,
+    noisy: bool = False,
 ) -> list[Material]:
     """Return what a video, a folder or an LMDB holds; or what its folders for training, validation and test hold.
 
@@ -121,6 +127,7 @@ def find_material(
         left_out: Collects what cannot be used.
         kind: See ``guess_kind``; None: guess.
         scale: That of the task, which chooses among several folders of LQ.
+        noisy: The data are no GT, so names such as noisy or input are no reason to skip or doubt a folder.
 
     Raises:
         FileNotFoundError: It does not exist.
@@ -137,6 +144,8 @@ def find_material(
 
     if is_pattern(data) or is_pattern(lq):
         parts = parts_by_patterns(data, lq, left_out)
+    elif noisy:
+        parts = find_noisy_parts(data, left_out)
     else:
         parts = find_parts(data, lq, has_scale, left_out)
     found: list[Material] = []

@@ -87,9 +87,7 @@ def write_recipe(
         FileExistsError: A file exists.
         ValueError: The data or the weights do not suit the task.
     """
-    if steps is not None and steps < 1:
-        raise ValueError(f"--steps: expected 1 or more, got {steps}.")
-    _check_free(file, None, force=force)
+    check_request(file, steps, force=force)
     scale = SCALES[task]
     left_out = LeftOut()
     try:
@@ -98,7 +96,7 @@ def write_recipe(
         raise ValueError(error.with_commands(file, task)) from error
     found = _with_fitting_pairs(found, task, left_out)
     texts: dict[Path, list[str]] = {}  # the lines of each file
-    found = _with_lists_of_scenes(found, file, texts)
+    found = with_lists_of_scenes(found, file, texts)
     photos = found[0].kind == "photos"
     notes = left_out.remarks
     if weights is None and not new_network and not photos and scale in BUILT_IN:
@@ -110,20 +108,11 @@ def write_recipe(
     whole = found[0]
     given = {part.split: part for part in found}
     file_scale = scale * whole.arguments.get("gt_downscale", 1)  # pixels of the GT files in one of LQ
-    sizes = _sizes(whole, chosen, file_scale, _longest_sample(found), device)
+    sizes = sample_sizes(whole, chosen, file_scale, _longest_sample(found), device)
     side = sizes.crop * file_scale
     frames = sizes.frames
 
-    usable = usable_items(whole, side, frames, LeftOut())
-    if whole.kind == "videos" and (needed := decoded_bytes(usable)) > (room := room_for_frames()):
-        listing = file.with_name(f"{file.stem}_excerpts.txt")
-        parts = excerpts(usable_items(whole, side, frames, left_out), room, frames)
-        texts[listing] = list(_shot_lines(parts, listing))
-        whole = replace(whole.using(parts, meta_info_file=listing.as_posix()), unusable=())
-        notes.append(
-            f"all frames would take about {size_text(int(needed))}, so {listing} names {amount(len(parts), 'excerpt')} "
-            "from all over the videos. For more, set $VSR_CACHE_GB to twice their size"
-        )
+    whole = excerpts_if_long(whole, side, frames, file, texts, left_out)
     split = divided(whole, given.get(VAL), side, frames, left_out)
     if TEST in given and given[TEST].scale is not None and types.val == "PhotoClipTestDataset":
         left_out.without_test(ValueError("a network for video cannot be tested on pairs of photos"))
@@ -136,40 +125,85 @@ def write_recipe(
             listing = file.with_name(f"{file.stem}_{name}.txt")
             part.arguments["meta_info_file"] = listing.as_posix()
             texts[listing] = [line for photo in part.items for line in _photo_lines(photo)]
-    if size := split.decoded_bytes():
-        notes.append(f"training first decodes about {size_text(int(size))} of frames into {frames_cache()}")
+    notes += decoding_notes(split)
     notes += _advice(found[0], chosen, task, frames)
     notes += _advice_for_many_photos(split.train, scale, side)
-    in_float16 = device.type == "cuda" and half_precision(device) == "float16"
-    if in_float16 and not agrees_in_float16(chosen.network, device):
-        in_float16 = False
-        notes.append("trains in float32, which is slower: on this GPU, a step in float16 gave other values")
+    in_float16 = trains_in_float16(chosen, device, notes)
 
     if steps is None:
         steps = _usual_steps(device, fine_tuning=weights is not None)
-    in_memory = device.type != "cpu" and _fits_into_memory(split.train, scale)
+    in_memory = device.type != "cpu" and fits_into_memory(split.train, scale)
     texts[file] = [
-        f"# Written by vsr recipes new: {task}, sized for {device_name(device)}. `vsr options KEY` explains each key.",
-        *top_lines(_run_name(file), chosen, types, scale),
+        first_line(task, device),
+        *top_lines(run_name(file), chosen, types, scale),
         *dataset_lines(split, types, sizes, task, in_memory=in_memory),
         *training_lines(chosen, steps, device, in_float16=in_float16),
     ]
     top = fixed_folder(os.path.expanduser(data))
     sheet = sheet_file(file, top)
     stages = degradations_for(task, video=types.model != "ImageModel")
-    _write_all({sheet: pair_sheet(split.sets, stages, scale), **_encoded(texts)}, force=force)
+    write_all({sheet: pair_sheet(split.sets, stages, scale), **encoded(texts)}, force=force)
     return [
-        _found_line(split, guessed=kind is None and not Path(data).is_file()),
+        found_line(split, guessed=kind is None and not Path(data).is_file()),
         *taken_lines(split),
         f"look at {sheet} before you train: it shows some pairs of GT and LQ",
         *left_out.lines(),
         *unused_lists(top, found),
         *dict.fromkeys(notes),
-        f"{chosen.option['type']}, {steps} steps, batch {sizes.batch}, for {device_name(device)}",
+        size_line(chosen, steps, sizes, device),
     ]
 
 
-def _with_lists_of_scenes(found: Sequence[Material], file: Path, texts: dict[Path, list[str]]) -> list[Material]:
+def check_request(file: Path, steps: int | None, *, force: bool) -> None:
+    """Raise the errors that need no look at the data."""
+    if steps is not None and steps < 1:
+        raise ValueError(f"--steps: expected 1 or more, got {steps}.")
+    _check_free(file, None, force=force)
+
+
+def first_line(task: str, device: torch.device) -> str:
+    return (
+        f"# Written by vsr recipes new: {task}, sized for {device_name(device)}. `vsr options KEY` explains each key."
+    )
+
+
+def size_line(chosen: Chosen, steps: int, sizes: Sizes, device: torch.device) -> str:
+    return f"{chosen.option['type']}, {steps} steps, batch {sizes.batch}, for {device_name(device)}"
+
+
+def decoding_notes(split: Split) -> Iterator[str]:
+    if size := split.decoded_bytes():
+        yield f"training first decodes about {size_text(int(size))} of frames into {frames_cache()}"
+
+
+def trains_in_float16(chosen: Chosen, device: torch.device, notes: list[str]) -> bool:
+    """Return whether float16 is faster on a device, and right for the network; add to ``notes`` if it is not right."""
+    if device.type != "cuda" or half_precision(device) != "float16":
+        return False
+    agrees = agrees_in_float16(chosen.network, device)
+    if not agrees:
+        notes.append("trains in float32, which is slower: on this GPU, a step in float16 gave other values")
+    return agrees
+
+
+def excerpts_if_long(
+    whole: Material, side: int, frames: int, file: Path, texts: dict[Path, list[str]], left_out: LeftOut
+) -> Material:
+    """Return excerpts of videos whose frames do not fit into the cache, and add their list to ``texts``."""
+    needed = decoded_bytes(usable_items(whole, side, frames, LeftOut()))
+    if whole.kind != "videos" or needed <= (room := room_for_frames()):
+        return whole
+    listing = file.with_name(f"{file.stem}_excerpts.txt")
+    parts = excerpts(usable_items(whole, side, frames, left_out), room, frames)
+    texts[listing] = list(_shot_lines(parts, listing))
+    left_out.remarks.append(
+        f"all frames would take about {size_text(int(needed))}, so {listing} names {amount(len(parts), 'excerpt')} "
+        "from all over the videos. For more, set $VSR_CACHE_GB to twice their size"
+    )
+    return replace(whole.using(parts, meta_info_file=listing.as_posix()), unusable=())
+
+
+def with_lists_of_scenes(found: Sequence[Material], file: Path, texts: dict[Path, list[str]]) -> list[Material]:
     """Return the parts with a list where scenes share a folder, so that options can name them; add it to ``texts``."""
     parts = []
     for part in found:
@@ -195,8 +229,13 @@ def _advice(whole: Material, chosen: Chosen, task: str, frames: int) -> Iterator
             f"{chosen.weights} has learned such damage already, so this fine-tuning gains little: at most 0.06 dB in "
             "our runs at x4. It pays with real pairs (--lq), or with degradations that are like your material"
         )
-    if task == "denoise" and whole.scale is None and (text := noise_warning(sample_pictures(whole))):
-        yield f"warning: {text}"
+    if task == "denoise" and whole.scale is None:
+        yield (
+            f"takes the {'photos' if whole.kind == 'photos' else 'frames'} as clean, and adds noise to them. If you "
+            "have only noisy video, add --noisy: the network then learns from the video alone"
+        )
+        if text := noise_warning(sample_pictures(whole)):
+            yield f"warning: {text}"
     if chosen.option["type"] == "LKVSR" and whole.scale is not None:
         yield "LKVSR keeps flat colours. If GT is brighter than LQ or has other colours, choose another network"
     needed = frames_for_stability(chosen.network)
@@ -209,7 +248,7 @@ def _advice(whole: Material, chosen: Chosen, task: str, frames: int) -> Iterator
 
 def _advice_for_many_photos(train: Material, scale: int, side: int) -> Iterator[str]:
     """Yield how to speed up photos that do not fit into memory, of which each crop of this side decodes a whole one."""
-    if train.kind != "photos" or _fits_into_memory(train, scale) or _usual_side(train) < CROPS_A_SIDE * side:
+    if train.kind != "photos" or fits_into_memory(train, scale) or _usual_side(train) < CROPS_A_SIDE * side:
         return
     roots = [
         root
@@ -231,11 +270,11 @@ def _check_free(path: Path, content: bytes | None, *, force: bool) -> None:
         raise FileExistsError(f"{path}: expected no such file, found one. Choose another name, or add --force.")
 
 
-def _encoded(texts: Mapping[Path, Sequence[str]]) -> dict[Path, bytes]:
+def encoded(texts: Mapping[Path, Sequence[str]]) -> dict[Path, bytes]:
     return {path: "".join(f"{line}\n" for line in lines).encode() for path, lines in texts.items()}
 
 
-def _write_all(contents: dict[Path, bytes], *, force: bool) -> None:
+def write_all(contents: dict[Path, bytes], *, force: bool) -> None:
     """Write files; none gets its name before all are on the disk, so a full disk leaves the old ones together."""
     for path, content in contents.items():
         _check_free(path, content, force=force)
@@ -292,7 +331,7 @@ def _halved_if_large(found: list[Material], chosen: Chosen) -> list[Material]:
     return [part.using(part.items, gt_downscale=2) if part.scale is None else part for part in found]
 
 
-def _sizes(whole: Material, chosen: Chosen, file_scale: int, frames: int, device: torch.device) -> Sizes:
+def sample_sizes(whole: Material, chosen: Chosen, file_scale: int, frames: int, device: torch.device) -> Sizes:
     """Return sizes of samples that suit the data and the device, with at most ``frames`` frames."""
     side = _usual_side(whole) // file_scale
     if whole.has_shots:
@@ -306,12 +345,18 @@ def _longest_sample(found: Sequence[Material]) -> int:
     given_val = [part for part in found if part.split == VAL]
     if train.kind == "photos":
         return sys.maxsize
-    lengths = sorted((item.frames for item in train.items), reverse=True)
+    lengths = main_lengths(train)
     third = lengths[0] // 3  # a single clip must also hold a sample for validation
+    longest = third if len(lengths) == 1 else lengths[-1]
+    return min([longest, *(max(item.frames for item in val.items) for val in given_val)])
+
+
+def main_lengths(material: Material) -> list[int]:
+    """Return the lengths of the longest clips, which together hold KEPT_SHARE of the frames; the longest first."""
+    lengths = sorted((item.frames for item in material.items), reverse=True)
     wanted = KEPT_SHARE * sum(lengths)
     kept = next(count for count, frames in enumerate(itertools.accumulate(lengths), 1) if frames >= wanted)
-    longest = third if kept == 1 else lengths[kept - 1]
-    return min([longest, *(max(item.frames for item in val.items) for val in given_val)])
+    return lengths[:kept]
 
 
 def _usual_steps(device: torch.device, *, fine_tuning: bool) -> int:
@@ -319,7 +364,7 @@ def _usual_steps(device: torch.device, *, fine_tuning: bool) -> int:
     return steps // 10 if device.type == "cpu" else steps
 
 
-def _run_name(file: Path) -> str:
+def run_name(file: Path) -> str:
     """Return the name of the file, or a similar one if that cannot be the name of a run's folder."""
     if plain_name(file.stem):
         return file.stem
@@ -345,7 +390,7 @@ def _shot_lines(parts: Sequence[Item], listing: Path) -> Iterator[str]:
         yield scanned_line(clip, listing.parent)
 
 
-def _found_line(split: Split, *, guessed: bool) -> str:
+def found_line(split: Split, *, guessed: bool) -> str:
     train = split.train
     found = train.kind if train.scale is None else f"pairs of {train.kind}"
     if guessed and train.kind == "frames":
@@ -356,7 +401,7 @@ def _found_line(split: Split, *, guessed: bool) -> str:
     return f"found {found}; {train.noun}s for training: {len(train.items)}, for validation: {val}"
 
 
-def _fits_into_memory(material: Material, scale: int) -> bool:
+def fits_into_memory(material: Material, scale: int) -> bool:
     """Return whether to keep the pictures of files in memory: a GPU would wait while each is decoded for one crop."""
     if material.kind == "videos":  # their cache is as fast
         return False

@@ -1,7 +1,7 @@
-"""Draw a few pairs of GT and LQ of a new option file, with their paths."""
+"""Draw a few pairs of GT and LQ of a new option file, or a few of its noisy frames, with their paths."""
 
 import os
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
@@ -31,10 +31,10 @@ class _Shown(NamedTuple):
     picture: Frame
 
 
-def sheet_file(option_file: Path, data: Path) -> Path:
+def sheet_file(option_file: Path, data: Path, content: str = "pairs") -> Path:
     """Return where the sheet belongs. Within the data it is hidden, or it would become one of them."""
     is_in_data = absolute(option_file).is_relative_to(absolute(data))
-    return option_file.with_name(f"{'.' * is_in_data}{option_file.stem}_pairs.png")
+    return option_file.with_name(f"{'.' * is_in_data}{option_file.stem}_{content}.png")
 
 
 def pair_sheet(sets: Mapping[str, Material], stages: Sequence[str], scale: int) -> bytes:
@@ -44,18 +44,38 @@ def pair_sheet(sets: Mapping[str, Material], stages: Sequence[str], scale: int) 
         sets: The data sets by the keys of ROWS.
         stages: The degradations for sets without LQ files, as lines of YAML.
     """
+
+    def halves(title: str, material: Material, item: Item) -> tuple[Frame, Frame]:
+        gt, lq = _pair(material, item)
+        if lq is None:
+            gt, lq = _degraded(gt, stages, scale, material.arguments.get("gt_downscale", 1))
+        return _half(f"{title} GT", gt, HEIGHT // ZOOM), _half("LQ", lq, HEIGHT // ZOOM // scale)
+
+    return _sheet(sets, halves)
+
+
+def neighbour_sheet(sets: Mapping[str, Material]) -> bytes:
+    """Return a PNG with a noisy frame on the left and the next one on the right, whose noise should differ."""
+
+    def halves(title: str, material: Material, item: Item) -> tuple[Frame, Frame]:
+        assert item.clip is not None
+        assert item.shot is not None
+        first, last = material.arguments.get("frames", (0, -1))
+        used = item.shot.frames[first:][: last + 1 or None]
+        frame, following = (_frame(material, item.clip, at) for at in used[len(used) // 2 :][:2])
+        return _half(title, frame, HEIGHT // ZOOM), _half("next", following, HEIGHT // ZOOM)
+
+    return _sheet(sets, halves)
+
+
+def _sheet(sets: Mapping[str, Material], halves: Callable[[str, Material, Item], tuple[Frame, Frame]]) -> bytes:
     rows = []
     for title, material in sets.items():
         for item in spread(material.items, ROWS[title]):
             try:
-                gt, lq = _pair(material, item)
+                rows.append(np.concatenate(halves(title, material, item), 1))
             except ValueError as error:  # a damaged file, which `vsr data check` reports, too
                 rows.append(title_bar(f"{title}: {error}", 2 * HALF))
-                continue
-            if lq is None:
-                gt, lq = _degraded(gt, stages, scale, material.arguments.get("gt_downscale", 1))
-            halves = _half(f"{title} GT", gt, HEIGHT // ZOOM), _half("LQ", lq, HEIGHT // ZOOM // scale)
-            rows.append(np.concatenate(halves, 1))
     return cv2.imencode(".png", np.concatenate(rows)[..., ::-1])[1].tobytes()
 
 
@@ -66,15 +86,16 @@ def _pair(material: Material, item: Item) -> tuple[_Shown, _Shown | None]:
     def photo(root: str, name: str) -> _Shown:
         return _Shown(os.path.join(root, name), material.storage.read(str(absolute(root) / name)))
 
-    def frame(clip: Clip, position: int) -> _Shown:
-        path = f"{clip.folder}, frame {position}" if clip.is_video else clip.path(position)
-        return _Shown(path, picture_at(material.storage, clip, position, arguments.get("deinterlace")))
-
     if item.clip is None or item.shot is None:
         lq = photo(arguments["dataroot_lq"], item.partners[0]) if item.partners else None
         return photo(arguments["dataroot_gt"], item.name), lq
     middle = item.shot.frames[len(item.shot.frames) // 2]
-    return frame(item.clip, middle), frame(item.lq_clip, middle) if item.lq_clip else None
+    return _frame(material, item.clip, middle), _frame(material, item.lq_clip, middle) if item.lq_clip else None
+
+
+def _frame(material: Material, clip: Clip, position: int) -> _Shown:
+    path = f"{clip.folder}, frame {position}" if clip.is_video else clip.path(position)
+    return _Shown(path, picture_at(material.storage, clip, position, material.arguments.get("deinterlace")))
 
 
 def _degraded(gt: _Shown, stages: Sequence[str], scale: int, gt_downscale: int) -> tuple[_Shown, _Shown]:

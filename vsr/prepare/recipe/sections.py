@@ -48,6 +48,10 @@ class Types(NamedTuple):
     val: str
     model: str
 
+    @property
+    def has_gt(self) -> bool:
+        return self.model != "NoisyVideoModel"
+
 
 def _flow(value: Any) -> str:
     """Return a value as YAML on one line."""
@@ -100,7 +104,7 @@ def dataset_lines(split: Split, types: Types, sizes: Sizes, task: str, *, in_mem
     gt_size = sizes.crop * scale
     train = {
         "type": types.train,
-        **split.train.arguments,
+        **_arguments(split.train, types),
         "num_frame": num_frame,
         "gt_size": gt_size,
         "batch_size_per_gpu": sizes.batch,
@@ -109,7 +113,7 @@ def dataset_lines(split: Split, types: Types, sizes: Sizes, task: str, *, in_mem
     }
     yield "\ndatasets:\n  train:"
     yield from _entries(train, _NOTES)
-    if split.train.scale is None:
+    if split.train.scale is None and types.has_gt:
         yield f"    degradations: &damage # {DAMAGE[task]}; adapt them to what you want to restore"
         yield from (f"      - {stage}" for stage in degradations_for(task, video=has_frames))
     for key in (VAL, TEST):
@@ -124,8 +128,8 @@ def _held_out_set(split: Split, key: str, types: Types, num_frame: int | None, g
     section: dict[str, Any] = {"type": types.val, "test_only": key == TEST or None}
     if key == TEST and split.validates_on_test:
         section["allow_val_overlap"] = True
-    section |= material.arguments
-    if types.val in ("PhotoClipTestDataset", "FMANetTestDataset"):
+    section |= _arguments(material, types)
+    if types.val in ("PhotoClipTestDataset", "FMANetTestDataset", "VideoTestDataset"):
         section["num_frame"] = num_frame
     if types.val == "PhotoClipTestDataset":
         section["gt_size"] = gt_size
@@ -133,9 +137,17 @@ def _held_out_set(split: Split, key: str, types: Types, num_frame: int | None, g
     if workers_in_shared_memory(6 * pixels) < 1:  # GT, and LQ of up to its size
         section["num_worker_per_gpu"] = 0
     yield from _entries(section, _HELD_OUT_NOTES)
-    if material.scale is None:
+    if material.scale is None and types.has_gt:
         yield "    degradations: *damage"
         yield "    spread_degradations: true # from mild to strong; one nearly clean sample would rule the mean"
+
+
+def _arguments(material: Material, types: Types) -> dict[str, Any]:
+    """Return the arguments that select the material. For a model without GT, the material is LQ."""
+    arguments = material.arguments
+    if types.has_gt:
+        return arguments
+    return arguments | {"dataroot_gt": None, "dataroot_lq": arguments["dataroot_gt"]}
 
 
 def _entries(section: Mapping[str, Any], notes: Mapping[str, str]) -> Iterator[str]:
@@ -143,6 +155,15 @@ def _entries(section: Mapping[str, Any], notes: Mapping[str, str]) -> Iterator[s
         if value not in (None, []):
             note = f" # {notes[name]}" if name in notes else ""
             yield f"    {name}: {_flow(value)}{note}"
+
+
+def optimisation_lines(chosen: Chosen, steps: int, device: torch.device, *, in_float16: bool) -> Iterator[str]:
+    """Yield the entries of the section train that say how the weights are updated."""
+    if in_float16:
+        yield "  precision: float16 # this GPU has no TF32, so float32 would take several times as long"
+    yield from _optimisation(chosen, steps, device)
+    if any("spynet" in name for name, _ in chosen.network.named_parameters()):
+        yield "  lr_mul: {spynet: 0.25} # the optical flow needs little change"
 
 
 def _optimisation(chosen: Chosen, steps: int, device: torch.device) -> Iterator[str]:
@@ -173,11 +194,7 @@ train:
   total_iter: &steps {steps}
   losses: {_flow(losses)} # results are faithful and smooth; GAN losses add texture
   ema_decay: {ema_decay} # of the moving average of the weights, which is used"""
-    if in_float16:
-        yield "  precision: float16 # this GPU has no TF32, so float32 would take several times as long"
-    yield from _optimisation(chosen, steps, device)
-    if any("spynet" in name for name, _ in chosen.network.named_parameters()):
-        yield "  lr_mul: {spynet: 0.25} # the optical flow needs little change"
+    yield from optimisation_lines(chosen, steps, device, in_float16=in_float16)
     yield f"\nval:\n  val_freq: {every}"
     if chosen.weights:
         yield "  val_at: [0] # also before the first step, for comparison"

@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
+from typing import NamedTuple
 
 from vsr.data.files.cache_leases import size_limit
 from vsr.data.pairing.roles import TEST, TRAIN, VAL
@@ -22,6 +23,23 @@ USUAL_ROOM = 32e9  # bytes for decoded frames unless $VSR_CACHE_GB is set; the f
 TRIED_SHOTS = 12  # shots of which the ends are decoded to find some for validation
 
 
+class Aside(NamedTuple):
+    """What to keep aside for validation.
+
+    Attributes:
+        frames: The most frames of a clip.
+        gap: Unused frames between those for training and for validation of one clip.
+        prefers_ends: Keep the ends of the clips aside even if whole clips would cost little.
+    """
+
+    frames: int = VAL_FRAMES
+    gap: int = GAP
+    prefers_ends: bool = False
+
+
+USUALLY_ASIDE = Aside()
+
+
 @dataclass(frozen=True)
 class Split:
     """The data for training, validation and test.
@@ -30,6 +48,7 @@ class Split:
         val_frames: Frames of each clip that validation uses.
         shares_clips: Validation uses the last frames of clips whose other frames are trained on.
         test: The user's test set, with all its frames.
+        gap: See ``Aside``.
     """
 
     train: Material
@@ -37,6 +56,7 @@ class Split:
     val_frames: int = 1
     shares_clips: bool = False
     test: Material | None = None
+    gap: int = GAP
 
     @property
     def sets(self) -> dict[str, Material]:
@@ -55,7 +75,7 @@ class Split:
         items = self.sets[key].items
         if key == VAL:
             return self.val_frames * len(items)
-        kept_aside = (self.val_frames + GAP) * len(items) if key == TRAIN and self.shares_clips else 0
+        kept_aside = (self.val_frames + self.gap) * len(items) if key == TRAIN and self.shares_clips else 0
         return _frames(items) - kept_aside
 
     def decoded_bytes(self) -> float:
@@ -79,7 +99,14 @@ def usable_items(material: Material, side: int, num_frame: int, left_out: LeftOu
     return items
 
 
-def divided(whole: Material, given_val: Material | None, side: int, num_frame: int, left_out: LeftOut) -> Split:
+def divided(
+    whole: Material,
+    given_val: Material | None,
+    side: int,
+    num_frame: int,
+    left_out: LeftOut,
+    aside: Aside = USUALLY_ASIDE,
+) -> Split:
     """Return the data for training and for validation, without those that are too small or too short.
 
     Args:
@@ -97,10 +124,11 @@ def divided(whole: Material, given_val: Material | None, side: int, num_frame: i
     else:
         val = _single_photos(whole, train) if whole.kind == "photos" else _short_clips(whole, train)
         longest = max((item.frames for item in train), default=0)
-        count = max(num_frame, min(VAL_FRAMES, longest // 5))
-        long = [item for item in train if item.frames >= count + GAP + num_frame]
-        if long and 3 * _frames(val) > _frames(train):  # whole clips would cost too much
-            short = [item.name for item in train if item.frames < count + GAP + num_frame]
+        count = max(num_frame, min(aside.frames, longest // 5))
+        long = [item for item in train if item.frames >= count + aside.gap + num_frame]
+        whole_clips_cost_much = 3 * _frames(val) > _frames(train)
+        if long and (aside.prefers_ends or whole_clips_cost_much):
+            short = [item.name for item in train if item.frames < count + aside.gap + num_frame]
             left_out.add(whole.noun, f"too short to keep {count} frames aside for validation", short)
             train = long
             val = _spread(long, VAL_CLIPS)
@@ -108,7 +136,7 @@ def divided(whole: Material, given_val: Material | None, side: int, num_frame: i
         else:
             train = [item for item in train if item not in val]
     if not train or not val:
-        wanted = f"several clips of {num_frame} frames, or one of {2 * num_frame + GAP},"
+        wanted = f"several clips of {num_frame} frames, or one of {2 * num_frame + aside.gap},"
         if whole.kind == "photos":
             wanted = "two photos"
         advice = "Add more data"
@@ -121,9 +149,10 @@ def divided(whole: Material, given_val: Material | None, side: int, num_frame: i
     training = _training_clips(whole, usable, train)
     validation = _validation_clips(given_val or whole, val)
     if last_frames:
-        training = training.using(train, frames=[0, -last_frames - GAP - 1])
-        return Split(training, validation.using(val, frames=[-last_frames, -1]), last_frames, shares_clips=True)
-    val_frames = min(VAL_FRAMES, *(item.frames for item in val))
+        training = training.using(train, frames=[0, -last_frames - aside.gap - 1])
+        validation = validation.using(val, frames=[-last_frames, -1])
+        return Split(training, validation, last_frames, shares_clips=True, gap=aside.gap)
+    val_frames = min(aside.frames, *(item.frames for item in val))
     return Split(training, validation.using(val, frames=[0, val_frames - 1]), val_frames)
 
 

@@ -24,11 +24,12 @@ SEARCHED_FOLDERS = 200  # for lists, the upper ones first
 READ_LINES = 200  # of a list
 
 
-def taken_lines(split: Split) -> Iterator[str]:
-    """Yield a line for each data set, with the folders of GT and LQ and their counts."""
+def taken_lines(split: Split, *, noisy: bool = False) -> Iterator[str]:
+    """Yield a line for each data set, with the folders of GT and LQ, or of ``noisy`` footage, and their counts."""
+    set_line = _noisy_line if noisy else _set_line
     for key, title in TITLES.items():
         material = split.sets.get(key)
-        yield _set_line(title, material, split.frames_of(key)) if material else f"{title}: none"
+        yield set_line(title, material, split.frames_of(key)) if material else f"{title}: none"
     if any(_is_its_own_lq(material) for material in split.sets.values()):
         yield f"warning: {OWN_LQ}. Leave out --lq, or let it name the degraded files"
 
@@ -59,6 +60,12 @@ def _set_line(title: str, material: Material, frames: int) -> str:
     of_gt = _used_roots(gt, [item.clip for item in material.items])
     of_lq = _used_roots(lq, [item.lq_clip for item in material.items]) if lq else MADE
     return f"{title}: {count}; GT {of_gt}{_subfolders(material)}; LQ {of_lq}"
+
+
+def _noisy_line(title: str, material: Material, frames: int) -> str:
+    roots = _used_roots(material.arguments["dataroot_gt"], [item.clip for item in material.items])
+    count = amount(len(material.items), material.noun)
+    return f"{title}: {count}, {amount(frames, 'noisy frame')} of {roots}{_subfolders(material)}"
 
 
 def _chosen_photos(material: Material, root: str, names: Sequence[str]) -> str:
