@@ -19,7 +19,7 @@ import torch
 from torch import Tensor
 
 from vsr.archs.matching_flow import box_mean, far_flow
-from vsr.interfaces import OwnMetric, outputs_of
+from vsr.interfaces import OwnMetric, outputs_of, spec_of
 from vsr.models.restoration import Batch
 from vsr.models.support.inference_parts import Totals
 from vsr.models.support.noisy_video_checks import check_noisy_sample
@@ -140,10 +140,10 @@ class NoisyVideoModel(VideoModel):
     @property
     def _num_frame(self) -> int:
         """The number of frames that the network takes."""
-        return self.network_spec.num_frame or 1
+        return spec_of(self.network_g).num_frame or 1
 
     def _as_input(self, windows: Tensor) -> Tensor:
-        return windows[:, 0] if self.network_spec.temporal == "image" else windows
+        return windows[:, 0] if spec_of(self.network_g).temporal == "image" else windows
 
     # ---------------------------------------------------------------- validation without GT
 
@@ -172,7 +172,7 @@ class NoisyVideoModel(VideoModel):
 
     def check_sample(self, sample: Batch, where: str, *, train: bool) -> None:
         super().check_sample(sample, where, train=train)
-        check_noisy_sample(sample, where, self.network_spec, self.options)
+        check_noisy_sample(sample, where, spec_of(self.network_g), self.options)
 
 
 def _log_gain(set_name: str, gain: float) -> None:
