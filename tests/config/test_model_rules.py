@@ -115,6 +115,12 @@ def tuned(case: "Case") -> str:
     return case.good.replace("VideoModel", "TunedModel") + "tuning: {weight: 1, depth: 2}\n"
 
 
+def test_a_class_also_reads_the_sections_of_its_base(case: "Case", tuned: str) -> None:
+    vsr.registry.MODELS.register(type("FinerModel", (TunedModel,), {"option_sections": ("finer",)}))
+    options = case.load(tuned.replace("TunedModel", "FinerModel"), "finer.depth=1")
+    assert options.extra == {"tuning": {"weight": 1, "depth": 2}, "finer": {"depth": 1}}
+
+
 def test_a_section_of_the_model_class_survives_saving_and_overrides(case: "Case", tuned: str) -> None:
     options = case.load(tuned, "tuning.weight=3")
     assert options.extra == {"tuning": {"weight": 3, "depth": 2}}

@@ -183,3 +183,37 @@ def test_the_mean_of_sets_selects_the_best_weights_also_of_a_finished_run(traine
 def test_a_wrong_list_of_sets_is_refused(trained, sets, message) -> None:
     with pytest.raises(OptionError, match=message):
         trained(f"val.best.set={sets}")
+
+
+def test_a_mix_with_unlabelled_parts_has_partial_gt(trained) -> None:
+    unlabelled = {"type": "PairedImageDataset", "dataroot_lq": "val/b", "gt_size": 8}
+    parts = [unlabelled | {"dataroot_gt": "train/a", "dataroot_lq": "train/a"}, unlabelled]
+    mix = MixedDataset(datasets=parts, label="part", scale=1)
+    assert [bool(mix[index]["partial_gt"].any()) for index in range(len(mix))] == [True] * 6 + [False] * 4
+    assert "gt" not in mix[0]
+    with pytest.raises(ValueError, match="label: expected a name, because only some parts have GT"):
+        MixedDataset(datasets=parts, scale=1)
+
+    train_set = {"type": "MixedDataset", "datasets": parts, "label": "part", "batch_size_per_gpu": 8}
+    options = (
+        "model_type=ImageModel",
+        "datasets.val=null",
+        f"datasets.train={train_set | {'num_worker_per_gpu': 0}}",
+    )
+    assert history(trained(*options, "train.losses={own: {type: LabelledLoss}}"))[2]["own"] > 0
+    with pytest.raises(ValueError, match="expected ground truth"):
+        trained(*options, "name=plain", "train.losses={pixel: {type: L1Loss}}")
+
+
+def test_train_step_may_return_numbers(trained, monkeypatch) -> None:
+    assert history(trained("model_type=CountingModel"))[2]["further"] == 7
+    monkeypatch.setattr(objective_lab.CountingModel, "further", torch.ones(3))
+    with pytest.raises(ValueError, match=r"got the shape \(3,\) as 'further'"):
+        trained("model_type=CountingModel", "name=other")
+
+
+def test_a_copy_that_misses_the_pretrained_weights_gets_a_warning(trained, caplog) -> None:
+    first = trained("model_type=CountingModel")
+    assert "copies network_g" not in caplog.text
+    trained("model_type=CountingModel", "name=tuned", f"path.pretrain_network_g={first / 'models' / 'net_g_2.pth'}")
+    assert "CountingModel copies network_g into self.past before path.pretrain_network_g is loaded" in caplog.text

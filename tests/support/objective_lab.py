@@ -126,3 +126,24 @@ class ShowingModel(ImageModel):
 class TwoTermsLoss(nn.Module):
     def forward(self, restored, target):
         return {"l1": F.l1_loss(restored, target), "l2": F.mse_loss(restored, target)}
+
+
+@MODELS.register
+class CountingModel(SmoothModel):
+    """Logs further values, and keeps a copy of the network."""
+
+    further = 7
+
+    def __init__(self, **arguments):
+        super().__init__(**arguments)
+        self.past = [copy.deepcopy(self.network_g).requires_grad_(False)]
+
+    def train_step(self, batches, step):
+        return super().train_step(batches, step) | {"further": self.further}
+
+
+@LOSSES.register
+class LabelledLoss(nn.Module):
+    def of_step(self, outputs, batch, network):
+        errors = (outputs["restored"] - batch["partial_gt"]).abs().flatten(1).mean(1)
+        return (errors * (batch["part"] == 0)).mean()

@@ -12,7 +12,7 @@ from vsr.config.channels import check_channels
 from vsr.config.check import Checker
 from vsr.config.dialects.basicsr import MODEL_TYPES
 from vsr.config.facts import Facts, entries
-from vsr.config.own_sections import own_sections
+from vsr.config.own_sections import own_sections, sections_of
 from vsr.config.reader import show
 from vsr.config.schema import Component, Options, key_of
 from vsr.registry import suggest
@@ -41,7 +41,7 @@ def check_model(facts: Facts, checker: Checker) -> None:
     if entry is None:
         return
     model = _as_model(entry)
-    _check_sections(facts, model, checker)
+    _check_sections(facts, sections_of(entry), checker)
     if not checker.own_step:  # otherwise the class decides what its network gets
         _check_network(facts, entry, checker)
         check_channels(facts, checker, model)
@@ -145,16 +145,16 @@ def _warn_of_double_sharpening(facts: Facts) -> None:
         )
 
 
-def _check_sections(facts: Facts, model: "Model", checker: Checker) -> None:
-    """Report sections that the model class does not read."""
+def _check_sections(facts: Facts, read: list[str], checker: Checker) -> None:
+    """Report sections that are not among those that the model class reads."""
     paths: list[tuple[str, ...]] = [(key_of(f),) for f in dataclasses.fields(Options) if f.metadata.get("of_models")]
     extra = facts.get("extra") or {}
-    if "extra" not in model.option_sections and any(map(_readers_of, extra)):  # sections of users' classes
+    if "extra" not in read and any(map(_readers_of, extra)):  # sections of users' classes
         paths.remove(("extra",))
         paths += [("extra", key) for key in extra if key not in own_sections(facts.get("model_type"))]
     for path in paths:
         key = path[-1]
-        if facts.get(*path) is None or key in model.option_sections:
+        if facts.get(*path) is None or key in read:
             continue
         known = " or ".join(_readers_of(key)) or "of a class that reads it"
         text = f"expected this section only with model_type {known}, got {facts.get('model_type')}."
@@ -166,5 +166,5 @@ def _readers_of(section: str) -> list[str]:
     readers = []
     for name in vsr.registry.MODELS.names():
         with contextlib.suppress(ImportError):  # a model class that this file does not use may be broken
-            readers += [name] if section in _as_model(vsr.registry.MODELS.get(name)).option_sections else []
+            readers += [name] if section in sections_of(vsr.registry.MODELS.get(name)) else []
     return readers

@@ -10,13 +10,21 @@ from vsr.config.reader import Node
 from vsr.config.schema import Options, key_of
 
 
+def sections_of(model_class: Any) -> list[str]:
+    """Return the ``option_sections`` of a model class and of its base classes."""
+    sections: list[str] = []
+    for kind in getattr(model_class, "__mro__", [model_class]):
+        named = getattr(kind, "option_sections", ())
+        sections += [named] if isinstance(named, str) else named
+    return list(dict.fromkeys(sections))
+
+
 def own_sections(model_type: Any) -> list[str]:
     """Return the sections that a model class reads, and that are no options of vsr."""
     if not is_own(vsr.registry.MODELS, model_type):
         return []
-    named = getattr(vsr.registry.MODELS.get(model_type), "option_sections", ())
     of_vsr = {key_of(field) for field in dataclasses.fields(Options)}
-    return [name for name in ([named] if isinstance(named, str) else named) if name not in of_vsr]
+    return [name for name in sections_of(vsr.registry.MODELS.get(model_type)) if name not in of_vsr]
 
 
 def move_to_extra(layers: Sequence[Node], problems: list[str]) -> None:

@@ -29,6 +29,7 @@ from vsr.engine.validating.callback import Callback, CallbackFunction
 from vsr.engine.validating.from_weights import validate_from_weights
 from vsr.engine.validating.validation import Validation
 from vsr.models.support.algorithms import deterministic
+from vsr.models.support.own_code import as_scalars, replaces
 from vsr.models.support.showing import logging_to
 from vsr.processes import dist, hangs, logs
 from vsr.reports.ema_lag import warn_of_lagging_average
@@ -130,6 +131,8 @@ def _train(run: StartedRun, folder: RunFolder, recorder: RunRecorder, launch: La
             step, batches = next(steps)
             with memory_advice(model, batches, step):
                 terms = model.train_step(batches, step)  # in vsr/models/restoration.py
+            if replaces(model, "train_step"):
+                terms = as_scalars(terms, model)
             model.check_step(step, plan.start)
 
             keys = [key for batch in batches for key in batch["key"]]

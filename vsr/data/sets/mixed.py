@@ -1,7 +1,7 @@
 """Mix several training sets, each with its share of the samples."""
 
 from collections.abc import Mapping
-from typing import Annotated, Any
+from typing import Annotated, Any, cast
 
 import numpy as np
 import torch
@@ -16,6 +16,7 @@ from vsr.data.sample import Item, Sample, index_and_draw, prefixed
 from vsr.interfaces import DataSet, with_defaults
 from vsr.registry import DATASETS, parameters_of
 
+PARTIAL_GT = "partial_gt"  # replaces the entry gt if only some parts have GT; it is black in the others
 _OWN = {"name": "", "weight": None, "degradations": ()}  # keys of a part that are not arguments of its data set
 
 
@@ -34,7 +35,8 @@ class MixedDataset(Dataset[Sample]):
         datasets: The data sets to mix. Each entry has a ``type`` and the arguments of that type, and may have
             ``weight``, ``name`` and ``degradations``.
         label: Name of an entry of each sample that says from which data set it is, such as task. The entry is the
-            number of that set in datasets, counted from 0. null: samples have no such entry.
+            number of that set in datasets, counted from 0. null: samples have no such entry. A mix of sets with and
+            without GT needs it. Its samples have the entry partial_gt instead of gt, which is black without GT.
         scale: Upscaling factor of all the data sets: GT size / LQ size.
         seed: Random seed of the run.
 
@@ -75,7 +77,8 @@ class MixedDataset(Dataset[Sample]):
                 f"datasets: expected an epoch of at most {TrainSampler.MAX_EPOCH} samples, got {len(self)}, from the "
                 f"weights {weights} and lengths {lengths}. Raise the weight of the longest part."
             )
-        self._check_shapes()
+        self._black_gt: Tensor | None = None  # if only some parts have GT
+        self._compare_first_samples()
         self.sample_bytes = max(part.sample_bytes for part in self._views.values())
 
     def __len__(self) -> int:
@@ -109,14 +112,31 @@ class MixedDataset(Dataset[Sample]):
         sample["key"] = f"{self._names[number]}/{sample['key']}"
         if self.label is not None:
             sample[self.label] = torch.tensor(number)  # type: ignore[literal-required]
-        return sample
+        return self._with_partial_gt(sample)
 
-    def _check_shapes(self) -> None:
+    def _with_partial_gt(self, sample: Any) -> Sample:
+        """Rename GT if some parts lack it, so that no loss takes a black picture for GT by default."""
+        if self._black_gt is not None:
+            sample[PARTIAL_GT] = sample.pop("gt", self._black_gt)
+        return cast(Sample, sample)
+
+    def _compare_first_samples(self) -> None:
         """Read one sample of each part, and check that all have the same shape, as batches require."""
-        first = ""
+        samples = []
         for number, part in enumerate(self._sets):
             with prefixed(f"datasets[{number}]"):
-                sample = part[0, 0]
+                samples.append(part[0, 0])
+        gts = [sample["gt"] for sample in samples if "gt" in sample]
+        if 0 < len(gts) < len(samples):
+            if self.label is None:
+                raise ValueError(
+                    "label: expected a name, because only some parts have GT, got none. Set it, as in label: part. "
+                    f"Your loss then reads batch['{PARTIAL_GT}'] for the parts with GT. Or give all parts GT."
+                )
+            self._black_gt = torch.zeros_like(gts[0])
+
+        first = ""
+        for number, (part, sample) in enumerate(zip(self._sets, map(self._with_partial_gt, samples), strict=True)):
             if self.label in (*RESERVED, *sample):
                 raise ValueError(f"label: expected a name that no other entry has, got '{self.label}'. Rename it.")
             shape = ", ".join(

@@ -2,9 +2,12 @@
 
 import contextlib
 import logging
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
+from numbers import Real
+from typing import Any
 
-from torch import nn
+import torch
+from torch import Tensor, nn
 
 from vsr.config import TrainOptions
 
@@ -40,6 +43,52 @@ def warn_of_own_step(model: object, options: TrainOptions) -> None:
             ", ".join(keys),
             type(model).__name__,
         )
+
+
+def as_scalars(values: Any, model: Any) -> dict[str, Tensor]:
+    """Return the result of ``train_step`` as scalars on the device. A user's method may also return numbers."""
+    expected = f"model_type {type(model).__name__}: expected a dict of numbers or scalar tensors from train_step"
+    if not isinstance(values, Mapping):
+        raise ValueError(f"{expected}, got {type(values).__name__}. Return the result of super().train_step.")
+    scalars = {}
+    for name, value in values.items():
+        if isinstance(value, Real):
+            scalars[name] = torch.full((), float(value), device=model.device)
+        elif isinstance(value, Tensor) and value.numel() == 1:
+            scalars[name] = value.detach().reshape(()).to(model.device)
+        else:
+            got = f"the shape {tuple(value.shape)}" if isinstance(value, Tensor) else type(value).__name__
+            raise ValueError(f"{expected}, got {got} as '{name}'. Return its mean, or use log_histogram.")
+    return scalars
+
+
+def warn_of_early_copies(model: Any) -> None:
+    """Before pretrained weights are loaded: warn of copies of network_g that the user's constructor has made."""
+    if not replaces(model, "__init__") or replaces(model, "load_pretrained"):
+        return
+    weights = model.network_g.state_dict()
+
+    def is_copy(value: Any) -> bool:
+        if type(value) is not type(model.network_g) or value in (model.network_g, model.network_ema):
+            return False
+        own = value.state_dict()
+        return own.keys() == weights.keys() and all(own[key].cpu().equal(weights[key].cpu()) for key in own)
+
+    names = [name for name, value in vars(model).items() if any(map(is_copy, _members(value)))]
+    if names:
+        log.warning(
+            "%s copies network_g into self.%s before path.pretrain_network_g is loaded, so the copy keeps the random "
+            "weights. Fill it in load_pretrained, after super().load_pretrained(source)",
+            type(model).__name__,
+            names[0],
+        )
+
+
+def _members(value: Any) -> list[Any]:
+    """Return the values of a container, or else the value itself."""
+    if isinstance(value, dict | nn.ModuleDict):
+        return list(value.values())
+    return list(value) if isinstance(value, list | tuple | nn.ModuleList) else [value]
 
 
 @contextlib.contextmanager

@@ -27,7 +27,7 @@ from vsr.models.support.gradients import Gradients, TermGradients
 from vsr.models.support.inference_parts import Batch, Restorer
 from vsr.models.support.measures import build_metrics, check_measurable, described_own_metrics
 from vsr.models.support.offset_watch import OffsetWatch
-from vsr.models.support.own_code import replaces, warn_of_unused_forward
+from vsr.models.support.own_code import replaces, warn_of_early_copies, warn_of_unused_forward
 from vsr.models.support.parallel import share_buffers
 from vsr.models.support.samples import check_sizes
 from vsr.models.support.showing import Showing
@@ -104,6 +104,8 @@ class TrainingParts(Restorer, Showing):
         load = partial(
             fill, weights=weights, source=source, strict=path.strict_load_g, fold_rgb=True, is_stage=is_stage
         )
+        if self.trains:
+            warn_of_early_copies(self)
         loaded = load(self.network_g.to(self.device))  # a subclass may have added layers
         if self.network_ema is not None:
             with logs.muted(logging.WARNING):  # the same lines again
