@@ -11,6 +11,7 @@ import pytest
 import tiny_networks
 import torch
 from kit import ROOT, history, validations
+from noisy_clips import write_run
 from test_contracts import build
 from test_option_files import place, reduced, save_pretrained, tree  # noqa: F401  (fixtures)
 from videos import counting, write_video
@@ -79,6 +80,13 @@ def test_a_teacher_and_a_schedule_add_no_wait(teacher, tiny, tmp_path, waits_in_
     train(load_options(tiny, [*overrides, "train.total_iter=3"]))
     assert not waits_in_steps
     assert sorted(history(tmp_path / "experiments" / "tiny")) == [1, 2, 3]
+
+
+@pytest.mark.parametrize("precision", ["float32", "float16"])
+def test_training_on_noisy_neighbours_adds_no_wait(precision, tmp_path, waits_in_steps):
+    train(load_options(write_run(tmp_path), [f"train.precision={precision}"]))
+    assert not waits_in_steps
+    assert validations(tmp_path / "experiments" / "run")[2, "val"]["neighbour_error"] > 0
 
 
 def test_a_wait_in_a_step_is_noticed(tiny, waits_in_steps, monkeypatch):
