@@ -217,3 +217,24 @@ def test_a_copy_that_misses_the_pretrained_weights_gets_a_warning(trained, caplo
     assert "copies network_g" not in caplog.text
     trained("model_type=CountingModel", "name=tuned", f"path.pretrain_network_g={first / 'models' / 'net_g_2.pth'}")
     assert "CountingModel copies network_g into self.past before path.pretrain_network_g is loaded" in caplog.text
+
+
+def test_forgotten_losses_are_refused_if_the_class_asks_for_them_and_has_gt(trained) -> None:
+    with pytest.raises(ValueError, match=r"train\.losses: expected at least one loss"):
+        trained("datasets.train.dataroot_gt=train/a")
+
+
+def test_own_values_without_own_metrics_get_a_warning(trained, monkeypatch, caplog) -> None:
+    monkeypatch.setattr(objective_lab.SmoothModel, "own_metrics", {})
+    trained()
+    assert "SmoothModel.own_values is never called" in caplog.text
+
+
+def test_psnr_without_gt_names_the_other_choice(trained, caplog) -> None:
+    trained("val.metrics={psnr: {type: calculate_psnr}}")
+    assert "psnr has no value on val. It needs GT" in caplog.text
+
+
+def test_a_missing_entry_lists_those_of_the_batch(trained) -> None:
+    with pytest.raises(KeyError, match="The batch has the entries lq, key"):
+        trained("train.losses={own: {type: LabelledLoss}}")

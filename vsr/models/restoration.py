@@ -73,6 +73,8 @@ class RestorationModel(TrainingParts):
 
     def losses(self, outputs: Mapping[str, Tensor], batch: Batch, step: int) -> dict[str, Tensor]:
         """Return the weighted loss terms, scalars, by the names of ``train.losses``; a loss may have several terms."""
+        if not self._train_options.losses and "gt" in batch and not self.own_objective:
+            raise ValueError(criteria.NO_LOSSES)
         terms: dict[str, Tensor] = {}
         for name in self.criteria:
             terms |= self._terms_of_loss(name, outputs, batch)
@@ -161,7 +163,7 @@ class RestorationModel(TrainingParts):
         # DDP sees only the calls of self.parallel. A user's ``forward`` may call self.network_g, as pieces do.
         average = averaging_afterwards if replaces(self, "forward") or self._carry else averaging
         with average(self.parallel, now=is_last):  # the processes exchange gradients once in a step
-            with torch.set_grad_enabled(trains_g), frozen_d, criteria.explaining_missing_gt(batch):
+            with torch.set_grad_enabled(trains_g), frozen_d, criteria.explaining_missing_entries(batch):
                 result = self._run_pass(self, batch, step)
             if trains_g:
                 self._check_pass(result, step)

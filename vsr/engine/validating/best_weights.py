@@ -265,7 +265,10 @@ class BestWeights:
         if metric is None:
             return
         if value is None:
-            log.warning("no best checkpoint was saved: %s has no value on %s", metric, set_name)
+            advice = ""
+            if metric in self.model.metrics and self.model.metrics[metric].needs_gt:
+                advice = ". It needs GT: give the set dataroot_gt, or name another metric in val.best.metric"
+            log.warning("no best checkpoint was saved: %s has no value on %s%s", metric, set_name, advice)
         elif not math.isfinite(value):
             log.warning("no best checkpoint was saved: %s is %s on %s", metric, value, set_name)
 

@@ -15,6 +15,11 @@ from vsr.models.support.terms import term_name
 
 log = logging.getLogger(__name__)
 
+NO_LOSSES = (
+    "train.losses: expected at least one loss, because the samples have GT and the model class asks for these losses, "
+    "got none. Add for example losses: {pixel: {type: CharbonnierLoss}}, or set own_objective = True in the class."
+)
+
 
 def compute_terms(
     name: str,
@@ -111,12 +116,16 @@ def any_compares_with_gt(criteria: Mapping[str, nn.Module], routes: Mapping[str,
 
 
 @contextlib.contextmanager
-def explaining_missing_gt(batch: Mapping[str, Any]) -> Iterator[None]:
-    """Raise ValueError, in place of a KeyError, if the block reads the GT of a training batch that has none."""
+def explaining_missing_entries(batch: Mapping[str, Any]) -> Iterator[None]:
+    """Raise ValueError if the block reads the GT of a batch that has none; to other KeyErrors, add its entries."""
     try:
         yield
     except KeyError as error:
         if error.args != ("gt",) or "gt" in batch:
+            error.add_note(
+                f"The batch has the entries {', '.join(batch)}. The option extra of a data set adds further ones, and "
+                "so does label of a mix."
+            )
             raise
         raise ValueError(
             "datasets.train.dataroot_gt: expected ground truth, which a loss or the model class reads, got none. "

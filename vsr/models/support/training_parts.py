@@ -62,6 +62,8 @@ class TrainingParts(Restorer, Showing):
         self.network_g = self._build_network()
         self.network_ema: nn.Module | None = None
         self.metrics = {**self._build_metrics(), **described_own_metrics(self.own_metrics, options)}
+        if replaces(self, "own_values") and not self.own_metrics:
+            log.warning("%s.own_values is never called: name its values in own_metrics", type(self).__name__)
         self.applied_methods: set[str] = set()  # the keys of val, such as tile, that restoring has applied
         self._forward_checked = False
         self._default_inputs = DefaultInputs()
