@@ -97,6 +97,12 @@ def test_every_one_of_a_few_clips_is_trained_on_whatever_its_name():
     assert (train.clip_names, len(val.clip_names)) == (names, 4)
 
 
+def test_a_folder_that_is_named_like_clean_frames_gets_a_warning():
+    for name in ("frames", "gt"):
+        write(f"clips/{name}", pan(0, 10))
+    assert "warning: takes gt as noisy footage" in new("clips")[0]
+
+
 def test_a_given_split_is_followed():
     for seed, name in enumerate(("train/a", "val/b", "test/c", "other/d")):
         write(f"clips/{name}", pan(seed, 9))

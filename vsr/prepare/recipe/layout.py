@@ -105,6 +105,8 @@ def find_noisy_parts(data: str, left_out: LeftOut) -> list[Part]:
             f"--data: expected only noisy footage for --noisy, got the pairs {gt} and {lq}. Pairs teach more, so "
             f"remove --noisy; or give --data {lq}."
         )
+    if named := [_below(top, each.path) for each in top.all() if each.role.side == GT and each.role.is_only_a_role]:
+        left_out.remarks.append(f"warning: takes {some(named)} as noisy footage, too, although named like clean frames")
     splits = _split_folders(top)
     if not _is_split(splits):
         return [Part([top.path])]
