@@ -12,7 +12,6 @@ from kit import ROOT
 from matplotlib.figure import Figure
 from videos import write_video
 
-from vsr.media.images import read_image
 from vsr.media.source import VideoSource
 
 
@@ -61,13 +60,13 @@ def test_after_a_failed_kernel_the_notebook_continues_and_shows_the_benchmark(tm
 
 @pytest.mark.slow
 @pytest.mark.long
-def test_the_notebook_trains_and_shows_a_curve_a_table_a_figure_and_a_video(tmp_path, monkeypatch):
+def test_the_notebook_trains_and_shows_curves_a_figure_and_a_video(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("PYTHONPATH", str(ROOT))
     monkeypatch.setenv("VSR_DEVICE", "cpu")
     monkeypatch.setattr("torch.cuda.is_available", lambda: False)
     shown = []
-    display = SimpleNamespace(Image=Path, Markdown=str, Video=lambda name, **_: Path(name), display=shown.append)
+    display = SimpleNamespace(Markdown=str, Video=lambda name, **_: Path(name), display=shown.append)
     display.clear_output = lambda wait=False: None
     monkeypatch.setitem(sys.modules, "IPython.display", display)
     scene = np.random.default_rng(0).integers(256, size=(16, 24, 3), dtype=np.uint8).repeat(4, 0).repeat(4, 1)
@@ -80,9 +79,8 @@ def test_the_notebook_trains_and_shows_a_curve_a_table_a_figure_and_a_video(tmp_
     for cell in cells:
         exec(cell, names)
 
-    *curves, table, picture, video = shown
+    *curves, figure, video = shown
     assert isinstance(curves[-1], Figure)
     assert all(axes.lines for axes in curves[-1].axes)
-    assert read_image(picture).shape[1] == 2100
-    assert "| after | 0.36 |" in table
-    assert next(VideoSource(video).read()).shape[:2] == (64, 64 + 2 + 64)  # bicubic, a line, the result
+    assert [axes.get_title() for axes in figure.axes] == ["input", "result"]
+    assert next(VideoSource(video).read()).shape[:2] == (64, 64 + 2 + 64)  # the input, a line, the result
