@@ -4,6 +4,7 @@ python -m benchmarks.noisy_footage footage --davis DAVIS/JPEGImages/480p     onc
 python -m benchmarks.noisy_footage race                                      networks and settings, on six clips
 python -m benchmarks.noisy_footage compare --vapoursynth PYTHON              the table, on six other clips
 python -m benchmarks.noisy_footage compare --kinds tape --seeds 1            a noise that played no part in any choice
+python -m benchmarks.noisy_footage still FRAMES --vapoursynth PYTHON         real noise, in a scene that stands still
 
 One network trains on all six clips of a kind of noise, and then restores them. Each filter gets its best settings for
 each clip, found with the clean frames. bm3d.py says what PYTHON needs. Everything runs on one core. Results are stored
@@ -23,8 +24,9 @@ import torch
 
 from benchmarks.noisy_footage import training
 from benchmarks.noisy_footage.filters import Filter, best_settings, filters
-from benchmarks.noisy_footage.footage import CLEAN, CLIPS, COMPRESSED, read_clip, write_footage
-from benchmarks.noisy_footage.scores import Score, kept, scored
+from benchmarks.noisy_footage.footage import CLEAN, CLIPS, COMPRESSED, Frames, read_clip, write_clip, write_footage
+from benchmarks.noisy_footage.scores import Score, kept, psnr_by_frame, scored
+from benchmarks.noisy_footage.still import mean_of_neighbours, read_scene
 from benchmarks.noisy_footage.training import CANDIDATES, WRITTEN, Run
 
 KINDS = ("sensor", "processed", f"sensor{COMPRESSED}", f"processed{COMPRESSED}")
@@ -123,6 +125,35 @@ def compare(given: argparse.Namespace) -> None:
             )
 
 
+def still(given: argparse.Namespace) -> None:
+    """Print the PSNR of each method against the mean of other frames, and keep its frames to look at."""
+    scene = read_scene(given.frames, given.white, shakes=given.shakes)
+    folder = given.output / "still" / given.name
+    write_clip(folder / "the input" / "clip", scene.noisy)
+    write_clip(folder / "the mean" / "clip", scene.mean)
+
+    def report(method: str, result: Frames, settings: str) -> None:
+        write_clip(folder / method / "clip", result)
+        print(f"| {method} | {psnr_by_frame(result, scene.mean).mean():.2f} | {settings} |", flush=True)
+
+    print("| method | PSNR | settings |\n|---|---:|---|")
+    report("the input", scene.noisy, "")
+    report("mean of five frames", mean_of_neighbours(scene.noisy, reach=2), "")
+    for name, chosen in filters(given.vapoursynth).items():
+        settings = kept(folder / f"{name}.json", functools.partial(best_settings, chosen, *scene))
+        report(name, chosen.apply(scene.noisy, **settings), ", ".join(f"{key} {settings[key]}" for key in settings))
+
+    run = Run(training.candidate_for(len(scene.noisy)), folder / "the input")
+    steps = kept(folder / "steps.json", lambda: training.steps_in(given.minutes, run))
+    for seed in range(given.seeds):
+        models = folder / f"seed {seed}"
+        seconds = kept(
+            models / "seconds.json", functools.partial(training.train, run._replace(seed=seed), steps, models)
+        )
+        result = training.denoised(run, models / f"net_g_{steps}.pth", scene.noisy)
+        report(f"noisy neighbours, seed {seed}", result, f"{steps} steps in {seconds / 60:.1f} core-minutes")
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("-o", dest="output", type=Path, default=Path("results/noisy_footage"), metavar="FOLDER")
@@ -137,11 +168,20 @@ def main() -> None:
     of_race.set_defaults(run=race, minutes=2, kinds=["processed"])
 
     of_compare = commands.add_parser("compare")
-    of_compare.add_argument("--vapoursynth", type=Path, metavar="PYTHON", help="without it, BM3D is left out")
     of_compare.set_defaults(run=compare, minutes=10, kinds=KINDS)
+
+    of_still = commands.add_parser("still")
+    of_still.add_argument("frames", type=Path, metavar="FRAMES", help="a folder of ten or more")
+    of_still.add_argument("--name", default="scene", help="of the folder for the results")
+    of_still.add_argument("--white", type=int, default=255, help="the largest value that a pixel can have")
+    of_still.add_argument("--shakes", action="store_true", help="align the frames before they are averaged")
+    of_still.set_defaults(run=still, minutes=2)
 
     for command in (of_race, of_compare):
         command.add_argument("--kinds", nargs="+", default=command.get_default("kinds"), help="folders of the footage")
+    for command in (of_compare, of_still):
+        command.add_argument("--vapoursynth", type=Path, metavar="PYTHON", help="without it, BM3D is left out")
+    for command in (of_race, of_compare, of_still):
         command.add_argument("--minutes", type=float, default=command.get_default("minutes"), help="of each training")
         command.add_argument("--seeds", type=int, default=2)
     given = parser.parse_args()

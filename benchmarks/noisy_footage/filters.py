@@ -17,7 +17,7 @@ from benchmarks.noisy_footage.footage import Frames
 from benchmarks.noisy_footage.scores import psnr_by_frame
 
 Settings = dict[str, Any]
-SEARCHED = np.s_[15:24, 40:200, 84:340]  # nine frames, and their middle
+SEARCHED = (9, 160, 256)  # frames, rows and columns from the middle of a clip
 LEAST_STEP = 0.01  # dB for which the search moves on
 STRENGTHS = (1, 1.5, 2, 3, 4, 5, 6.5, 8, 10, 12, 15, 18, 22, 27, 33, 40, 50, 62, 78, 100)
 
@@ -103,11 +103,13 @@ def filters(vapoursynth: Path | None) -> dict[str, Filter]:
 
 def best_settings(chosen: Filter, noisy: Frames, clean: Frames) -> Settings:
     """Change one setting at a time to a neighbouring value, while that raises the PSNR of a part of the clip."""
+    starts = [max(0, length - wanted) // 2 for length, wanted in zip(noisy.shape, SEARCHED, strict=False)]
+    part = tuple(slice(start, start + wanted) for start, wanted in zip(starts, SEARCHED, strict=True))
 
     @functools.cache
     def psnr_of(*values: Any) -> float:
-        result = chosen.apply(noisy[SEARCHED], **dict(zip(chosen.start, values, strict=True)))
-        return float(psnr_by_frame(result, clean[SEARCHED]).mean())
+        result = chosen.apply(noisy[part], **dict(zip(chosen.start, values, strict=True)))
+        return float(psnr_by_frame(result, clean[part]).mean())
 
     def better(best: Settings, tried: Sequence[Settings]) -> Settings:
         winner = max(tried, key=lambda settings: psnr_of(*settings.values()))

@@ -6,7 +6,8 @@ from typing import Any, NamedTuple
 import vsr
 from benchmarks.noisy_footage.footage import CLEAN, Frames
 from benchmarks.processor_time import timed_training
-from vsr.weights.load import load_network
+from vsr.interfaces import spec_of
+from vsr.weights.load import build_network, load_network
 
 TIMED_STEPS = 100
 
@@ -19,6 +20,10 @@ class Candidate(NamedTuple):
     batch: int = 4
     crop: int = 48
     targets: int = 4
+
+    @property
+    def window(self) -> int:
+        return spec_of(build_network(self.network)).num_frame or 1
 
 
 def lkvsr(num_feat: int, num_block: int, num_frame: int = 5) -> dict[str, Any]:
@@ -35,8 +40,19 @@ CANDIDATES = {
     "LKVSR 32x4, three frames": Candidate(lkvsr(32, 4, num_frame=3)),
     "LKVSR 32x8": Candidate(lkvsr(32, 8)),
     "EDVR": Candidate(EDVR, batch=2, crop=64),
+    "QuickDeblur": Candidate({"type": "QuickDeblur", "num_feat": 48, "num_block": 4}, rate=2e-3, batch=2, crop=64),
+    "LKVSR 32x4, rate 2e-3": Candidate(lkvsr(32, 4), rate=2e-3),
+    "LKVSR 32x8, rate 2e-3": Candidate(lkvsr(32, 8), rate=2e-3),
 }
 WRITTEN = "LKVSR 32x4"  # by `vsr recipes new --noisy` on a CPU
+
+
+def candidate_for(frames: int) -> Candidate:
+    """Return the written network for a clip; one for three frames if the clip is shorter than a sample."""
+    written = CANDIDATES[WRITTEN]
+    if frames >= written.window + written.targets:
+        return written
+    return written._replace(network=written.network | {"num_frame": 3}, targets=2)
 
 
 class Run(NamedTuple):
@@ -53,7 +69,7 @@ def option_file(run: Run, steps: int) -> dict[str, Any]:
     train_set = {
         "type": "VideoTrainDataset",
         "dataroot_lq": str(run.noisy),
-        "num_frame": candidate.network["num_frame"] + candidate.targets,
+        "num_frame": candidate.window + candidate.targets,
         "gt_size": candidate.crop,
         "batch_size_per_gpu": candidate.batch,
         "cache_data": True,
@@ -66,7 +82,7 @@ def option_file(run: Run, steps: int) -> dict[str, Any]:
         "warmup_iter": steps // 20,
     }
     if run.clean_targets:
-        train_set |= {"dataroot_gt": str(run.noisy.with_name(CLEAN)), "num_frame": candidate.network["num_frame"]}
+        train_set |= {"dataroot_gt": str(run.noisy.with_name(CLEAN)), "num_frame": candidate.window}
         train["losses"] = {"pixel": {"type": "MSELoss"}}
     return {
         "model_type": "VideoModel" if run.clean_targets else "NoisyVideoModel",

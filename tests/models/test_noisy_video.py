@@ -153,6 +153,11 @@ def test_a_still_clip_without_noise_says_that_there_is_nothing_to_learn(tmp_path
     assert history(tmp_path / "experiments/run")[2]["neighbours"] == 0
 
 
+def test_a_network_that_does_harm_does_not_blame_the_footage(file, caplog):
+    model_of(file).compare("val", {"neighbour_error": 15.0, "input_error": 10.0}, {})
+    assert "50.0 % above that of the input. If it stays so, the network does harm" in caplog.text
+
+
 @pytest.mark.slow
 def test_a_short_training_lowers_the_true_error_and_says_so(file, tmp_path, caplog):
     caplog.set_level("INFO")

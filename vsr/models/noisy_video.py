@@ -184,10 +184,12 @@ def _log_gain(set_name: str, gain: float) -> None:
             set_name, 100 * gain,
         )  # fmt: skip
         return
+    cause = "there is nothing to learn: the footage is clean, or its noise is the same in each frame"
+    if gain < -LEAST_GAIN:
+        cause = "the network does harm: train longer, or lower train.optim_g.lr"
     log.warning(
-        "%s: the training has not helped so far: neighbour_error is %.1f %% %s that of the input. If it stays so, "
-        "there is nothing to learn: the footage is clean, or its noise is the same in each frame",
-        set_name, 100 * abs(gain), "below" if gain >= 0 else "above",
+        "%s: the training has not helped so far: neighbour_error is %.1f %% %s that of the input. If it stays so, %s",
+        set_name, 100 * abs(gain), "below" if gain >= 0 else "above", cause,
     )  # fmt: skip
 
 
