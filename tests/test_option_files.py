@@ -55,7 +55,7 @@ FAMILIES = {
     "train/MIAVSR/miavsr_reds": r"(train|test)/MIAVSR/miavsr_(nomask_reds|reds4)",  # with a loss of its masks
     "train/NanoVSR/nanovsr_vimeo90k": r"(train|test)/NanoVSR/\w+",  # batch norms
     "train/RecurrentLKVSR/recurrent_lkvsr_x4": "",  # a mixture of sets, and phases
-    "train/GatedLKVSR/gated_lkvsr_x4": r"test/GatedLKVSR/\w+",  # hooks on the gradients
+    "train/GatedLKVSR/gated_lkvsr_x4": r"test/(Gated|Relay)LKVSR/\w+",  # hooks on the gradients
     "train/RecurrentLKVSR/recurrent_lkvsr_x4_one_frame": "",  # a clip network on windows of one frame
     "train/FastDVDnet/fastdvdnet_davis": r"test/FastDVDnet/\w+|demo/fastdvdnet_bunny",  # an extra input
     "train/TSPANv2/tspanv2_x1_reds": r"train/TSPANv2/\w+",
