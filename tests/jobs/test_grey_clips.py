@@ -122,6 +122,7 @@ def test_colours_that_follow_grey_frames_are_restored_channel_by_channel(tmp_pat
 def test_each_channel_has_its_own_features_and_states(tmp_path, option, exact):
     torch.manual_seed(0)
     network = vsr.build_network({**option, "num_in_ch": 1, "num_feat": 16, "num_block": 1}).eval()
+    network.takes_photos = False
     for parameter in network.parameters():
         parameter.data += 0.02 * torch.randn_like(parameter)
     frames = noise(3)

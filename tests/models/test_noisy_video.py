@@ -20,6 +20,7 @@ from vsr.models import build_model
 from vsr.models.noisy_video import local_error, residual_of, targets_of, trust
 from vsr.models.support.noisy_video_checks import check_noisy_sample
 from vsr.network_spec import NetworkSpec
+from vsr.weights.load import build_network, load_network
 
 WINDOW = 3  # in samples of 5 frames: the network sees 0, 2 and 4, and the targets are 1 and 3
 PSNR = "val.metrics={psnr: {type: calculate_psnr}}"
@@ -149,8 +150,15 @@ def test_the_errors_are_those_of_the_noise(file, monkeypatch):
 
 def test_a_still_clip_without_noise_says_that_there_is_nothing_to_learn(tmp_path, caplog):
     train(load_options(write_run(tmp_path, shift=(0, 0), sigma=0)))
-    assert "there is nothing to learn" in caplog.text
+    assert "there is little or nothing to learn" in caplog.text
     assert history(tmp_path / "experiments/run")[2]["neighbours"] == 0
+
+
+def test_only_the_weights_of_a_noisy_run_take_a_folder_as_a_clip(file):
+    lkvsr = {"type": "LKVSR", "num_feat": 4, "num_block": 1, "num_frame": 3, "scale": 1}
+    train(load_options(file, [f"network_g={lkvsr}", "train.total_iter=1"]))
+    assert not load_network("experiments/run").takes_photos
+    assert build_network(lkvsr).takes_photos
 
 
 def test_a_network_that_does_harm_does_not_blame_the_footage(file, caplog):
@@ -184,7 +192,7 @@ def test_a_run_resumes_exactly(file, tmp_path, monkeypatch):
 def test_two_processes_validate_as_one_does(file, tmp_path):
     status, output = run("train.py", "-opt", str(file), world=2)
     assert status == 0, output
-    assert output.count("the training has") == 1
+    assert output.count("that of the input") == 1
     errors = [record.metrics["neighbour_error"] for record in run_test(load_options(file))["val"]]
     logged = validations(tmp_path / "experiments/run")[2, "val"]["neighbour_error"]
     assert logged == pytest.approx(sum(errors) / 5, rel=1e-4)

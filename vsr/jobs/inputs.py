@@ -198,9 +198,8 @@ class Inputs:
     def find(self, spec: NetworkSpec, files: PictureFiles | None = None) -> Found:
         """Return what a network restores of the inputs.
 
-        An image network, and an upscaler that ``takes_photos``, restores each picture separately. For other video
-        networks, or if the output is a video or a pattern, the pictures of a folder are a clip; for a stereo network
-        they are pairs.
+        An image network, and one that ``takes_photos``, restores each picture separately. For other video networks, or
+        if the output is a video or a pattern, the pictures of a folder are a clip; for a stereo network they are pairs.
         Earlier results in an output among the inputs, and the segments of unfinished videos, are skipped.
 
         Args:
@@ -229,9 +228,7 @@ class Inputs:
         if spec.is_stereo:
             self._add_pairs(found, pictures, folders)
         else:
-            # A video denoiser averages its frames, which gains nothing if all are the same photo.
-            suits_photos = spec.takes_photos and spec.scale != 1
-            needs_clips = spec.temporal != "image" and not suits_photos
+            needs_clips = spec.temporal != "image" and not spec.takes_photos
             as_clips = needs_clips or (self.output is not None and _is_clip(self.output))
             _add_pictures(found, pictures, as_clips=as_clips)
             for folder in folders:
@@ -240,6 +237,11 @@ class Inputs:
         found.videos = _without_repeats(found.videos, found.notes)
         found.clips = _without_repeats(found.clips, found.notes)
         found.photos = _without_repeats(found.photos, found.notes)
+        if len(found.photos) > 1 and spec.takes_photos and spec.scale == 1:
+            found.notes.append(
+                "each picture is restored alone, as a photo. If they are frames, their neighbours would help: name "
+                "the output by a pattern, such as restored/%06d.png"
+            )
         if output.skipped:
             found.notes.append(f"{listed(output.skipped)}: skipped as input, because it is part of the output")
         if not len(found):

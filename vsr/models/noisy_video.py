@@ -35,7 +35,8 @@ TYPICAL = 0.25  # the quantile of the local errors that is taken for noise alone
 UNCHANGED = (0.5 / 255) ** 2  # a squared difference below this is no noise: black bars, or blocks that a codec copied
 REPEATED = 0.1  # of the usual squared difference between frames: a frame that differs less repeats another one
 MEASURED_SIDE = 512  # a validation measures at most this square in the middle of a frame
-LEAST_GAIN = 0.05  # of the neighbour error; a network gains nearly as much by smoothing clean footage
+CLEAR_GAIN = 0.1  # of the neighbour error; a network gains up to 0.07 by smoothing clean footage
+HARM = -0.05
 
 
 class Targets(NamedTuple):
@@ -176,7 +177,7 @@ class NoisyVideoModel(VideoModel):
 
 
 def _log_gain(set_name: str, gain: float) -> None:
-    if gain >= LEAST_GAIN:
+    if gain >= CLEAR_GAIN:
         # The input differs from a neighbour by the noise of both, and a clean frame only by that of the neighbour.
         log.info(
             "%s: the training has helped: neighbour_error is %.1f %% below that of the input. Removing all noise "
@@ -184,11 +185,11 @@ def _log_gain(set_name: str, gain: float) -> None:
             set_name, 100 * gain,
         )  # fmt: skip
         return
-    cause = "there is nothing to learn: the footage is clean, or its noise is the same in each frame"
-    if gain < -LEAST_GAIN:
+    cause = "there is little or nothing to learn: the footage is nearly clean, or its noise is the same in each frame"
+    if gain < HARM:
         cause = "the network does harm: train longer, or lower train.optim_g.lr"
     log.warning(
-        "%s: the training has not helped so far: neighbour_error is %.1f %% %s that of the input. If it stays so, %s",
+        "%s: no clear gain so far: neighbour_error is %.1f %% %s that of the input. If it stays so, %s",
         set_name, 100 * abs(gain), "below" if gain >= 0 else "above", cause,
     )  # fmt: skip
 

@@ -32,7 +32,7 @@ from vsr.weights.loaded_from import remember_checkpoint
 from vsr.weights.mismatch import compare, random_share
 from vsr.weights.network_probe import warn_of_edited_network
 from vsr.weights.of_run import warn_of_starting_weights
-from vsr.weights.trained_network import warn_of_other_network, warn_of_unused_model_class
+from vsr.weights.trained_network import base_of_vsr, warn_of_other_network, warn_of_unused_model_class
 from vsr.weights.trained_with import PARTS_FROM, TrainedWith, stored_with, trained_with
 
 log = logging.getLogger(__name__)
@@ -121,6 +121,8 @@ def load_network(
         warn_of_edited_network(path, options, build_network)
         if options.color == "gray" and spec_of(network).channels is None:  # a user's class need not state them
             network.num_in_ch = 1  # type: ignore[assignment]
+        if base_of_vsr(options.model_type) == "NoisyVideoModel" and spec_of(network).takes_photos:
+            network.takes_photos = False  # type: ignore[assignment]  # it has learned to average the frames of a clip
     if option["type"] not in NETWORKS.table:
         state_size_multiple(network, option)
     channels = spec_of(network).input_channels

@@ -145,9 +145,9 @@ class DiskStorage:
             if clip.is_video and kind_of(path) != "video":
                 if self._files.is_array(str(path)):
                     self._files.size(str(path))  # its own error says more
-                raise ValueError(
-                    f"{argument}: expected a folder or a video file, got the file '{root}'.{unpack_hint(root)}"
-                )
+                is_tiff = path.suffix.lower() in (".tif", ".tiff")
+                advice = " Save the pages of a stack as a folder of numbered files." if is_tiff else unpack_hint(root)
+                raise ValueError(f"{argument}: expected a folder or a video file, got the file '{root}'.{advice}")
             return {path.stem: clip}
         found = once(("clips", path, self._reading), partial(self._clips_in, path, root, argument))
         firsts = (str(clip.folder) if clip.is_video else clip.path(0) for clip in found.values())

@@ -7,6 +7,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import NamedTuple
 
+import numpy as np
 import torch
 
 from vsr.data.fingerprint import spread
@@ -14,7 +15,7 @@ from vsr.data.pairing.roles import TEST, VAL
 from vsr.media.colour import is_grey
 from vsr.prepare.recipe import option_file
 from vsr.prepare.recipe.left_out import LeftOut
-from vsr.prepare.recipe.material import Material, find_material, picture_at
+from vsr.prepare.recipe.material import Material, find_material, picture_at, sample_pictures
 from vsr.prepare.recipe.network import Chosen, Sizes, choose_network
 from vsr.prepare.recipe.pair_sheet import neighbour_sheet, sheet_file
 from vsr.prepare.recipe.parts import fixed_folder
@@ -43,6 +44,8 @@ WINDOW, SHORTEST_WINDOW = 5, 3  # frames that a new network takes
 TARGETS, FEWEST_TARGETS = 4, 2  # further frames of a sample
 MANY_CLIPS = 20  # from this number, validation takes whole clips; of fewer, the training sees each
 GREY_CLIPS, GREY_FRAMES = 8, 3  # clips that are searched for colour, and frames of each
+DIM = 2**13  # of 65535; the steps of the optimiser are made for values that span much of their range
+BRIGHT_SHARE = 0.999  # the quantile of the brightest value, which hot pixels do not reach
 TYPES = Types("VideoTrainDataset", "VideoTestDataset", "NoisyVideoModel")
 
 
@@ -70,6 +73,7 @@ def write_noisy_recipe(
     found = find_material(data, None, left_out, kind=kind, noisy=True)
     _check_clips(found[0], data)
     notes += _frames_outside_the_scan(found[0])
+    notes += _warning_if_dim(found[0])
     texts: dict[Path, list[str]] = {}  # the lines of each file
     found = option_file.with_lists_of_scenes(found, file, texts)
     whole = found[0]
@@ -133,6 +137,19 @@ def _frames_outside_the_scan(whole: Material) -> Iterator[str]:
         yield (
             f"warning: {whole.arguments['meta_info_file']} leaves out {dropped} of {total} frames. Cuts, bars and dark "
             "frames do no harm with --noisy: to train on all frames, rename that list, and run this command again"
+        )
+
+
+def _warning_if_dim(whole: Material) -> Iterator[str]:
+    """Yield a warning if the footage uses only the lowest values of its files, as 12 bits in files of 16 bits do."""
+    pictures = list(sample_pictures(whole))
+    if not pictures or any(picture.dtype != np.uint16 for picture in pictures):
+        return
+    brightest = max(int(np.quantile(picture, BRIGHT_SHARE)) for picture in pictures)
+    if brightest < DIM:
+        yield (
+            f"warning: the footage reaches only about {brightest} of 65535, and the training may destroy such small "
+            "values. For TIFF files, add arrays: {range: [0, HIGHEST VALUE]} to the option file. Brighten other files"
         )
 
 
