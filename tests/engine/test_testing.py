@@ -1,15 +1,14 @@
 """Tests of trained weights: warnings about them, and the folder of the results."""
 
 import contextlib
+import multiprocessing
 import os
-import threading
 import time
 from pathlib import Path
 
 import cv2
 import pytest
 import torch
-from faultkit import in_child
 from kit import write_frames
 
 from vsr.cli.launch import test_main as run_test_main
@@ -122,7 +121,8 @@ def test_two_tests_of_one_name_do_not_share_a_folder(tiny: Path, tmp_path: Path,
             while not release.exists():
                 time.sleep(0.01)
 
-    child = threading.Thread(target=in_child, args=(other,))
+    # A fork from another thread would free PyAV's converter of this one, and wait for its threads for ever.
+    child = multiprocessing.get_context("fork").Process(target=other)
     child.start()
     try:
         while not (started.exists() and started.read_text()) and child.is_alive():
