@@ -190,7 +190,7 @@ def in_child(function: Callable[[], object], *, timeout: float = 60) -> int:
         if pid:
             return os.waitstatus_to_exitcode(status)
         if time.monotonic() > end:
-            os.kill(child, signal.SIGABRT)  # pytest's faulthandler then prints where it has hung
+            os.kill(child, signal.SIGKILL)
             os.waitpid(child, 0)
             raise AssertionError(f"the child did not end within {timeout} s")
         time.sleep(0.005)
