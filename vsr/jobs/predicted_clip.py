@@ -44,6 +44,7 @@ class PredictedClip(FrameFolder):
         self.height, self.width = predictor.size(past.height, past.width)
         self.names = [name + suffix for name in names_ahead(self.frames)]
         self.bits = 16 if past.bits > 8 else 8
+        self.grey = False  # the channels of a prediction may differ, whatever those of ``past`` do
         self.icc_profile = pictures.icc_profile if pictures else None
         self.array = pictures.array if pictures else None
         if pictures:
