@@ -32,7 +32,8 @@ def filtered(frames: np.ndarray, *, luma: float, chroma: float, radius: int, pro
         settings["block_step"] = 4  # its own, wider step gives a worse picture
     basic = core.bm3d.VBasic(noisy, **settings).bm3d.VAggregate(radius, 1)
     final = core.bm3d.VFinal(noisy, basic, **settings).bm3d.VAggregate(radius, 1)
-    results = [np.stack(list(frame), -1) for frame in core.bm3d.OPP2RGB(final, 1).frames()]
+    in_rgb = core.bm3d.OPP2RGB(final, 1)
+    results = [np.stack(list(in_rgb.get_frame(n)), -1) for n in range(length)]  # frames() hangs now and then
     return (255 * np.stack(results)).round().clip(0, 255).astype(np.uint8)
 
 

@@ -91,7 +91,7 @@ def option_file(run: Run, steps: int) -> dict[str, Any]:
         "network_g": candidate.network,
         "datasets": {"train": train_set},
         "train": train,
-        "logger": {"print_freq": steps, "save_checkpoint_freq": steps // 5, "use_tb_logger": False},
+        "logger": {"print_freq": 100, "save_checkpoint_freq": steps // 5, "use_tb_logger": False},
     }
 
 
