@@ -238,8 +238,9 @@ def test_the_weights_pass_between_this_model_class_and_video_model(file, tmp_pat
         (["datasets.val.num_frame=3"], r"datasets\.val\.num_frame: expected an odd number above 3"),
         (["datasets.train.type=VideoRecurrentTrainDataset", "datasets.train.num_frame=6"], "an odd number above 3"),
         (["datasets.val.type=VideoRecurrentTestDataset"], r"datasets\.val\.type: expected windows"),
-        (["scale=2", "network_g.scale=2"], "scale: expected 1 for model_type NoisyVideoModel"),
+        (["scale=2", "network_g.scale=2"], "scale: expected 1 for model_type NoisyVideoModel.* EDVR with hr_in: true"),
         (["network_g={type: RecurrentLKVSR, num_feat: 16, num_block: 1, scale: 1}"], "would see its targets"),
+        (["scale=2", "network_g={type: RecurrentLKVSR, num_feat: 16, num_block: 1, scale: 2}"], "see its targets"),
         ([EDVR, "network_g.center_frame_idx=0"], "restores the middle frame of an odd window"),
     ],
 )

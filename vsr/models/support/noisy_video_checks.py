@@ -28,15 +28,15 @@ def check_noisy_sample(sample: Batch, where: str, spec: NetworkSpec, options: Op
 
 def _check_network(spec: NetworkSpec, options: Options) -> None:
     name = options.network_g.type
-    if options.scale != 1:
-        raise ValueError(
-            f"scale: expected 1 {_FOR}, whose targets are as large as its input, got {options.scale}. Denoise first, "
-            "and enlarge the result with another network."
-        )
     if spec.temporal == "clip":
         raise ValueError(
             f"network_g.type: expected a network for windows or single images {_FOR}, got {name}, which would see its "
             "targets. Use LKVSR or EDVR."
+        )
+    if options.scale != 1:
+        raise ValueError(
+            f"scale: expected 1 {_FOR}, whose targets are as large as its input, got {options.scale}. Take a network "
+            "of scale 1, such as LKVSR with scale: 1, or EDVR with hr_in: true and with_predeblur: true."
         )
     window = spec.num_frame or 1
     if window % 2 == 0 or spec.center_frame_idx not in (None, window // 2):
