@@ -19,8 +19,8 @@ class Scene(NamedTuple):
 
 def read_scene(folder: Path, white: int, *, shakes: bool) -> Scene:
     """Read frames in which ``white`` is the largest value, as RGB with 8 bits."""
-    frames = np.stack([read_image(file) for file in sorted(folder.iterdir())]).astype(np.float32) * (255 / white)
-    frames = np.broadcast_to(frames, (*frames.shape[:3], 3))
+    frames = np.stack([read_image(file, most_bits=16) for file in sorted(folder.iterdir())]).astype(np.float32)
+    frames *= 255 / white
     first, second = np.array_split(frames, 2)
     means = [np.mean([_moved_onto(frame, other) if shakes else other for other in second], 0) for frame in first]
     return Scene(rounded(first), rounded(np.stack(means)))
