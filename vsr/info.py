@@ -215,7 +215,7 @@ def describe(option: Mapping[str, Any], size: Sequence[int] | None, num_frame: i
         reason = str(error).partition("\n")[0].rstrip(".")
         lines["parameters"] = _describe_parameters(network)
         lines["multiply-adds"] = f"not counted, as it does not run on an example: {type(error).__name__}: {reason}"
-        lines["to count them"] = "state num_in_ch, temporal, extra_inputs or input_shapes: see docs/extending.md"
+        lines["to count them"] = "state num_in_ch, temporal, extra_inputs or input_shapes: see vsr/interfaces.py"
     else:
         lines |= _describe_costs(network, cost)
     return [option["type"], *(f"  {name:<14} {text}" for name, text in lines.items())]

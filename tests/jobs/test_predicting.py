@@ -17,13 +17,13 @@ from vsr.cli.main import main
 from vsr.config import load_options
 from vsr.media.images import read_image
 from vsr.media.source import VideoSource
-from vsr.models.prediction import constant_frame
+from vsr.models.prediction import PredictionModel, constant_frame
 from vsr.models.support.prediction_verdict import default_metric, log_verdict
 from vsr.reports.summary import Results
 from vsr.utils.records import Record
 from vsr.weights.detect import deduce_option
 from vsr.weights.load import convert
-from vsr.weights.trained_with import PredictionSettings
+from vsr.weights.trained_with import PredictionSettings, stored_with
 
 DATA = {
     "type": "NextFrameDataset", "input_size": 3, "frames_ahead": 2, "frame_interval": 2, "W": 16, "H": 8,
@@ -99,6 +99,22 @@ def test_a_forecast_without_the_future_is_the_prediction_of_a_test(test_type, ca
     of_copy = {key: value for key, value in OPTIONS.items() if key != "train"}  # which states no test_type
     of_copy |= {"name": "copy", "datasets": {"val": OPTIONS["datasets"]["val"]}}
     assert vsr.test({**of_copy, "path": {"pretrain_network_g": "sent/away/net.safetensors"}}).records == records
+
+
+@pytest.mark.slow
+def test_a_subclass_with_its_own_objective_keeps_its_settings_and_its_results():
+    class OwnPrediction(PredictionModel):
+        own_objective = True
+
+        def losses(self, outputs, batch, step):
+            return {"own": (outputs["predicted_frames"] - batch["gt"]).abs().mean()}
+
+    write_data()
+    without_losses = {key: value for key, value in OPTIONS["train"].items() if key != "losses"}
+    vsr.train({**OPTIONS, "model_type": OwnPrediction, "train": without_losses})
+    settings = stored_with(Path("experiments/run/models/net_g_2.pth")).prediction
+    assert (settings.size, settings.frames_ahead, settings.frame_interval) == ((8, 16), 2, 2)
+    assert list(Path("experiments/run/Results").glob("*/ConvLSTM/OwnPrediction_*/weight/last.pth"))
 
 
 def test_frames_in_memory_are_continued_in_their_own_form():

@@ -30,9 +30,10 @@ from vsr.weights.key_maps import red_first, translate, unwrap
 from vsr.weights.layouts import as_mapping, describe_state, find_discriminator, find_network, get_entry
 from vsr.weights.loaded_from import remember_checkpoint
 from vsr.weights.mismatch import compare, random_share
+from vsr.weights.model_class import base_of_vsr
 from vsr.weights.network_probe import warn_of_edited_network
 from vsr.weights.of_run import warn_of_starting_weights
-from vsr.weights.trained_network import base_of_vsr, warn_of_other_network, warn_of_unused_model_class
+from vsr.weights.trained_network import warn_of_other_network, warn_of_unused_model_class
 from vsr.weights.trained_with import PARTS_FROM, TrainedWith, stored_with, trained_with
 
 log = logging.getLogger(__name__)

@@ -29,12 +29,11 @@ from vsr.utils.text import and_more
 from vsr.weights.find import Named, find_weights
 from vsr.weights.hub import refuse_imports
 from vsr.weights.load import build_network, find_option, load_network
+from vsr.weights.model_class import base_of_vsr, restores_in_own_way
 from vsr.weights.trained_network import (
-    base_of_vsr,
     changes_since_run,
     described,
     is_within,
-    restores_in_own_way,
     warn_of_other_network,
 )
 

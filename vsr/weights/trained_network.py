@@ -1,7 +1,6 @@
 """Compare the network that options describe with the one that a run's weights were trained in."""
 
 import contextlib
-import inspect
 import logging
 import shlex
 from collections.abc import Iterator, Sequence
@@ -9,33 +8,15 @@ from pathlib import Path
 
 from vsr.config import Options
 from vsr.config.dump import to_data
-from vsr.registry import MODELS
 from vsr.runs.checks import read_checks
 from vsr.runs.differences import Difference, differences
 from vsr.runs.folder import is_of_run, root_of
 from vsr.runs.identity import TRAINING, Identity, read_identity
 from vsr.runs.origin import listed
+from vsr.weights.model_class import restores_in_own_way
 from vsr.weights.trained_with import PARTS_FROM
 
 log = logging.getLogger(__name__)
-
-_RESTORING = ("restore", "restored", "arranged", "prepare", "extra_inputs_of")  # methods of a model class
-
-
-def base_of_vsr(model_type: str) -> str | None:
-    """Return the name of the nearest class of vsr that a model class is, or inherits from."""
-    return next((kind.__name__ for kind in _classes_of(model_type) if kind.__module__.startswith("vsr.")), None)
-
-
-def restores_in_own_way(model_type: str) -> bool:
-    """Return whether the user's model class replaces a method on the way from a sample to its restored frames."""
-    of_user = [kind for kind in _classes_of(model_type) if not kind.__module__.startswith("vsr.")]
-    return any(method in vars(kind) for kind in of_user for method in _RESTORING)
-
-
-def _classes_of(model_type: str) -> tuple[type, ...]:
-    entry = MODELS.get(model_type) if model_type in MODELS else None  # its fork may have been unloaded
-    return inspect.getmro(entry) if inspect.isclass(entry) else ()
 
 
 def warn_of_unused_model_class(weights: Path, options: Options) -> None:

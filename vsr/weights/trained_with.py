@@ -19,6 +19,7 @@ from vsr.registry import NETWORKS
 from vsr.runs.folder import is_of_run, read_options, root_of
 from vsr.runs.names import weights_name
 from vsr.weights.files import ENTRY, read_entries
+from vsr.weights.model_class import base_of_vsr
 
 log = logging.getLogger(__name__)
 
@@ -194,7 +195,7 @@ def completed(options: Options, path: Path) -> Options:
 
 
 def _prediction(data: Mapping[str, Any]) -> PredictionSettings | None:
-    if data.get("model_type") != "PredictionModel" and not data.get("prediction"):
+    if base_of_vsr(data.get("model_type") or "") != "PredictionModel" and not data.get("prediction"):
         return None
     sections = sorted((data.get("datasets") or {}).items(), key=lambda item: item[0] != "train")
     section = next((section for _, section in sections if {"H", "W"} <= (section or {}).keys()), None)

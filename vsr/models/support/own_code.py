@@ -77,8 +77,8 @@ def warn_of_early_copies(model: Any) -> None:
     names = [name for name, value in vars(model).items() if any(map(is_copy, _members(value)))]
     if names:
         log.warning(
-            "%s copies network_g into self.%s before path.pretrain_network_g is loaded, so the copy keeps the random "
-            "weights. Fill it in load_pretrained, after super().load_pretrained(source)",
+            "%s copies network_g into self.%s before path.pretrain_network_g is loaded, so the copy has the random "
+            "weights. Unless you fill it later, do so in load_pretrained, after super().load_pretrained(source)",
             type(model).__name__,
             names[0],
         )

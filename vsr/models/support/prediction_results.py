@@ -70,7 +70,8 @@ def results_folder(options: Options, model: Predictor) -> Path:
             f"{memory}_m{net['memory_size']}_e{net['embed_size']}_hop{net['hops']}",
             f"{net['encoder'].removesuffix('_conv')}_conv[{channels}]{list(net['noskip'])}",
         ]
-    loss = next(iter(train.losses.values())).type
+    first_loss = next(iter(train.losses.values()), None)
+    loss = first_loss.type if first_loss else options.model_type  # a model class may have its own objective
     found = {letter: _rate(model, part) for letter, part in (("e", "encoder."), ("d", "decoder."))}
     rates = [f"{letter}{rate:.0e}" for letter, rate in found.items() if rate is not None]
     rates = rates or [f"{train.optim_g.args['lr']:.0e}"]  # the network has none of these parts
