@@ -19,14 +19,14 @@ from benchmarks.noisy_footage.scores import psnr_by_frame
 Settings = dict[str, Any]
 SEARCHED = (9, 160, 256)  # frames, rows and columns from the middle of a clip
 LEAST_STEP = 0.01  # dB for which the search moves on
-STRENGTHS = (1, 1.5, 2, 3, 4, 5, 6.5, 8, 10, 12, 15, 18, 22, 27, 33, 40, 50, 62, 78, 100)
+STRENGTHS = (1, 1.5, 2, 3, 4, 5, 6.5, 8, 10, 12, 15, 18, 22, 27, 33, 40, 50, 62, 78, 100, 125, 160, 200, 250)
 
 
 class Filter(NamedTuple):
     """A function of frames and settings.
 
     Attributes:
-        values: Those that each setting may take.
+        values: Those that each setting may take. The first setting is the filter's strength.
         start: The settings that are tried first.
         slow: Further settings, which are too slow for the search. They are tried once, after it.
     """
@@ -77,12 +77,12 @@ def filters(vapoursynth: Path | None) -> dict[str, Filter]:
     found = {
         "FFmpeg fftdnoiz": Filter(
             functools.partial(ffmpeg, "fftdnoiz", prev=1, next=1),
-            {"sigma": STRENGTHS, "block": (16, 32, 64)},
+            {"sigma": _up_to(100), "block": (16, 32, 64)},
             {"sigma": 50, "block": 32},
         ),
         "FFmpeg nlmeans": Filter(
             functools.partial(ffmpeg, "nlmeans"),
-            {"s": STRENGTHS[:14], "p": (3, 5, 7), "r": (5, 9, 15)},
+            {"s": _up_to(30), "p": (3, 5, 7), "r": (5, 9, 15)},
             {"s": 5, "p": 3, "r": 9},
         ),
         "OpenCV nlmeans": Filter(
@@ -101,6 +101,11 @@ def filters(vapoursynth: Path | None) -> dict[str, Filter]:
     return found
 
 
+def _up_to(limit: float) -> list[float]:
+    """Return the strengths that a filter with this limit accepts."""
+    return [strength for strength in STRENGTHS if strength <= limit]
+
+
 def best_settings(chosen: Filter, noisy: Frames, clean: Frames) -> Settings:
     """Change one setting at a time to a neighbouring value, while that raises the PSNR of a part of the clip."""
     starts = [max(0, length - wanted) // 2 for length, wanted in zip(noisy.shape, SEARCHED, strict=False)]
@@ -116,6 +121,10 @@ def best_settings(chosen: Filter, noisy: Frames, clean: Frames) -> Settings:
         return winner if psnr_of(*winner.values()) > psnr_of(*best.values()) + LEAST_STEP else best
 
     best, before = chosen.start, None
+    strength, strengths = next(iter(chosen.values.items()))
+    if psnr_of(*best.values()) < psnr_by_frame(noisy[part], clean[part]).mean() + LEAST_STEP:
+        # Far below the noise, non-local means change nothing, so a neighbouring value shows no direction.
+        best = better(best, [best | {strength: value} for value in strengths])
     while best != before:
         before = best
         for name, values in chosen.values.items():
