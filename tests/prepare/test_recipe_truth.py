@@ -9,6 +9,7 @@ import cv2
 import numpy as np
 import pytest
 import torch
+from videos import write_video
 
 from vsr import build_network
 from vsr.cli.data.check import verdict
@@ -113,6 +114,43 @@ def test_versions_are_refused_and_the_first_command_takes_the_better_one(gt, oth
     names = {f"data/{gt.format(clip=clip, frame=frame)}.png" for clip in range(5) for frame in range(frames)}
     assert {file[file.rindex("data/") :] for file in gt_files(options)} == names
     assert ("lq" in first) == (change is not mask)
+
+
+def test_versions_that_differ_in_the_last_word_are_refused_in_folders_of_other_spellings():
+    for seed, name in enumerate(["ball", "bike", "book", "door", "wall"]):
+        write({f"whole/cam5_{name}_mean": same, f"whole/cam5_{name}_Real": dark}, [seed], 1)
+        write({f"crops/cam5_{name}_1_mean": same, f"crops/cam5_{name}_1_real": dark}, [10 + seed], 1)
+    assert commands()[0]["data"] == "data/*/*_mean.png"
+
+
+def test_one_clean_frame_beside_many_others_is_refused():
+    write({"{clip}/cam-C-{frame}": same}, range(5), 1)
+    write({"{clip}/cam-R-{frame}": dark}, range(5), 20)
+    _, options = new(**commands()[0])
+    assert [Path(file).name for file in gt_files(options)] == ["cam-C-0.png"] * 5
+
+
+@pytest.mark.parametrize("proxy", ["{}.mp4", "{}_Proxy.mp4"])
+def test_videos_beside_a_folder_of_their_proxies_are_refused(proxy):
+    def film(name, seed, change=same):
+        Path(name).parent.mkdir(parents=True, exist_ok=True)
+        write_video(name, [change(scene(seed)[:, left : left + WIDTH]) for left in range(0, 48, 4)])
+
+    for seed, name in enumerate(["A001", "A002", "A003"]):
+        film(f"data/{name}.mp4", seed)
+        film(f"data/web/{proxy.format(name)}", seed, small)
+        film(f"others/{name}.mp4", seed)
+        film(f"others/web/{proxy.format(name)}", 10 + seed)
+    paired, alone, _ = commands()
+    assert (paired["task"], paired["data"], paired["lq"]) == ("x2", "data/*.mp4", f"data/web/{proxy.format('*')}")
+    assert "LQ data/web/" in new(**paired)[0]
+    assert "web" not in new(**alone)[0]
+    assert "warning" not in new("others")[0]
+
+
+def test_a_refusal_offers_a_folder_that_is_named_like_gt_although_its_files_have_other_names():
+    write({"a/{clip}/{frame}": dark, "b/{clip}/{frame}": blurred, "gt/{clip}/mean": same})
+    assert commands()[0]["data"] == "data/gt"
 
 
 def test_each_version_that_may_be_gt_gets_its_commands():

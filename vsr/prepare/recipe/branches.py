@@ -55,6 +55,12 @@ class Branch:
         """The folders below ``path`` that hold all pictures, such as sequences."""
         return self.pictures[0][: shared_length(self.folders)]
 
+    @property
+    def first_file(self) -> Picture:
+        """The path below ``path`` of its first image or video."""
+        first = self.pictures[0]
+        return first[:-1] if first[-1] in MOMENTS else first
+
     def find(self, picture: Picture, rule: int) -> Picture | None:
         """Return the only picture that has the key of another branch's picture, by this one of ``_KEYS``."""
         key_of = _KEYS[rule]
@@ -87,6 +93,7 @@ _KEYS: tuple[Callable[[Picture], Hashable], ...] = (
     lambda picture: (*picture[-2:-1], _numbers(stem(picture[-1]))[:1]),  # 0001 and 0001x4
     lambda picture: (*picture[-2:-1], *_WORD.findall(stem(picture[-1]))[:1]),  # bird and bird_dark
     lambda picture: (*picture[-2:-1], *_WORD.findall(stem(picture[-1]))[-1:]),
+    lambda picture: (*picture[-2:-1], *_WORD.findall(stem(picture[-1]))[:-1]),  # canon_bird_mean and canon_bird_real
 )
 
 
@@ -113,9 +120,10 @@ def matching_names(one: Branch, other: Branch) -> list[tuple[Picture, Picture]]:
 def siblings_in(top: Path, folders: Folders) -> Iterator[Siblings]:
     """Yield a bounded number of groups of branches that lie beside each other below ``top``, the outermost first."""
     yield from _of_folders(top, folders)
+    yield from _of_videos(top, folders)
     sample = [(*below, name) for below in spread(list(folders), NAMED_FOLDERS) for name in folders[below]]
     files = [picture for picture in sample if picture[-1] not in MOMENTS]
-    for form_of in (_without_numbers, _last_word, _first_word):
+    for form_of in (_without_numbers, _last_word, _first_word, _word_before_number):
         branches = _of_forms(top, files, form_of)
         pairs = itertools.combinations(branches, 2)
         yield Siblings([(one, other) for one, other in pairs if one.folders.keys() & other.folders], len(branches))
@@ -137,6 +145,23 @@ def _of_folders(top: Path, folders: Folders) -> Iterator[Siblings]:
                 pattern = "" if name else f"*{Path(pictures[0][-1]).suffix}"
                 branches[name] = Branch(top.joinpath(*parent, name), pictures, pattern)
             yield Siblings([(branches[one], branches[other]) for one, other in pairs], len(named))
+
+
+def _of_videos(top: Path, folders: Folders) -> Iterator[Siblings]:
+    """Yield the videos of a folder as one branch, beside those of each subfolder, such as an editor's proxies."""
+    videos: dict[Picture, list[str]] = defaultdict(list)
+    for below, names in folders.items():
+        if below and names == MOMENTS:
+            videos[below[:-1]].append(below[-1])
+
+    def branch_of(folder: Picture) -> Branch:
+        names = videos[folder]
+        forms = {_last_word(name) for name in names}  # *_proxy.mov
+        pattern = forms.pop() if len(forms) == 1 else f"*{Path(names[0]).suffix}"
+        return Branch(top.joinpath(*folder), list(itertools.product(names, MOMENTS)), pattern)
+
+    for inner in spread([folder for folder in videos if folder and folder[:-1] in videos], PARENTS):
+        yield Siblings([(branch_of(inner[:-1]), branch_of(inner))], count=2)
 
 
 def _pairs_of(names: Sequence[str]) -> list[tuple[str, str]]:
@@ -168,14 +193,22 @@ def _first_word(name: str) -> str:
     return f"{glob.escape(found[0]) if found else ''}*{Path(name).suffix}"
 
 
+def _word_before_number(name: str) -> str:
+    found = re.search(r"([\W_][^\W\d_]+[\W_])\d+$", stem(name))
+    return f"*{glob.escape(found[1]) + '*' if found else ''}{Path(name).suffix}"
+
+
 def _of_forms(top: Path, files: Sequence[Picture], form_of: Callable[[str], str]) -> list[Branch]:
     """Return a branch for each common form of names."""
     by_form = defaultdict(list)
     for picture in files:
         by_form[form_of(picture[-1])].append(picture)
+    folders = {picture[:-1] for picture in files}
     branches = []
     for form, pictures in by_form.items():
-        if len(pictures) >= max(2, COMMON * len(files)):
+        is_frequent = len(pictures) >= COMMON * len(files)
+        is_in_each_folder = {picture[:-1] for picture in pictures} == folders  # one clean frame beside many others
+        if len(pictures) >= 2 and (is_frequent or (is_in_each_folder and len(folders) > 1)):
             of_one_length = re.sub(r"\d", "?", glob.escape(pictures[0][-1]))  # *.png also matches *_dark.png
             exact = [pattern for pattern in (form, of_one_length) if _matches_only(pattern, pictures, files)]
             branches.append(Branch(top, pictures, exact[0] if exact else form, is_exact=bool(exact)))

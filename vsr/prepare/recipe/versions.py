@@ -102,7 +102,8 @@ def check_pool(part: Part, gt: Content, storage: Storage, left_out: LeftOut) -> 
                 findings.append(finding)
         certain = [finding for finding in findings if finding.is_certain]
         if certain and not part.has_given_lq:
-            raise _refusal(certain, part)
+            with_gt = [finding for finding in findings if any(side.is_named_gt for side in finding.sides)]
+            raise _refusal([*certain, *with_gt], part)
         doubts += findings
     warnings = dict.fromkeys(_warning(doubt, part) for doubt in doubts)
     left_out.remarks += list(warnings)[:MOST_WARNINGS]
@@ -294,7 +295,7 @@ def _selecting(branch: Branch, part: Part, *, unwrapped: bool = False) -> str:
     """Return the value of --data that selects a branch, and those of its name in other clips and splits."""
     assert part.found_in is not None
     if branch.pattern:
-        return in_all_folders(part.found_in, _typed(branch.path, part).joinpath(*branch.pictures[0]), branch.pattern)
+        return in_all_folders(part.found_in, _typed(branch.path, part).joinpath(*branch.first_file), branch.pattern)
     selected = in_all_folders(part.found_in, _typed(branch.path, part))
     return Path(selected, *branch.wrapper).as_posix() if unwrapped else selected
 
@@ -303,4 +304,4 @@ def _all_beside(branch: Branch, part: Part) -> str:
     """Return the value of --data that selects a branch with all its siblings."""
     assert part.found_in is not None
     path = _typed(branch.path, part)
-    return in_all_folders(part.found_in, path.joinpath(*branch.pictures[0]) if branch.pattern else path, "*")
+    return in_all_folders(part.found_in, path.joinpath(*branch.first_file) if branch.pattern else path, "*")
