@@ -1,4 +1,4 @@
-"""What the model class of a run means for its weights, also if it is a user's subclass."""
+"""Find the base class of the model class of a run, and whether a user has replaced its way of restoring."""
 
 import inspect
 
