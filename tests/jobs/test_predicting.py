@@ -111,7 +111,8 @@ def test_a_subclass_with_its_own_objective_keeps_its_settings_and_its_results():
 
     write_data()
     without_losses = {key: value for key, value in OPTIONS["train"].items() if key != "losses"}
-    vsr.train({**OPTIONS, "model_type": OwnPrediction, "train": without_losses})
+    val = {**OPTIONS.get("val", {}), "best": {"metric": "loss"}}
+    vsr.train({**OPTIONS, "model_type": OwnPrediction, "train": without_losses, "val": val})
     settings = stored_with(Path("experiments/run/models/net_g_2.pth")).prediction
     assert (settings.size, settings.frames_ahead, settings.frame_interval) == ((8, 16), 2, 2)
     assert list(Path("experiments/run/Results").glob("*/ConvLSTM/OwnPrediction_*/weight/last.pth"))

@@ -82,6 +82,12 @@ def states_own_objective(facts: Facts) -> bool:
     return inspect.isclass(entry) and has_own_objective(entry)
 
 
+def predicts_frames(facts: Facts) -> bool:
+    """Return whether the model class of an option file is PredictionModel, or like it reads its section."""
+    entry = _entry_if_known(vsr.registry.MODELS, facts.get("model_type"))
+    return "prediction" in sections_of(entry)
+
+
 def own_metric_names(facts: Facts) -> list[str]:
     """Return the names of the validation values that the model class of an option file computes itself."""
     return list(getattr(_entry_if_known(vsr.registry.MODELS, facts.get("model_type")), "own_metrics", ()))

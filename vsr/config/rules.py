@@ -8,7 +8,7 @@ import vsr.registry
 from vsr.config.bands import check_band_options
 from vsr.config.check import Checker
 from vsr.config.facts import Facts, entries
-from vsr.config.model_rules import check_model, check_objective, own_metric_names, states_own_objective
+from vsr.config.model_rules import check_model, check_objective, own_metric_names, predicts_frames, states_own_objective
 from vsr.config.reader import Node, show
 from vsr.config.schema import Component, Options
 from vsr.config.traits import out_of_range, top_level, walk
@@ -273,7 +273,7 @@ def _validation(facts: Facts, checker: Checker) -> None:
     held_out = [key for key in sets if facts.get("datasets", key, "test_only")]
     sets = [key for key in sets if key not in held_out]
     metrics = [*entries(facts.get("val", "metrics")), *own_metric_names(facts)]
-    if facts.get("model_type") == "PredictionModel" or facts.get("prediction"):  # it measures this itself
+    if predicts_frames(facts):  # such a model class measures this itself
         metrics.append("loss")
     stated = facts.get("val", "best", "set")
     selecting = stated if isinstance(stated, list) else [stated]
