@@ -120,7 +120,8 @@ def test_versions_that_differ_in_the_last_word_are_refused_in_folders_of_other_s
     for seed, name in enumerate(["ball", "bike", "book", "door", "wall"]):
         write({f"whole/cam5_{name}_mean": same, f"whole/cam5_{name}_Real": dark}, [seed], 1)
         write({f"crops/cam5_{name}_1_mean": same, f"crops/cam5_{name}_1_real": dark}, [10 + seed], 1)
-    assert commands()[0]["data"] == "data/*/*_mean.png"
+    paired = commands()[0]
+    assert re.search(r"GT data/(\w+)/\w+_mean.png to .*; LQ data/\1/\w+_real.png", new(**paired)[0], re.IGNORECASE)
 
 
 def test_one_clean_frame_beside_many_others_is_refused():
@@ -128,6 +129,43 @@ def test_one_clean_frame_beside_many_others_is_refused():
     write({"{clip}/cam-R-{frame}": dark}, range(5), 20)
     _, options = new(**commands()[0])
     assert [Path(file).name for file in gt_files(options)] == ["cam-C-0.png"] * 5
+
+
+def test_one_picture_beside_many_of_its_scene_is_refused_if_it_is_named_like_gt():
+    write({"{clip}/clean": same}, range(5), 1)
+    write({"{clip}/take_{frame}": dark}, range(5))
+    paired = commands()[0]
+    assert (paired["data"], paired["lq"]) == ("data/*/clean.png", "data/*/take_*.png")
+    _, options = new(**paired)
+    assert [Path(file).name for file in gt_files(options)] == ["clean.png"] * 5 * FRAMES
+
+
+def test_one_picture_beside_many_of_its_scene_gets_a_warning_under_another_name():
+    write({"{clip}/still": same}, range(5), 1)
+    write({"{clip}/take_{frame}": dark}, range(5))
+    assert "warning: data/*/still.png and data/*/take_*.png show the same scenes in another quality" in new()[0]
+
+
+def test_other_moments_of_one_scene_in_another_size_are_pooled():
+    for part in range(3):
+        for frame in range(FRAMES):
+            picture = cv2.circle(scene(0), (20 + 30 * part + 3 * frame, 24), 4, (0, 0, 0), -1)
+            save(f"{part}/{frame}", cv2.resize(picture, None, fx=1.5, fy=1.5) if part == 1 else picture)
+    assert len(gt_files(new()[1])) == 3 * FRAMES
+
+
+def test_copies_that_the_data_sets_cannot_pair_get_no_command_for_pairs():
+    write({"all/IMG_{clip}": same}, range(10), 1)
+    write({"web/IMG_{clip}-800px": small}, range(0, 10, 2), 1)
+    assert [command.get("lq") for command in commands()] == [None, None]
+
+
+def test_the_summary_names_lists_beside_the_data_but_not_those_of_other_pictures():
+    write({"JPEGImages/clip{clip}/{frame}": same, "other/clip{clip}/{frame}": same})
+    for folder in ("ImageSets/2017", "other"):
+        Path("data", folder).mkdir(parents=True, exist_ok=True)
+        Path("data", folder, "val.txt").write_text("clip2\n")
+    assert "did not use 1 list of a split (data/ImageSets/2017/val.txt)" in new("data/JPEGImages")[0]
 
 
 @pytest.mark.parametrize("proxy", ["{}.mp4", "{}_Proxy.mp4"])
@@ -262,7 +300,8 @@ def test_the_test_set_is_whole_and_its_clips_have_names():
     for split, seeds, frames in (("train", (0, 1), FRAMES), ("test", (2,), 22)):
         roots = f"{split}/walk{{clip}}/Sharp/RGB/{{frame}}", f"{split}/walk{{clip}}/Blur/RGB/{{frame}}"
         write(dict(zip(roots, (same, blurred), strict=True)), seeds, frames)
-    _, options = new()
+    said, options = new()
+    assert "validation: 1 clip, 20 of 22 frames" in said
     val, test = (LoadedSet(key, options) for key in ("val", "test"))
     assert dataset_of(options, "train").clip_names == ["walk0", "walk1"]
     assert (test.dataset.clip_names, len(test.dataset.clips), test.section.test_only) == (["walk2"], 22, True)

@@ -117,6 +117,21 @@ def matching_names(one: Branch, other: Branch) -> list[tuple[Picture, Picture]]:
     return []
 
 
+def is_one_beside_many(one: Branch, many: Branch) -> bool:
+    """Return whether a form of names has one file in each of several folders, and another form more in those."""
+    are_forms = bool(one.pattern and many.pattern) and one.path == many.path
+    is_single = len(one.pictures) == len(one.folders) > 1
+    return are_forms and is_single and one.folders.keys() == many.folders.keys()
+
+
+def in_same_folders(one: Branch, other: Branch) -> list[tuple[Picture, Picture]]:
+    """Return a sample of pairs from one folder each, if one of the branches has a single picture there; else none."""
+    if not (is_one_beside_many(one, other) or is_one_beside_many(other, one)):
+        return []
+    own, others = ({picture[:-1]: picture for picture in branch.pictures} for branch in (one, other))
+    return [(own[folder], others[folder]) for folder in spread(list(own), MATCHED)]
+
+
 def siblings_in(top: Path, folders: Folders) -> Iterator[Siblings]:
     """Yield a bounded number of groups of branches that lie beside each other below ``top``, the outermost first."""
     yield from _of_folders(top, folders)

@@ -4,22 +4,20 @@ import contextlib
 import os
 import re
 from collections import Counter
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import islice
 from pathlib import Path
 from typing import Any
 
 from vsr.data.augment import Region
-from vsr.data.files.affixes import several_lq
 from vsr.data.files.clip_selection import FoundClips
 from vsr.data.files.images import Roots, RootStorage, Storage, pair_roots
 from vsr.data.files.name_lists import check_list_names, list_lines
-from vsr.data.files.names import first_duplicate, gaps, paired_names
-from vsr.data.files.roots import Clip, absolute, existing, holds_lmdb, stem
+from vsr.data.files.names import first_duplicate, gaps
+from vsr.data.files.roots import Clip, absolute, existing, holds_lmdb
 from vsr.data.files.scenes import doubtful_times, scene_ranges
 from vsr.data.files.shots import Shot, check_unchanged, read_shots
-from vsr.data.files.spelling import keyed_as, spelled_as
 from vsr.data.files.video_cache import BYTES_A_DEEP_PIXEL, BYTES_A_PIXEL, video_length
 from vsr.data.files.video_decoding import video_pictures
 from vsr.data.fingerprint import spread
@@ -30,6 +28,7 @@ from vsr.media.reader import is_deep
 from vsr.prepare.recipe.kinds import Guess, content_of, guess_kind, used_as_gt
 from vsr.prepare.recipe.layout import find_noisy_parts, find_parts
 from vsr.prepare.recipe.left_out import LeftOut
+from vsr.prepare.recipe.partners import common_folder, given_partners, partners_by_name, partners_by_root, starts_of
 from vsr.prepare.recipe.parts import Part, is_pattern, named_by_clips, parts_by_patterns
 from vsr.prepare.recipe.versions import check_pool
 from vsr.prepare.scan.folder import DEINTERLACE, LIST, scan_folder
@@ -222,13 +221,13 @@ def _other_size(scale: float | None) -> str:
 
 def _photos(storage: Storage, part: Part, guess: Guess, left_out: LeftOut) -> Material:
     """Return photos by their paths in the folder that holds all roots: a list names them."""
-    gt = _common_folder(part.gt)
+    gt = common_folder(part.gt)
     sizes = _photo_sizes(storage, part.gt, "--data", part, left_out)
     if part.lq:
-        lq = _common_folder(part.lq)
-        of_lq = Part(part.lq, photos=dict.fromkeys(filter(None, part.photos.values())))
+        lq = common_folder(part.lq)
+        of_lq = Part(part.lq, photos={path: () for paths in part.photos.values() for path in paths})
         lq_sizes = _photo_sizes(storage, part.lq, "--lq", of_lq, left_out)
-        partners = (_given_partners if part.photos else _partners_by_root)(part, sizes, lq_sizes)
+        partners = (given_partners if part.photos else partners_by_root)(part, sizes, lq_sizes)
     elif guess.has_named_pairs:
         lq, lq_sizes, partners = gt, sizes, pairs_among(sizes)
     else:
@@ -249,54 +248,12 @@ def _photos(storage: Storage, part: Part, guess: Guess, left_out: LeftOut) -> Ma
     return Material("photos", items, arguments, scale, storage)
 
 
-def _common_folder(roots: Sequence[Path]) -> Path:
-    return Path(os.path.commonpath(roots))
-
-
-def _given_partners(part: Part, gt: Collection[str], lq: Collection[str]) -> dict[str, list[str]]:
-    """Return ``Part.photos`` by their names in the roots, as far as they are among these."""
-    gt_root, lq_root = absolute(part.gt[0]), absolute(part.lq[0])
-    lq_names = {lq_root / name: name for name in lq}
-    partners = {name: part.photos[gt_root / name] for name in gt}
-    return {name: [lq_names[path]] for name, path in partners.items() if path in lq_names}
-
-
-def _partners_by_root(part: Part, gt: Collection[str], lq: Collection[str]) -> dict[str, list[str]]:
-    """Return ``_partners`` within each pair of roots, for names that begin in the common folders."""
-    partners = {}
-    for (gt_start, gt_names), (lq_start, lq_names) in zip(_by_root(part.gt, gt), _by_root(part.lq, lq), strict=True):
-        for name, found in _partners(gt_names, lq_names).items() if gt_names else ():
-            partners[gt_start + name] = [lq_start + partner for partner in found]
-    return partners
-
-
-def _by_root(roots: Sequence[Path], names: Iterable[str]) -> Iterator[tuple[str, list[str]]]:
-    """Yield for each root its path in the common folder, and the names that begin with it, without it."""
-    for start in _starts(roots):
-        yield start, [name.removeprefix(start) for name in names if name.startswith(start)]
-
-
-def _starts(roots: Sequence[Path]) -> list[str]:
-    common = _common_folder(roots)
-    return [f"{root.relative_to(common).as_posix()}/".removeprefix("./") for root in roots]
-
-
-def _partners(gt: Sequence[str], lq: Sequence[str]) -> dict[str, list[str]]:
-    """Return the LQ files of each GT file that has any, by the rules of the data sets."""
-    gt_files = {stem(name): name for name in gt}
-    lq_files = keyed_as({stem(name): name for name in lq}, gt_files)
-    if len(lq) > len(gt) and (groups := several_lq(list(gt_files), list(lq_files))):
-        return {gt_files[name]: [lq_files[partner] for partner in group] for name, group in groups.items()}
-    wanted = spelled_as(paired_names(list(gt_files), lq_files), lq_files)
-    return {name: [lq_files[one]] for name, one in zip(gt_files.values(), wanted, strict=True) if one in lq_files}
-
-
 def _photo_sizes(
     storage: Storage, roots: Sequence[Path], argument: str, part: Part, left_out: LeftOut
 ) -> dict[str, Size]:
     """Return the size of each image whose header can be read, by its path in the common folder of the roots."""
-    path = existing(str(_common_folder(roots)), argument)
-    starts = zip(_starts(roots), roots, strict=True)
+    path = existing(str(common_folder(roots)), argument)
+    starts = zip(starts_of(roots), roots, strict=True)
     names = [start + name for start, root in starts for name in storage.images(str(root), argument)]
     names = [name for name in names if not part.skips(path / name)]
     check_list_names(names, _shown(roots))
@@ -429,7 +386,7 @@ def _versions(storage: Storage, gt: Clip, lq: Clip | None, scan: _Scan | None) -
     versions = [_version(storage, clip, scan) for clip in (gt, lq) if clip is not None]
     if versions[0].frames != versions[-1].frames:
         raise ValueError("GT and LQ have different numbers of frames. `vsr data align` makes pairs of them")
-    if lq is not None and lq.files and len(_partners(gt.files, lq.files)) < len(gt.files):
+    if lq is not None and lq.files and len(partners_by_name(gt.files, lq.files)) < len(gt.files):
         raise ValueError(f"the frames of GT and LQ have different names, such as {gt.files[0]} and {lq.files[0]}")
     return versions
 

@@ -30,7 +30,7 @@ class Part:
         found_in: The folder in which vsr has chosen the GT; None: the user has chosen it by a pattern.
         has_given_lq: The user has named the LQ.
         name_level: The argument root_name_level of a data set of clips.
-        photos: The only files to use: each GT with its LQ or None, as absolute paths; empty: all.
+        photos: The only files to use: each GT with its LQ files, as absolute paths; empty: all.
     """
 
     gt: Sequence[Path]
@@ -40,7 +40,7 @@ class Part:
     found_in: Path | None = None
     has_given_lq: bool = False
     name_level: int = 0
-    photos: Mapping[Path, Path | None] = field(default_factory=dict)
+    photos: Mapping[Path, Sequence[Path]] = field(default_factory=dict)
 
     def skips(self, path: Path) -> bool:
         if self.photos:
@@ -108,7 +108,8 @@ def fixed_folder(given: str) -> Path:
 def parts_by_patterns(data: str, lq: str | None, left_out: LeftOut) -> list[Part]:
     """Return the parts with the folders, videos or photos that patterns match.
 
-    GT and LQ belong together if the wildcards stand for the same text.
+    GT and LQ belong together if the wildcards stand for the same text. Further wildcards at the end of a pattern of LQ
+    photos give each GT several LQ.
 
     Raises:
         FileNotFoundError: A pattern matches nothing.
@@ -120,7 +121,8 @@ def parts_by_patterns(data: str, lq: str | None, left_out: LeftOut) -> list[Part
     all_lq = set(lq_matches.values())
     gt_matches = {key: path for key, path in _matches(data, "--data").items() if path not in all_lq}
     gt_matches = _of_one_kind(gt_matches if lq else _as_photos(gt_matches), left_out)
-    pairs = {path: lq_matches.get(key) for key, path in gt_matches.items() if not lq or key in lq_matches}
+    partners = _by_key_of_gt(lq_matches, wildcards=len(_WILDCARD.findall(data)))
+    pairs = {path: partners.get(key, []) for key, path in gt_matches.items() if not lq or key in partners}
     if not pairs:
         raise ValueError(
             f"--lq: expected a match for one of --data {data}, got none in {lq}. Put the same wildcards into both."
@@ -128,15 +130,24 @@ def parts_by_patterns(data: str, lq: str | None, left_out: LeftOut) -> list[Part
     unpaired = [path.as_posix() for path in gt_matches.values() if path not in pairs]
     left_out.add("path", f"nothing in {lq} matches", unpaired)
 
-    by_split: dict[str, dict[Path, Path | None]] = defaultdict(dict)
-    for gt, partner in pairs.items():
+    by_split: dict[str, dict[Path, list[Path]]] = defaultdict(dict)
+    for gt, own_lq in pairs.items():
         below = gt.parent if kind_of(gt) == "image" else gt
         splits = (role_of(name).split for name in below.relative_to(fixed_folder(data)).parts)
-        by_split[next(filter(None, splits), TRAIN)][gt] = partner
+        by_split[next(filter(None, splits), TRAIN)][gt] = own_lq
     if TRAIN not in by_split:
         return [_part(pairs, TRAIN)]
     parts = [_part(by_split[split], split) for split in (TRAIN, VAL, TEST) if split in by_split]
     return with_validation(parts, left_out)
+
+
+def _by_key_of_gt(lq: _Matches, wildcards: int) -> dict[tuple[str, ...], list[Path]]:
+    """Return the LQ by the text for the ``wildcards`` of the pattern of GT. Only photos can share their GT."""
+    found = defaultdict(list)
+    for key, path in lq.items():
+        is_photo = kind_of(path) == "image"
+        found[key[:wildcards] if is_photo else key].append(path)
+    return found
 
 
 def _as_pattern(given: str, like: str) -> str:
@@ -198,11 +209,11 @@ def _has_data(path: Path) -> bool:
         return holds_lmdb(path) or any(images or videos for _, images, videos in walk(path))
 
 
-def _part(pairs: Mapping[Path, Path | None], split: str) -> Part:
+def _part(pairs: Mapping[Path, Sequence[Path]], split: str) -> Part:
     gt = list(pairs)
-    lq = [path for path in pairs.values() if path]
+    lq = [path for paths in pairs.values() for path in paths]
     if kind_of(gt[0]) != "image":
         return Part(gt, lq, split=split)
     gt_folder, *lq_folder = (Path(os.path.commonpath([path.parent for path in paths])) for paths in (gt, lq) if paths)
-    photos = {absolute(path): partner and absolute(partner) for path, partner in pairs.items()}
+    photos = {absolute(path): list(map(absolute, own_lq)) for path, own_lq in pairs.items()}
     return Part([gt_folder], lq_folder, split=split, photos=photos)

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from itertools import islice
 from pathlib import Path, PurePosixPath
 
+from vsr.data.files.folders import kind_of
 from vsr.data.files.images import Roots
 from vsr.data.files.roots import Clip, absolute, stem
 from vsr.data.fingerprint import spread
@@ -21,6 +22,7 @@ TITLES = {TRAIN: "training", VAL: "validation", TEST: "test"}
 SHOWN, SHOWN_ROOTS = 5, 2  # subfolders or lists; roots, whose paths are longer
 MADE = "made from it"
 SEARCHED_FOLDERS = 200  # for lists, the upper ones first
+SEARCHED_SIBLINGS, FOLDERS_OF_A_SIBLING = 10, 8  # the same beside the data
 READ_LINES = 200  # of a list
 
 
@@ -56,7 +58,8 @@ def _set_line(title: str, material: Material, frames: int) -> str:
         partners = [partner for item in material.items for partner in item.partners]
         return f"{title}: {count}; GT {of_gt}; LQ {_chosen_photos(material, lq, partners) if lq else MADE}"
     if material.kind != "photos":
-        count += f", {amount(frames, 'frame')}"
+        stored = sum(item.frames for item in material.items)
+        count += f", {amount(frames, 'frame')}" if frames == stored else f", {frames} of {amount(stored, 'frame')}"
     of_gt = _used_roots(gt, [item.clip for item in material.items])
     of_lq = _used_roots(lq, [item.lq_clip for item in material.items]) if lq else MADE
     return f"{title}: {count}; GT {of_gt}{_subfolders(material)}; LQ {of_lq}"
@@ -110,19 +113,34 @@ def unused_lists(top: Path, found: Sequence[Material]) -> Iterator[str]:
 
 
 def _text_files(top: Path) -> Iterator[Path]:
-    if top.parent != top:
-        with contextlib.suppress(OSError):
-            yield from sorted(top.parent.glob("*.txt"))
+    """Yield the files that may be lists: beside ``top``, in folders without pictures beside it, and below it."""
+    beside = list(_entries(top.parent, folders=1)) if top.parent != top else []
+    yield from (path for path in beside if path.suffix == ".txt")
+    siblings = [path for path in beside if path.name != top.name and os.path.isdir(path)]
+    for sibling in siblings[:SEARCHED_SIBLINGS]:
+        has_pictures = any(map(kind_of, _entries(sibling, FOLDERS_OF_A_SIBLING)))
+        if not has_pictures:  # such as ImageSets of DAVIS. Other pictures have their own lists
+            yield from filter(_is_text, _entries(sibling, FOLDERS_OF_A_SIBLING))
+    yield from filter(_is_text, _entries(top, SEARCHED_FOLDERS))
+
+
+def _entries(top: Path, folders: int) -> Iterator[Path]:
+    """Yield the visible entries of the upper ``folders`` of a tree."""
     pending = deque([top])
-    for _ in range(SEARCHED_FOLDERS):
+    for _ in range(folders):
         if not pending:
             return
         with contextlib.suppress(OSError), os.scandir(pending.popleft()) as entries:
             for entry in sorted(entries, key=lambda entry: entry.name):
-                if entry.name.lower().endswith((".txt", ".csv", ".json", ".lst")):
-                    yield Path(entry.path)
-                elif not entry.name.startswith(".") and entry.is_dir():
+                if entry.name.startswith("."):
+                    continue
+                yield Path(entry.path)
+                if entry.is_dir():
                     pending.append(Path(entry.path))
+
+
+def _is_text(path: Path) -> bool:
+    return path.suffix.lower() in (".txt", ".csv", ".json", ".lst")
 
 
 def _is_split_list(path: Path, names: set[str]) -> bool:

@@ -15,7 +15,16 @@ from vsr.data.files.roots import absolute, stem
 from vsr.data.fingerprint import spread
 from vsr.data.pairing.roles import GT, role_of
 from vsr.media.reader import estimated_frames, read_pictures
-from vsr.prepare.recipe.branches import MOMENTS, Branch, Picture, corresponding, matching_names, siblings_in
+from vsr.prepare.recipe.branches import (
+    MOMENTS,
+    Branch,
+    Picture,
+    corresponding,
+    in_same_folders,
+    is_one_beside_many,
+    matching_names,
+    siblings_in,
+)
 from vsr.prepare.recipe.kinds import Content
 from vsr.prepare.recipe.left_out import LeftOut
 from vsr.prepare.recipe.likeness import (
@@ -30,6 +39,7 @@ from vsr.prepare.recipe.likeness import (
     look_at,
     usual_kind,
 )
+from vsr.prepare.recipe.partners import partners_by_name
 from vsr.prepare.recipe.parts import Part
 from vsr.prepare.recipe.readings import Reading, UnclearTruthError, in_all_folders
 from vsr.utils.text import amount
@@ -145,15 +155,20 @@ class _Pictures:
 def _judge(first: Branch, second: Branch, pictures: _Pictures, *, is_few: bool, has_lq: bool) -> _Finding | None:
     """Return what speaks against pooling two branches, if anything does."""
     matches = corresponding(first, second)
-    # Without matching names, two pictures show the kind of each branch.
-    sample = matches or list(zip(spread(first.pictures, 2), spread(second.pictures, 2), strict=False))
+    neighbours = [] if matches else in_same_folders(first, second)
+    # Without either, two pictures show the kind of each branch.
+    sample = matches or neighbours or list(zip(spread(first.pictures, 2), spread(second.pictures, 2), strict=False))
     looks = [(pictures.look(first, own), pictures.look(second, partner)) for own, partner in sample]
     pairs = [(own, partner) for own, partner in looks if own and partner]
     if not pairs:
         return None
     one = _Side(first, [look for look, _ in pairs])
     other = _Side(second, [look for _, look in pairs])
-    verdict = _of_matches(one, other, is_few=is_few, has_lq=has_lq) if matches else None
+    verdict = None
+    if matches:
+        verdict = _of_matches(one, other, is_few=is_few, has_lq=has_lq)
+    elif neighbours:
+        verdict = _of_neighbours(one, other)
     reason, is_certain = verdict or (_other_material(one, other, has_lq=has_lq), False)
     return _Finding(reason, is_certain, (one, other)) if reason else None
 
@@ -169,18 +184,25 @@ def _of_matches(one: _Side, other: _Side, *, is_few: bool, has_lq: bool) -> tupl
         is_certain = has_one_size and (are_trees or (is_few and odd != DRAWINGS))
         return f"have matching names, and one shows {odd}", is_certain
     if min(alike.pictures, alike.changes) > RELATED:
-        if not (
-            alike.differs or alike.is_altered
-        ):  # a backup, or the other view of a stereo camera; or one GT with several kinds of LQ
+        if not (alike.differs or alike.is_altered):
+            # A backup, or the other view of a stereo camera; or one GT with several kinds of LQ.
             return None if has_lq else ("show the same pictures", False)
         may_be_days = alike.is_still and has_one_size and not is_few  # the shadows of a day repeat on the next
         return "show the same pictures in another quality", alike.changes > SAME_CHANGES and not may_be_days
     if alike.pictures > SAME_SCENE and alike.differs:
-        return "show the same scene in another quality", is_few and not has_one_size
+        return "show the same scene in another quality", False
     if is_few and has_one_size and {one.kind, other.kind} == {GREY, COLOUR}:
         return "have matching names, and one is grey", False
     if is_few and _repeats_clips(one.branch, other.branch):
         return "repeat the names and the lengths of their clips", False
+    return None
+
+
+def _of_neighbours(one: _Side, other: _Side) -> tuple[str, bool] | None:
+    """Judge one picture in each folder beside many. It may be a clip's cover, so only its name makes it certain."""
+    alike = likeness(one.looks, other.looks)
+    if alike.pictures > SAME_SCENE and (alike.differs or alike.is_altered):
+        return "show the same scenes in another quality", one.is_named_gt != other.is_named_gt
     return None
 
 
@@ -221,12 +243,7 @@ def _typed(path: Path, part: Part) -> Path:
 
 
 def _name(branch: Branch, part: Part) -> str:
-    return (_typed(branch.path, part) / branch.pattern).as_posix()
-
-
-def _name_in_all_folders(branch: Branch, part: Part) -> str:
-    """Return the name of a branch, as a pattern if other clips or splits have one of that name."""
-    return _name(branch, part) if branch.pattern else _selecting(branch, part)
+    return _selecting(branch, part) if branch.pattern else _typed(branch.path, part).as_posix()
 
 
 def _warning(finding: _Finding, part: Part) -> str:
@@ -254,8 +271,8 @@ def _refusal(findings: Sequence[_Finding], part: Part) -> UnclearTruthError:
 
 def _described(side: _Side, part: Part) -> str:
     height, width = side.looks[0].size
-    name = _name_in_all_folders(side.branch, part)
-    if name == _name(side.branch, part):
+    name = _selecting(side.branch, part)
+    if name == _typed(side.branch.path, part).as_posix() or not side.branch.is_exact:
         count = sum(picture[-1] not in MOMENTS[1:] for picture in side.branch.pictures)
     else:
         with noted():  # the search for the data themselves reports what it skips
@@ -272,7 +289,7 @@ def _count_files(folder: Path) -> int:
 def _readings(gt: _Side, others: Sequence[_Side], part: Part) -> list[Reading]:
     """Return the ways to train with ``gt`` as GT: with each of the others as LQ, and alone."""
     assert part.found_in is not None
-    name = _name_in_all_folders(gt.branch, part)
+    name = _selecting(gt.branch, part)
     path = _typed(gt.branch.path, part)
     for gt_root, lq_root in zip(part.gt, part.lq, strict=False):
         if path.is_relative_to(gt_root) and not gt.branch.pattern:  # its LQ selects this version in all clips
@@ -280,15 +297,35 @@ def _readings(gt: _Side, others: Sequence[_Side], part: Part) -> list[Reading]:
             return [Reading(f"{name} is GT", part.found_in.as_posix(), lq.as_posix())]
     readings = []
     for other in () if part.lq else others:
-        can_pair = other.branch.is_exact and matching_names(gt.branch, other.branch)  # data sets pair by names
-        if can_pair and not _odd_kind(gt, other):
-            unwrapped = gt.branch.wrapper != other.branch.wrapper  # else their clips have the same names as they are
-            data, lq_data = (_selecting(side.branch, part, unwrapped=unwrapped) for side in (gt, other))
-            meaning = f"{name} is GT, {_name_in_all_folders(other.branch, part)} its LQ"
+        if _can_pair(gt.branch, other.branch) and not _odd_kind(gt, other):
+            data, lq_data = _selecting_pair(gt.branch, other.branch, part)
+            meaning = f"{name} is GT, {_selecting(other.branch, part)} its LQ"
             readings.append(Reading(meaning, data, lq_data, gt.width / other.width))
     if gt.branch.is_exact:
         readings.append(Reading(f"only {name} is GT", _selecting(gt.branch, part)))
     return readings
+
+
+def _can_pair(gt: Branch, lq: Branch) -> bool:
+    """Return whether --data and --lq can make pairs of two branches."""
+    if not lq.is_exact:
+        return False
+    if gt.pattern or lq.pattern:
+        return bool(matching_names(gt, lq)) or is_one_beside_many(gt, lq)
+    are_flat = list(gt.folders) == list(lq.folders) == [()]
+    if are_flat and len(gt.pictures) != len(lq.pictures):  # then the data sets find fewer names to be equal
+        return bool(partners_by_name([name for (name,) in gt.pictures], [name for (name,) in lq.pictures]))
+    return bool(matching_names(gt, lq))
+
+
+def _selecting_pair(gt: Branch, lq: Branch, part: Part) -> tuple[str, str]:
+    """Return the values of --data and --lq that pair two branches."""
+    unwrapped = gt.wrapper != lq.wrapper  # else their clips have the same names as they are
+    of_gt, of_lq = (_selecting(branch, part, unwrapped=unwrapped) for branch in (gt, lq))
+    if gt.pattern and lq.pattern and gt.path == lq.path:  # both need the same wildcards: take the folders of the rarer
+        folders = min(Path(of_gt).parent, Path(of_lq).parent, key=lambda pattern: pattern.parts.count("*"))
+        return (folders / gt.pattern).as_posix(), (folders / lq.pattern).as_posix()
+    return of_gt, of_lq
 
 
 def _selecting(branch: Branch, part: Part, *, unwrapped: bool = False) -> str:
