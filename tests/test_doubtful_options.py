@@ -95,6 +95,30 @@ def test_a_run_shows_which_inputs_are_levels(tmp_path):
     assert identity_of(network) == identity
 
 
+class WithSigma(torch.nn.Module):
+    extra_inputs = ("sigma",)
+
+    def forward(self, x, sigma):
+        return x + torch.cat([x, sigma], 1)[:, 3:]
+
+
+@pytest.mark.parametrize(
+    "frames",
+    [
+        lambda: torch.zeros(2, 3, 8, 12),
+        lambda: iter(torch.zeros(2, 3, 8, 12)),
+        lambda: np.zeros((2, 8, 12, 3), np.float32),
+        lambda: np.zeros((8, 12, 3), np.float32),
+    ],
+)
+def test_a_number_fills_the_map_that_a_degradation_gave_in_training(frames, tmp_path):
+    stages = [{"type": "GaussianBlur", "extra": "sigma"}]
+    (tmp_path / "options.yml").write_text(yaml.safe_dump({"datasets": {"train": {"degradations": stages}}}))
+    network = WithSigma()
+    remember_checkpoint(network, tmp_path / "models/net_g_best.pth")
+    assert np.unique(np.stack(list(vsr.restore(network, frames(), sigma=0.25)))).tolist() == [0.25]
+
+
 def test_an_override_that_replaces_a_section_gets_the_path_of_its_key(tiny):
     with pytest.raises(ValueError, match=r"replaces the whole section; to change one key, write train\.fraction"):
         vsr.load_options(tiny, ["train={fraction: 0.5}"])

@@ -1,12 +1,15 @@
-"""Refuse a noise level of 30 as the extra input of a network that takes it from 0 to 1."""
+"""Extra inputs that state the level of a degradation: refuse 30 for one from 0 to 1, and turn a number into its map."""
 
-from collections.abc import Iterator, Mapping
+import itertools
+from collections.abc import Callable, Iterator, Mapping
 from numbers import Real
 from typing import Any
 
 import numpy as np
+import torch
 from torch import Tensor
 
+from vsr.registry import DEGRADATIONS
 from vsr.runs.folder import read_options
 from vsr.weights.loaded_from import checkpoint_of
 
@@ -18,23 +21,50 @@ def levels_of(network: object) -> dict[str, str]:
     """Return the meaning of each extra input that is known to lie between 0 and 1, by its name."""
     is_fastdvdnet = any(kind.__module__ == "vsr.archs.fastdvdnet" for kind in type(network).__mro__)
     levels = {"noise_map": _OF_NOISE} if is_fastdvdnet else {}
-    if checkpoint := checkpoint_of(network):
-        trained = read_options(checkpoint.parent) or read_options(checkpoint.parent.parent)  # published, or of a run
-        levels |= dict(_drawn_levels([(trained.get("datasets") or {}).get("train"), trained.get("train")]))
+    for stage in _stages_with_extra(network):
+        meaning = _MEANINGS.get(str(stage["type"]))
+        is_poisson = stage.get("gaussian_noise_prob") == 0  # its factor may exceed 1
+        if meaning and not is_poisson:
+            levels[stage["extra"]] = meaning
     return levels
 
 
-def _drawn_levels(part: Any) -> Iterator[tuple[str, str]]:
-    """Yield the name and the meaning of each such entry that the degradations in a part of the options add."""
+def numbers_for_maps(network: object, extras: Mapping[str, Any]) -> dict[str, float]:
+    """Return the numbers among extra inputs for which the degradations of the network's training gave it a map."""
+    numbers = {name: float(value) for name, value in extras.items() if isinstance(value, Real)}
+    maps = {stage["extra"] for stage in _stages_with_extra(network)} if numbers else ()
+    return {name: number for name, number in numbers.items() if name in maps}
+
+
+def with_maps(restore: Callable[..., Any], numbers: Mapping[str, float], channels: int, frames: Any) -> Any:
+    """Call ``restore`` on frames in memory, with a map of their size for each number."""
+    first = frames
+    if not isinstance(frames, Tensor | np.ndarray):
+        rest = iter(frames)
+        first = next(rest, None)
+        frames = itertools.chain(() if first is None else [first], rest)
+    shape = getattr(first, "shape", ())  # ``restore`` explains what is no frame
+    has_channels_last = isinstance(first, np.ndarray) and first.ndim > 2
+    size = shape[-3:-1] if has_channels_last else shape[-2:]
+    maps = {name: torch.full((channels, *size), number) for name, number in numbers.items()}
+    return restore(frames, **maps)
+
+
+def _stages_with_extra(network: object) -> Iterator[Mapping[str, Any]]:
+    """Yield the degradations that added an entry to the samples in the run of a loaded network."""
+    if checkpoint := checkpoint_of(network):
+        trained = read_options(checkpoint.parent) or read_options(checkpoint.parent.parent)  # published, or of a run
+        yield from _stages_in([(trained.get("datasets") or {}).get("train"), trained.get("train")])
+
+
+def _stages_in(part: Any) -> Iterator[Mapping[str, Any]]:
     if isinstance(part, Mapping):
-        meaning = _MEANINGS.get(str(part.get("type")))
-        is_poisson = part.get("gaussian_noise_prob") == 0  # its factor may exceed 1
-        if meaning and isinstance(part.get("extra"), str) and not is_poisson:
-            yield part["extra"], meaning
+        if str(part.get("type")) in DEGRADATIONS.table and isinstance(part.get("extra"), str):
+            yield part
         part = list(part.values())
     if isinstance(part, list):
         for entry in part:
-            yield from _drawn_levels(entry)
+            yield from _stages_in(entry)
 
 
 def check_level(name: str, value: object, levels: Mapping[str, str]) -> None:

@@ -14,9 +14,9 @@ from torch import Tensor
 
 from vsr.inference import AnyNetwork, Precision, Settings, Tiling
 from vsr.inference import restore as restore_frames
-from vsr.interfaces import Array
+from vsr.interfaces import Array, spec_of
 from vsr.jobs.clip_files import restore_source
-from vsr.jobs.extra_levels import check_level, levels_of
+from vsr.jobs.extra_levels import check_level, levels_of, numbers_for_maps, with_maps
 from vsr.jobs.extras import Extras
 from vsr.jobs.file_values import OF_ARRAYS, with_file_values
 from vsr.jobs.inputs import COMPARED, Found, Inputs
@@ -93,10 +93,10 @@ def restore(
         device: Device to compute on; a copy of a module runs there. None: that of the network's parameters.
         precision: 'float32', 'tf32' (GPUs only), 'bfloat16', 'float16', or 'auto': the fastest with a loss below
             0.01 dB.
-        more: Further arguments. For frames in memory, the network's ``extra_inputs``, such as ``mask=...``. For files,
-            the options of ``restore_files``, and extra inputs as paths or numbers; the networks in ``then`` may be
-            names, too. NumPy arrays hold the values of files: ``range``, ``lq_range``, ``axes`` and ``clip`` replace
-            those of the run.
+        more: Further arguments. For frames in memory, the network's ``extra_inputs``, such as ``mask=...``; a number
+            fills a map if the run got one from the ``extra`` of a degradation. For files, the options of
+            ``restore_files``, and extra inputs as paths or numbers; the networks in ``then`` may be names, too. NumPy
+            arrays hold the values of files: ``range``, ``lq_range``, ``axes`` and ``clip`` replace those of the run.
 
     Returns:
         (t, 3, s*h, s*w), or an iterator of (3, s*h, s*w): floating point, not clamped, on the frames' device. For
@@ -131,6 +131,9 @@ def restore(
             tile_overlap=tile_overlap, self_ensemble=self_ensemble, tiling=tiling, device=device, precision=precision,
             **more,
         )  # fmt: skip
+        if numbers := numbers_for_maps(loaded, more):
+            views = 2 if spec_of(loaded).is_stereo else 1
+            restoring = functools.partial(with_maps, restoring, numbers, views)
         return with_file_values(restoring, frames, options.array_settings([loaded]))
     settings = Settings(
         padding=padding,
