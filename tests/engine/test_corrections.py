@@ -8,15 +8,19 @@ import numpy as np
 import pytest
 from kit import ROOT
 
+from vsr.archs.nafssr import NAFSSR
 from vsr.config import dump_options, load_options
-from vsr.config.dump import stored_options
+from vsr.config.dump import stored_options, to_data
 from vsr.config.effects import differences
 from vsr.engine.sweeps.flags import Flags
 from vsr.engine.sweeps.sweep import jobs_of, read_sweep
 from vsr.engine.train import train
 from vsr.media.images import write_image
 from vsr.models.support.corrected_recipes import BORDER, border_of_stage_1, keep_as_begun
+from vsr.registry import NETWORKS
+from vsr.runs.differences import differences as of_runs
 from vsr.runs.folder import read_options
+from vsr.runs.identity import Identity
 
 STAGE_1, STAGE_2 = (f"options/train/FMANet/stage{number}_reds_x4.yml" for number in (1, 2))
 BLUR = "[{type: FrameAverage, num_frame: 3}]"
@@ -63,6 +67,28 @@ def test_a_run_of_nafssr_keeps_its_drop_path_per_sample(caplog):
 
     without = load_options("train/NAFSSR/nafssr_t_x4")
     assert differences(stored_options({"options": as_of_0_3_0(dump_options(without))}), without) == []
+
+
+def test_the_draws_are_no_difference_from_a_run_without_drop_path():
+    without, former, now = (
+        Identity(options=to_data(load_options("train/NAFSSR/nafssr_s_x4", [f"network_g.{override}"])))
+        for override in ("drop_path_rate=0.0", "drop_path_per_sample=true", "drop_path_per_sample=false")
+    )
+    assert [each.key for each in of_runs(without, former)] == ["network_g.drop_path_rate"]
+    assert [each.key for each in of_runs(former, now)] == ["network_g.drop_path_per_sample"]
+
+
+def test_a_resumed_subclass_of_nafssr_is_told_that_its_draws_change(caplog):
+    @NETWORKS.register
+    class OwnNAFSSR(NAFSSR):
+        def __init__(self, **arguments):
+            super().__init__(**arguments)
+
+    now = load_options("train/NAFSSR/nafssr_s_x4", ["network_g={type: OwnNAFSSR, up_scale: 4, drop_path_rate: 0.1}"])
+    keep_as_begun(now, {"options": dump_options(now)})
+    assert "drop path" not in caplog.text
+    keep_as_begun(now, {"options": dump_options(now).replace("split_scenes: auto\n", "")})
+    assert "OwnNAFSSR drew its drop path for each sample when the run began" in caplog.text
 
 
 @pytest.fixture

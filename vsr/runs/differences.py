@@ -8,6 +8,7 @@ from typing import Any, Literal
 
 from vsr.config import effects as of_options
 from vsr.config.fields import EFFECTS, Effect
+from vsr.config.former_defaults import PER_SAMPLE
 from vsr.config.traits import trait_at
 from vsr.runs import probe
 from vsr.runs.code import edited_definitions
@@ -80,7 +81,10 @@ def differences(before: Identity, now: Identity, effects: Collection[Effect] = E
 
 def _of_options(before: Identity, now: Identity) -> list[Difference]:
     found = []
+    have_drop_path = all((run.options.get("network_g") or {}).get("drop_path_rate") for run in (before, now))
     for each in of_options.differences(before.options, now.options):
+        if each.key == f"network_g.{PER_SAMPLE}" and not have_drop_path:  # it has no effect on one of them
+            continue
         is_whole_set = each.key.startswith("datasets.") and each.key.count(".") == 1
         words = ("was removed" if each.now is None else "was added") if is_whole_set else ""
         found.append(Difference(part="options", words=words, **vars(each)))

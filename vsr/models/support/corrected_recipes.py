@@ -9,6 +9,7 @@ from vsr.config import Options
 from vsr.config.dump import stored_options, to_data
 from vsr.config.former_defaults import PER_SAMPLE, SPLIT_SCENES, scene_rule
 from vsr.config.schema import Component
+from vsr.registry import NETWORKS
 
 log = logging.getLogger(__name__)
 
@@ -65,6 +66,7 @@ def keep_as_begun(
             options = _keep_former(options, stored, correction)
     if force:
         return options
+    _warn_of_subclass_of_nafssr(options, stored)
     options = _keep_rate_of_net_d(options, stored)
     return _keep_sharpened_real_images(options, stored)
 
@@ -110,6 +112,20 @@ def _draws_per_sample(options: Options | Mapping[str, Any]) -> bool | None:
 def _with_draws_per_sample(options: Options) -> Options:
     network = options.network_g
     return replace(options, network_g=replace(network, args={**network.args, PER_SAMPLE: True}))
+
+
+def _warn_of_subclass_of_nafssr(options: Options, stored: Mapping[str, Any]) -> None:
+    """Warn that the draws of a user's subclass change. vsr cannot keep them: its constructor may lack the argument."""
+    network = options.network_g
+    began_earlier = scene_rule(stored) != "auto"  # the default of the version that has corrected the draws
+    if not began_earlier or not network.args.get("drop_path_rate") or PER_SAMPLE in network.args:
+        return
+    bases = getattr(NETWORKS.get(network.type), "__mro__", ())
+    if any(base.__module__ == "vsr.archs.nafssr" for base in bases):
+        log.warning(
+            "network_g: %s drew its drop path for each sample when the run began, and draws it once a batch now. To "
+            "continue as it began, let its constructor pass %s=True", network.type, PER_SAMPLE,
+        )  # fmt: skip
 
 
 def _of_scenes(former: Literal["always", "never"]) -> Correction:
