@@ -209,11 +209,12 @@ def test_a_setting_that_the_small_input_does_not_show_is_compared():
     assert not JobProbe.of([network]).agrees_with(stored)
 
 
-def test_outputs_agree_within_rounding_and_a_damaged_probe_does_not():
+def test_outputs_agree_within_rounding_and_a_damaged_probe_does_not(caplog):
     network = filled(Blocks())
     stored = JobProbe.of([network]).stored() | {"code": "another"}
     rounded = [[value * (1 + 1e-6) for value in output] for output in stored["outputs"]]
     assert JobProbe.of([network]).agrees_with(stored | {"outputs": rounded})
+    assert "the network was edited, but gives the same output" in caplog.text
     for damaged in (None, {}, [], stored | {"outputs": None}, stored | {"outputs": [[]]}):
         assert not JobProbe.of([network]).agrees_with(damaged)
 

@@ -72,6 +72,7 @@ class JobProbe:
         if len(self._outputs) != len(stored["outputs"]) or not all(map(_agree, self._outputs, stored["outputs"])):
             log.info("not using the earlier results, because the network was edited and gives another output")
             return False
+        log.info("the network was edited, but gives the same output for small inputs, so the earlier results count")
         return True
 
     @functools.cached_property
