@@ -97,6 +97,9 @@ def test_the_model_class_of_a_test_and_its_options_win_over_those_of_the_run(tin
     assert "takes model_type: AdaptingModel instead of VideoModel" in log.text
     assert "To keep the test's class, add --set model_type=VideoModel" in log.text
     assert "to fit these weights" not in log.text
+    assert "they replace path.pretrain_network_g" not in log.text
+    vsr.test({**data, "path": {"pretrain_network_g": "other.pth"}}, weights=adapted)
+    assert "--weights: they replace path.pretrain_network_g of the options" in log.text
     adapting.clear()
     vsr.test(data, {"model_type": "VideoModel"}, weights=adapted)
     assert not adapting

@@ -88,8 +88,9 @@ def options_for_weights(source: Source, overrides: Sequence[str], weights: Named
     weights = os.fspath(weights)
     of_test = load_options(source, [text for text in overrides if not _OF_NETWORK.match(text)], kind="test")
     data = to_data(of_test)
-    if of_test.path.pretrain_network_g is not None:  # these options describe the weights that are replaced
-        data["path"] |= {"param_key_g": None, "bgr_g": None, "strict_load_g": True}
+    if of_test.path.pretrain_network_g is not None:
+        log.info("--weights: they replace path.pretrain_network_g of the options")
+        data["path"] |= {"param_key_g": None, "bgr_g": None, "strict_load_g": True}  # these describe the replaced ones
     data["path"]["pretrain_network_g"] = str(checkpoint)
     # The section train, and the training data, were written for another network.
     data |= {"train": None, "network_d": None}

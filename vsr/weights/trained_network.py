@@ -32,7 +32,7 @@ def warn_of_other_network(weights: Path, options: Options, keys: Sequence[str] =
     """Warn if the weights of a run were trained with other values of these options."""
     if is_of_run(weights) and (changes := changes_since_run(weights, options, keys)):
         log.warning(
-            "%s: was trained with %s, so these are not the run's results. Its own network is in its options.yml",
+            "%s: was trained with %s, so these are not the run's results. Its own values are in its options.yml",
             weights, described(changes),
         )  # fmt: skip
 
@@ -84,4 +84,4 @@ def described(changes: Sequence[Difference]) -> str:
     if of_class:
         changes = [*of_class, *(change for change in changes if not change.key.startswith("network_g."))]
     values = [(change.key, listed(change.before) or "null", listed(change.now) or "null") for change in changes]
-    return "; ".join(f"{key}: {before} instead of {now}" for key, before, now in values)
+    return "; ".join(f"{key.removeprefix('extra.')}: {before} instead of {now}" for key, before, now in values)

@@ -27,8 +27,8 @@ log = logging.getLogger(__name__)
 PARTS_FROM = frozenset({"spynet_path", "edvr_path", "load_path"})
 RETURNS = {  # by prediction.test_type
     "nextframe": "the next frames",
-    "subtract": "differences, which have to be added to the last input frame, as vsr.restore does",
-    "opticalflow": "optical flows, by which the last input frame has to be warped, as vsr.restore does",
+    "subtract": "differences, which have to be added to the last input frame, as vsr itself does",
+    "opticalflow": "optical flows, by which the last input frame has to be warped, as vsr itself does",
 }
 
 
