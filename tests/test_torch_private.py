@@ -186,7 +186,8 @@ with hidden(*names_of_import()):
     import vsr.torch_private
 from vsr.cli.main import main
 
-sys.exit(main(["train", "-opt", "tiny.yml", "--set", "name=without"]) or main(["test", "-opt", "experiments/without"]))
+commands = ["train -opt tiny.yml --set name=without", "test -opt experiments/without", "info -opt tiny.yml"]
+sys.exit(any(main(command.split()) for command in commands))
 """
 TINY = """
 name: with
@@ -219,6 +220,7 @@ def test_a_training_without_any_private_name_warns_and_learns_the_same(tmp_path,
     command = [sys.executable, "-c", WITHOUT_ALL]
     ended = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
     assert ended.returncode == 0, ended.stderr
+    assert re.search(r"parameters +[\d,]+ .*\n +multiply-adds +not counted", ended.stdout)
     vsr.train("tiny.yml")
 
     without, with_all = tmp_path / "experiments" / "without", tmp_path / "experiments" / "with"

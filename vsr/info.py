@@ -18,6 +18,7 @@ from vsr.inference.complexity import Complexity, complexity, input_shapes, usual
 from vsr.interfaces import spec_of
 from vsr.recipes import header, load
 from vsr.registry import NETWORKS
+from vsr.torch_private import SEES_OPERATORS
 from vsr.utils.meta import on_meta
 from vsr.utils.text import markdown_table
 from vsr.weights.catalog import CATALOG, COMPARED_WITH, Entry, File
@@ -206,19 +207,29 @@ def describe(option: Mapping[str, Any], size: Sequence[int] | None, num_frame: i
     with torch.device("meta" if is_own and not memory else "cpu"):
         network = vsr.build_network(option)
     input_shapes(network, size or usual_size(network), num_frame)  # a wrong argument is an error for any network
-    lines = facts(network)
+    lines = facts(network) | _costs_if_known(network, size, num_frame, memory=memory, is_own=is_own)
+    return [option["type"], *(f"  {name:<14} {text}" for name, text in lines.items())]
+
+
+def _costs_if_known(
+    network: nn.Module, size: Sequence[int] | None, num_frame: int, *, memory: bool, is_own: bool
+) -> dict[str, str]:
+    """Return the lines of the costs; or the parameters, and why there are no more."""
+    if not SEES_OPERATORS:
+        reason = f"not counted, as PyTorch {torch.__version__} lacks TorchDispatchMode"
+        return {"parameters": _describe_parameters(network), "multiply-adds": reason}
     try:
         cost = complexity(network, size, num_frame=num_frame, memory=memory)
     except Exception as error:  # whatever code of the user's raises
         if is_own:
             raise
         reason = str(error).partition("\n")[0].rstrip(".")
-        lines["parameters"] = _describe_parameters(network)
-        lines["multiply-adds"] = f"not counted, as it does not run on an example: {type(error).__name__}: {reason}"
-        lines["to count them"] = "state num_in_ch, temporal, extra_inputs or input_shapes: see vsr/interfaces.py"
-    else:
-        lines |= _describe_costs(network, cost)
-    return [option["type"], *(f"  {name:<14} {text}" for name, text in lines.items())]
+        return {
+            "parameters": _describe_parameters(network),
+            "multiply-adds": f"not counted, as it does not run on an example: {type(error).__name__}: {reason}",
+            "to count them": "state num_in_ch, temporal, extra_inputs or input_shapes: see vsr/interfaces.py",
+        }
+    return _describe_costs(network, cost)
 
 
 def _describe_parameters(network: nn.Module) -> str:
