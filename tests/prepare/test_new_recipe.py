@@ -334,6 +334,14 @@ def test_the_trial_of_float16_finds_an_overflow(gain: float, agrees: bool) -> No
     assert choosing.agrees_in_float16(network, CPU) == agrees
 
 
+def test_the_trial_of_float16_has_the_weights_that_the_training_starts_from() -> None:
+    network = build_network(IMAGE)
+    next(network.parameters()).data *= 1e6
+    torch.save({"params": network.state_dict()}, "large.pth")
+    chosen = choosing.choose_network(2, photos=True, weights="large.pth")
+    assert not choosing.agrees_in_float16(chosen.with_weights(), CPU)
+
+
 def test_the_advice_for_photos_beyond_the_memory_gives_the_same_samples(
     for_a_gpu: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -1,5 +1,6 @@
 """Choose a network for a task or take that of a checkpoint, and the batch that suits the machine."""
 
+import logging
 from typing import Any, NamedTuple
 
 import torch
@@ -11,10 +12,11 @@ from vsr.inference.inputs import frames_first
 from vsr.interfaces import NetworkSpec, RecurrentNetwork, outputs_of, spec_of, with_defaults
 from vsr.models.support.gradients import autocast
 from vsr.ops import accelerated
+from vsr.processes import logs
 from vsr.utils.memory import free_memory
 from vsr.utils.seeds import keeping_random_state
 from vsr.weights.find import find_weights
-from vsr.weights.load import build_network, find_option
+from vsr.weights.load import build_network, find_option, load_network
 from vsr.weights.published import TABLE, BuiltIn
 
 USED = 0.6  # share of the free memory to plan for; the rest is for losses, workspaces and fragmentation
@@ -59,6 +61,13 @@ class Chosen(NamedTuple):
     @property
     def spec(self) -> NetworkSpec:
         return spec_of(self.network)
+
+    def with_weights(self) -> nn.Module:
+        """Return the network as the training will start with it. ``network`` always has random weights."""
+        if self.weights is None:
+            return self.network
+        with logs.muted(logging.WARNING):  # finding the network has logged the same
+            return load_network(self.weights, self.option)
 
 
 def choose_network(

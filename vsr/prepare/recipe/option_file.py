@@ -180,7 +180,7 @@ def trains_in_float16(chosen: Chosen, device: torch.device, notes: list[str]) ->
     """Return whether float16 is faster on a device, and right for the network; add to ``notes`` if it is not right."""
     if device.type != "cuda" or half_precision(device) != "float16":
         return False
-    agrees = agrees_in_float16(chosen.network, device)
+    agrees = agrees_in_float16(chosen.with_weights(), device)
     if not agrees:
         notes.append("trains in float32, which is slower: on this GPU, a step in float16 gave other values")
     return agrees
