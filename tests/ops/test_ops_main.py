@@ -9,6 +9,12 @@ from vsr.ops import library
 from vsr.ops.__main__ import main
 
 
+@pytest.fixture(autouse=True)
+def _cuda_only_on_request(workshop: Workshop, monkeypatch: pytest.MonkeyPatch) -> None:
+    """With a PyTorch for CUDA and an nvcc, the command would also look for the kernels that the workshop lacks."""
+    monkeypatch.setenv("VSR_BUILD_CUDA", "0")
+
+
 def test_it_compiles_into_the_cache_once(workshop: Workshop, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["build", "--no-cuda"]) == 0
     printed = capsys.readouterr().out
