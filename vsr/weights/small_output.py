@@ -4,6 +4,7 @@ import contextlib
 import math
 import zlib
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
 from typing import Any
 
 import torch
@@ -23,6 +24,8 @@ SIDE = 16  # pixels of the square input, unless the network needs more
 # The other input is so much higher and wider. Its sides are odd and differ, so that a network pads it.
 LARGER_BY = (3, 19)
 FRAMES = 3  # of a clip
+# With the weights of examples, these networks amplify rounding: other processors and libraries differ by up to 4e-4.
+EXAMPLE_TOLERANCES = {"RealViformer": 3e-3, "SPAN": 3e-3}
 
 
 def small_output(network: nn.Module) -> Reading:
@@ -76,7 +79,8 @@ def example_output(kind: Callable[..., nn.Module], arguments: Mapping[str, Any])
         for name, buffer in network.named_buffers():
             if name.endswith(("_u", "_v")):  # the random vectors of spectral normalisation
                 buffer.copy_(_example_weight(name, buffer.shape))
-    return small_output(network)
+    tolerance = EXAMPLE_TOLERANCES.get(type(network).__name__, FORWARD)
+    return replace(small_output(network), tolerance=tolerance)
 
 
 def _example_weight(name: str, shape: torch.Size) -> Tensor:
