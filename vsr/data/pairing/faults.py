@@ -188,10 +188,11 @@ def _colour(lq_picture: Array, gt_picture: Array, height: int) -> list[Fault]:
     if error > 1 + noise / 10 and left[cause] < 0.4 * error + min(0.5, error / 5):
         return [Fault(cause)]
     terms = np.c_[gt, gt * gt / 255, np.ones(len(gt))]
-    explained = terms @ np.linalg.lstsq(terms, lq - gt)[0]
+    explained = terms @ np.linalg.lstsq(terms, lq - gt, rcond=None)[0]
     if error < LEVELS + noise / 5 or np.abs(lq - gt - explained).mean() > 0.4 * error:
         return []
-    gamma, gain = np.linalg.lstsq(np.c_[np.log(gt.mean(1) / 255 + 1e-3), terms[:, -1]], np.log(lq.mean(1) / 255))[0]
+    of_power_law = np.c_[np.log(gt.mean(1) / 255 + 1e-3), terms[:, -1]]
+    gamma, gain = np.linalg.lstsq(of_power_law, np.log(lq.mean(1) / 255), rcond=None)[0]
     return [Fault("colour", (*(lq - gt).mean(0), np.exp(gain), gamma))]
 
 

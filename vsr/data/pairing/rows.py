@@ -104,5 +104,5 @@ def _robust_fit(terms: Array, target: Array) -> tuple[Array, Array]:
     fit = trials[errors.sum(1).argmin()]
     for _ in range(3):
         agree = np.abs(terms @ fit - target) < AGREES
-        fit = np.linalg.lstsq(terms[agree], target[agree])[0]
+        fit = np.linalg.lstsq(terms[agree], target[agree], rcond=None)[0]
     return fit, agree
