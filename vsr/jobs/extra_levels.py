@@ -1,7 +1,7 @@
 """Extra inputs that state the level of a degradation: refuse 30 for one from 0 to 1, and turn a number into its map."""
 
 import itertools
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from numbers import Real
 from typing import Any
 
@@ -19,9 +19,13 @@ _MEANINGS = {"Noise": _OF_NOISE, "JPEG": "1 - quality / 100", "VideoCompression"
 
 def levels_of(network: object) -> dict[str, str]:
     """Return the meaning of each extra input that is known to lie between 0 and 1, by its name."""
+    return _levels(network, _stages_with_extra(network))
+
+
+def _levels(network: object, stages: Sequence[Mapping[str, Any]]) -> dict[str, str]:
     is_fastdvdnet = any(kind.__module__ == "vsr.archs.fastdvdnet" for kind in type(network).__mro__)
     levels = {"noise_map": _OF_NOISE} if is_fastdvdnet else {}
-    for stage in _stages_with_extra(network):
+    for stage in stages:
         meaning = _MEANINGS.get(str(stage["type"]))
         is_poisson = stage.get("gaussian_noise_prob") == 0  # its factor may exceed 1
         if meaning and not is_poisson:
@@ -29,11 +33,20 @@ def levels_of(network: object) -> dict[str, str]:
     return levels
 
 
-def numbers_for_maps(network: object, extras: Mapping[str, Any]) -> dict[str, float]:
-    """Return the numbers among extra inputs for which the degradations of the network's training gave it a map."""
-    numbers = {name: float(value) for name, value in extras.items() if isinstance(value, Real)}
-    maps = {stage["extra"] for stage in _stages_with_extra(network)} if numbers else ()
-    return {name: number for name, number in numbers.items() if name in maps}
+def checked_numbers_for_maps(network: object, extras: Mapping[str, Any]) -> dict[str, float]:
+    """Check the levels among extra inputs; return the numbers for which the network got a map in its training.
+
+    Raises:
+        ValueError: See ``check_level``.
+    """
+    if not extras:
+        return {}
+    stages = _stages_with_extra(network)
+    levels = _levels(network, stages)
+    for name, value in extras.items():
+        check_level(name, value, levels)
+    maps = {stage["extra"] for stage in stages}
+    return {name: float(value) for name, value in extras.items() if name in maps and isinstance(value, Real)}
 
 
 def with_maps(restore: Callable[..., Any], numbers: Mapping[str, float], channels: int, frames: Any) -> Any:
@@ -50,11 +63,13 @@ def with_maps(restore: Callable[..., Any], numbers: Mapping[str, float], channel
     return restore(frames, **maps)
 
 
-def _stages_with_extra(network: object) -> Iterator[Mapping[str, Any]]:
-    """Yield the degradations that added an entry to the samples in the run of a loaded network."""
-    if checkpoint := checkpoint_of(network):
-        trained = read_options(checkpoint.parent) or read_options(checkpoint.parent.parent)  # published, or of a run
-        yield from _stages_in([(trained.get("datasets") or {}).get("train"), trained.get("train")])
+def _stages_with_extra(network: object) -> list[Mapping[str, Any]]:
+    """Return the degradations that added an entry to the samples in the run of a loaded network. This reads a file."""
+    checkpoint = checkpoint_of(network)
+    if not checkpoint:
+        return []
+    trained = read_options(checkpoint.parent) or read_options(checkpoint.parent.parent)  # published, or of a run
+    return list(_stages_in([(trained.get("datasets") or {}).get("train"), trained.get("train")]))
 
 
 def _stages_in(part: Any) -> Iterator[Mapping[str, Any]]:

@@ -16,7 +16,7 @@ from vsr.inference import AnyNetwork, Precision, Settings, Tiling
 from vsr.inference import restore as restore_frames
 from vsr.interfaces import Array, spec_of
 from vsr.jobs.clip_files import restore_source
-from vsr.jobs.extra_levels import check_level, levels_of, numbers_for_maps, with_maps
+from vsr.jobs.extra_levels import checked_numbers_for_maps, with_maps
 from vsr.jobs.extras import Extras
 from vsr.jobs.file_values import OF_ARRAYS, with_file_values
 from vsr.jobs.inputs import COMPARED, Found, Inputs
@@ -114,9 +114,7 @@ def restore(
         of_arrays = {name: more.pop(name) for name in OF_ARRAYS if name in more and name not in extra_inputs_of(loaded)}
         options = FileOptions(**of_arrays)
         options.warn_of_other_ranges([loaded])
-        levels = levels_of(loaded) if more else {}
-        for name, value in more.items():
-            check_level(name, value, levels)
+        numbers = checked_numbers_for_maps(loaded, more)
         if predicts(loaded):
             if tile or tiling or self_ensemble:
                 raise ValueError(
@@ -131,7 +129,7 @@ def restore(
             tile_overlap=tile_overlap, self_ensemble=self_ensemble, tiling=tiling, device=device, precision=precision,
             **more,
         )  # fmt: skip
-        if numbers := numbers_for_maps(loaded, more):
+        if numbers:
             views = 2 if spec_of(loaded).is_stereo else 1
             restoring = functools.partial(with_maps, restoring, numbers, views)
         return with_file_values(restoring, frames, options.array_settings([loaded]))
