@@ -108,7 +108,7 @@ def fixed_folder(given: str) -> Path:
 def parts_by_patterns(data: str, lq: str | None, left_out: LeftOut) -> list[Part]:
     """Return the parts with the folders, videos or photos that patterns match.
 
-    GT and LQ belong together if the wildcards stand for the same text. Further wildcards at the end of a pattern of LQ
+    A GT and an LQ are a pair if their wildcards match the same text. Further wildcards at the end of a pattern of LQ
     photos give each GT several LQ.
 
     Raises:

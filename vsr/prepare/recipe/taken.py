@@ -19,10 +19,12 @@ from vsr.prepare.recipe.split import Split
 from vsr.utils.text import amount, and_more
 
 TITLES = {TRAIN: "training", VAL: "validation", TEST: "test"}
-SHOWN, SHOWN_ROOTS = 5, 2  # subfolders or lists; roots, whose paths are longer
+SHOWN = 5  # subfolders or lists
+SHOWN_ROOTS = 2  # their paths are longer
 MADE = "made from it"
 SEARCHED_FOLDERS = 200  # for lists, the upper ones first
-SEARCHED_SIBLINGS, FOLDERS_OF_A_SIBLING = 10, 8  # the same beside the data
+SEARCHED_SIBLINGS = 10  # folders beside the data
+FOLDERS_OF_A_SIBLING = 8  # that are searched in each of these
 READ_LINES = 200  # of a list
 
 
@@ -52,17 +54,28 @@ def _middle_file(clip: Clip) -> str:
 
 def _set_line(title: str, material: Material, frames: int) -> str:
     gt, lq = (material.arguments[key] for key in ("dataroot_gt", "dataroot_lq"))
-    count = amount(len(material.items), material.noun)
+    items = material.items
+    count = amount(len(items), material.noun)
+    of_lq = MADE
     if material.has_chosen_files or len(material.roots) > 1:
-        of_gt = _chosen_photos(material, gt, [item.name for item in material.items])
-        partners = [partner for item in material.items for partner in item.partners]
-        return f"{title}: {count}; GT {of_gt}; LQ {_chosen_photos(material, lq, partners) if lq else MADE}"
-    if material.kind != "photos":
-        stored = sum(item.frames for item in material.items)
-        count += f", {amount(frames, 'frame')}" if frames == stored else f", {frames} of {amount(stored, 'frame')}"
-    of_gt = _used_roots(gt, [item.clip for item in material.items])
-    of_lq = _used_roots(lq, [item.lq_clip for item in material.items]) if lq else MADE
-    return f"{title}: {count}; GT {of_gt}{_subfolders(material)}; LQ {of_lq}"
+        of_gt = _chosen_photos(material, gt, [item.name for item in items])
+        if lq:
+            of_lq = _chosen_photos(material, lq, [partner for item in items for partner in item.partners])
+    else:
+        if material.kind != "photos":
+            count += f", {_used_frames(material, frames)}"
+        of_gt = _used_roots(gt, [item.clip for item in items]) + _subfolders(material)
+        if lq:
+            of_lq = _used_roots(lq, [item.lq_clip for item in items])
+    return f"{title}: {count}; GT {of_gt}; LQ {of_lq}"
+
+
+def _used_frames(material: Material, used: int) -> str:
+    """Return '24 frames', or '20 of 24 frames'."""
+    stored = sum(item.frames for item in material.items)
+    if used == stored:
+        return amount(stored, "frame")
+    return f"{used} of {amount(stored, 'frame')}"
 
 
 def _noisy_line(title: str, material: Material, frames: int) -> str:
@@ -92,13 +105,23 @@ def _subfolders(material: Material) -> str:
     """Return what a single root pools, ' (a: 12, b: 10)': the number of frames or photos in each subfolder."""
     if not isinstance(material.arguments["dataroot_gt"], str):
         return ""
-    paths = [PurePosixPath(item.clip.name) if item.clip else PurePosixPath(item.name).parent for item in material.items]
+    paths = list(map(_folder_of, material.items))
     depth = shared_length(path.parts for path in paths) + 1
     counts = Counter[str]()
     for path, item in zip(paths, material.items, strict=True):
         counts[PurePosixPath(*path.parts[:depth]).as_posix()] += item.frames
     is_the_root = set(counts) <= {".", Path(material.arguments["dataroot_gt"]).stem}
-    return "" if is_the_root else f" ({and_more([f'{name}: {count}' for name, count in counts.items()], SHOWN)})"
+    if is_the_root:
+        return ""
+    counted = [f"{name}: {count}" for name, count in counts.items()]
+    return f" ({and_more(counted, SHOWN)})"
+
+
+def _folder_of(item: Item) -> PurePosixPath:
+    """Return the path in the root of a clip, or of the folder of a photo."""
+    if item.clip:
+        return PurePosixPath(item.clip.name)
+    return PurePosixPath(item.name).parent
 
 
 def unused_lists(top: Path, found: Sequence[Material]) -> Iterator[str]:
@@ -114,14 +137,24 @@ def unused_lists(top: Path, found: Sequence[Material]) -> Iterator[str]:
 
 def _text_files(top: Path) -> Iterator[Path]:
     """Yield the files that may be lists: beside ``top``, in folders without pictures beside it, and below it."""
-    beside = list(_entries(top.parent, folders=1)) if top.parent != top else []
-    yield from (path for path in beside if path.suffix == ".txt")
-    siblings = [path for path in beside if path.name != top.name and os.path.isdir(path)]
-    for sibling in siblings[:SEARCHED_SIBLINGS]:
-        has_pictures = any(map(kind_of, _entries(sibling, FOLDERS_OF_A_SIBLING)))
-        if not has_pictures:  # such as ImageSets of DAVIS. Other pictures have their own lists
-            yield from filter(_is_text, _entries(sibling, FOLDERS_OF_A_SIBLING))
+    if top.parent != top:
+        beside = list(_entries(top.parent, folders=1))
+        yield from (path for path in beside if path.suffix == ".txt")
+        siblings = [path for path in beside if path.name != top.name and os.path.isdir(path)]
+        for sibling in siblings[:SEARCHED_SIBLINGS]:
+            yield from _texts_without_pictures(sibling)
     yield from filter(_is_text, _entries(top, SEARCHED_FOLDERS))
+
+
+def _texts_without_pictures(folder: Path) -> list[Path]:
+    """Return the text files of a folder such as ImageSets of DAVIS; none if it has pictures, which they would list."""
+    texts = []
+    for path in _entries(folder, FOLDERS_OF_A_SIBLING):
+        if kind_of(path):
+            return []
+        if _is_text(path):
+            texts.append(path)
+    return texts
 
 
 def _entries(top: Path, folders: int) -> Iterator[Path]:
