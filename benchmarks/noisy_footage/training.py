@@ -68,6 +68,7 @@ def option_file(run: Run, steps: int) -> dict[str, Any]:
     candidate = run.candidate
     train_set = {
         "type": "VideoTrainDataset",
+        "dataroot_gt": None,
         "dataroot_lq": str(run.noisy),
         "num_frame": candidate.window + candidate.targets,
         "gt_size": candidate.crop,

@@ -11,11 +11,6 @@ RECORDED = (Path(__file__).parent / "surface.txt").read_text(encoding="utf-8").s
 CHANGED = {  # and why this breaks no user code
     "type DEGRADATIONS BlurDown argument kernel_size (by name) = 13",  # made data that published weights do not expect
     "flag scripts/prepare_vimeo90k.py --lr nargs=+ default=[] choices=['bicubic', 'bd']",  # there are more choices now
-    # an argument has become optional
-    "type DATASETS VideoTrainDataset argument dataroot_gt (by name)",
-    "type DATASETS VideoTrainDataset requires dataroot_gt, scale, num_frame, gt_size",
-    "type DATASETS VideoRecurrentTrainDataset argument dataroot_gt (by name)",
-    "type DATASETS VideoRecurrentTrainDataset requires dataroot_gt, scale, num_frame, gt_size",
     # the same flags have further spellings: --opt, --force_yml
     "flag scripts/bench_loader.py -opt nargs=None default=None choices=None",
     "flag scripts/bench_loader.py --set nargs=+ default=[] choices=None",

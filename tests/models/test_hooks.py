@@ -35,9 +35,8 @@ WITH_GT = ("datasets.train.dataroot_gt=train/a", "train.losses={pixel: {type: L1
 
 
 def clips(kind, frames):
-    return (
-        f"datasets.train={{type: {kind}, dataroot_lq: train, num_frame: {frames}, gt_size: 16, num_worker_per_gpu: 0}}"
-    )
+    roots = "dataroot_gt: null, dataroot_lq: train"
+    return f"datasets.train={{type: {kind}, {roots}, num_frame: {frames}, gt_size: 16, num_worker_per_gpu: 0}}"
 
 
 @pytest.fixture
@@ -114,6 +113,12 @@ def test_wrong_values_stop_the_run_before_its_first_step(trained, monkeypatch, t
     with pytest.raises(ValueError, match=message):
         trained()
     assert not history(tmp_path / "experiments" / "run")
+
+
+def test_clips_for_training_must_state_that_they_have_no_gt(trained) -> None:
+    unstated = clips("VideoTrainDataset", 5).replace("dataroot_gt: null, ", "")
+    with pytest.raises(ValueError, match="To train without GT, write dataroot_gt: null"):
+        trained("model_type=NextFrameModel", *VIDEO, unstated)
 
 
 def test_pieces_carry_the_state_and_cut_its_gradient(trained) -> None:

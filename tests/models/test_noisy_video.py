@@ -212,6 +212,7 @@ def test_the_weights_pass_between_this_model_class_and_video_model(file, tmp_pat
     text = (
         file.read_text(encoding="utf-8").replace("NoisyVideoModel", "VideoModel").replace("name: run", "name: paired")
     )
+    text = text.replace("dataroot_gt: null, ", "")
     text = text.replace("dataroot_lq", "dataroot_gt: clean, dataroot_lq").replace("num_frame: 5", "num_frame: 3")
     text = text.replace("total_iter: 2", "total_iter: 2, losses: {pixel: {type: L1Loss}}")
     paired.write_text(text + "val: {metrics: {psnr: {type: calculate_psnr}}}", encoding="utf-8")

@@ -64,7 +64,8 @@ def test_one_video_gives_a_file_without_gt_degradations_or_psnr():
     assert "warning" not in printed
     assert "scan" not in printed
     text = Path("mine.yml").read_text(encoding="utf-8")
-    assert [word for word in ("dataroot_gt", "gt_downscale", "degradations", "psnr", "color") if word in text] == []
+    assert [each.dataset.args["dataroot_gt"] for each in options.datasets.values()] == [None, None]
+    assert [word for word in ("gt_downscale", "degradations", "psnr", "color") if word in text] == []
 
 
 def test_the_picture_has_the_colours_of_a_video():

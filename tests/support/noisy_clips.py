@@ -14,7 +14,7 @@ scale: 1
 network_g: {type: LKVSR, num_feat: 8, num_block: 1, num_frame: 3, scale: 1}
 datasets:
   train: {type: VideoTrainDataset, dataroot_lq: FOLDER/noisy, frames: [0, 6], num_frame: 5, gt_size: 32,
-          batch_size_per_gpu: 2, num_worker_per_gpu: 0, cache_data: true}
+          dataroot_gt: null, batch_size_per_gpu: 2, num_worker_per_gpu: 0, cache_data: true}
   val: {type: VideoTestDataset, dataroot_lq: FOLDER/noisy, frames: [7, 11], num_frame: 5, num_worker_per_gpu: 0}
 train: {total_iter: 2, optim_g: {type: Adam, lr: 1e-2}}
 logger: {use_tb_logger: false, print_freq: 1}

@@ -239,8 +239,7 @@ class Checker:
                 args[key] = self._argument(hints.get(key, Any), default, node[key], node.where(key))
             elif default is inspect.Parameter.empty:
                 if key not in context:
-                    expected = annotations.describe(hints.get(key, Any))
-                    self.add(node.where(key), f"expected {expected} for {name}, got nothing. Add this key.")
+                    self.add(node.where(key), _missing_argument(name, key, hints.get(key, Any)))
             elif key not in context and is_plain(default) and not as_written:
                 args[key] = _fit_default(hints.get(key, Any), default)
         common = COMMON_KEYS.get(table_name, {})
@@ -358,6 +357,14 @@ def _expected(field: Any, hint: Any) -> str:
     if table is None:
         return annotations.describe(hint)
     return f"a mapping with the 'type' of a {table_named(table).kind}"
+
+
+def _missing_argument(component: str, key: str, hint: Any) -> str:
+    """Return the error for a required argument that the file lacks."""
+    error = f"expected {annotations.describe(hint)} for {component}, got nothing. Add this key."
+    if key == "dataroot_gt" and type(None) in typing.get_args(hint):
+        return f"{error} To train without GT, write dataroot_gt: null."
+    return error
 
 
 def _on_replacing(section: Node) -> str:

@@ -89,7 +89,7 @@ class TrainClips(Dataset[Sample]):
     def __init__(
         self,
         *,
-        dataroot_gt: str | list[str] | None = None,
+        dataroot_gt: str | list[str] | None,
         dataroot_lq: str | list[str] | None = None,
         dataroot_flow: str | list[str] | None = None,
         extra: ExtraOption | None = None,

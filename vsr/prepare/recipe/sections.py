@@ -113,6 +113,8 @@ def dataset_lines(split: Split, types: Types, sizes: Sizes, task: str, *, in_mem
     }
     yield "\ndatasets:\n  train:"
     yield from _entries(train, _NOTES)
+    if not types.has_gt:
+        yield "    dataroot_gt: null # there are no clean frames"
     if split.train.scale is None and types.has_gt:
         yield f"    degradations: &damage # {DAMAGE[task]}; adapt them to what you want to restore"
         yield from (f"      - {stage}" for stage in degradations_for(task, video=has_frames))
