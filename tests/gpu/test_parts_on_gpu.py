@@ -12,7 +12,7 @@ from test_contracts import ADVERSARIAL, NAMES, OF_IMAGES, build, inputs, loss  #
 
 import vsr
 from vsr.data.degradations import on_device
-from vsr.inference import restore_segment
+from vsr.inference import Runner, Settings, Tiling, restore_segment
 from vsr.interfaces import Chunk
 from vsr.ops.recompute import checkpoint_activations
 from vsr.optim import build_optimizer, take_step
@@ -79,6 +79,19 @@ def test_the_watch_of_a_recurrent_network_does_not_wait_for_each_frame(growth, g
     assert (restored - enlarged(STILL)).abs().max() < 0.04
     # For the first frame of a chunk, and for each attempt after one that ran away.
     assert sum(n for place, n in counts.waits.items() if "runaway" in place) <= (1 if growth < 1 else 3)
+
+
+@pytest.mark.parametrize("growth", [0.9, 1.5])
+def test_the_watch_judges_results_that_wait_in_cpu_memory_without_downloading_the_input(growth, gpu, caplog):
+    from inference.test_runaway import RUNS_AWAY, STILL, Growing
+
+    runner = Runner(Growing(growth).cuda(), Settings(tiling=Tiling(tile=8, overlap=2)))
+    runner._planner.offload = True
+    with gpu.counting() as counts:
+        restored = runner.run(STILL[None].cuda())
+    assert restored.is_cpu
+    assert (f"frame 12: {RUNS_AWAY}" in caplog.text) == (growth > 1)
+    assert sum(n for place, n in counts.waits.items() if "runaway" in place) <= 3
 
 
 @pytest.mark.parametrize("name", OF_IMAGES + ADVERSARIAL)

@@ -17,6 +17,7 @@ import torch.nn.functional as F
 from torch import Tensor
 
 from vsr.inference.extras import Inputs
+from vsr.inference.inputs import upload
 
 log = logging.getLogger(__name__)
 
@@ -186,10 +187,14 @@ class RunawayWatch:
 
 
 def _measure(restored: Tensor, lq: Tensor, index: int) -> _Measured:
-    """Compare a result (c, s*h, s*w) with its input (c, h, w), whose pixels are repeated. Does not wait for a GPU."""
+    """Compare a result (c, s*h, s*w) with its input (c, h, w), whose pixels are repeated. Does not wait for a GPU.
+
+    The device of the input compares them, also if the result waits in CPU memory.
+    """
     height, width = lq.shape[-2:]
-    blocks = restored.detach().unflatten(2, (width, -1)).unflatten(1, (height, -1))[:, ::ROW_STEP].float()
-    rows = lq.detach()[:, ::ROW_STEP].to(restored.device, torch.float32)
+    blocks = restored.detach().unflatten(2, (width, -1)).unflatten(1, (height, -1))[:, ::ROW_STEP]
+    blocks = upload(blocks, lq.device).float()
+    rows = lq.detach()[:, ::ROW_STEP].float()
     if len(rows) != len(blocks):  # other channels: compare the brightness
         rows = rows.mean(0, keepdim=True)
         blocks = blocks.mean(0, keepdim=True)
