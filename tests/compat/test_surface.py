@@ -6,6 +6,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+from vsr.utils.cores import processors
+
 ROOT = Path(__file__).parents[2]
 RECORDED = (Path(__file__).parent / "surface.txt").read_text(encoding="utf-8").splitlines()
 CHANGED = {  # and why this breaks no user code
@@ -25,9 +27,15 @@ def moved(line: str) -> bool:
     return kind == "module" and importlib.util.find_spec(name) is not None
 
 
+def on_this_machine(line: str) -> str:
+    """The default of ``--workers`` is the number of cores, and the record is from a machine with two."""
+    return line.replace("--workers nargs=None default=2 ", f"--workers nargs=None default={processors()} ")
+
+
 def test_every_public_name_still_exists() -> None:
     script = Path(__file__).parent / "surface.py"
     environment = {**os.environ, "PYTHONPATH": str(ROOT), "VSR_OPS": "off"}
     run = subprocess.run([sys.executable, script], env=environment, text=True, capture_output=True, check=True)
     present = set(run.stdout.splitlines())
-    assert [line for line in RECORDED if line not in present | CHANGED and not moved(line)] == []
+    expected = map(on_this_machine, RECORDED)
+    assert [line for line in expected if line not in present | CHANGED and not moved(line)] == []
