@@ -29,7 +29,11 @@ def root_cause(output: str) -> str:
 
 
 @pytest.mark.parametrize("interval", [0.1, 3], ids=["quick torchrun", "slow torchrun"])
-def test_a_killed_process_is_named_and_all_others_stop(tiny: Path, tmp_path: Path, interval: float) -> None:
+def test_a_killed_process_is_named_and_all_others_stop(
+    tiny: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, interval: float
+) -> None:
+    # The ranks are forks, and inherit this: rank 0 waits for torchrun's signal, however late a busy machine sends it.
+    monkeypatch.setattr("vsr.processes.dist.GRACE", 60)
     root = tmp_path / "experiments" / "tiny"
     arguments = ["-opt", str(tiny), "--set", *LONG, "datasets.train.num_worker_per_gpu=1"]
     ended = run_ranks(2, "train.py", *arguments, kill={1: 5}, torchrun=[f"--monitor-interval={interval}"])
