@@ -310,7 +310,7 @@ def test_bfloat16_is_near_float32(name: str, autocast: bool) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", NAMES)
-@pytest.mark.long_cases(*set(NAMES) - {"ConvLSTM", "EDVR", "MSRResNet", "NAFSSR", "SwinIR"})  # one of each kind
+@pytest.mark.long_cases(*set(NAMES) - {"ConvLSTM", "NAFSSR", "SwinIR"})  # test_algorithms.py has the other kinds
 def test_the_network_compiles_into_one_graph(name: str) -> None:
     torch.compiler.reset()  # networks that share code would use up the number of times that it may be compiled
     network = build(name)

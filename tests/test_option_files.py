@@ -416,6 +416,7 @@ def test_the_data_sets_of_all_recipes_find_the_prepared_data(place: Path) -> Non
 )
 @pytest.mark.long_cases("*/IART/*", "*/MIAVSR/*", "*/RealViformer/*", "*/iconvsr_*", "*_one_frame.yml")
 @pytest.mark.long_cases("*/GatedLKVSR/*", "*/GuidedNAFSSR/*")  # CI trains them as a new recipe and in a study
+@pytest.mark.long_cases("*/MemoryEDVR/train1/pixwise.yml")  # a study trains this network, too
 @pytest.mark.long_cases("*/basicvsr_reds.yml", "*_wotsa.yml", "*/stage2_reds_x4.yml")  # and these on the simulated GPU
 @pytest.mark.long_cases("*/basicvsrpp_vimeo90k_bi.yml", "*/edvr_m_x2_reds.yml", "*/demo/edvr_bunny_x4.yml")
 @pytest.mark.long_cases("*/edvr_l_deblur_reds.yml", "*/edvr_m_x4_reds_guided.yml", "*/unet_opticalflow_*")

@@ -61,7 +61,7 @@ def run_onnx(path: Path, *inputs: Tensor) -> Tensor:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", sorted({*ONE_SIZE, *LIKE_ANOTHER, "BasicVSR", "RealViformer", "TOFlow"}))
-@pytest.mark.long_except("TOFlow")
+@pytest.mark.long_except("VGGStyleDiscriminator")
 def test_a_network_of_one_size_becomes_an_onnx_model(name: str, tmp_path: Path) -> None:
     network = randomised(name)
     report = export_onnx(network, tmp_path / "a.onnx", sides(network, multiples=(5, 3)), **a_form(network))
@@ -74,7 +74,7 @@ def test_a_network_of_one_size_becomes_an_onnx_model(name: str, tmp_path: Path) 
 @pytest.mark.parametrize(
     "name", [name for name in EXPORTED if name not in ONE_SIZE - {*NO_DYNAMIC_SIZE} | {*LIKE_ANOTHER}]
 )
-@pytest.mark.long_except("EDVR", "NAFNet")
+@pytest.mark.long_except("EDVR")
 def test_every_network_becomes_an_onnx_model_of_any_size_but_those_listed(name: str, tmp_path: Path) -> None:
     network = randomised(name)
     least = -(-max(32, network.min_size) // 32) * 32
@@ -101,7 +101,8 @@ def test_every_network_becomes_an_onnx_model_of_any_size_but_those_listed(name: 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", [name for name in EXPORTED if name not in LIKE_ANOTHER])
 @pytest.mark.long_cases("BasicVSR", "DUF", "FMANet", "MemoryEDVR", "RealViformer", "SpyNet", "TOFlow", "TSPANv2")
-@pytest.mark.long_cases("HAT", "RecurrentLKVSR", "RelayLKVSR")  # like SwinIR and GatedLKVSR
+@pytest.mark.long_cases("RecurrentLKVSR", "GatedLKVSR", "RelayLKVSR", "GuidedNAFSSR")  # refused, as NAFSSR is
+@pytest.mark.long_cases("HAT", "Baseline", "BaselineLocal")  # like SwinIR, NAFNet and NAFNetLocal
 def test_every_network_becomes_a_program_of_any_batch_but_those_listed(name: str) -> None:
     network = randomised(name)
     arguments = {"size": sides(network, multiples=(5, 3)), "dynamic": ["batch"], **a_form(network)}
