@@ -48,7 +48,7 @@ from typing import TYPE_CHECKING, Any
 
 from vsr._legacy import finder as _finder
 
-__version__ = "0.4.0.dev0"
+__version__ = "0.4.0"
 
 if TYPE_CHECKING:
     from vsr.calls import load_run as load_run
