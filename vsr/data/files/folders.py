@@ -16,6 +16,7 @@ from vsr.data.files.roots import in_order
 from vsr.media.array_files import ARRAY_SUFFIXES, UNREAD_ARRAY_SUFFIXES, unread_array_format
 from vsr.media.images import IMAGE_SUFFIXES, MORE_IMAGE_SUFFIXES, UNREAD_IMAGE_SUFFIXES, VIDEO_SUFFIXES
 from vsr.utils.drives import missing_part, read_again
+from vsr.utils.own_files import OwnFiles
 from vsr.utils.progress import Progress
 from vsr.utils.text import amount, some
 
@@ -85,6 +86,7 @@ class Skipped:
         below: Subfolders of clips, which are not searched.
         videos: Videos among images, for a data set of images.
         others: Number of all other files by suffix.
+        own: Folders and files that vsr has written.
     """
 
     root: Path
@@ -94,9 +96,10 @@ class Skipped:
     below: list[Path] = field(default_factory=list)
     videos: list[str] = field(default_factory=list)
     others: Counter[str] = field(default_factory=Counter)
+    own: list[str] = field(default_factory=list)
 
     def clear(self) -> None:
-        for found in (self.folders, self.system, self.kinds, self.below, self.videos, self.others):
+        for found in (self.folders, self.system, self.kinds, self.below, self.videos, self.others, self.own):
             found.clear()
 
     def lines(self) -> list[str]:
@@ -128,12 +131,22 @@ class Skipped:
             lines.append(f"skipped {amount(len(self.videos), 'video')}, as images are expected: {some(self.videos)}")
         return lines
 
+    def facts(self) -> list[str]:
+        """Return messages about skipped files that nobody misses."""
+        facts = [f"skipped the system folders {', '.join(self.system)}"] if self.system else []
+        if self.own:
+            names = [os.path.relpath(path, self.root) for path in self.own[:_NAMED]]
+            more = f" and {len(self.own) - _NAMED} more" if len(self.own) > _NAMED else ""
+            facts.append(f"skipped what vsr has written: {', '.join(names)}{more}")
+        return facts
+
     def reasons(self) -> str:
         """Return the end of an error message about finding nothing: what was skipped, and what to do."""
-        system = [f"skipped the system folders {', '.join(self.system)}"] if self.system else []
-        skipped = "".join(f" It {line.rstrip('.')}." for line in [*self.lines(), *system])
+        skipped = "".join(f" It {line.rstrip('.')}." for line in [*self.lines(), *self.facts()])
         if self.videos:
             return f"{skipped} Use a data set of clips, such as VideoTrainDataset, or save the frames as images."
+        if self.own:
+            return f"{skipped} To use that as data, name it as the root."
         if self.kinds:  # with pictures or arrays in it, the path is right
             return skipped
         if archives := {suffix: count for suffix, count in self.others.items() if suffix in _ARCHIVES}:
@@ -152,9 +165,10 @@ class Skipped:
                 known.append(text)
                 if notes is None:
                     log.warning("%s", text)
-        if self.system and (text := f"{self.root}: skipped the system folders {', '.join(self.system)}") not in _logged:
-            _logged.append(text)
-            log.info("%s", text)
+        for fact in self.facts():
+            if (text := f"{self.root}: {fact}") not in _logged:
+                _logged.append(text)
+                log.info("%s", text)
 
 
 @contextlib.contextmanager
@@ -229,8 +243,8 @@ def search(
 ) -> Iterator[Folder]:
     """Yield a folder and its subfolders; follow links, but no loops.
 
-    Names that start with a dot and ``SYSTEM_FOLDERS`` are ignored. Unreadable folders and unsupported pictures are
-    skipped and reported at the end.
+    Names that start with a dot, ``SYSTEM_FOLDERS`` and what vsr has written (``vsr.utils.own_files``) are ignored.
+    Unreadable folders and unsupported pictures are skipped and reported at the end.
 
     Args:
         descend_below_images: Also search the subfolders of a folder with images; those of the first folder are always
@@ -248,7 +262,7 @@ def search(
     for kinds in attempts:
         skipped.clear()
         used = False
-        for found in _Search(kinds, skipped, arrays).folders(root, descend_below_images):
+        for found in _Search(root, kinds, skipped, arrays).folders(descend_below_images):
             used = used or bool(found.images or found.videos)
             yield found
         if used or not any(suffix in attempts[-1] or suffix in _EVERY for suffix in skipped.kinds):
@@ -259,7 +273,7 @@ def search(
 def folders_with(suffix: str, root: Path) -> list[Path]:
     """Return the folders below a root, including itself, with files of this suffix; skips the same as ``walk``."""
     skipped = Skipped(root)
-    found = [Path(each.path) for each in _Search({suffix: "image"}, skipped).folders(root, True) if each.images]
+    found = [Path(each.path) for each in _Search(root, {suffix: "image"}, skipped).folders(True) if each.images]
     skipped.kinds.clear()  # do not report pictures beside them
     skipped.report()
     return found
@@ -284,14 +298,36 @@ class _Files(NamedTuple):
 class _Search:
     """One pass through a root. It lists each folder once, and makes no other call for most of them."""
 
-    def __init__(self, kinds: Mapping[str, str], skipped: Skipped, arrays: ArraySearch | None = None) -> None:
+    def __init__(
+        self, root: Path, kinds: Mapping[str, str], skipped: Skipped, arrays: ArraySearch | None = None
+    ) -> None:
+        self._root = root
+        self._own = OwnFiles(root, kind_of)
         self._kinds = kinds
         self._skipped = skipped
         self._arrays = arrays
         self._by_names: dict[tuple[str, ...], _Files] = {}  # most folders of a large set have the same names
         self._listed = 0
 
-    def folders(self, root: Path, descend_below_images: bool) -> Iterator[Folder]:
+    def folders(self, descend_below_images: bool) -> Iterator[Folder]:
+        waiting = []  # only the whole root shows whether results of other sources are its data
+        for folder in self._folders(descend_below_images):
+            if self._own.imported:
+                waiting.append(folder)
+            else:
+                yield folder
+        for folder in waiting:
+            yield self._without(folder, self._own.strays(folder.path))
+
+    def _without(self, folder: Folder, own: set[str]) -> Folder:
+        if not own:
+            return folder
+        self._skipped.own += [os.path.join(folder.path, name) for name in sorted(own)]
+        images, videos = (tuple(name for name in names if name not in own) for names in (folder.images, folder.videos))
+        return folder._replace(images=images, videos=videos)
+
+    def _folders(self, descend_below_images: bool) -> Iterator[Folder]:
+        root = self._root
         progress = Progress(f"listing {root}", None, unit="folders")
         pending: list[tuple[str, str, tuple[str, ...]]] = [(str(root), "", ())]  # the last: real paths of its parents
         while pending:
@@ -312,14 +348,16 @@ class _Search:
             if files.others or files.unknown:
                 self._skipped.kinds.update(files.others)
                 self._skipped.others.update(files.unknown)
-            yield Folder(path, below, files.images, files.videos)
-            if not files.images or not below or descend_below_images:
+            folder = Folder(path, below, files.images, files.videos)
+            folder = self._without(folder, self._own.made_here(path, files.images + files.videos))
+            yield folder
+            if not folder.images or not below or descend_below_images:
                 pending += [(entry.path, f"{below}{entry.name}/", above) for entry in reversed(subfolders)]
             else:
                 self._skipped.below += [Path(entry.path) for entry in subfolders]
 
     def _list(self, path: str) -> tuple[_Files, list[os.DirEntry[str]]]:
-        """Return the files and the subfolders of a folder."""
+        """Return the files and the subfolders of a folder; none if vsr has made it."""
         names, subfolders = [], []
         with os.scandir(path) as entries:
             for entry in entries:  # there may be a million: keep the calls per file few
@@ -334,6 +372,9 @@ class _Search:
                     self._skipped.system[entry.name] += 1
                 else:
                     subfolders.append(entry)
+        if not self._own.enter(path, {*names, *(entry.name for entry in subfolders)}):
+            self._skipped.own.append(path)
+            names, subfolders = [], []
         key = tuple(sorted(names))
         files = self._by_names.get(key) or self._by_names.setdefault(key, self._by_kind(key))
         self._listed += 1
