@@ -73,7 +73,11 @@ def test_a_rotated_photo_is_upright_and_its_metadata_match(tmp_path: Path, suffi
 def test_a_turned_photo_of_16_bits_is_upright(tmp_path: Path, suffix: str) -> None:
     stored, exif = random_pixels(16, 3), Image.Exif()
     exif[ExifTags.Base.Orientation] = 6
-    data = photo_files._encode_deep(photo_files.FORMATS[suffix], stored, Photo(stored), exif)
+    data = photo_files._encode_deep(photo_files.FORMATS[suffix], stored)
+    if suffix == ".png":
+        data = photo_files._with_chunks(data, Photo(stored), exif, {})
+    else:
+        data = photo_files._with_tags(data, Photo(stored), exif)
     (tmp_path / f"a{suffix}").write_bytes(data)
     np.testing.assert_array_equal(read_photo(tmp_path / f"a{suffix}").pixels, np.rot90(stored, -1))
 

@@ -148,7 +148,7 @@ def has_late_exif(end: bytes) -> bool:
 
 def png_exif(data: bytes) -> bytes:
     """Return the Exif block of a PNG, wherever it is; empty: none."""
-    return next(filter(None, (_exif_in(kind, data[at:end]) for kind, at, end in _png_chunks(data))), b"")
+    return next(filter(None, (_exif_in(kind, data[at:end]) for kind, at, end in png_chunks(data))), b"")
 
 
 def _trouble(*, colours: str = "", frames: int = 1, what: str = "pages") -> str:
@@ -160,11 +160,11 @@ def _trouble(*, colours: str = "", frames: int = 1, what: str = "pages") -> str:
 # --- one function per format; they raise struct.error if data ends too early ----------------------
 
 
-def _png_chunks(data: bytes) -> Iterator[tuple[bytes, int, int]]:
-    """Yield the type, and the start and end of the content, of all chunks but the pixels, up to IEND."""
+def png_chunks(data: bytes, last: bytes = b"IEND") -> Iterator[tuple[bytes, int, int]]:
+    """Yield the type, and the start and end of the content, of all chunks but the pixels, up to ``last`` or zeros."""
     at = len(PNG)
     kind = b""
-    while at + 8 <= len(data) and kind != b"IEND":
+    while at + 8 <= len(data) and kind not in (last, bytes(4)):
         length, kind = struct.unpack_from(">I4s", data, at)
         if kind != b"IDAT":
             yield kind, at + 8, at + 8 + length
@@ -196,7 +196,7 @@ def _png(data: bytes, whole: bool) -> Header | None:
     frames = 1
     transparent = None
     needed = len(data) + 1  # unless the last chunk is found
-    for kind, at, end in _png_chunks(data):
+    for kind, at, end in png_chunks(data):
         if end + 12 > len(data) and not whole:
             return None
         alpha |= kind == b"tRNS"

@@ -4,7 +4,8 @@ import io
 import logging
 import struct
 import zlib
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, NamedTuple, cast
 
@@ -15,10 +16,12 @@ from PIL import ExifTags, Image, PngImagePlugin, TiffImagePlugin
 
 from vsr.media.array_writing import write_into
 from vsr.media.arrays import ArrayHeader
+from vsr.media.icc import for_rgb
 from vsr.media.image_decoding import decode_pixels
 from vsr.media.image_headers import PNG, Header, is_truncated, png_exif
 from vsr.media.images import RAW_SUFFIXES, check_header, checked_header, quick_header, read_bytes, to_8_bits
 from vsr.media.pillow_formats import more_header, opened
+from vsr.media.png_colours import PngProfile, png_profile, to_srgb
 from vsr.media.tiff_marks import TiffMarks, marks_of_picture
 from vsr.utils.files import atomic_write
 
@@ -43,7 +46,7 @@ class Format(NamedTuple):
         name: Pillow's name.
         bits: Maximum bits per channel.
         longest: Maximum length of a side in pixels.
-        metadata: Whether it supports an ICC profile and EXIF.
+        metadata: Whether it supports an ICC profile and EXIF; otherwise the colours are converted to sRGB.
     """
 
     name: str
@@ -74,7 +77,7 @@ class Photo:
 
     Args:
         pixels: uint8 or uint16 (h, w, c), upright: grey, grey and alpha, RGB, or RGB and alpha.
-        icc_profile: Colour profile; None: sRGB.
+        icc_profile: Colour profile, also for the colour chunks of a PNG (``PngProfile``); None or empty: sRGB.
         exif: EXIF block without orientation and thumbnail; empty: none.
         dpi: Pixels per inch, horizontally and vertically; None: unknown.
         array: The form of its file if the channels are bands: then the pixels are as ``read_array`` returns them.
@@ -113,7 +116,7 @@ def read_photo(path: str | Path, *, limit: bool = True) -> Photo:
     pixels = decode_pixels(data, path, header)
     marks = marks_of_picture(path)
     try:
-        profile, exif, dpi = _metadata(data, path)
+        profile, exif, dpi = _metadata(data, path, header)
     except _UNREADABLE_EXIF as error:
         log.warning("%s: its metadata cannot be read (%s); the result has no colour profile and no EXIF", path, error)
         return Photo(pixels, marks=marks)
@@ -190,11 +193,23 @@ def encode_photo(path: str | Path, photo: Photo, *, quality: int = QUALITY) -> b
     if kind.name == "TIFF" and photo.marks and photo.marks.calibration and not photo.has_alpha:
         return _encode_calibrated(path, photo.pixels, photo.marks)
     pixels = photo.pixels if kind.alpha or not photo.has_alpha else over_white(photo.pixels)
+    pixels = pixels if kind.metadata else to_srgb(pixels, photo.icc_profile)
     pixels = to_8_bits(pixels) if photo.bits > kind.bits else pixels
     exif = _sized(photo.exif, width, height) if kind.metadata else Image.Exif()
-    if kind.bits == 8 or (pixels.dtype == np.uint8 and pixels.shape[2] == 2):
-        return _encode(kind, pixels, photo, exif, quality)
-    return _encode_deep(kind, pixels, photo, exif)
+    is_shallow_grey_alpha = pixels.dtype == np.uint8 and pixels.shape[2] == 2
+    stays_grey = kind.name != "WEBP" and (pixels.shape[2] == 1 or is_shallow_grey_alpha)
+    chunks: Mapping[bytes, bytes] = {}
+    profile = photo.icc_profile
+    if kind.name == "PNG" and isinstance(profile, PngProfile):
+        chunks, profile = profile.chunks, profile.embedded
+    photo = replace(photo, icc_profile=for_rgb(profile) if profile and not stays_grey else profile)
+    if kind.bits == 8 or is_shallow_grey_alpha:
+        data = _encode(kind, pixels, photo, exif, quality)
+    else:
+        data = _encode_deep(kind, pixels)
+    if kind.name == "PNG":
+        return _with_chunks(data, photo, exif, chunks)
+    return _with_tags(data, photo, exif) if kind.name == "TIFF" else data  # Pillow cannot compress TIFF with EXIF
 
 
 def over_white(pixels: Pixels) -> Pixels:
@@ -227,7 +242,7 @@ def _header(data: bytes, path: str | Path, limit: bool) -> Header:
     return header
 
 
-def _metadata(data: bytes, path: str | Path) -> tuple[bytes | None, bytes, tuple[float, float]]:
+def _metadata(data: bytes, path: str | Path, header: Header) -> tuple[bytes | None, bytes, tuple[float, float]]:
     """Return the colour profile, the EXIF block and the resolution (0: unknown), without decoding the pixels."""
     if data.startswith((b"II", b"MM")):  # TIFF
         found = _tags(data)
@@ -241,6 +256,8 @@ def _metadata(data: bytes, path: str | Path) -> tuple[bytes | None, bytes, tuple
         dpi = image.info.get("dpi", (0, 0))
     if profile and profile[16:20] == b"CMYK":  # the pixels have been converted
         profile = None
+    if data.startswith(PNG):
+        profile = png_profile(data, profile, grey=header.grey)
     return profile, _exif(data, path), (float(dpi[0]), float(dpi[1]))
 
 
@@ -298,14 +315,13 @@ def _encode(kind: Format, pixels: Pixels, photo: Photo, exif: Image.Exif, qualit
         "TIFF": {"compression": "tiff_lzw"},
     }
     options = special.get(kind.name, {})
-    if kind.metadata and kind.name != "TIFF":
+    if kind.name in ("JPEG", "WEBP"):
         options |= {"icc_profile": photo.icc_profile, "exif": exif.tobytes() if len(exif) else b""}
-    if photo.dpi:
+    if photo.dpi and kind.name != "PNG":
         options["dpi"] = photo.dpi
     file = io.BytesIO()
     Image.fromarray(pixels.squeeze(2) if pixels.shape[2] == 1 else pixels).save(file, kind.name, **options)
-    # Pillow cannot write compressed TIFF with EXIF
-    return _with_tags(file.getvalue(), photo, exif) if kind.name == "TIFF" else file.getvalue()
+    return file.getvalue()
 
 
 def _encode_calibrated(path: str | Path, pixels: Pixels, marks: TiffMarks) -> bytes:
@@ -317,7 +333,7 @@ def _encode_calibrated(path: str | Path, pixels: Pixels, marks: TiffMarks) -> by
     return file.getvalue()
 
 
-def _encode_deep(kind: Format, pixels: Pixels, photo: Photo, exif: Image.Exif) -> bytes:
+def _encode_deep(kind: Format, pixels: Pixels) -> bytes:
     """Encode as PNG, TIFF or PPM with OpenCV, seven times faster than Pillow, which supports 16 bits only for grey.
 
     OpenCV only writes the pixels, and grey with alpha as RGB with alpha.
@@ -330,17 +346,16 @@ def _encode_deep(kind: Format, pixels: Pixels, photo: Photo, exif: Image.Exif) -
     done, encoded = cv2.imencode(suffix, pixels)
     if not done:
         raise ValueError(f"OpenCV cannot encode {pixels.shape} as {kind.name}")
-    if kind.name == "PNG":
-        return _with_chunks(encoded.data, photo, exif)
-    data = encoded.tobytes()
-    return _with_tags(data, photo, exif) if kind.name == "TIFF" else data
+    return encoded.tobytes()
 
 
-def _with_chunks(png: memoryview, photo: Photo, exif: Image.Exif) -> bytes:
-    """Insert ICC profile, resolution and EXIF into a PNG after its first chunk."""
+def _with_chunks(png: bytes, photo: Photo, exif: Image.Exif, colours: Mapping[bytes, bytes]) -> bytes:
+    """Insert colour chunks, ICC profile, resolution and EXIF into a PNG after its first chunk."""
     first = 8 + 25  # signature, IHDR
     file = io.BytesIO()
     file.write(png[:first])
+    for name, content in colours.items():
+        PngImagePlugin.putchunk(file, name, content)
     if photo.icc_profile:
         PngImagePlugin.putchunk(file, b"iCCP", b"ICC Profile\0\0", zlib.compress(photo.icc_profile))
     if photo.dpi:
@@ -348,7 +363,7 @@ def _with_chunks(png: memoryview, photo: Photo, exif: Image.Exif) -> bytes:
         PngImagePlugin.putchunk(file, b"pHYs", struct.pack(">IIB", *per_metre, 1))
     if len(exif):
         PngImagePlugin.putchunk(file, b"eXIf", exif.tobytes().removeprefix(b"Exif\0\0"))
-    return file.getvalue() + png[first:]
+    return file.getvalue() + memoryview(png)[first:]
 
 
 def _with_tags(tiff: bytes, photo: Photo, exif: Image.Exif) -> bytes:

@@ -1,0 +1,187 @@
+"""The colours that a PNG states in its chunks, as a profile; and the conversion of any photo to sRGB.
+
+Sources: PNG, third edition (W3C 2025), sections 4.3 and 11.3.2; ITU-T H.273, tables 2 and 3; ITU-R BT.2100.
+"""
+
+import contextlib
+import functools
+import struct
+from collections.abc import Mapping
+from typing import NamedTuple
+
+import numpy as np
+from av import VideoFrame
+
+from vsr.media import icc
+from vsr.media.colour import FULL_RANGE, HDR, RGB, UNKNOWN, Colour
+from vsr.media.icc import SRGB_PRIMARIES, Array, Primaries
+from vsr.media.image_headers import png_chunks
+from vsr.media.pictures import Pictures
+
+_SIZES = {b"cICP": 4, b"mDCV": 24, b"cLLI": 8, b"sRGB": 1, b"gAMA": 4, b"cHRM": 32}  # of the chunks, in bytes
+_UNIT = 100000  # of gAMA and cHRM
+_D65, _C = SRGB_PRIMARIES[:2], (0.310, 0.316)
+_NTSC = (*_D65, 0.630, 0.340, 0.310, 0.595, 0.155, 0.070)
+_P3 = (0.680, 0.320, 0.265, 0.690, 0.150, 0.060)
+_PRIMARIES: dict[int, Primaries] = {  # by code point
+    1: SRGB_PRIMARIES,
+    UNKNOWN: SRGB_PRIMARIES,
+    4: (*_C, 0.67, 0.33, 0.21, 0.71, 0.14, 0.08),
+    5: (*_D65, 0.64, 0.33, 0.29, 0.60, 0.15, 0.06),
+    6: _NTSC,
+    7: _NTSC,
+    8: (*_C, 0.681, 0.319, 0.243, 0.692, 0.145, 0.049),
+    9: (*_D65, 0.708, 0.292, 0.170, 0.797, 0.131, 0.046),
+    11: (0.314, 0.351, *_P3),
+    12: (*_D65, *_P3),
+    22: (*_D65, 0.630, 0.340, 0.295, 0.605, 0.155, 0.077),
+}
+# Curves by code point. Those of SDR video count as sRGB, as they do when vsr reads a video.
+_CURVES: dict[int, float | str] = {
+    **dict.fromkeys((1, 6, 7, 13, 14, 15), "sRGB"),
+    4: 2.2,
+    5: 2.8,
+    8: 1.0,
+    17: 2.6,
+    **HDR,
+}
+_HDR_WHITE = 203  # cd/m² of a white page (ITU-R BT.2408)
+_TABLE = 1024  # values of a profile's curve
+
+
+class _Space(NamedTuple):
+    """A colour space.
+
+    Args:
+        curve: sRGB, PQ, HLG, or the exponent that maps values to light.
+        narrow: Black is 16 and white 235, of 255.
+    """
+
+    primaries: Primaries = SRGB_PRIMARIES
+    curve: float | str = "sRGB"
+    narrow: bool = False
+
+    def light(self, values: Array) -> Array:
+        """Return the light of values from 0 to 1; HDR is clipped at the white of SDR."""
+        if self.narrow:
+            values = ((255 * values - 16) / 219).clip(0, 1)
+        if self.curve == "PQ":
+            root = values ** (1 / 78.84375)
+            nits = 10000 * (np.maximum(root - 0.8359375, 0) / (18.8515625 - 18.6875 * root)) ** (16384 / 2610)
+        elif self.curve == "HLG":
+            bright = (np.exp((values - 0.55991073) / 0.17883277) + 0.28466892) / 12
+            nits = 1000 * np.where(values <= 0.5, values**2 / 3, bright) ** 1.2
+        elif isinstance(self.curve, str):
+            return np.where(values <= 0.04045, values / 12.92, ((values + 0.055) / 1.055) ** 2.4)
+        else:
+            return values**self.curve
+        return np.minimum(nits / _HDR_WHITE, 1)
+
+
+class PngProfile(bytes):
+    """The ICC profile that equals the colour chunks of a PNG; empty for sRGB. A new PNG gets the chunks themselves.
+
+    Attributes:
+        chunks: Their contents by name, without iCCP.
+        embedded: The profile in iCCP.
+        space: What the chunks state; None: ``embedded`` takes precedence.
+    """
+
+    chunks: Mapping[bytes, bytes]
+    embedded: bytes | None
+    space: _Space | None
+
+
+def png_profile(data: bytes, embedded: bytes | None, *, grey: bool) -> bytes | None:
+    """Return the profile of a PNG. The first of these counts: cICP, iCCP (``embedded``), sRGB, gAMA with cHRM."""
+    before_pixels = png_chunks(data, last=b"IDAT")
+    chunks = {kind: data[at:end] for kind, at, end in before_pixels if end - at == _SIZES.get(kind)}
+    if not chunks:
+        return embedded
+    space = _coded_space(chunks)
+    cicp = chunks[b"cICP"] if space else b""
+    if space is None and not embedded:
+        space = _Space() if b"sRGB" in chunks else _measured_space(chunks)
+    if space is None:
+        profile = PngProfile(embedded or b"")
+    elif space == _Space():
+        profile = PngProfile()
+    else:
+        curve = icc.table_curve(space.light(np.linspace(0, 1, _TABLE)))
+        profile = PngProfile(icc.build_profile(space.primaries, curve, grey=grey, cicp=cicp))
+    profile.chunks, profile.embedded, profile.space = chunks, embedded, space
+    return profile
+
+
+def _coded_space(chunks: Mapping[bytes, bytes]) -> _Space | None:
+    """Return what cICP states; None if it is missing or unknown, in which case viewers use the other chunks."""
+    primaries, transfer, matrix, is_full = chunks.get(b"cICP", bytes(4))
+    if primaries not in _PRIMARIES or transfer not in _CURVES or matrix != RGB:
+        return None
+    return _Space(_PRIMARIES[primaries], _CURVES[transfer], narrow=not is_full)
+
+
+def _measured_space(chunks: Mapping[bytes, bytes]) -> _Space:
+    """Return what gAMA and cHRM state. Programs write a gamma of 1 / 2.2 and rounded primaries for sRGB."""
+    space = _Space()
+    gamma = int.from_bytes(chunks.get(b"gAMA", b""), "big") / _UNIT
+    if gamma and abs(gamma - 1 / 2.2) > 0.01:
+        space = space._replace(curve=1 / gamma)
+    primaries = tuple(value / _UNIT for value in struct.unpack(">8I", chunks.get(b"cHRM", bytes(32))))
+    is_valid = primaries[1] > 0 and max(primaries) <= 1
+    if is_valid and not np.allclose(primaries, SRGB_PRIMARIES, atol=0.002):
+        with contextlib.suppress(np.linalg.LinAlgError):  # three colours on one line
+            icc.to_srgb_matrix(primaries)
+            space = space._replace(primaries=primaries)
+    return space
+
+
+def video_colour(profile: bytes | None) -> Colour | None:
+    """Return the tags of a video whose frames have the values of such photos; None if they need ``to_srgb`` first."""
+    if isinstance(profile, PngProfile) and (space := _coded_space(profile.chunks)) and not space.narrow:
+        primaries, transfer = profile.chunks[b"cICP"][:2]
+        if space.curve in ("sRGB", *HDR.values()):  # players ignore the other curves
+            return Colour(RGB, FULL_RANGE, transfer, primaries)
+    return None
+
+
+def is_srgb(profile: bytes | None) -> bool:
+    """Return whether ``to_srgb`` leaves the pictures of a profile as they are."""
+    is_of_chunks = isinstance(profile, PngProfile) and profile.space is not None
+    return not profile or (not is_of_chunks and icc.srgb_transform(profile) is None)
+
+
+def to_srgb(pixels: Array, profile: bytes | None) -> Array:
+    """Return a picture (h, w, 1 or 3), uint8 or uint16, with the values that look the same without its profile."""
+    if not profile:
+        return pixels
+    if pixels.shape[2] == 1:
+        return to_srgb(pixels.repeat(3, 2), profile)[..., 1:2]
+    colour = video_colour(profile)
+    if colour and colour.hdr:
+        return _tone_mapped(pixels, colour)
+    if isinstance(profile, PngProfile) and profile.space:
+        return _converted(pixels, profile.space)
+    transform = icc.srgb_transform(profile)
+    return icc.transformed(pixels, transform) if transform else pixels
+
+
+def _converted(rgb: Array, space: _Space) -> Array:
+    most = np.iinfo(rgb.dtype).max
+    light = (_lights(space, most)[rgb] @ icc.to_srgb_matrix(space.primaries).T.astype(np.float32)).clip(0, 1)
+    values = np.where(light <= 0.0031308, 12.92 * light, 1.055 * light ** (1 / 2.4) - 0.055)
+    return np.rint(values * most).astype(rgb.dtype)
+
+
+@functools.lru_cache(4)
+def _lights(space: _Space, most: int) -> Array:
+    return space.light(np.arange(most + 1) / most).astype(np.float32)
+
+
+def _tone_mapped(rgb: Array, colour: Colour) -> Array:
+    """Convert HDR as the frames of a video are."""
+    pixels = "rgb24" if rgb.dtype == np.uint8 else "rgb48le"
+    frame = VideoFrame.from_ndarray(np.ascontiguousarray(rgb), format=pixels)
+    frame.colorspace, frame.color_range, frame.color_trc, frame.color_primaries = colour
+    (picture,) = Pictures("an HDR picture", "", pixels, quiet=True).convert([frame])
+    return picture
