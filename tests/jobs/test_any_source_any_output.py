@@ -180,7 +180,7 @@ def test_a_shorter_sequence_replaces_all_of_a_longer_one_but_no_file_of_the_user
     video = write_video(tmp_path / "in.mp4", counting(12))
     restore_files(Doubled(), [video], "try/%04d.png", duration=0.2)
     photo(tmp_path / "try" / "0009.png")
-    restore_files(Doubled(), [video], "try/%04d.png", start=0.4)
+    restore_files(Doubled(), [video], "try/%04d.png", start=0.4, overwrite=True)
     assert sorted(path.name for path in tmp_path.glob("try/*.png")) == ["0001.png", "0002.png", "0009.png"]
     assert "also holds 0009.png" in caplog.text
 

@@ -47,10 +47,10 @@ def test_an_excerpt_has_the_frames_and_the_sound_of_its_time(tmp_path):
     assert numbers(frames_of("out.mp4")) == list(range(10, 20))  # 25 frames a second
     with av.open("out.mp4") as file:
         assert sum(frame.samples / frame.rate for frame in file.decode(audio=0)) == pytest.approx(0.4, abs=0.06)
-    restore_files(Doubled(), [film], "out.mp4", start=1.1)
+    restore_files(Doubled(), [film], "out.mp4", start=1.1, overwrite=True)
     assert numbers(frames_of("out.mp4")) == [28, 29]
     with pytest.raises(ValueError, match=r"got none: the last one is at 1\.16 s"):
-        restore_files(Doubled(), [film], "out.mp4", start=2)
+        restore_files(Doubled(), [film], "late.mp4", start=2)
 
 
 def test_an_excerpt_of_frames_is_found_by_their_rate(tmp_path):
@@ -66,8 +66,8 @@ def test_an_excerpt_destroys_neither_the_whole_result_nor_its_segments(tmp_path)
     video = write_video(tmp_path / "in.mp4", counting(9))
     with pytest.raises(KeyboardInterrupt):
         restore_files(Doubled(breaks_at=6), [video], "out.mp4")
-    restore_files(Doubled(), [video], "out.mp4", duration=0.1)
-    restore_files(network := Doubled(), [video], "out.mp4")
+    restore_files(Doubled(), [video], "out.mp4", duration=0.1, overwrite=True)
+    restore_files(network := Doubled(), [video], "out.mp4", overwrite=True)
     with pytest.raises(ValueError, match="the result of a whole input"):
         restore_files(Doubled(), [video], "out.mp4", duration=0.1)
     assert (network.calls, len(frames_of("out.mp4"))) == (5, 9)

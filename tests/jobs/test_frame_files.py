@@ -58,7 +58,7 @@ def test_a_sequence_has_the_names_of_its_source_and_continues(tmp_path: Path) ->
     result = read_photo(tmp_path / "out" / "a10.png")
     np.testing.assert_array_equal(result.pixels, frames[2])
     assert (result.pixels.dtype, result.icc_profile) == (np.uint16, b"profile")
-    assert list(FrameSequence(tmp_path / "out", source, "other weights").free(parts)) == parts
+    assert list(FrameSequence(tmp_path / "out", source, "other weights", overwrite=True).free(parts)) == parts
     os.utime(tmp_path / "in" / "a1.png", (1, 1))
     assert list(FrameSequence(tmp_path / "out", source, "x4").free(parts)) == []
     write_photo(tmp_path / "in" / "a1.png", Photo(frames[1]))

@@ -54,7 +54,7 @@ class Dimmed(Network):
 def test_a_network_with_another_argument_has_other_results(tmp_path, caplog):
     source = photo(tmp_path / "in.png", 100)
     for factor, level in ((1.0, 100), (0.5, 50), (0.5, 50)):
-        vsr.restore(Dimmed(factor), source, "out.png")
+        vsr.restore(Dimmed(factor), source, "out.png", overwrite=True)
         assert level_of(tmp_path / "out.png") == level
     assert caplog.text.count("already restored") == 1
 
@@ -118,15 +118,15 @@ def offline(monkeypatch, tmp_path):
 
 
 @pytest.mark.usefixtures("offline")
-def test_the_fall_back_replaces_only_its_own_results(tmp_path, capsys):
+def test_the_fall_back_replaces_no_result_of_other_weights(tmp_path, capsys):
     names = [photo(tmp_path / name, 90).name for name in ("a.png", "b.png")]
     assert main(["restore", "a.png", "-o", "out", "-w", "w.pth"]) == 0
     result = (tmp_path / "out" / "a.png").read_bytes()
     assert main(["restore", *names, "-o", "out"]) == 1
     assert "got a result of other weights" in capsys.readouterr().err
-    assert main(["restore", "b.png", "-o", "out"]) == main(["restore", "b.png", "-o", "out", "--outscale", "2"]) == 0
+    assert main(["restore", "b.png", "-o", "out"]) == 0
     assert (tmp_path / "out" / "a.png").read_bytes() == result
-    assert main(["restore", *names, "-o", "out", "-w", "builtin_x4"]) == 0
+    assert main(["restore", *names, "-o", "out", "-w", "builtin_x4", "--overwrite"]) == 0
 
 
 @pytest.mark.usefixtures("offline")

@@ -81,7 +81,7 @@ def built(kind, **arguments):
 
 def is_restored_again(network, folder):
     before = (folder / "out.mp4").stat()
-    vsr.restore(network, "in.mp4", "out.mp4")
+    vsr.restore(network, "in.mp4", "out.mp4", overwrite=True)
     after = (folder / "out.mp4").stat()
     return (before.st_ino, before.st_mtime_ns) != (after.st_ino, after.st_mtime_ns)
 

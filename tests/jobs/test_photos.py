@@ -54,9 +54,9 @@ def test_photos_keep_their_names_and_a_second_run_does_what_is_missing(folder: P
     write_photo(folder / "0.png", Photo(np.full((4, 5, 3), 100, np.uint8)))  # another source
     restore_photos(network, files, out)
     assert (network.calls, levels(out)["0.png"]) == (5, 110)
-    restore_photos(Brighter(20), files, out)  # other weights
+    restore_photos(Brighter(20), files, out, overwrite=True)  # other weights
     assert levels(out) == {"0.png": 120, "1.png": 21, "sub/2.png": 22}
-    restore_photos(Brighter(20), files, out, outscale=2)  # another option
+    restore_photos(Brighter(20), files, out, outscale=2, overwrite=True)  # another option
     assert read_photo(out / "1.png").pixels.shape == (8, 10, 3)
 
 
@@ -68,7 +68,7 @@ def test_no_file_of_the_user_is_overwritten_unless_asked(folder: Path, tmp_path:
     restore_photos(network, files, out)
     write_photo(out / "1.png", Photo(np.full((90, 90, 3), 7, np.uint8)))  # the user has worked on it
     with pytest.raises(ValueError, match=r"1.png: .* did not write"):
-        restore_photos(Brighter(20), files, out)
+        restore_photos(network, files, out)
     assert levels(out) == {"0.png": 10, "1.png": 7}
     for _ in range(2):  # the second time they are results, not sources
         restore_photos(network, files, folder, overwrite=True)

@@ -146,9 +146,9 @@ def test_a_folder_of_arrays_is_a_clip_for_a_video_network(tmp_path):
 def test_another_range_is_another_job():
     np.save("a.npy", np.full((8, 8), 100, np.uint16))
     for high, expected in ((1000, 100), (2000, 200)):
-        vsr.restore(Picker(1, [0]), "a.npy", lq_range=(0, 1000), range=(0, high))
+        vsr.restore(Picker(1, [0]), "a.npy", lq_range=(0, 1000), range=(0, high), overwrite=True)
         assert np.load("a_restored.npy").max() == expected
-    vsr.restore(Picker(1, [0]), "a.npy", lq_range=(0, 1000), range=(0, 1))  # integers could not hold it
+    vsr.restore(Picker(1, [0]), "a.npy", lq_range=(0, 1000), range=(0, 1), overwrite=True)  # too fine for integers
     assert_same_kind_and_close(np.load("a_restored.npy"), np.full((16, 16), 0.1, np.float32))
 
 

@@ -74,7 +74,7 @@ def test_photos_get_the_masks_of_their_names_and_other_masks_are_another_job():
     vsr.restore(Masked(), "frames", "out", mask="masks", tile=20, tile_overlap=4, self_ensemble=True)
     np.testing.assert_allclose(results("out"), CLIP * WEIGHTS, atol=1e-6)
     Image.fromarray(MASKS[0]).save("masks/14.png")
-    vsr.restore(Masked(), "frames", "out", extra={"mask": "masks"})
+    vsr.restore(Masked(), "frames", "out", extra={"mask": "masks"}, overwrite=True)
     np.testing.assert_allclose(results("out")[-1], CLIP[-1] * WEIGHTS[0], atol=1e-6)
 
 
@@ -96,7 +96,7 @@ def test_an_excerpt_gets_the_masks_of_its_frames_from_a_video_or_an_array(tmp_pa
     video = VideoSource(write_video(tmp_path / "masks.mp4", greys))
     np.save("masks.npy", WEIGHTS)
     for masks, weights in (("masks.npy", WEIGHTS), (video.path, np.stack(list(video.read()))[..., 1:2] / 255)):
-        vsr.restore(Masked(), "clip.npy", "out.npy", mask=masks, start=0.12, duration=0.2)
+        vsr.restore(Masked(), "clip.npy", "out.npy", mask=masks, start=0.12, duration=0.2, overwrite=True)
         np.testing.assert_allclose(np.load("out.npy"), (CLIP * weights)[3:8], atol=1e-6)
     assert preview({"mine": MaskedWindow()}, ["clip.npy"], mask="masks.mp4").exists()
 
@@ -124,7 +124,7 @@ def test_a_number_arrives_as_a_batch_of_one_or_as_the_map_that_the_network_needs
             return x * torch.cat((x, mask), 1)[:, 3:]
 
     for network in (OfNumber(), OfMap()):
-        vsr.restore(network, "clip.npy", "out.npy", mask="0.5")
+        vsr.restore(network, "clip.npy", "out.npy", mask="0.5", overwrite=True)
         np.testing.assert_allclose(np.load("out.npy"), CLIP / 2, atol=1e-6)
     vsr.restore(MaskedWindow(), "frames/5.npy", "one.npy", mask=0.25, tile=20, tile_overlap=4)
     np.testing.assert_allclose(np.load("one.npy"), CLIP[0] / 4, atol=1e-6)

@@ -99,7 +99,7 @@ def test_a_record_is_read_when_it_is_complete_and_after_a_damaged_one(tmp_path):
 
 
 def test_temporary_files_of_running_processes_are_kept(tmp_path):
-    old, new = tmp_path / ".a.png.old.tmp", tmp_path / ".a.png.new.tmp"
+    old, new = tmp_path / ".a.png.0000000a.tmp", tmp_path / ".a.png.0000000b.tmp"
     old.touch()
     results = ResultFolder(tmp_path, "same")
     new.touch()

@@ -16,6 +16,7 @@ from vsr.jobs import clips
 from vsr.jobs.job_hash import fingerprint
 from vsr.jobs.origins import clip_identity, short_hash
 from vsr.jobs.output_folder import RECORD
+from vsr.jobs.preview import preview
 from vsr.jobs.run import restore_files
 from vsr.media.encoding.writer import plan_output
 from vsr.media.source import VideoSource
@@ -77,6 +78,45 @@ def test_the_result_of_another_source_is_neither_replaced_nor_taken_for_this_one
     assert result(output).read_bytes() != content
 
 
+@pytest.mark.parametrize(("weight", "options"), [(0.5, {}), (1.0, {"outscale": 1})])
+def test_a_result_of_other_weights_or_options_is_replaced_only_with_overwrite(finished, weight, options):
+    given, output, content = finished
+    network = DoubledClip(weight=weight)
+    with pytest.raises(ValueError, match=r"other weights or options.*--overwrite"):
+        restore_files(network, [given], output, **options)
+    assert result(output).read_bytes() == content
+    restore_files(network, [given], output, overwrite=True, **options)
+    assert result(output).read_bytes() != content
+
+
+@pytest.mark.parametrize("output", ["out.mp4", "out.npy"])
+def test_the_segments_of_other_weights_are_removed_only_with_overwrite(tmp_path, output):
+    video = write_video(tmp_path / "in.mp4", counting(9))
+    stop(Doubled(breaks_at=8), [video], output)
+    [segment] = tmp_path.glob(f"{output}.parts/*/00000000{output[3:]}")
+    for _ in range(2):
+        restore_files(Doubled(weight=0.5), [video], output)
+    assert segment.exists()
+    restore_files(Doubled(weight=0.25), [video], output, overwrite=True)
+    assert not (tmp_path / f"{output}.parts").exists()
+
+
+def test_the_frames_of_a_stopped_job_are_kept_from_other_weights_and_continued(tmp_path):
+    video = write_video(tmp_path / "in.mp4", counting(9))
+    stop(Doubled(breaks_at=8), [video], "out/%d.png")
+    with pytest.raises(ValueError, match="other weights"):
+        restore_files(Doubled(weight=0.5), [video], "out/%d.png")
+    restore_files(network := Doubled(), [video], "out/%d.png")
+    assert network.calls == 5
+
+
+def test_a_preview_of_other_weights_gets_a_number(tmp_path):
+    video = write_video(tmp_path / "in.mp4", counting(2))
+    pages = [preview({"mine": Doubled(weight=weight)}, [video]).name for weight in (1.0, 0.5, 1.0, 0.5)]
+    assert pages == ["in_preview.html", "in_preview_2.html"] * 2
+    assert preview({"mine": Doubled(weight=0.25)}, [video], overwrite=True).name == "in_preview.html"
+
+
 def test_an_edit_that_keeps_size_and_date_is_noticed_in_sources_and_results(finished, caplog):
     given, output, content = finished
     restore_files(DoubledClip(), [source(given, 90)], output)
@@ -116,8 +156,9 @@ def test_records_without_digests_are_recognised(finished, tmp_path):
         os.utime(file, (7, 7))
     with pytest.raises(ValueError, match="the result of another source"):
         restore_files(network, [other], output)
-    restore_files(DoubledClip(weight=0.5), [given], output)
-    assert result(output).read_bytes() != content
+    with pytest.raises(ValueError, match="other weights"):
+        restore_files(DoubledClip(weight=0.5), [given], output)
+    assert result(output).read_bytes() == content
 
 
 def test_segments_that_are_named_by_dates_are_continued(tmp_path):
@@ -136,7 +177,7 @@ def test_segments_that_are_named_by_dates_are_continued(tmp_path):
 def test_an_old_result_may_be_moved_during_the_job(tmp_path):
     video = write_video(tmp_path / "in.mp4", counting(9))
     restore_files(Doubled(weight=0.5), [video], "out.mp4")
-    restore_files(Doubled(events={3: lambda: os.rename("out.mp4", "kept.mp4")}), [video], "out.mp4")
+    restore_files(Doubled(events={3: lambda: os.rename("out.mp4", "kept.mp4")}), [video], "out.mp4", overwrite=True)
     assert numbers(frames_of("out.mp4")) == list(range(9))
 
 

@@ -74,7 +74,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )  # fmt: skip
     parser.add_argument(
         "--overwrite", action="store_true",
-        help="replace existing files, even your own files and the results of other inputs",
+        help="replace existing files, even your own files and the results of other inputs, weights or options",
     )  # fmt: skip
     parser.add_argument("--compare", action="store_true", help="also write a comparison with bicubic enlargement")
 

@@ -100,7 +100,8 @@ class ArraySegments:
         results.create()
         self._origin = results.origin(clip.path)
         job_hash = results.job_hash
-        self.work = WorkFolder(folder_beside(target), self._folder_name(job_hash.value), self._origin, job_hash.probe)
+        name = self._folder_name(job_hash.value)
+        self.work = WorkFolder(folder_beside(target), name, self._origin, job_hash, overwrite=results.overwrite)
         if self.work.others():
             self.work.take_over(set(map(self._folder_name, job_hash.earlier)))
         self.features: Path | None = self.work.path / "features"

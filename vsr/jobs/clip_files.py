@@ -3,6 +3,7 @@
 import contextlib
 import dataclasses
 import logging
+from collections.abc import Container
 from fractions import Fraction
 from pathlib import Path
 
@@ -11,7 +12,7 @@ import torch
 from vsr.inference import Settings, describe_network
 from vsr.jobs.array_clips import ArrayClip, ArraySegments
 from vsr.jobs.chain import AHEAD, Chain, SomeFrames
-from vsr.jobs.clips import Sink, restore_segments, segments_of
+from vsr.jobs.clips import Sink, restore_segments
 from vsr.jobs.default_weights import BUILT_IN
 from vsr.jobs.excerpts import Clip, cut_excerpt, find_excerpt
 from vsr.jobs.extra_inputs import check_count
@@ -42,7 +43,6 @@ from vsr.media.tiff_marks import TIFF_SUFFIXES
 from vsr.processes import dist
 from vsr.reports.pages.comparison import page_of_clips
 from vsr.reports.pages.side_by_side import compare_frames
-from vsr.utils.files import same_file
 from vsr.utils.memory import free_memory
 from vsr.utils.progress import size_text
 from vsr.weights.loaded_from import checkpoint_of
@@ -90,7 +90,8 @@ def restore_source(
             if to_array:
                 sink = ArraySegments(clip, target, job.files, results, wait=wait, grey=stays_grey)
             elif not has_rate:
-                sink = _picture_sink(job, clip, target, _picture_hash(job, whole), size, wait, grey=stays_grey)
+                job_hash = _picture_hash(job, whole)
+                sink = _picture_sink(job, clip, target, job_hash, results.inputs, size, wait, grey=stays_grey)
             elif to_video:
                 sink = _video_sink(job, clip, target, results, size, wait, grey_network=chain.takes_grey)
             else:
@@ -104,7 +105,7 @@ def restore_source(
                 is_complete = restore_segments(chain, clip, sink, size)
 
     if is_complete and options.compare and dist.is_main():
-        _compare(job, clip, target)
+        _compare(job, clip, target, results.inputs)
     return is_complete
 
 
@@ -135,7 +136,7 @@ def _is_restored(source: Path, target: Path, results: ResultFolder) -> bool:
     if results.has(target.name, [source]):
         log.info("%s was already restored in the same way; delete it to restore it again", target)
         if not results.job_hash.is_excerpt:
-            remove_joined_parts(target, results.origin(source))
+            remove_joined_parts(target, source, results)
         return True
     results.check([target.name], [source])
     if results.is_outdated(target.name, [source]):
@@ -272,7 +273,15 @@ def _picture_hash(job: RestoreJob, whole: Clip) -> JobHash:
 
 
 def _picture_sink(
-    job: RestoreJob, clip: Clip, target: Path, job_hash: JobHash, size: tuple[int, int], wait: bool, *, grey: bool
+    job: RestoreJob,
+    clip: Clip,
+    target: Path,
+    job_hash: JobHash,
+    inputs: Container[object],
+    size: tuple[int, int],
+    wait: bool,
+    *,
+    grey: bool,
 ) -> Sink:
     pictures = FrameSequence(
         target,
@@ -280,16 +289,13 @@ def _picture_sink(
         job_hash,
         quality=job.options.quality,
         overwrite=job.options.overwrite,
+        inputs=inputs,
         wait=wait,
         files=job.files,
         suffix=_result_suffix(job, clip),
         grey=grey,
     )
     check_room(pictures.names[0], *size)
-    in_place = isinstance(clip, FrameFolder) and same_file(target, clip.path)
-    is_resized = size != (clip.height, clip.width)
-    if in_place and is_resized and len(segments_of(clip.frames)) > 1 and not pictures.has(range(clip.frames)):
-        raise ValueError(f"{target}: expected another folder than the input, whose frames later segments still need.")
     return pictures
 
 
@@ -313,11 +319,11 @@ def _shown(clip: Clip, files: PictureFiles) -> SomeFrames:
     return SomeFrames(clip.frames, lambda first, stop: map(files.shown, clip.read(first, stop)))
 
 
-def _compare(job: RestoreJob, clip: Clip, target: Path) -> None:
+def _compare(job: RestoreJob, clip: Clip, target: Path, inputs: Container[object]) -> None:
     options = job.options
     before, after = _shown(clip, job.files), _shown(_open_result(job, clip, target), job.files)
     named = target.with_name(clip.path.name) if is_pattern(target) else target
-    place = Extras(named, COMPARED, [clip.path], options.overwrite)
+    place = Extras(named, COMPARED, [job.clip_hash], clip.path, inputs=inputs, overwrite=options.overwrite)
     log.info("comparison: %s", place.write_page(page_of_clips(clip.path.name, before, after)))
     if isinstance(clip, VideoSource):
         frames = compare_frames(before.read(0, before.frames), after.read(0, after.frames))

@@ -30,10 +30,6 @@ class WeightsChoice:
     results: ResultFolder | None = None
     command: str = ""
 
-    @property
-    def is_fallback(self) -> bool:
-        return self.name == BUILT_IN
-
     def record(self) -> None:
         if self.results is not None:
             self.results.record_default_weights(self.command, self.name)
@@ -57,7 +53,7 @@ def available(default: str) -> str:
 def choose_weights(default: str, inputs: Inputs, *, insist: bool = False) -> WeightsChoice:
     """Return the weights with which this job has begun, or else the ``available`` ones.
 
-    Other weights would restore everything again, although the user only repeats the command. With ``insist`` the user
+    Other weights would make it another job, although the user only repeats the command. With ``insist`` the user
     has named the default weights: they replace those in the record.
     """
     if inputs.has_pipe:
@@ -71,7 +67,7 @@ def choose_weights(default: str, inputs: Inputs, *, insist: bool = False) -> Wei
     has_begun = target.exists() or folder_beside(target).exists() or is_pattern(target)
     if recorded and has_begun:
         if recorded != default:
-            log.info("this job has begun with the weights %s; --weights %s starts it again", recorded, default)
+            log.info("this job has begun with %s; --weights %s --overwrite starts it again", recorded, default)
         return WeightsChoice(recorded)
     name = available(default)
     return WeightsChoice(name, results if name != recorded else None, command)

@@ -102,6 +102,12 @@ class ExtraInputs:
         self._folders = {name: ExtraFolder(name, path) for name, path in self.paths.items() if path.is_dir()}
         self._as_maps: Sequence[str] | None = None  # the numbers that their networks take as maps, once it is known
 
+    @property
+    def files(self) -> list[Path]:
+        """The named files, and those in the named folders."""
+        named = [path for name, path in self.paths.items() if name not in self._folders]
+        return [*named, *(file for folder in self._folders.values() for file in folder.files.values())]
+
     @functools.cached_property
     def identity(self) -> dict[str, float | str]:
         """The numbers, and a hash of the content of each file or folder, wherever it is."""

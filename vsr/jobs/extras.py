@@ -1,37 +1,51 @@
 """Write comparisons and previews: a page and a video beside a result, under a name that is free."""
 
 import contextlib
+import dataclasses
 import itertools
 import logging
-from collections.abc import Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator
 from fractions import Fraction
 from pathlib import Path
 
+from vsr.jobs.job_hash import JobHash
 from vsr.jobs.names import lengthened
-from vsr.jobs.origins import file_ids
+from vsr.jobs.origins import short_hash
 from vsr.jobs.output_folder import ResultFolder
 from vsr.media.encoding.pipes import write_stream
 from vsr.media.pictures import Picture
 from vsr.media.source import VideoSource
 from vsr.reports.pages.comparison import Frames
 from vsr.reports.pages.side_by_side import compare_frames
+from vsr.utils.files import way_to
 
 log = logging.getLogger(__name__)
 
 
 class Extras:
-    """The files NAME.html and NAME.mp4. They replace earlier ones of vsr; beside a user's files they get a number.
+    """The files NAME.html and NAME.mp4. They replace those of the same jobs; beside other files they get a number.
 
     Args:
         beside: The file or folder after which they are named.
         ending: Appended to its name.
-        inputs: Files that are never replaced.
-        overwrite: Replace the user's other files.
+        jobs: The jobs whose results they show.
+        source: The clip, or the folder of the photos. Only its path counts: a preview must not read a whole film.
+        inputs, overwrite: See ``ResultFolder``.
     """
 
-    def __init__(self, beside: Path, ending: str, inputs: Iterable[Path], overwrite: bool) -> None:
+    def __init__(
+        self,
+        beside: Path,
+        ending: str,
+        jobs: Iterable[JobHash],
+        source: Path,
+        *,
+        inputs: Container[object],
+        overwrite: bool,
+    ) -> None:
         first = lengthened(beside, f"{ending}.html")
-        self._results = ResultFolder(first.parent, ending, overwrite=overwrite, inputs=file_ids(inputs))
+        shown = short_hash(([job.value for job in jobs], way_to(source, first.parent)))
+        self._results = ResultFolder(first.parent, f"{ending} {shown}", overwrite=overwrite, inputs=inputs)
         self._results.create()
         for number in itertools.chain([""], (f"_{number}" for number in itertools.count(2))):
             self.page = lengthened(beside, f"{ending}{number}.html")
@@ -40,7 +54,7 @@ class Extras:
                 self._results.check([self.page.name, self.video.name], ())
                 break
         if self.page != first:
-            log.warning("%s or its video is not known as a file of vsr restore, and is kept", first)
+            log.info("%s: kept, because another job or program wrote it or its video", first)
 
     def write_page(self, data: bytes) -> Path:
         self._results.write(self.page.name, data)
@@ -50,7 +64,7 @@ class Extras:
         """Write a frame for each frame of the source, with its sound; see ``plan_output``."""
         first = next(frames)
         write_stream(
-            source,
+            _without_tags(source),
             itertools.chain([first], frames),
             self.video,
             size=(first.shape[1], first.shape[0]),
@@ -60,8 +74,21 @@ class Extras:
         return self.video
 
 
+def _without_tags(source: VideoSource) -> VideoSource:
+    """Return only the frames and the sound, for a video that is made to be shared.
+
+    Cameras store the place under many names: in tags of the file and of its tracks, in subtitles, and in a cover.
+    """
+    sound = [
+        dataclasses.replace(track, metadata={key: text for key, text in track.metadata.items() if key == "language"})
+        for track in source.tracks
+        if track.kind == "audio"
+    ]
+    return source.but(tracks=tuple(sound), chapters=[], metadata={}, track_metadata={})
+
+
 def compare_videos(source: VideoSource, restored: Frames, target: Path) -> None:
     """Write a video with the enlarged source on the left and the restored frames on the right."""
     frames = compare_frames(source.read(), restored.read(0, source.frames))
     first = next(frames)
-    write_stream(source, itertools.chain([first], frames), target, size=(first.shape[1], first.shape[0]))
+    write_stream(_without_tags(source), itertools.chain([first], frames), target, size=(first.shape[1], first.shape[0]))

@@ -5,7 +5,7 @@ import copy
 import dataclasses
 import logging
 from collections import Counter
-from collections.abc import Generator, Iterable, Iterator, Sequence
+from collections.abc import Container, Generator, Iterable, Iterator, Sequence
 from functools import partial
 from pathlib import Path
 
@@ -25,7 +25,7 @@ from vsr.media.source import VideoSource
 from vsr.media.tiff_marks import TiffMarks
 from vsr.processes.work_queue import claim_segments
 from vsr.utils.cores import processors
-from vsr.utils.files import same_file, temporary_beside
+from vsr.utils.files import temporary_beside
 from vsr.utils.parallel_map import map_ahead
 from vsr.utils.text import amount
 from vsr.utils.trash import remove
@@ -156,7 +156,7 @@ class FrameSequence:
         source: The clip, or the number of its frames. In a folder the results get the names of the source's files,
             or frame_000001.png and so on if there are none.
         quality: JPEG and WebP quality, 1 to 100.
-        overwrite: See ``ResultFolder``.
+        overwrite, inputs: See ``ResultFolder``.
         wait: See ``claim_segments``: several processes may share the clip.
         files: Encodes the frames of a source of arrays.
         suffix: The suffix of the results in a folder; '': that of each source.
@@ -179,6 +179,7 @@ class FrameSequence:
         *,
         quality: int = QUALITY,
         overwrite: bool = False,
+        inputs: Container[object] = (),
         wait: bool = True,
         files: PictureFiles | None = None,
         suffix: str = "",
@@ -207,11 +208,8 @@ class FrameSequence:
         if self._array:
             self.bits = FLOAT_BITS
 
-        self._results = ResultFolder(folder, JobHash.of(job_hash).extended(quality), overwrite=overwrite)
+        self._results = ResultFolder(folder, JobHash.of(job_hash).extended(quality), overwrite=overwrite, inputs=inputs)
         self._has_work = self._check_missing()
-        if frames and same_file(folder, frames.path) and list(self.names) != frames.names:
-            raise ValueError(f"{target}: expected another folder than that of the frames. Choose another output.")
-        self._in_place = any(same_file(folder, path) for path in self._sources)
         self._results.create()
 
         content = None
@@ -219,7 +217,7 @@ class FrameSequence:
             content = self._results.origin(self._sources[0]).stored()["sha256"]
         identity = short_hash((self._results.job_hash.value, content))
         root = temporary_beside(folder / f"{self.names[0]}.locks")
-        self.work = WorkFolder(root, identity, None, self._results.job_hash.probe)
+        self.work = WorkFolder(root, identity, None, self._results.job_hash)
         self.features: Path | None = self.work.path / "features"
 
     def _check_missing(self) -> bool:
@@ -271,7 +269,7 @@ class FrameSequence:
         count = segments[-1].stop
         if not self.exists(range(count)):
             return False
-        if self._sources and self._has_work and not self._in_place:
+        if self._sources and self._has_work:
             self._results.origin(self._sources[0]).check_unchanged()
         self._is_finished = True
         leftovers = self._remove_surplus(count) if isinstance(self.names, NumberedNames) else self._other_results()

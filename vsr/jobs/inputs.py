@@ -12,19 +12,29 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import NamedTuple, TypeVar
 
-from vsr.data.files.folders import ArraySearch, kind_of, walk
+from vsr.data.files.folders import ArraySearch, Skipped, kind_of, noted, walk
 from vsr.data.files.stereo_layouts import pairs_in
 from vsr.interfaces import NetworkSpec
-from vsr.jobs.names import absolute, distinct, is_pattern, is_pipe, lengthened, listed, matching, output_path
+from vsr.jobs.names import (
+    absolute,
+    distinct,
+    frame_names,
+    is_pattern,
+    is_pipe,
+    lengthened,
+    listed,
+    matching,
+    output_path,
+)
 from vsr.jobs.output_folder import ResultFolder
 from vsr.jobs.picture_files import NPY, PictureFiles
-from vsr.jobs.work_folder import is_work_folder
 from vsr.media.array_files import ARRAY_SUFFIXES, unread_array_format
 from vsr.media.encoding.encoders import CONTAINERS
 from vsr.media.images import UNREAD_IMAGE_SUFFIXES
 from vsr.media.opening import is_animated
 from vsr.media.photo_files import FORMATS
 from vsr.media.pillow_formats import more_suffixes
+from vsr.utils.own_files import is_work_folder
 from vsr.utils.text import amount
 
 log = logging.getLogger(__name__)
@@ -160,6 +170,7 @@ class _Listing(NamedTuple):
     folder: Path
     pictures: list[Path]
     videos: list[Path]
+    gifs: list[Path]  # and .apng files
 
 
 class Inputs:
@@ -184,7 +195,7 @@ class Inputs:
         files = [path for path in self._paths if not path.is_dir()]
         for folder in filter(Path.is_dir, self._paths):
             for listing in self._listings(folder, self._files):
-                files += [*listing.pictures, *listing.videos]
+                files += [*listing.pictures, *listing.videos, *listing.gifs]
         if any(kind_of(path) == "video" for path in files):
             return True
         return bool(files) and not any(map(self._is_still, files))
@@ -200,7 +211,7 @@ class Inputs:
 
         An image network, and one that ``takes_photos``, restores each picture separately. For other video networks, or
         if the output is a video or a pattern, the pictures of a folder are a clip; for a stereo network they are pairs.
-        Earlier results in an output among the inputs, and the segments of unfinished videos, are skipped.
+        Folders and patterns skip the output, and what vsr has written.
 
         Args:
             files: Decides which files are arrays.
@@ -274,11 +285,15 @@ class Inputs:
         """Add the videos below a folder, and its pictures as photos or as clips."""
         for listing in self._listings(folder, self._files):
             if as_clips and not all(map(self._moves, listing.pictures)):
-                found.videos += output.outside(listing.videos, folder)
+                gifs = listing.gifs
+                if gifs and self.output is not None and (_is_clip(self.output) or is_array_result(folder, self.output)):
+                    found.notes.append(f"{listed(gifs)}: skipped, because the output holds only the frames")
+                    gifs = []
+                found.videos += output.outside([*listing.videos, *gifs], folder)
                 found.clips += output.outside([listing.folder], folder)
             else:
                 animations = filter(self._moves, listing.pictures)
-                found.videos += output.outside(sorted([*listing.videos, *animations]), folder)
+                found.videos += output.outside(sorted([*listing.videos, *listing.gifs, *animations]), folder)
                 found.photos += output.outside(list(itertools.filterfalse(self._moves, listing.pictures)), folder)
         found.named = found.named and found.clips == [folder] and len(found) == 1
 
@@ -295,7 +310,7 @@ class Inputs:
                     f"{self.output}: expected a folder outside {folder}: the results would be taken for more views."
                 )
             listings = self._listings(folder, self._files)
-            videos = [video for listing in listings for video in listing.videos]
+            videos = [video for listing in listings for video in (*listing.videos, *listing.gifs)]
             if videos and not any(listing.pictures for listing in listings):
                 raise ValueError(_stereo_advice(videos))
             if videos:
@@ -377,14 +392,25 @@ class _Output:
 
 
 def _list_folders(root: Path, files: PictureFiles) -> list[_Listing]:
-    """List a folder and all below it, except those with the segments of unfinished videos."""
-    listings = []
+    """List a folder and all below it, except what vsr has written."""
     arrays = ArraySearch(beside_pictures=files.arrays.bands, is_clip=files.is_clip)
-    for folder, images, videos in walk(root, every_kind=True, more_images=more_suffixes(), arrays=arrays):
-        if folder == root or not is_work_folder(folder):
-            pictures = [folder / name for name in sorted(images)]
-            listings.append(_Listing(folder, pictures, sorted(folder / name for name in videos)))
+    skipped = Skipped(root)
+    with noted():  # the search would report GIFs as unreadable: no data set takes them
+        folders = list(walk(root, every_kind=True, more_images=more_suffixes(), skipped=skipped, arrays=arrays))
+    has_gifs = sum(skipped.kinds.pop(suffix, 0) for suffix in _ANIMATED) > 0
+    skipped.report()
+    own = set(skipped.own)
+    listings = []
+    for folder, images, videos in folders:
+        pictures = [folder / name for name in sorted(images)]
+        gifs = _gifs_in(folder) if has_gifs and str(folder) not in own else []
+        listings.append(_Listing(folder, pictures, sorted(folder / name for name in videos), gifs))
     return listings
+
+
+def _gifs_in(folder: Path) -> list[Path]:
+    visible = (path for path in folder.iterdir() if not path.name.startswith("."))
+    return sorted(path for path in visible if path.suffix.lower() in _ANIMATED and not path.is_dir())
 
 
 def is_picture(path: str | Path) -> bool:
@@ -422,7 +448,6 @@ def is_one_file(output: Path) -> bool:
 
 def _fill_a_folder(pictures: list[Path]) -> bool:
     """Return whether these are all pictures of one folder."""
-    folder = pictures[0].parent
-    names = os.listdir(folder)
-    frames = {name for name in names if kind_of(name) == "image"} or {name for name in names if name.endswith(NPY)}
-    return {path.name for path in pictures} == frames
+    with contextlib.suppress(ValueError):  # their format is one of photos only
+        return {path.name for path in pictures} == set(frame_names(pictures[0].parent))
+    return False

@@ -182,8 +182,7 @@ class RestoreJob:
             return earlier_hashes(networks, named, perhaps_named) | hashes
 
         value = hash_job([each.identity.digest for each in self.networks], changed)
-        is_fallback = self.choice is not None and self.choice.is_fallback
-        return JobHash(value, find_earlier, is_fallback, self._probe)
+        return JobHash(value, find_earlier, self._probe)
 
     @functools.cached_property
     def _probe(self) -> JobProbe | None:

@@ -19,7 +19,6 @@ from vsr.utils.provenance import short_digest
 from vsr.utils.tensor_bytes import tensor_bytes
 
 EXCERPT = "-excerpt"  # ends the hash of a result that has only some seconds of its source
-_WEIGHTS_DIGITS = 16  # at the start of a hash, which depend only on the first network
 
 # For ``fingerprint``
 _NO_EFFECT = ("device", "tiling", "compile", "overwrite", "compare", "weights")
@@ -43,13 +42,11 @@ class JobHash:
     Args:
         value: What is recorded with new results.
         find_earlier: Returns ``earlier``. That takes time, so it is called only if a record has another value.
-        is_fallback: The user has not chosen the weights: they are used because the default ones could not be fetched.
         probe: Detects an edit of vsr's own networks, which does not change the value; None: the job runs none of them.
     """
 
     value: str
     find_earlier: Callable[[], frozenset[str]] = frozenset
-    is_fallback: bool = False
     probe: JobProbe | None = None
 
     @classmethod
@@ -70,11 +67,6 @@ class JobHash:
         if recorded != self.value:
             return recorded in self.earlier
         return self.probe is None or self.probe.agrees_with(probe)
-
-    def has_weights_of(self, recorded: str) -> bool:
-        """Return whether a recorded job had the same first network, whatever its options."""
-        weights = recorded[:_WEIGHTS_DIGITS]
-        return self.value.startswith(weights) or any(value.startswith(weights) for value in self.earlier)
 
     def extended(self, word: object) -> "JobHash":
         """Return the hash of the same job with one more option."""

@@ -1,8 +1,8 @@
 """Names of inputs and outputs: typed paths, patterns for frames, and names that fit and do not collide."""
 
 import contextlib
-import glob
 import hashlib
+import logging
 import os
 import re
 import stat
@@ -13,7 +13,11 @@ from typing import overload
 
 from vsr.data.files.folders import kind_of
 from vsr.media.images import IMAGE_SUFFIXES, MORE_IMAGE_SUFFIXES, UNREAD_IMAGE_SUFFIXES, natural_key
+from vsr.utils.own_files import OwnFiles, without_own
 from vsr.utils.pasted import described, hidden_in
+from vsr.utils.patterns import expand, fixed_folder
+
+log = logging.getLogger(__name__)
 
 LONGEST = 255  # bytes of a file's name
 _FIELD = re.compile(r"%%|%(0\d+)?d")  # as in ffmpeg's patterns
@@ -31,6 +35,8 @@ def absolute(path: str | Path) -> Path:
 def matching(text: str | Path) -> list[Path]:
     """Return the path, or the files that match it as a pattern (the shell of Windows does not expand patterns).
 
+    A pattern skips what vsr has written, unless it matches nothing else.
+
     Raises:
         FileNotFoundError: Nothing matches.
     """
@@ -41,10 +47,11 @@ def matching(text: str | Path) -> list[Path]:
             f"{text}: expected a video, a picture or a folder, got a broken link to {os.readlink(text)}."
         )
     pattern = os.path.expanduser(text)
-    for tried in (pattern.replace("[", "[[]"), pattern):  # brackets are more often part of a name than of a pattern
-        files = glob.glob(tried, recursive=True)
-        if files:
-            return [absolute(file) for file in sorted(files)]
+    if matches := expand(pattern):
+        data = without_own(matches, fixed_folder(pattern), kind_of)
+        if own := sorted(set(matches).difference(data)):
+            log.info("%s: skipped as input, because vsr has written it", listed(own))
+        return list(map(absolute, data))
     hidden = _invisible(str(text))
     if hidden:
         found = f"nothing there. The name contains {hidden}: type it instead of pasting it."
@@ -184,16 +191,22 @@ def numbered(pattern: Path, count: int) -> list[str]:
 def frame_names(folder: Path) -> list[str]:
     """Return the names of the pictures in a folder, or else of its .npy files, in the order of their numbers.
 
+    Results that vsr has put beside the frames are skipped.
+
     Raises:
         ValueError: There are none.
     """
     if not folder.is_dir():
         raise ValueError(f"{folder}: expected a folder of frames, got {'a file' if folder.exists() else 'nothing'}.")
-    suffixes = {name: os.path.splitext(name)[1].lower() for name in os.listdir(folder) if not name.startswith(".")}
+    names = os.listdir(folder)
+    suffixes = {name: os.path.splitext(name)[1].lower() for name in names if not name.startswith(".")}
     found = [name for name, suffix in suffixes.items() if suffix in (*IMAGE_SUFFIXES, *MORE_IMAGE_SUFFIXES)]
     found = found or [name for name, suffix in suffixes.items() if suffix == ".npy"]
     if not found:
         other = next((name for name, suffix in suffixes.items() if suffix in UNREAD_IMAGE_SUFFIXES), None)
         way_out = f" It has {other}. {UNREAD_IMAGE_SUFFIXES[suffixes[other]]}" if other else ""
         raise ValueError(f"{folder}: expected pictures ({' '.join(IMAGE_SUFFIXES)}), got none.{way_out}")
-    return sorted(found, key=natural_key)
+    own = OwnFiles(folder, kind_of)
+    own.enter(str(folder), names)
+    results = own.made_here(str(folder), found)
+    return sorted(set(found) - results or found, key=natural_key)

@@ -1,5 +1,6 @@
 """Identify the source of a result by its path and its content."""
 
+import contextlib
 import functools
 import hashlib
 import logging
@@ -86,6 +87,27 @@ class Origin:
 
     def _read_version(self) -> str:
         return short_hash([(file.name, file_version(file)) for file in self._files])
+
+
+class InputFiles:
+    """Contains the ``file_id`` of each file that a job reads: of these files, and of the frames in these folders.
+
+    They are looked up when the name of a result is first found taken, which is before anything is replaced.
+    """
+
+    def __init__(self, paths: Iterable[Path]) -> None:
+        self._paths = list(paths)
+
+    def __contains__(self, identity: object) -> bool:
+        return identity in self._ids
+
+    @functools.cached_property
+    def _ids(self) -> frozenset[FileId]:
+        files = []
+        for path in self._paths:
+            with contextlib.suppress(ValueError, OSError):  # reported when that source is read
+                files += _files_of(path)
+        return file_ids(files)
 
 
 def file_ids(paths: Iterable[Path]) -> frozenset[FileId]:

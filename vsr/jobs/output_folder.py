@@ -1,4 +1,4 @@
-"""The output folder of a job. A job replaces only what it has written itself, from the same source."""
+"""The output folder of a job. A job replaces only what the same job has written from the same source."""
 
 import contextlib
 import hashlib
@@ -8,7 +8,7 @@ import os
 import tempfile
 import threading
 import time
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Container, Iterable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -16,13 +16,14 @@ from typing import Any
 from vsr.jobs.job_hash import EXCERPT, JobHash
 from vsr.jobs.job_probe import StoredProbe
 from vsr.jobs.origins import PIPE, Origin, StoredOrigin
-from vsr.utils.files import FileId, atomic_write, file_id, sha256, temporary_beside
+from vsr.utils.files import atomic_write, file_id, same_file, sha256, temporary_beside
+from vsr.utils.own_files import RECORD, parse_line
 from vsr.utils.provenance import current_sha256
 from vsr.utils.trash import remove
 
 log = logging.getLogger(__name__)
 
-RECORD = ".vsr-results.jsonl"  # in the folder: a line per written file; default weights and probes have the file ''
+_TEMPORARY = f".*.{'[0-9a-f]' * 8}.tmp"  # the names that ``atomic_write`` gives
 LATE = 10  # seconds; a file without a digest has been changed if it is this much newer than the record
 
 
@@ -114,24 +115,32 @@ class OccupiedError(ValueError):
 
 
 class ResultFolder:
-    """Writes files and records how they were made, so that the same job continues and a different one starts over.
+    """Writes files and records how they were made, so that the same job continues and a different one is refused.
 
     Several processes may write into one folder: each sees the records of the others. In all methods a ``name`` is
     relative to the folder, and ``sources`` are the files or folders of frames from which that result is made.
 
     Args:
         folder: Created with the first file.
-        overwrite: Also replace the user's files, results of other sources, and a result's own source.
+        overwrite: Also replace the user's files, and the results of other sources, weights or options.
         inputs: The ``file_id`` of all files that the job reads. None of them is replaced by the result of another.
+        in_place: With ``overwrite``, a result may replace its own source; see ``PhotosInPlace``.
     """
 
     def __init__(
-        self, folder: str | Path, job_hash: JobHash | str, *, overwrite: bool = False, inputs: Collection[FileId] = ()
+        self,
+        folder: str | Path,
+        job_hash: JobHash | str,
+        *,
+        overwrite: bool = False,
+        inputs: Container[object] = (),
+        in_place: bool = False,
     ) -> None:
         self.folder = Path(folder)
         self.job_hash = JobHash.of(job_hash)
         self.overwrite = overwrite
-        self._inputs = inputs
+        self.inputs = inputs
+        self._replaces_sources = overwrite and in_place
         self._known: dict[str, list[Entry]] = {}  # by file, newest last
         self._default_weights: dict[str, str] = {}  # by command
         self._probes: dict[str | None, StoredProbe] = {}  # by their 'code'
@@ -151,10 +160,20 @@ class ResultFolder:
         if entry is None:
             return False
         origins = list(map(self.origin, sources))
-        if not self.job_hash.matches(entry.job_hash_for(origins), self._probes.get(entry.probe)):
+        if not self._is_of_this_job(entry, origins):
             return False
-        has_replaced_its_source = _is_among(self.folder / name, origins)
-        return has_replaced_its_source or entry.has_content_of(origins)
+        return _is_among(self.folder / name, origins) or entry.has_content_of(origins)
+
+    def has_replaced_its_source(self, name: str) -> bool:
+        """Return whether a file is the untouched result of any job that worked in place."""
+        entry = self._entry(name, trust_date=True)
+        if entry is None:
+            return False
+        if entry.origins is None:  # the first version did not record the paths
+            return True
+        path = self.folder / name
+        sources = [self.folder / stored["path"] for stored in entry.origins if stored["path"] != PIPE]
+        return any(same_file(source, path) or same_file(source, path.parent) for source in sources)
 
     def check(self, names: Iterable[str], sources: Iterable[Path]) -> None:
         """Raise ValueError if the job may not write one of these files; see ``overwrite``."""
@@ -166,17 +185,19 @@ class ResultFolder:
             if path.is_dir():
                 raise ValueError(f"{path}: expected no such file, got a folder. Choose another output.")
             origins = list(map(self.origin, sources))
-            in_place = _is_among(path, origins)
-            if (in_place or file_id(path) in self._inputs) and not (in_place and self.overwrite):
+            is_source = _is_among(path, origins)
+            if (file_id(path) in self.inputs or is_source) and not (is_source and self._replaces_sources):
                 raise ValueError(f"{path}: expected no such file, got an input file. Choose another output.")
             found = "" if self.overwrite else self._foreign(name, origins)
             if found:
                 raise OccupiedError(path, found)
 
     def is_replaceable(self, name: str, sources: Iterable[Path]) -> bool:
-        """Return whether a file is an untouched result of these sources, which this job replaces without asking."""
+        """Return whether a file is an untouched result of these sources: of this job, or with ``overwrite`` of any."""
         origins = list(map(self.origin, sources))
-        return not _is_among(self.folder / name, origins) and not self._foreign(name, origins)
+        if _is_among(self.folder / name, origins) or file_id(self.folder / name) in self.inputs:
+            return False
+        return not self._foreign(name, origins, of_any_job=self.overwrite)
 
     def knows(self, name: str) -> bool:
         """Return whether any job has written a file of this name."""
@@ -261,7 +282,7 @@ class ResultFolder:
         with (self.folder / RECORD).open("a", encoding="utf-8") as file:
             file.write(json.dumps(line) + "\n")
 
-    def _foreign(self, name: str, origins: Sequence[Origin]) -> str:
+    def _foreign(self, name: str, origins: Sequence[Origin], *, of_any_job: bool = False) -> str:
         """Describe an existing file if it is not an untouched result that this job replaces; else return ''."""
         if (self.folder / name).is_symlink():
             return "a link"
@@ -274,9 +295,12 @@ class ResultFolder:
             return f"the result of {self._sources_text(entry)}"
         if self.job_hash.is_excerpt and EXCERPT not in entry.job_hash:
             return "the result of a whole input, not of an excerpt"
-        if self.job_hash.is_fallback and not self.job_hash.has_weights_of(entry.job_hash):
-            return "a result of other weights, which the built-in ones replace only if --weights names them"
+        if not of_any_job and not self._is_of_this_job(entry, origins):
+            return "a result of other weights or options, or of an edited network"
         return ""
+
+    def _is_of_this_job(self, entry: Entry, origins: Sequence[Origin]) -> bool:
+        return self.job_hash.matches(entry.job_hash_for(origins), self._probes.get(entry.probe))
 
     def _sources_text(self, entry: Entry) -> str:
         if entry.origins is None:
@@ -289,7 +313,7 @@ class ResultFolder:
     def _remove_leftovers(self, path: Path) -> None:
         """Remove what killed processes wrote of a file; a newer temporary file belongs to a running process."""
         if path.parent not in self._temporary:
-            self._temporary[path.parent] = list(path.parent.glob(".*.tmp"))
+            self._temporary[path.parent] = list(path.parent.glob(_TEMPORARY))
         for found in self._temporary[path.parent]:
             with contextlib.suppress(FileNotFoundError):
                 if found.name.startswith(f".{path.name[:40]}.") and found.stat().st_mtime < self._began:
@@ -334,8 +358,7 @@ class ResultFolder:
                     log.debug("%s: skipped a damaged line", self.folder / RECORD)
 
     def _add_line(self, text: bytes) -> None:
-        start = max(0, text.rfind(b'{"file": '))  # a line that a power failure has cut is followed by the next record
-        line = json.loads(text[start:])
+        line = parse_line(text)  # default weights and probes have the file ''
         if line["file"]:
             entry = Entry.of_line(line)
             self._known.setdefault(line["file"], []).append(entry)

@@ -18,9 +18,10 @@ from vsr.inference import AnyNetwork
 from vsr.jobs.extra_inputs import PhotoExtras
 from vsr.jobs.feed import Feed
 from vsr.jobs.forecast import Space, log_forecast
+from vsr.jobs.in_place import PhotosInPlace
 from vsr.jobs.job import RestoreJob
 from vsr.jobs.names import absolute, distinct, folded, lengthened, listed
-from vsr.jobs.origins import file_ids
+from vsr.jobs.origins import InputFiles
 from vsr.jobs.output_folder import ResultFolder
 from vsr.jobs.photo_channels import FLOAT_BYTES, PhotoOptions, PhotoRestorer
 from vsr.jobs.photo_channels import restore_photo as restore_photo
@@ -54,6 +55,7 @@ class PhotoTask:
         error: The error, if any; further steps are then skipped.
         headers: The headers of the sources.
         memory: The bytes that it needs.
+        is_replaced: The job has restored the photo in place; further steps are then skipped.
     """
 
     sources: Files
@@ -62,10 +64,11 @@ class PhotoTask:
     error: Exception | None = None
     headers: tuple[Header | ArrayHeader, ...] = ()
     memory: int = 0
+    is_replaced: bool = False
 
     def is_done(self, results: ResultFolder) -> bool:
         try:
-            return all(results.has(name, self.sources) for name in self.names)
+            return self.is_replaced or all(results.has(name, self.sources) for name in self.names)
         except OSError:  # reported when the source is read
             return False
 
@@ -126,9 +129,15 @@ def restore_photos(
 
 
 def restore_photo_files(
-    job: RestoreJob, files: Iterable[Source], target: Path, *, root: str | Path | None = None, suffix: str = ""
+    job: RestoreJob,
+    files: Iterable[Source],
+    target: Path,
+    *,
+    root: str | Path | None = None,
+    suffix: str = "",
+    inputs: InputFiles | None = None,
 ) -> Outcome:
-    """Restore photos as a part of a job; see ``restore_photos``."""
+    """Restore photos as a part of a job, which reads ``inputs``; see ``restore_photos``."""
     check_quality(job.options.quality)
     sources = list(dict.fromkeys(map(_files_of, files)))
     if sources and not suffix:
@@ -136,9 +145,12 @@ def restore_photo_files(
     folder, names = result_names(sources, target, suffix, root)
     extras = PhotoExtras(job.extras, list(itertools.chain(*sources)), root)
     restorer = PhotoRestorer(job, views=min(map(len, sources)))
-    inputs = file_ids(itertools.chain(*sources))
-    results = ResultFolder(folder, job.photo_hash, overwrite=job.options.overwrite, inputs=inputs)
+    inputs = inputs or InputFiles(itertools.chain(*sources, job.extras.files))
+    results = ResultFolder(folder, job.photo_hash, overwrite=job.options.overwrite, inputs=inputs, in_place=True)
     tasks = [PhotoTask(*pair) for pair in zip(sources, names, strict=True)]
+    in_place = PhotosInPlace(job, [task.results(folder) for task in tasks])
+    for task in tasks:
+        task.is_replaced = in_place.is_restored(task.sources[0])
     tasks = tasks[dist.rank() % dist.world_size() :: dist.world_size()]
 
     todo = _missing(tasks, results)
@@ -149,7 +161,7 @@ def restore_photo_files(
         results.create()
     outcome = Outcome()
     progress = Progress(str(target), len(tasks), unit="photo" if len(tasks) == 1 else "photos", done=skipped)
-    for task in _Steps(job, restorer, extras, results, str(target)).run(todo):
+    for task in _Steps(job, restorer, extras, results, in_place, str(target)).run(todo):
         if task.error is not None:
             outcome.fail(task.sources[0], task.error)
         progress.step()
@@ -185,8 +197,15 @@ class _Steps:
     """Reads, restores and writes each photo or pair."""
 
     def __init__(
-        self, job: RestoreJob, restorer: PhotoRestorer, extras: PhotoExtras, results: ResultFolder, name: str
+        self,
+        job: RestoreJob,
+        restorer: PhotoRestorer,
+        extras: PhotoExtras,
+        results: ResultFolder,
+        in_place: PhotosInPlace,
+        name: str,
     ) -> None:
+        self._in_place = in_place
         self._extras = extras
         self._job = job
         self._restorer = restorer
@@ -237,6 +256,7 @@ class _Steps:
         task.photos = tuple(map(self._job.files.read, task.sources))
         for path in task.sources:
             self._results.origin(path).stored()  # now: the file may change while the network runs
+        task.is_replaced = self._in_place.is_restored(task.sources[0])  # a second process may have been faster
 
     def restore(self, task: PhotoTask) -> None:
         array = task.photos[0].array
@@ -320,10 +340,10 @@ def _pixels_of(photo: Photo) -> int:
 
 
 def _tried(step: Callable[[PhotoTask], None]) -> Callable[[PhotoTask], PhotoTask]:
-    """Return a step that stores its error in the task, and skips failed tasks."""
+    """Return a step that stores its error in the task, and skips failed and replaced ones."""
 
     def run(task: PhotoTask) -> PhotoTask:
-        if task.error is None:
+        if task.error is None and not task.is_replaced:
             try:
                 step(task)
             except (ValueError, OSError, RuntimeError, MemoryError) as error:

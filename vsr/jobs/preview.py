@@ -19,6 +19,7 @@ from vsr.jobs.frame_files import FrameFolder
 from vsr.jobs.inputs import Found, Inputs
 from vsr.jobs.job import RestoreJob, leading_spec
 from vsr.jobs.names import is_pattern
+from vsr.jobs.origins import InputFiles
 from vsr.media.pictures import Picture
 from vsr.media.source import VideoSource
 from vsr.reports.pages.comparison import Shot, detailed_part, page_of_preview, spread
@@ -83,7 +84,14 @@ def preview_jobs(jobs: Mapping[str, RestoreJob], inputs: Inputs) -> Path:
     clips = [*found.videos, *found.clips]
     settings = dataclasses.replace(first_job.settings, exact=False)
     trial = _Trial({label: dataclasses.replace(job, settings=settings) for label, job in jobs.items()}, first_job)
-    place = Extras(_named_after(found, inputs.output), PREVIEW, found.files(), options.overwrite)
+    place = Extras(
+        _named_after(found, inputs.output),
+        PREVIEW,
+        [job.clip_hash for job in jobs.values()],
+        clips[0] if clips else found.root,
+        inputs=InputFiles([*found.files(), *found.clips, *first_job.extras.files]),
+        overwrite=options.overwrite,
+    )
     if clips:
         if len(found) > 1:
             log.info("%s: previewing this one of %d inputs", clips[0], len(found))

@@ -19,11 +19,12 @@ from vsr.jobs.clip_files import restore_source
 from vsr.jobs.extra_levels import checked_numbers_for_maps, with_maps
 from vsr.jobs.extras import Extras
 from vsr.jobs.file_values import OF_ARRAYS, with_file_values
+from vsr.jobs.in_place import refuse_clips_in_place
 from vsr.jobs.inputs import COMPARED, Found, Inputs
 from vsr.jobs.job import RestoreJob
 from vsr.jobs.names import frame_names, is_pipe, listed
 from vsr.jobs.options import FileOptions
-from vsr.jobs.origins import file_ids
+from vsr.jobs.origins import InputFiles
 from vsr.jobs.output_folder import ResultFolder
 from vsr.jobs.photos import FATAL, Outcome, restore_photo_files
 from vsr.jobs.predicting import Predictor, predict_frames, predicts
@@ -203,24 +204,25 @@ def run_job(job: RestoreJob, inputs: Inputs) -> Outcome:
     job.options.warn_of_other_ranges([each.network for each in job.networks])
     _warn_of_unused_range(job, found)
 
+    results = {source: found.result(source, target) for source in (*found.videos, *found.clips)}
+    refuse_clips_in_place(results)
+    read = InputFiles([*found.files(), *found.clips, *job.extras.files])
+    overwrite = job.options.overwrite
+
     outcome = Outcome()
     if found.photos:
-        outcome = restore_photo_files(job, found.photos, target, root=found.root)
+        outcome = restore_photo_files(job, found.photos, target, root=found.root, inputs=read)
         if job.options.compare and outcome.finished and dist.is_main():
-            place = Extras(target, COMPARED, found.files(), job.options.overwrite)
+            place = Extras(target, COMPARED, [job.photo_hash], found.root, inputs=read, overwrite=overwrite)
             log.info("comparison: %s", place.write_page(page_of_photos(outcome.finished, job.files.shown_pair)))
 
-    sources = [*found.videos, *found.clips]
-    input_ids = file_ids(found.videos)
     folders: dict[Path, ResultFolder] = {}
     # A clip on which other processes still work goes to the end of the queue: only there it is waited for.
-    queue = deque((source, found.result(source, target), len(sources) == 1) for source in sources)
+    queue = deque((source, result, len(results) == 1) for source, result in results.items())
     while queue:
         source, result, wait = queue.popleft()
         if result.parent not in folders:
-            folders[result.parent] = ResultFolder(
-                result.parent, job.clip_hash, overwrite=job.options.overwrite, inputs=input_ids
-            )
+            folders[result.parent] = ResultFolder(result.parent, job.clip_hash, overwrite=overwrite, inputs=read)
         try:
             if restore_source(job, source, result, folders[result.parent], wait=wait, among=found):
                 outcome.finished.append((source, result))

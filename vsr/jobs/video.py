@@ -12,9 +12,9 @@ import av.error
 from vsr.jobs.clips import segments_of
 from vsr.jobs.forecast import Space
 from vsr.jobs.job_hash import JobHash
-from vsr.jobs.origins import Origin, short_hash
+from vsr.jobs.origins import short_hash
 from vsr.jobs.output_folder import OccupiedError, ResultFolder
-from vsr.jobs.work_folder import SOURCE, WorkFolder, folder_beside
+from vsr.jobs.work_folder import WorkFolder, folder_beside, has_segments
 from vsr.media.encoding.plan import Plan
 from vsr.media.encoding.writer import join, write_segment
 from vsr.media.pictures import Picture
@@ -56,7 +56,8 @@ class Segments:
         )
         self._origin = self._results.origin(plan.source.path)
         name = self._folder_name(self._job_hash.value)
-        self.work = WorkFolder(folder_beside(plan.target), name, self._origin, self._job_hash.probe)
+        root = folder_beside(plan.target)
+        self.work = WorkFolder(root, name, self._origin, self._job_hash, overwrite=self._results.overwrite)
         self.folder = self.work.path
         self.features: Path | None = self.folder / "features"
 
@@ -75,14 +76,11 @@ class Segments:
 
     def report_others(self) -> None:
         """Log why the segments of other jobs are not used."""
-        for other in filter(self._has_segments, self.work.others()):
-            if not self._replaces_others or not self.work.is_of_this_source(other):
-                log.info("%s: holds segments of another job, which are kept", other)
-                continue
-            changed = "network, options or input" if (other / SOURCE).exists() else "network, options, input or vsr"
+        for other in filter(has_segments, self.work.others()):
+            fate = "removed when the video is complete" if self.work.replaces(other) else "kept"
             log.info(
-                "%s: not continuing the segments in %s, because the %s have changed. They are removed when the video "
-                "is complete", self.plan.target, other, changed,
+                "%s: not continuing the segments in %s, because the network, options, input or vsr have changed. They "
+                "are %s", self.plan.target, other, fate,
             )  # fmt: skip
 
     @contextlib.contextmanager
@@ -92,7 +90,7 @@ class Segments:
                 yield
         except BaseException:
             if self._origin.is_pipe:  # no job can continue these segments
-                if self._has_segments(self.folder):
+                if has_segments(self.folder):
                     log.warning("%s: the frames so far are kept in %s, as playable videos", self.name, self.folder)
                 else:
                     self.work.remove(others=False)
@@ -123,7 +121,7 @@ class Segments:
 
     def remove(self) -> None:
         """Remove the segments of the joined video, and those of the stopped jobs that it replaces."""
-        self.work.remove(others=self._replaces_others)
+        self.work.remove(others=not self._job_hash.is_excerpt)
 
     def finish(self, segments: Sequence[range]) -> bool:
         """Join the segments to the target; return whether it is there. Without ``wait``, others may still work.
@@ -140,11 +138,6 @@ class Segments:
             for _ in claim_segments([joining], lambda _: self._is_joined(), self.folder, wait=self._wait):
                 self._join(segments)
         return self._is_joined()
-
-    @property
-    def _replaces_others(self) -> bool:
-        """Whether this job makes the stopped jobs for the same source and target useless."""
-        return not (self._job_hash.is_excerpt or self._job_hash.is_fallback)
 
     def _join(self, segments: Sequence[range]) -> None:
         source = self.plan.source.path
@@ -191,9 +184,6 @@ class Segments:
         status = source.stat()
         return short_hash((self._plan_hash, job_hash, status.st_size, status.st_mtime_ns))
 
-    def _has_segments(self, folder: Path) -> bool:
-        return any(folder.glob(f"[0-9]*{self.plan.target.suffix}"))
-
     def _path(self, segment: range) -> Path:
         return self.folder / f"{segment.start:08d}{self.plan.target.suffix}"
 
@@ -206,6 +196,8 @@ def _holds(path: Path, segment: range) -> bool:
         return False
 
 
-def remove_joined_parts(target: Path, origin: Origin | None = None) -> None:
+def remove_joined_parts(target: Path, source: Path, results: ResultFolder) -> None:
     """Remove what a job has left that was killed after joining a video; keep the segments of a later job."""
-    WorkFolder(folder_beside(target), short_hash(None), origin).remove(target)
+    origin = results.origin(source)
+    work = WorkFolder(folder_beside(target), short_hash(None), origin, results.job_hash, overwrite=results.overwrite)
+    work.remove(target)

@@ -7,18 +7,19 @@ import re
 import uuid
 from collections.abc import Collection, Iterator
 from pathlib import Path
+from typing import cast
 
 from filelock import FileLock, Timeout
 
-from vsr.jobs.job_probe import JobProbe
+from vsr.jobs.job_hash import JobHash
 from vsr.jobs.names import lengthened
-from vsr.jobs.origins import Origin, short_hash
-from vsr.utils.files import atomic_write
+from vsr.jobs.origins import Origin, StoredOrigin, short_hash
+from vsr.utils.files import atomic_write, read_json
 from vsr.utils.trash import remove_tree
 
 log = logging.getLogger(__name__)
 
-SOURCE = "source.json"  # in the folder of a job: its StoredOrigin
+SOURCE = "source.json"  # in the folder of a job: its StoredOrigin, and its hash as 'job'
 NETWORKS = "networks.json"  # in the folder of a job: its StoredProbe
 PROBE = 0.5  # seconds for which a lock must be held by a running job; others only hold it to test it
 _OF_A_JOB = re.compile(r"[0-9a-f]{16}")
@@ -29,9 +30,9 @@ def folder_beside(target: Path) -> Path:
     return lengthened(target, ".parts", keep_suffix=True)
 
 
-def is_work_folder(folder: Path) -> bool:
-    """Return whether a folder holds the segments of a job, which are no inputs."""
-    return folder.parent.suffix == ".parts" and _OF_A_JOB.fullmatch(folder.name) is not None
+def has_segments(folder: Path) -> bool:
+    """Return whether the folder of a job holds restored frames."""
+    return any(path.suffix != ".lock" for path in folder.glob("[0-9]*"))
 
 
 class WorkFolder:
@@ -43,15 +44,20 @@ class WorkFolder:
         root: Has a folder for each job. Other files in it are the user's.
         identity: 16 hexadecimal digits that identify the source, the weights and the options.
         origin: The source, if it is known.
-        probe: That of the job's hash. After an edit that changes the output, the job gets another folder.
+        job_hash: After an edit that changes the output of its probe, the job gets another folder.
+        overwrite: The finished result also replaces the segments of other weights and options.
     """
 
-    def __init__(self, root: Path, identity: str, origin: Origin | None, probe: JobProbe | None = None) -> None:
+    def __init__(
+        self, root: Path, identity: str, origin: Origin | None, job_hash: JobHash, *, overwrite: bool = False
+    ) -> None:
         self.root = root
         self._origin = origin
-        self._probe = probe
+        self._job_hash = job_hash
+        self._probe = job_hash.probe
+        self._overwrite = overwrite
         self.path = root / identity
-        while self._is_of_other_code():
+        while self._is_of_other_code(self.path):
             self.path = root / short_hash(self.path.name)
 
     def take_over(self, names: Collection[str]) -> None:
@@ -67,14 +73,14 @@ class WorkFolder:
         if self.root.is_file():
             raise ValueError(f"{self.root}: expected a folder for unfinished work, got a file. Move it away.")
         with self._locked():
-            if any(map(_is_running, self.others())) or self._is_of_other_code():
+            if any(map(_is_running, self.others())) or self._is_of_other_code(self.path):
                 raise ValueError(
                     f"{result}: expected no other job for it, got a running one with other weights, options or input. "
                     "Wait for it, or choose another output."
                 )
             if self._origin and not (self.path / SOURCE).exists():
                 with contextlib.suppress(FileNotFoundError), atomic_write(self.path / SOURCE, "w") as file:
-                    json.dump(self._origin.stored(), file)
+                    json.dump({**self._origin.stored(), "job": self._job_hash.value}, file)
             if self._probe and not (self.path / NETWORKS).exists():
                 with contextlib.suppress(FileNotFoundError), atomic_write(self.path / NETWORKS, "w") as file:
                     json.dump(self._probe.stored(), file)
@@ -86,16 +92,19 @@ class WorkFolder:
             return [path for path in self.root.iterdir() if _OF_A_JOB.fullmatch(path.name) and path != self.path]
         return []
 
-    def is_of_this_source(self, folder: Path) -> bool:
-        """Return whether the folder of a job was made for the same source, or does not name one."""
-        try:
-            stored = json.loads((folder / SOURCE).read_bytes())
-        except (OSError, ValueError):
+    def replaces(self, folder: Path) -> bool:
+        """Return whether the finished result of this job takes the place of the work in another job's folder."""
+        stored = read_json(folder / SOURCE, dict)
+        if self._origin and stored and not self._origin.is_source(cast(StoredOrigin, stored)):
+            return False
+        if not has_segments(folder):
             return True
-        return self._origin is None or self._origin.is_source(stored)
+        if stored.get("job") == self._job_hash.value and not self._is_of_other_code(folder):
+            return True
+        return self._overwrite and not self._job_hash.is_excerpt
 
     def remove(self, finished: Path | None = None, *, others: bool = True) -> None:
-        """Remove the folder of this job, whose result is complete, and those of stopped jobs with the same source.
+        """Remove the folder of this job, whose result is complete, and those of the stopped jobs that it ``replaces``.
 
         Args:
             finished: The result; the work of jobs that are newer than it stays.
@@ -106,19 +115,19 @@ class WorkFolder:
             with contextlib.suppress(OSError):  # another process is removing it
                 dates = [path.stat().st_mtime_ns for path in folder.rglob("*") if path.suffix != ".lock"]
                 later = finished is not None and max(dates, default=0) > finished.stat().st_mtime_ns
-                if not later and self.is_of_this_source(folder) and not _is_running(folder):
+                if not later and self.replaces(folder) and not _is_running(folder):
                     remove_tree(folder)
         with contextlib.suppress(OSError):  # not empty
             for lock in self.root.glob(f"{'[0-9]' * 8}.lock"):  # earlier versions kept those of frames there
                 lock.unlink()
             self.root.rmdir()
 
-    def _is_of_other_code(self) -> bool:
-        """Return whether the work in the folder was done by networks that computed something else."""
+    def _is_of_other_code(self, folder: Path) -> bool:
+        """Return whether the work in a folder was done by networks that computed something else."""
         if self._probe is None:
             return False
         try:
-            stored = json.loads((self.path / NETWORKS).read_bytes())
+            stored = json.loads((folder / NETWORKS).read_bytes())
         except OSError:  # no job has begun there
             return False
         except ValueError:
