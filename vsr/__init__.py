@@ -48,7 +48,7 @@ from typing import TYPE_CHECKING, Any
 
 from vsr._legacy import finder as _finder
 
-__version__ = "0.4.0"
+__version__ = "0.5.0.dev0"
 
 if TYPE_CHECKING:
     from vsr.calls import load_run as load_run
