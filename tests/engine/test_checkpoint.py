@@ -131,7 +131,7 @@ def test_a_whole_state_has_its_weights_beside_it(tiny: Path, tmp_path: Path, mon
 
 
 def test_only_the_last_states_are_kept(tiny: Path, tmp_path: Path) -> None:
-    train(load_options(tiny, ["logger.save_checkpoint_freq=1"]))
+    train(load_options(tiny, ["logger.save_checkpoint_freq=1", "logger.keep_weights=2"]))
     root = tmp_path / "experiments" / "tiny"
     assert sorted(p.name for p in (root / "training_states").iterdir()) == ["7.json", "7.state", "8.json", "8.state"]
     assert sorted(p.stem for p in (root / "models").iterdir()) == ["net_g_7", "net_g_8", "net_g_best", "net_g_latest"]

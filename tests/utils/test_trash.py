@@ -125,7 +125,7 @@ def test_a_run_puts_back_what_a_kill_has_left_aside(tiny):
 
 def test_the_old_states_of_a_run_are_emptied(tiny, trashed):
     every_step = ["logger.save_checkpoint_freq=1", "logger.keep_last=2", "train.total_iter=4", "datasets.val=null"]
-    options = load_options(tiny, every_step)
+    options = load_options(tiny, [*every_step, "logger.keep_weights=2"])
     train(options)
     assert trashed.count(0) >= 6  # two states, with their descriptions and weights
     run = Path(options.path.experiments_root, options.name)

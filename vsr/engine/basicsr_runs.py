@@ -12,9 +12,9 @@ from typing import Any
 from torch import Tensor, nn
 
 from vsr.engine.run_folder import RunFolder
-from vsr.engine.states import abandoned, traces
+from vsr.engine.states import traces
 from vsr.models.restoration import RestorationModel
-from vsr.runs.folder import by_step, numbered_weights, root_of
+from vsr.runs.folder import by_step, root_of
 from vsr.runs.names import DESCRIPTION_SUFFIX, MODELS, weights_name
 from vsr.utils.files import same_file
 from vsr.weights.files import read_file
@@ -94,15 +94,6 @@ def read_state(path: Path, samples_per_step: int) -> dict[str, Any]:
     content = read_file(path)
     step = int(content["iter"])
     return {"step": step, "draw": step * samples_per_step, "basicsr": content}
-
-
-def set_aside_later_weights(folder: RunFolder, step: int) -> None:
-    """Move weights that BasicSR wrote after its last state: the run writes files of these names. Call on rank 0."""
-    later = [saved for saved in numbered_weights(folder.models) if saved > step]
-    for saved in later:
-        for path in folder.models.glob(weights_name(saved, network="*")):
-            moved = path.rename(abandoned(folder) / path.name)
-            log.warning("%s: has no training state, and was moved to %s", path, moved)
 
 
 def load_state(model: RestorationModel, content: Mapping[str, Any], path: Path) -> None:

@@ -5,13 +5,14 @@ import json
 import logging
 import shutil
 import zipfile
+from collections.abc import Iterable
 from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
 import torch
 
-from vsr.config import Options, dump_options, hash_options
+from vsr.config import LoggerOptions, Options, dump_options, hash_options
 from vsr.config.dump import stored_options
 from vsr.engine.basicsr_runs import last_step_of_basicsr
 from vsr.engine.planning.reference_batch import samples_a_step
@@ -21,15 +22,19 @@ from vsr.models.restoration import RestorationModel
 from vsr.processes import dist
 from vsr.reports.file_names import archived_name
 from vsr.runs import names
-from vsr.runs.folder import by_step
+from vsr.runs.folder import by_step, numbered_weights
 from vsr.runs.origin import weights_digest
+from vsr.utils.disk_space import announce_need, free_bytes
 from vsr.utils.files import atomic_write, sha256
+from vsr.utils.text import amount
 from vsr.utils.trash import remove
 from vsr.weights.files import with_entries
 from vsr.weights.trained_with import TrainedWith
 
 log = logging.getLogger(__name__)
 MISSES = 2  # failed saves in a row after which on_save_error: stop ends the run: one may be a hiccup of the network
+MOMENTS = 2  # values that the optimiser is assumed to keep for each weight, as Adam does
+COPIES = 2  # of a checkpoint, beside the numbered ones: the best and the latest
 
 
 def save(folder: RunFolder, model: RestorationModel, options: Options, *, step: int, draw: int) -> None:
@@ -76,9 +81,9 @@ def save(folder: RunFolder, model: RestorationModel, options: Options, *, step: 
         _describe(path, {**about, "options": hash_options(options), "resumed_from": folder.resumed_from})
     except OSError:
         if not names.description_of(path).exists():  # the partial files would only fill the disk further
-            _remove(folder, step)
+            _remove(*_weights_of(folder, step), path)
         raise
-    _prune(folder, options.logger.keep_last)
+    _prune(folder, options.logger)
 
 
 def _describe(path: Path, about: dict[str, Any]) -> None:
@@ -257,28 +262,56 @@ def _bytes(content: Any) -> int:
     return sum(map(_bytes, content)) if isinstance(content, list | tuple) else 0
 
 
-def _prune(folder: RunFolder, keep: int) -> None:
+def announce_space(folder: RunFolder, model: RestorationModel, saves: int) -> None:
+    """Log the disk space that the remaining ``saves`` of a run will add to its folder; call on rank 0 alone."""
+    logger = model.options.logger
+    checkpoints = _added(saves, len(numbered_weights(folder.models)), logger.keep_weights)
+    states = _added(saves, len(by_step(folder.states)), logger.keep_last)
+    trained = sum(_bytes(network.state_dict()) for network in model.trained_networks().values())
+    averaged = _bytes(model.network_ema.state_dict()) if model.network_ema is not None else 0
+    checkpoint_size = trained + averaged
+    state_size = checkpoint_size + MOMENTS * trained
+    needed = (checkpoints + COPIES) * checkpoint_size + states * state_size
+    what = f"{amount(checkpoints, 'checkpoint')} and {amount(states, 'training state')}"
+    is_short = needed > free_bytes(folder.root)
+    advice = "Raise logger.save_checkpoint_freq, or set logger.keep_weights" if is_short else ""
+    announce_need(folder.root, needed, what, advice)
+
+
+def _added(saves: int, stored: int, keep: int | None) -> int:
+    """Return by how many files of one kind a folder grows at most. A save writes its file before it prunes."""
+    if keep is None:
+        return saves
+    return min(saves, max(keep - stored, 0) + 1)
+
+
+def _prune(folder: RunFolder, logger: LoggerOptions) -> None:
+    """Remove older states, and older weights only if the options ask for that."""
     try:
-        old = sorted(by_step(folder.states), reverse=True)[keep:]
+        states = by_step(folder.states)
     except OSError as error:
         log.warning("%s: could not remove older states: %s", folder.states, error)
         return
-    for step in old:
-        if step > last_step_of_basicsr(folder):
-            _remove(folder, step)
+    for step in _older(folder, states, logger.keep_last):
+        # Remove the .json first: a half-removed state must not look complete.
+        _remove(names.description_of(states[step]), states[step])
+    if logger.keep_weights is not None:
+        for step in _older(folder, numbered_weights(folder.models), logger.keep_weights):
+            _remove(*_weights_of(folder, step))
 
 
-def _remove(folder: RunFolder, step: int) -> None:
-    """Remove the state of a step and its weights, as far as they exist."""
-    # Remove the .json first: a half-removed state must not look complete. Remove the .state last: it shows the next
-    # call that a removal was interrupted and has to be finished.
-    state = folder.states / names.state_name(step)
-    for path in (
-        names.description_of(state),
-        folder.models / names.weights_name(step),
-        folder.models / names.weights_name(step, "d"),
-        state,
-    ):
+def _older(folder: RunFolder, steps: Iterable[int], keep: int) -> list[int]:
+    """Return the steps before the newest ``keep`` ones, except those whose files BasicSR has written."""
+    return [step for step in sorted(steps)[:-keep] if step > last_step_of_basicsr(folder)]
+
+
+def _weights_of(folder: RunFolder, step: int) -> list[Path]:
+    """Return the weights of a step. Those of network_g come last: they show a removal that has to be finished."""
+    return [folder.models / names.weights_name(step, network) for network in "dg"]
+
+
+def _remove(*paths: Path) -> None:
+    for path in paths:
         try:
             remove(path)
         except OSError as error:

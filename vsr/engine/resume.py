@@ -90,8 +90,6 @@ def start_from(
     folder.resumed = (step, before)
     if "basicsr" in state:
         basicsr_runs.load_state(model, state["basicsr"], Path(path))
-        if dist.is_main():
-            basicsr_runs.set_aside_later_weights(folder, step)
         log.info("continuing BasicSR's run after step %d, with vsr's order of samples: %s", step, path)
         return
 

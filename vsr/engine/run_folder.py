@@ -73,6 +73,7 @@ class RunFolder:
         if fresh and self.root.exists():
             self._take_lock()  # do not rename the folder of an active run
             _archive_locked(self.root, self._lock)
+        _check_new_folder(self.root)
         for folder in (self.models, self.states):
             folder.mkdir(parents=True, exist_ok=True)
         self._take_lock()
@@ -218,6 +219,18 @@ def lock_folder(folder: Path, doing: str, what: str) -> contextlib.ExitStack | N
             f"{folder}: expected no other {what} in this folder, but process {error.holder} is {doing} in it. "
             f"Wait for it, stop it, or give this {what} another name."
         ) from error
+
+
+def _check_new_folder(root: Path) -> None:
+    """Raise ValueError if the user has put something into the folder of a new run that the run would replace."""
+    if has_started(root) or (root / names.STATES).exists():
+        return
+    for path in (root / names.SOURCE, root / names.STARTING_WEIGHTS):
+        if path.exists():
+            raise ValueError(
+                f"{path}: expected nothing of this name in the folder of a new run, which writes it. Rename it, or "
+                "give the run another name."
+            )
 
 
 def _check_outside(root: Path, options: Options, who: str) -> None:

@@ -166,6 +166,7 @@ def _describe(run: StartedRun, folder: RunFolder) -> None:
     warn_of_idle_steps(model, plan.start)
     if dist.is_main():
         warn_of_random_frozen(model, plan.start)
+        checkpoint.announce_space(folder, model, plan.saves_left)
 
 
 def _describe_data(data: StepBatches, last_step: int) -> None:

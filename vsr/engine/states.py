@@ -16,7 +16,7 @@ from vsr.runs import names
 from vsr.runs.folder import by_step, numbered_weights
 from vsr.utils.drives import read_again
 from vsr.utils.files import atomic_write, sha256
-from vsr.utils.text import and_more
+from vsr.utils.text import amount, and_more
 from vsr.weights.describe import describe_file
 
 log = logging.getLogger(__name__)
@@ -229,22 +229,23 @@ def load(path: Path) -> dict[str, Any]:
 
 
 def set_aside(folder: RunFolder, step: int) -> None:
-    """Move states of later steps than ``step``, and their weights, into a folder beside them; call on rank 0 alone.
+    """Move the states and the weights of later steps than ``step`` into a folder of their own; call on rank 0 alone.
 
-    For a run that continues from an earlier state. If later states stayed in place, they would be taken for its newest
-    ones: kept instead of its new states, resumed from, and tested.
+    For a run that continues from an earlier state. If later files stayed in place, the run would replace them, or take
+    them for its newest ones: keep them instead of its new states, resume from them, and test them.
     """
-    states = folder.states
-    later = [path for saved, path in by_step(states).items() if saved > step]
+    saved = {*by_step(folder.states), *numbered_weights(folder.models)}
+    later = sorted(each for each in saved if each > step)
     if not later:
         return
     target = abandoned(folder)
-    for path in later:
-        weights = [folder.models / names.weights_name(path.stem, network) for network in "gd"]
-        for file in (names.description_of(path), *weights, path):
+    for each in later:
+        state = folder.states / names.state_name(each)
+        weights = list(folder.models.glob(names.weights_name(each, network="*")))
+        for file in (names.description_of(state), *weights, state):
             if file.exists():
                 file.rename(target / file.name)
-    log.warning("%d states of later steps than %d were moved to %s", len(later), step, target)
+    log.warning("the files of %s after step %d were moved to %s", amount(len(later), "save"), step, target)
 
 
 def abandoned(folder: RunFolder) -> Path:

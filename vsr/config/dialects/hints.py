@@ -129,7 +129,7 @@ _OF_RUNS: dict[str, Callable[[Any, int], str]] = {
     **dict.fromkeys(("checkpoint_save", "save_freq", "save_latest_freq"), _as("logger.save_checkpoint_freq")),
     **dict.fromkeys(("checkpoint_print", "log_freq"), _as("logger.print_freq")),
     "checkpoint_test": _as("val.val_freq"),
-    **dict.fromkeys(("max_keep_ckpts", "keep_checkpoints"), _as("logger.keep_last")),
+    **dict.fromkeys(("max_keep_ckpts", "keep_checkpoints"), _as("logger.keep_weights")),
     "save_checkpoint_format": _text("no option: a run writes .pth files"),
     **dict.fromkeys(("tensorboard", "use_tensorboard"), _text("logger.use_tb_logger")),
     **dict.fromkeys(("crop_border", "test_y_channel"), _text("an argument of each metric, in val.metrics")),

@@ -67,8 +67,11 @@ class LoggerOptions:
     save_checkpoint_freq: int = option(5000, "logs", least=1, steps="interval", in_step=True)
     # Write scalars and images for TensorBoard.
     use_tb_logger: bool = option(True, "logs")
-    # Number of the newest checkpoints that are kept; older ones are deleted. The best checkpoint is kept in addition.
+    # Number of the newest training states that are kept; older ones are deleted. Their checkpoints (weights) stay.
     keep_last: int = option(5, "logs", least=2)
+    # Number of the newest checkpoints (weights) that are kept; older ones are deleted. The best checkpoint is kept in
+    # addition. null: all are kept.
+    keep_weights: int | None = option(None, "logs", least=1)
     # What happens if a checkpoint cannot be saved, for example because the disk is full. stop: the run stops after the
     # second failure in a row. warn: the run logs a warning and continues.
     on_save_error: Literal["stop", "warn"] = option("stop", "logs", in_step=True)

@@ -1,6 +1,7 @@
 """Turn the options and the run folder into a ``RunPlan``: what will run. Start at ``plan_run``."""
 
 import logging
+import math
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
@@ -67,6 +68,12 @@ class RunPlan:
     def saves_after(self, step: int) -> bool:
         """Return whether the run saves its state after ``step``."""
         return step % self.options.logger.save_checkpoint_freq == 0 or step == self.last_step
+
+    @property
+    def saves_left(self) -> int:
+        """The number of steps after ``start`` for which ``saves_after`` holds."""
+        every = self.options.logger.save_checkpoint_freq
+        return math.ceil(self.last_step / every) - self.start // every
 
 
 def plan_run(stated: Options, root: Path, found: Found | None, launch: Launch) -> RunPlan:
