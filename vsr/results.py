@@ -10,6 +10,7 @@ from vsr.config import Options
 from vsr.guesses import OF_TEST_RESULT, OF_TRAIN_RESULT, no_attribute
 from vsr.runs.origin import read_origin
 from vsr.runs.places import REPLACED, Content, Place, moved_away, refuse_lost, replaced
+from vsr.utils.log_names import IN_LOG
 from vsr.utils.records import Record
 
 _NOT_IN_HISTORY = ("keys", "origin", "best_again")  # of log.jsonl: they are no values of one step
@@ -149,7 +150,7 @@ def metrics_of(
         for entry in candidates:
             values = {key: value for key, value in entry.items() if _is_present_value(key, entry, newest[name])}
             if values:
-                metrics[name] = metrics.get(name, {}) | values
+                metrics.setdefault(name, {}).update({IN_LOG.stated(key): value for key, value in values.items()})
     return metrics
 
 
@@ -160,4 +161,5 @@ def _is_present_value(key: str, entry: dict[str, Any], newest: dict[str, Any]) -
     now = read_origin(newest.get("origin"))
     if then is None or now is None:  # earlier versions stored none
         return then is now
-    return then.definition(key) == now.definition(key)
+    metric = IN_LOG.stated(key)
+    return then.definition(metric) == now.definition(metric)

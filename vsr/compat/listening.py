@@ -16,8 +16,7 @@ from vsr.compat import importing
 from vsr.compat.metrics import calculate_metric
 from vsr.config import Component
 from vsr.registry import METRICS
-from vsr.reports.results import totals
-from vsr.utils.records import Record
+from vsr.utils.records import Record, totals
 
 WHOLE_SET = "whole set"  # key of the only record if the totals do not follow from the values of frames
 _TOLERANCE = 1e-5  # relative; forks add up in float32

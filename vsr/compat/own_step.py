@@ -27,8 +27,7 @@ from vsr.models.support.gradients import check_gradients
 from vsr.ops.recompute import checkpoint_activations
 from vsr.optim.optional import ScheduleFree
 from vsr.processes import dist
-
-_COLUMNS = ("step", "lr", "time", "data_time", "memory", "samples", "keys", "val", "grad_norm")  # of log.jsonl
+from vsr.utils.log_names import apart_from
 
 
 class SteppingModel(PortedModel):
@@ -109,8 +108,8 @@ class SteppingModel(PortedModel):
         for name, value in self.own.get_current_log().items():
             if name.startswith("m_") and name[2:] in self.metrics:  # NAFNet's validation leaves its totals there
                 continue
-            terms[f"own_{name}" if name in _COLUMNS else name] = as_scalar(value, self.device)
-        return terms
+            terms[name] = as_scalar(value, self.device)
+        return apart_from(["grad_norm"], terms)
 
     def _of_first_process(self, terms: Mapping[str, Tensor]) -> dict[str, Tensor]:
         """Return the terms of rank 0: a fork's ``reduce_loss_dict`` leaves the means only there."""

@@ -34,7 +34,7 @@ from vsr.reports.published import (
     with_data,
     with_shifted_lq,
 )
-from vsr.reports.results import decimals_of, format_sets, totals, write_csv, write_sets_csv
+from vsr.reports.results import decimals_of, format_sets, write_csv, write_sets_csv
 from vsr.reports.summary import Results
 from vsr.reports.trainings import budget_note
 from vsr.runs.checkpoints import step_of
@@ -43,6 +43,7 @@ from vsr.runs.names import BEST_WEIGHTS, PICTURES, REPORT, TOTALS, values_name
 from vsr.runs.origin import weights_digest
 from vsr.runs.probe import CodeEdits
 from vsr.utils.devices import device_name
+from vsr.utils.records import totals
 
 log = logging.getLogger(__name__)
 

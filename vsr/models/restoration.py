@@ -34,6 +34,7 @@ from vsr.ops.recompute import checkpoint_activations
 from vsr.optim import take_step
 from vsr.optim.optional import ScheduleFree
 from vsr.processes import dist
+from vsr.utils.log_names import apart_from
 from vsr.utils.seeds import derive_seed
 
 CUDA_GRAPHS = ("reduce-overhead", "max-autotune")  # the modes of torch.compile that record them
@@ -181,7 +182,8 @@ class RestorationModel(TrainingParts):
         restored = self._judged_images(outputs)
         if not torch.is_grad_enabled():  # this step trains only the discriminator
             return Pass({}, restored, tuple(outputs))
-        terms = self.losses(outputs, batch, step)
+        added_later = ("total", "grad_norm", *(self.adversary.terms if self.adversary else ()))
+        terms = apart_from(added_later, self.losses(outputs, batch, step))
         if self.adversary:
             real = self._target_of(self.adversary.name, batch, "real")
             terms[self.adversary.name] = self.adversary.loss(restored, real)

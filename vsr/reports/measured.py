@@ -10,13 +10,14 @@ from pathlib import Path
 from typing import Any
 
 from vsr.reports.costs import Cost
-from vsr.reports.results import BESIDE, totals, write_csv
+from vsr.reports.results import BESIDE, write_csv
 from vsr.reports.summary import Results
 from vsr.runs.names import MEASURED, values_name
 from vsr.runs.origin import Origin, read_origin
 from vsr.utils.csv_names import from_cell
 from vsr.utils.files import atomic_write, read_json, sha256
-from vsr.utils.records import Record
+from vsr.utils.log_names import IN_TABLES
+from vsr.utils.records import Record, totals
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -162,7 +163,7 @@ def _read(lines: "csv.DictReader[str]", *, pooled: bool) -> tuple[list[Record], 
         key = from_cell(line["key"])
         image = not line["clip"]
         for target, start in ((records, ""), (baseline, f"{beside} ")):
-            values = {from_cell(name): _number(line.get(f"{start}{name}")) for name in own}
+            values = {IN_TABLES.stated(from_cell(name)): _number(line.get(f"{start}{name}")) for name in own}
             known = {name: value for name, value in values.items() if value is not None}
             target.append(Record(key, known, image=image, pooled=pooled))
     if not beside:

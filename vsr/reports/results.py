@@ -8,7 +8,8 @@ from pathlib import Path
 
 from vsr.utils.csv_names import to_cell
 from vsr.utils.files import atomic_write
-from vsr.utils.records import Record
+from vsr.utils.log_names import IN_TABLES
+from vsr.utils.records import Record, by_clip, totals
 from vsr.utils.text import aligned, amount, and_more
 
 WIDTH = 100  # columns of the screen
@@ -55,36 +56,10 @@ def is_video(records: Iterable[Record]) -> bool:
     return any(record.clip for record in records)
 
 
-def by_clip(records: Iterable[Record]) -> dict[str, list[Record]]:
-    """Group records by clip, keeping the order; images are one group ''."""
-    clips: dict[str, list[Record]] = {}
-    for record in records:
-        clips.setdefault(record.clip, []).append(record)
-    return clips
-
-
 def metric_names(records: Iterable[Record], first: Iterable[str] = ()) -> list[str]:
     """Return the names of the metrics in the records: first those in ``first``, then by appearance."""
     present = dict.fromkeys(name for record in records for name in record.metrics)
     return [*(name for name in first if name in present), *(name for name in present if name not in set(first))]
-
-
-def totals(records: Sequence[Record], names: Iterable[str]) -> dict[str, float]:
-    """Return each metric's total: the mean over the frames of each clip, then over the clips; or over all frames.
-
-    Images are one group: their total is the mean over images. ``how`` describes the rule in words. A metric
-    without any value is missing. Frames identical to their ground truth have an infinite PSNR: infinite
-    values are not counted unless there are no others, and ``how`` gives their number.
-    """
-    result = {}
-    for name in names:
-        groups = [records] if records and records[0].pooled else by_clip(records).values()
-        clips = [[r.metrics[name] for r in clip if name in r.metrics] for clip in groups]
-        counted = [[value for value in values if not math.isinf(value)] for values in clips]
-        means = [_mean(values) for values in (counted if any(counted) else clips) if values]
-        if means:
-            result[name] = _mean(means)
-    return result
 
 
 def how(records: Sequence[Record], names: Iterable[str]) -> str:
@@ -319,10 +294,11 @@ def write_csv(
     measured = {record.key: record.metrics for record in baseline or ()}
     with atomic_write(Path(path), "w") as file:
         writer = csv.writer(file, lineterminator="\n")
-        others = [f"{beside} {name}" for name in names] if baseline is not None else []
+        titles = [IN_TABLES.stored(name) for name in names]
+        others = [f"{beside} {title}" for title in titles] if baseline is not None else []
         ends = {"disparity reference": reference, "fingerprint": fingerprint}
         ends = {title: value for title, value in ends.items() if value}
-        writer.writerow(["key", "clip", "frame", *map(to_cell, names), *others, *ends])
+        writer.writerow(["key", "clip", "frame", *map(to_cell, titles), *others, *ends])
         for record in records:
             frame = record.key.removeprefix(f"{record.clip}/")
             values = [record.metrics.get(name, "") for name in names]
@@ -334,21 +310,17 @@ def write_csv(
 def write_sets_csv(path: str | Path, sets: Sequence[Row], beside: str | None = None) -> None:
     """Write one line per set: name, totals, totals of the baseline, reference; numbers as in ``write_csv``."""
     names = measured_in(sets)
-    others = [f"{beside} {name}" for name in names] if beside is not None else []
+    titles = [IN_TABLES.stored(name) for name in names]
+    others = [f"{beside} {title}" for title in titles] if beside is not None else []
     with atomic_write(Path(path), "w") as file:
         writer = csv.writer(file, lineterminator="\n")
         compared_with = ["disparity reference"] if any(row.reference for row in sets) else []
-        writer.writerow(["set", *map(to_cell, names), *others, *compared_with])
+        writer.writerow(["set", *map(to_cell, titles), *others, *compared_with])
         for row in sets:
             compared = [row.baseline.get(name, "") for name in names] if others else []
             if compared_with:
                 compared.append(row.reference or "")
             writer.writerow([to_cell(row.label), *(row.restored.get(name, "") for name in names), *compared])
-
-
-def _mean(values: Sequence[float]) -> float:
-    # fsum is exact, so the mean of equal values is that value; it raises an error for infinities of both signs
-    return math.fsum(values) / len(values) if all(map(math.isfinite, values)) else sum(values) / len(values)
 
 
 def _named(keys: Sequence[str]) -> str:

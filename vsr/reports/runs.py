@@ -24,6 +24,7 @@ from vsr.runs.membership import Membership, read_membership
 from vsr.runs.names import LOG, PICTURES, VALIDATION, values_name
 from vsr.runs.origin import read_origin
 from vsr.runs.status import Status, status_of
+from vsr.utils.log_names import IN_LOG
 from vsr.utils.text import and_more
 from vsr.weights.of_run import trades_metric_for_texture
 
@@ -276,7 +277,7 @@ def read_run(root: Path, name: str | None = None) -> Run:
             if val is None:
                 training.setdefault(key, Curve()).add(step, value)
             else:
-                validation.setdefault((str(val), key), Curve()).add(step, value)
+                validation.setdefault((str(val), IN_LOG.stated(key)), Curve()).add(step, value)
     identity = read_identity(root, level=logging.WARNING)
     options = identity.options
     pooled = (options.get("val") or {}).get("totals") == "frames"
@@ -318,7 +319,8 @@ def _weights(options: Mapping[str, Any]) -> Path | None:
 
 def _logged(entry: Mapping[str, Any]) -> Measured:
     """Return the totals in a validation's line of log.jsonl."""
-    values = {key: value for key, value in entry.items() if key not in NOT_CURVES and type(value) in (int, float)}
+    numbers = {key: value for key, value in entry.items() if key not in NOT_CURVES and type(value) in (int, float)}
+    values = {IN_LOG.stated(key): value for key, value in numbers.items()}
     origin = read_origin(entry.get("origin"))
     return Measured(
         records=[], logged=values, step=entry.get("step"), origin=origin, data=origin.data if origin else ""

@@ -6,9 +6,9 @@ from functools import cached_property
 
 import numpy as np
 
-from vsr.reports.results import Row, format_alone, format_others, format_table, set_row, totals
+from vsr.reports.results import Row, format_alone, format_others, format_table, set_row
 from vsr.runs.origin import Origin
-from vsr.utils.records import Record
+from vsr.utils.records import Record, totals
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -17,8 +17,9 @@ from vsr.engine.evaluation.sets import LoadedSet
 from vsr.engine.guards.stopping import StopRequest
 from vsr.models.restoration import RestorationModel
 from vsr.models.support.inference_parts import meter_of, restore_and_measure
-from vsr.reports.results import rows, totals
+from vsr.reports.results import rows
 from vsr.reports.summary import Results
+from vsr.utils.records import totals
 
 log = logging.getLogger(__name__)
 

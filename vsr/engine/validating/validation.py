@@ -3,7 +3,7 @@
 import functools
 import json
 import logging
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import asdict
 from typing import Any
 
@@ -35,6 +35,7 @@ from vsr.runs.names import VALIDATION, VALIDATION_STATE
 from vsr.runs.validations import BestValue, ValidationState, read_state, since_improvement
 from vsr.utils.devices import device_name
 from vsr.utils.files import atomic_write
+from vsr.utils.log_names import IN_LOG, apart_from
 
 log = logging.getLogger(__name__)
 
@@ -256,13 +257,14 @@ class Validation:
 
     def _log_totals(self, results: Results, step: int, remeasured: Remeasured | None) -> None:
         """Write the totals of a set to log.jsonl and the trackers."""
-        of_model_class = self.model.compare(results.name, results.totals, results.baselines)
-        values = {**results.totals, **of_model_class}
-        values |= {f"{name}_alone": value for name, value in results.totals_alone.items()}
+        alone = {f"{name}_alone": value for name, value in results.totals_alone.items()}
+        values = results.totals | apart_from(results.totals, alone)
+        values |= apart_from(values, self.model.compare(results.name, results.totals, results.baselines))
         self.progress.scalars({f"val/{results.name}/{name}": value for name, value in values.items()}, step)
-        entry = {**_log_entry(results, step), **values}
+        entry = _log_entry(results, step, values)
         if remeasured and results.name in remeasured.results:
-            entry["best_again"] = _log_entry(remeasured.results[results.name], remeasured.step)
+            again = remeasured.results[results.name]
+            entry["best_again"] = _log_entry(again, remeasured.step, again.totals)
         self.progress.write(entry)
 
     def _write_frame_values(self, set_results: Sequence[Results], step: int) -> None:
@@ -369,8 +371,8 @@ def should_validate(options: Options, step: int) -> bool:
     return last_step - step > val.val_freq / 10  # a scaled interval may end just before the last step
 
 
-def _log_entry(results: Results, step: int) -> dict[str, Any]:
-    """Return the line of log.jsonl for the results of a set."""
-    totals = {name: finite(value) for name, value in results.totals.items()}
+def _log_entry(results: Results, step: int, values: Mapping[str, float]) -> dict[str, Any]:
+    """Return the line of log.jsonl for these values of a set."""
+    totals = {IN_LOG.stored(name): finite(value) for name, value in values.items()}
     origin = asdict(results.origin) if results.origin else None
     return {"step": step, "val": results.name, **totals, "origin": origin}

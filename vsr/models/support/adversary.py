@@ -101,6 +101,11 @@ class Adversary:
         self.optimizer.zero_grad()
         self.gradients.start_step()
 
+    @property
+    def terms(self) -> tuple[str, ...]:
+        """The names of the adversarial loss, and of all that ``learn`` may return."""
+        return (self.name, "d_real", "d_fake", "out_d_real", "out_d_fake", "r1", "gp")
+
     @contextlib.contextmanager
     def frozen(self) -> Iterator[None]:
         """Keep gradients from the discriminator in this block: its own come from its own loss."""

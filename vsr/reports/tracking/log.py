@@ -23,6 +23,7 @@ from vsr.reports.tracking.histograms import histogram_picture
 from vsr.reports.tracking.signs_of_life import SignsOfLife
 from vsr.reports.tracking.trackers import Tracker, start_trackers
 from vsr.runs.names import LOG, TENSORBOARD
+from vsr.utils.log_names import IN_LOG, apart_from
 from vsr.utils.progress import duration_text
 from vsr.utils.tensorboard import summary_writer_class
 
@@ -146,7 +147,8 @@ class TrainLog:
             return
 
         read = readings(numbers, self._terms)
-        numbers |= {f"{kind}/{name}": value for name, kinds in read.items() for kind, value in kinds.items()}
+        of_terms = {f"{kind}/{name}": value for name, kinds in read.items() for kind, value in kinds.items()}
+        numbers = {IN_LOG.stored(name): value for name, value in apart_from(of_terms, numbers).items()} | of_terms
         rates = {"lr": rate}
         if len(groups) > 1:
             rates |= {f"lr/{group['name']}": float(group["lr"]) for group in groups}

@@ -1,0 +1,34 @@
+"""Keep the names of a user's terms and metrics apart from vsr's own entries in the log and in tables of values."""
+
+import re
+from collections.abc import Collection, Mapping
+from typing import TypeVar
+
+Value = TypeVar("Value")
+
+PREFIX = "own_"
+
+
+class Entries:
+    """The names that vsr itself writes into one kind of file, as regular expressions."""
+
+    def __init__(self, *names: str) -> None:
+        # A name that has the prefix already gets another one. So no two names meet, and ``stated`` is exact.
+        self._taken = re.compile(f"({PREFIX})*({'|'.join(names)})")
+
+    def stored(self, name: str) -> str:
+        """Return the name of a term or a metric in this file: 'own_lr' for 'lr', and most names as they are."""
+        return PREFIX + name if self._taken.fullmatch(name) else name
+
+    def stated(self, stored: str) -> str:
+        """Return the name of which ``stored`` has made this one."""
+        return stored.removeprefix(PREFIX) if self._taken.fullmatch(stored) else stored
+
+
+IN_LOG = Entries("step", "lr", "lr/.*", "time", "data_time", "memory", "samples", "keys", "val", "origin", "best_again")
+IN_TABLES = Entries("key", "clip", "frame", "set", "disparity reference", "fingerprint")
+
+
+def apart_from(taken: Collection[str], values: Mapping[str, Value]) -> dict[str, Value]:
+    """Return the values, with a prefix before each name that is taken."""
+    return {PREFIX + name if name in taken else name: value for name, value in values.items()}
