@@ -32,7 +32,7 @@ from vsr.runs.checkpoints import step_of
 from vsr.runs.folder import best_weights, has_started, is_test, newest_weights, read_log, run_root
 from vsr.runs.names import LOG, MODELS, OPTIONS, REPORT
 from vsr.runs.places import refuse_lost
-from vsr.runs.status import status_of
+from vsr.runs.status import missing_files, status_of
 from vsr.utils.devices import keeping_denormals
 from vsr.utils.memory import leaving_no_memory
 from vsr.utils.precision import keeping_tf32
@@ -148,7 +148,7 @@ def load_run(folder: str | Path) -> TrainResult:
     """Return the result of an earlier training, as ``vsr.train`` has returned it.
 
     It trains nothing and writes nothing. It needs neither the data nor the code of the run. A run that is not finished
-    gives its weights and its history so far, with a warning.
+    gives its weights and its history so far, with a warning. So does a run that was copied only in part.
 
     Args:
         folder: The run folder, such as 'experiments/mine'.
@@ -158,15 +158,19 @@ def load_run(folder: str | Path) -> TrainResult:
     """
     root = Path(folder).expanduser()
     refuse_lost(root)
-    if not has_started(root) or is_test(root):
-        advice = not_found(root) if not root.exists() else "Name a folder in experiments/."
+    has_weights = best_weights(root / MODELS) or newest_weights(root / MODELS)
+    if not has_started(root) or (is_test(root) and not has_weights):
+        advice = "Copy the whole folder." if has_weights else "Name a folder in experiments/."
+        advice = advice if root.exists() else not_found(root)
         raise FileNotFoundError(f"{root}: expected the folder of a training run, with its {OPTIONS}. {advice}")
-    if not best_weights(root / MODELS) and not newest_weights(root / MODELS):
+    if not has_weights:
         raise FileNotFoundError(f"{root}: expected weights in {MODELS}/, found none. Train the run, or copy them.")
     options = _options_of_run(root / OPTIONS)
     status = status_of(root)
     with logs.shown():
-        if not status.finished:
+        if missing := missing_files(root):
+            log.warning("%s: was copied only in part. Missing or cut short: %s", root, ", ".join(missing))
+        elif not status.finished:
             log.warning("%s: %s; the result is that so far", root, status.why_unfinished)
         return TrainResult(folder=root, options=options, **_stored_in(root, options))
 

@@ -1,5 +1,6 @@
 """How far a run has come, and whether it is finished. Stages, sweeps and tables all ask ``status_of``."""
 
+import zipfile
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -85,6 +86,34 @@ def status_of(root: Path, options: Options | None = None, *, last_step: int | No
         stopped_by_callback=stopped_early and validation.by_callback,
         diverged=(root / names.DIVERGED).exists(),
     )
+
+
+def missing_files(root: Path) -> list[str]:
+    """Return the files that a run's other files prove to have existed, and that are missing or cut short.
+
+    States are not among them: a result needs none, and users delete them.
+    """
+    validation = _validation_state(root)
+    entries = list(read_log(root / names.LOG))
+    validated = [entry["step"] for entry in entries if "val" in entry]
+    models = root / names.MODELS
+    saved = [step for step, state in by_step(root / names.STATES).items() if names.description_of(state).exists()]
+    saved += numbered_weights(models)
+    last_step = _last_step(root, read_options(root), max(saved, default=None))
+    if last_step is not None and last_step in (validation.step, *validated[-1:]):  # it is saved before it is validated
+        saved.append(last_step)
+
+    weights = [names.BEST_WEIGHTS] if validation.best else []
+    if saved:
+        weights.append(names.weights_name(max(saved)))
+    missing = [f"{names.MODELS}/{name}" for name in weights if not zipfile.is_zipfile(models / name)]
+    lacks_validations = validation.step is not None and validation.step > max(validated, default=-1)
+    lacks_end = last_step in saved and all(entry["step"] != last_step for entry in entries)  # the last step is logged
+    if lacks_validations or lacks_end:
+        missing.append(names.LOG)
+    if validated and not (root / names.VALIDATION_STATE).is_file():
+        missing.append(names.VALIDATION_STATE)
+    return missing
 
 
 def _validation_state(root: Path) -> ValidationState:
