@@ -11,6 +11,7 @@ if TYPE_CHECKING:
     from vsr.metrics.functions import calculate_psnr as calculate_psnr
     from vsr.metrics.functions import calculate_skimage_ssim as calculate_skimage_ssim
     from vsr.metrics.functions import calculate_ssim as calculate_ssim
+    from vsr.metrics.scoring import score as score
 
 _LAZY = {
     "ImageMetric": "vsr.metrics.base",
@@ -18,6 +19,7 @@ _LAZY = {
     "calculate_psnr": "vsr.metrics.functions",
     "calculate_skimage_ssim": "vsr.metrics.functions",
     "calculate_ssim": "vsr.metrics.functions",
+    "score": "vsr.metrics.scoring",
 }
 __all__ = [
     "METRICS",
@@ -27,6 +29,7 @@ __all__ = [
     "calculate_psnr",
     "calculate_skimage_ssim",
     "calculate_ssim",
+    "score",
 ]
 
 

@@ -1,6 +1,6 @@
 """Shared by all full-reference image metrics: input conventions, views of a stereo pair, crop, luma."""
 
-from typing import Any, Literal, overload
+from typing import Any, Literal
 
 import cv2
 import numpy as np
@@ -8,6 +8,7 @@ from torch import Tensor
 
 from vsr.interfaces import Array, Metric
 from vsr.media.images import rgb_to_y
+from vsr.metrics.ranges import OVERSHOOT, checked_range, white_of
 
 LEFT_MARGIN = 64  # columns at the left of the left view that the right view does not show; *_left metrics drop them
 
@@ -62,21 +63,18 @@ class ImageMetric(Metric):
     def __repr__(self) -> str:
         return f"<{self.definition}>"
 
-    @overload
-    def __call__(self, restored: Array, target: Array) -> float: ...
-    @overload
-    def __call__(self, restored: Tensor, target: Tensor) -> float: ...
-    def __call__(self, restored: Array | Tensor, target: Array | Tensor) -> float:
+    def __call__(self, restored: Array | Tensor, target: Array | Tensor, *, data_range: float | None = None) -> float:
         """Return the value for two images of equal size.
 
         Args:
             restored, target: Either arrays as in the official functions: (h, w), (h, w, 3) or (h, w, 6) for a stereo
-                pair, channels B, G, R, range [0, 255]; a float array with no value above 1 counts as [0, 1].
-                Or tensors (3, h, w) or (1, 3, h, w), 6 channels for a pair, float RGB in [0, 1]; they are measured
-                on their device.
+                pair, channels B, G, R. Or tensors (3, h, w) or (1, 3, h, w), 6 channels for a pair, float RGB in
+                [0, 1]; they are measured on their device.
+            data_range: The value of white. None: the target decides, see ``vsr.metrics.ranges``.
 
         Raises:
-            ValueError: the sizes differ, the format is not one of the above, or the crop leaves nothing.
+            ValueError: the sizes differ, the format is not one of the above, the range is ambiguous, or the crop leaves
+                nothing.
         """
         if isinstance(restored, Tensor) and isinstance(target, Tensor):
             _check_sizes(restored, target)
@@ -89,9 +87,9 @@ class ImageMetric(Metric):
                 )
             if restored.device.type == "mps":  # Apple's GPUs have no float64
                 restored = restored.cpu()
-            x, y = restored.detach().double(), target.detach().to(restored.device).double()
+            x, y = unit_tensors(restored, target.to(restored.device), data_range)
             return _mean([self._of_tensors(*pair) for pair in zip(self._views(x), self._views(y), strict=True)])
-        return self._of_arrays(rgb_arrays(restored, target, self.input_order))
+        return self._of_arrays(rgb_arrays(restored, target, self.input_order, data_range))
 
     def measure(
         self,
@@ -170,7 +168,20 @@ class ImageMetric(Metric):
         return views
 
 
-def rgb_arrays(restored: Any, target: Any, order: str) -> list[Array]:
+def unit_tensors(restored: Tensor, target: Tensor, data_range: float | None) -> list[Tensor]:
+    """Return two tensors of a metric's call as float64 in [0, 1]; raise ValueError if the target has another range."""
+    images = [restored.detach().double(), target.detach().double()]
+    if data_range is not None:
+        return [image / checked_range(data_range) for image in images]
+    if target.numel() and target.max() > OVERSHOOT:
+        raise ValueError(
+            f"target: expected a tensor in the range [0, 1], got values up to {target.max():g}. Divide both images by "
+            "the value of white, or pass it as data_range."
+        )
+    return images
+
+
+def rgb_arrays(restored: Any, target: Any, order: str, data_range: float | None = None) -> list[Array]:
     """Return two arrays, in the format of a metric's call, as RGB (h, w, c) in [0, 255], uint8 or float64.
 
     Raises:
@@ -182,7 +193,7 @@ def rgb_arrays(restored: Any, target: Any, order: str) -> list[Array]:
             f"got {type(restored).__name__} and {type(target).__name__}"
         )
     _check_sizes(restored, target)
-    arrays = [_three_axes(image, order) for image in _in_255(restored, target)]
+    arrays = [_three_axes(image, order) for image in _in_255(restored, target, data_range)]
     if arrays[0].dtype == np.uint8 and arrays[0].shape[2] == 3:  # indexing would take far longer than the PSNR
         return [cv2.cvtColor(image, cv2.COLOR_BGR2RGB) for image in arrays]
     return [image[..., _BGR_TO_RGB[image.shape[2]]] for image in arrays]
@@ -225,14 +236,15 @@ def _three_axes(image: Array, order: str) -> Array:
     return image
 
 
-def _in_255(restored: Array, target: Array) -> list[Array]:
+def _in_255(restored: Array, target: Array, data_range: float | None) -> list[Array]:
     """Bring both to uint8 or float64 in [0, 255]."""
     images = [restored, target]
     for image in images:
         if image.dtype.kind not in "uif" or image.size == 0:
             raise ValueError(f"restored and target: expected numeric images, got {image.dtype} {image.shape}")
-    if all(image.dtype.kind == "f" for image in images) and max(image.max() for image in images) <= 1:
-        return [image.astype(np.float64) * 255.0 for image in images]
-    if all(image.dtype == np.uint8 for image in images):
+    white = white_of(restored, target, data_range)
+    if white == 255 and all(image.dtype == np.uint8 for image in images):
         return images
-    return [image.astype(np.float64) for image in images]
+    if white == 1 and 0 <= target.min() <= target.max() <= 1:  # the raw output of a network; tests clamp it, too
+        images = [restored.clip(0, 1), target]
+    return [image.astype(np.float64) * (255 / white) for image in images]

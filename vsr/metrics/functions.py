@@ -4,7 +4,7 @@ Names and order of the arguments are those of BasicSR's functions. In option fil
 refer to metrics with fixed settings.
 """
 
-from typing import Any, Literal
+from typing import Literal
 
 from torch import Tensor
 
@@ -20,20 +20,24 @@ def calculate_psnr(
     crop_border: int = 0,
     input_order: Order = "HWC",
     test_y_channel: bool = False,
+    *,
+    data_range: float | None = None,
 ) -> float:
     """Return the PSNR of two images in dB; infinite for equal arrays.
 
     Args:
-        img, img2: Arrays with channels B, G, R in [0, 255], uint8 or floating point, as OpenCV reads them; or tensors
+        img, img2: The result and its ground truth: arrays with channels B, G, R, as OpenCV reads them; or tensors
             (3, h, w) or (1, 3, h, w), RGB in [0, 1]. One channel, or the six of a stereo pair, also work.
         crop_border: Pixels to ignore at each side.
         input_order: Axis order of arrays, 'HWC' or 'CHW'.
         test_y_channel: Compare luma (BT.601) instead of all colours.
+        data_range: The value of white. None: ``img2`` decides, by its type; floats are in [0, 1] or in [0, 255].
 
     Raises:
-        ValueError: the images differ in size, or have another format.
+        ValueError: the images differ in size, have another format, or their range is ambiguous.
     """
-    return _value(psnr.calculate_psnr, img, img2, crop_border, input_order, test_y_channel)
+    metric = psnr.calculate_psnr(crop_border=crop_border, input_order=input_order, test_y_channel=test_y_channel)
+    return metric(img, img2, data_range=data_range)
 
 
 def calculate_ssim(
@@ -43,18 +47,28 @@ def calculate_ssim(
     input_order: Order = "HWC",
     test_y_channel: bool = False,
     ssim3d: bool = False,
+    *,
+    data_range: float | None = None,
 ) -> float:
     """Return the SSIM of two images: BasicSR's, or NAFNet's with ``ssim3d``. Other arguments: see
     ``calculate_psnr``."""
-    return _value(ssim.calculate_ssim, img, img2, crop_border, input_order, test_y_channel, ssim3d=ssim3d)
+    metric = ssim.calculate_ssim(
+        crop_border=crop_border, input_order=input_order, test_y_channel=test_y_channel, ssim3d=ssim3d
+    )
+    return metric(img, img2, data_range=data_range)
 
 
 def calculate_niqe(
-    img: Array | Tensor, crop_border: int = 0, input_order: Order = "HWC", convert_to: Literal["y", "gray"] = "y"
+    img: Array | Tensor,
+    crop_border: int = 0,
+    input_order: Order = "HWC",
+    convert_to: Literal["y", "gray"] = "y",
+    *,
+    data_range: float | None = None,
 ) -> float:
     """Return the NIQE of one image, of its luma or OpenCV's grey; lower is better. Images as in ``calculate_psnr``."""
     metric = niqe.calculate_niqe(crop_border=crop_border, input_order=input_order, convert_to=convert_to)
-    return metric(img)
+    return metric(img, data_range=data_range)
 
 
 def calculate_skimage_ssim(
@@ -63,13 +77,11 @@ def calculate_skimage_ssim(
     crop_border: int = 0,
     input_order: Order = "HWC",
     test_y_channel: bool = False,
+    *,
+    data_range: float | None = None,
 ) -> float:
     """Return scikit-image's SSIM, which NAFSSR's published results use; arguments as in ``calculate_psnr``."""
-    return _value(skimage_ssim.calculate_skimage_ssim, img, img2, crop_border, input_order, test_y_channel)
-
-
-def _value(
-    metric: Any, img: Any, img2: Any, crop_border: int, input_order: Order, test_y_channel: bool, **more: bool
-) -> float:
-    settings = {"crop_border": crop_border, "input_order": input_order, "test_y_channel": test_y_channel, **more}
-    return float(metric(**settings)(img, img2))
+    metric = skimage_ssim.calculate_skimage_ssim(
+        crop_border=crop_border, input_order=input_order, test_y_channel=test_y_channel
+    )
+    return metric(img, img2, data_range=data_range)

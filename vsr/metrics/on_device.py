@@ -52,9 +52,9 @@ class DeviceMetric(ImageMetric):
         """Return the value, a scalar, for (restored, target) or restored alone: (1, c, h, w) in [0, 1]."""
         raise NotImplementedError
 
-    def __call__(self, restored: Any, target: Any = None) -> float:
+    def __call__(self, restored: Any, target: Any = None, *, data_range: float | None = None) -> float:
         """Return the value. Images as for all image metrics; ``target`` only if the metric needs it."""
-        return super().__call__(restored, self._target_or_restored(restored, target))
+        return super().__call__(restored, self._target_or_restored(restored, target), data_range=data_range)
 
     def measure(self, restored: Array, target: Array | None = None, **_: object) -> float:
         """As ``ImageMetric.measure``; ``target`` only if the metric needs it."""

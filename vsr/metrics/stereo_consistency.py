@@ -26,7 +26,7 @@ from torch import Tensor
 
 from vsr.interfaces import Array
 from vsr.media.images import to_uint8
-from vsr.metrics.base import ImageMetric, OnHost, rgb_arrays
+from vsr.metrics.base import ImageMetric, OnHost, rgb_arrays, unit_tensors
 from vsr.registry import METRICS
 
 MOST = 128  # default number of disparities to search, in pixels
@@ -75,15 +75,22 @@ class PairMetric(ImageMetric, OnHost):
             raise ValueError(f"max_disparity: expected a positive multiple of {_STEP}, got {max_disparity}")
         self.compare_pair, self.higher_is_better, self.max_disparity = compare, higher_is_better, max_disparity
 
-    def __call__(self, restored: Array | Tensor, target: Array | Tensor, disparity: Array | None = None) -> float:
+    def __call__(
+        self,
+        restored: Array | Tensor,
+        target: Array | Tensor,
+        disparity: Array | None = None,
+        *,
+        data_range: float | None = None,
+    ) -> float:
         """Return the value for two pairs: arrays (h, w, 6) or tensors (6, h, w) as ImageMetric takes them.
 
         They are rounded to 8 bits. For ``disparity`` and the errors see ``measure``.
         """
         if isinstance(restored, Tensor) and isinstance(target, Tensor):
-            images = [to_uint8(image) for image in (restored, target)]
+            images = [to_uint8(image) for image in unit_tensors(restored, target, data_range)]
         else:
-            found = rgb_arrays(restored, target, self.input_order)
+            found = rgb_arrays(restored, target, self.input_order, data_range)
             images = [np.rint(image.clip(0, 255)).astype(np.uint8) for image in found]
         return self.measure(images[0], images[1], disparity)
 
