@@ -4,6 +4,7 @@ A line may be ambiguous: 'trip 3' can be a clip of this name, or three frames of
 that exist, and then by the form of the other lines.
 """
 
+import contextlib
 import functools
 import os
 import re
@@ -13,7 +14,9 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from typing import NamedTuple, TypeAlias
 
+from vsr.data.files.csv_lists import DELIMITERS, LOOKED_AT, Row, read_rows
 from vsr.data.files.roots import existing, stem
+from vsr.data.files.side_words import GT_WORDS, GT_WORDS_ALONE, LQ_WORDS, LQ_WORDS_ALONE
 from vsr.data.files.spelling import check_listable, spelled_as
 from vsr.media.array_files import ARRAY_SUFFIXES
 from vsr.media.images import IMAGE_SUFFIXES, VIDEO_SUFFIXES
@@ -21,6 +24,7 @@ from vsr.utils.files import read_text
 
 Known: TypeAlias = Mapping[str, object] | AbstractSet[str]
 Roots: TypeAlias = Iterable[str | None]
+_Candidate: TypeAlias = tuple[int, str, str]  # the number of a line, and what may be its GT and its LQ
 
 CLIPS, IMAGES = "folder n (h,w,c)", "name (h,w,c)"  # line formats of the two kinds of lists
 SHOT = r"\s+frames (\d+)-(\d+)\s+rows (\d+)-(\d+)\s+columns (\d+)-(\d+)(?:\s+#.*)?$"  # see shots.py
@@ -28,8 +32,9 @@ SHOT = r"\s+frames (\d+)-(\d+)\s+rows (\d+)-(\d+)\s+columns (\d+)-(\d+)(?:\s+#.*
 # KAIR's lists of clips end with the number of the first frame.
 _WITH_FIRST = re.compile(r"(?P<line>(?P<name>.+?)\s+\d+\s+\([\d,\s]+\))\s+(?P<first>\d+)")
 
-_LOOKED_AT = 100  # lines to check for a list of pairs
 _SHAPE = re.compile(r"\s*\d+\s*(?:,\s*\d+\s*){1,2}\)")  # the part after the opening bracket
+_NO_PAIR = re.compile(r'"?#.*|[\s,;"]*|sep=.?,?')  # a comment, empty cells, or Excel's line that states the delimiter
+_FOLDER_OR_NUMBER = re.compile(r"[/\\]|(?<!x)\d")  # a scale, as in "LR x4", is no number
 _COMMENT = re.compile(r"(?:^|\s+)#.*")
 # How to read a line if the names are not known, or none of them occurs in it.
 _ALONE = {
@@ -92,39 +97,76 @@ def read_pair_list(
     argument: str = "meta_info_file",
     roots: Sequence[str | None] = (),
 ) -> list[tuple[str, str]]:
-    """Read Real-ESRGAN's list of pairs, lines ``gt, lq``; return the names in the spelling of ``gt`` and ``lq``.
+    """Read a list of pairs; return the names in the spelling of ``gt`` and ``lq``. Another kind of list gives none.
 
-    The result is empty for another kind of list.
+    The list has Real-ESRGAN's lines ``gt, lq``, or is a csv file with GT and LQ in its first two columns, or in those
+    that its heading names so.
     """
-    lines = list_lines(path, argument)
-    there = (set(gt), set(lq))
-    if not _pairs(lines[:_LOOKED_AT], *there, roots):
+    text = _list_text(path, argument)
+    lines = _numbered(text)
+    first_lines = [
+        (number, line) for number, line in lines[:LOOKED_AT] if len(_readings(line, IMAGES)) == 1
+    ]  # no shape
+    if not any(mark in line for _, line in first_lines for mark in DELIMITERS):
         return []
-    pairs = _pairs(lines, *there, roots)
+    find = functools.partial(_pairs, gt=set(gt), lq=set(lq), roots=roots)
+    rows: list[Row] = []
+    with contextlib.suppress(ValueError):  # it is no csv file, so quotes are part of the names
+        rows = read_rows(path, text, lambda some: len(find(_in_columns(some, _heading(some, find)))))
+    heading = _heading(rows, find)
+    in_columns = _in_columns(rows, heading)
+    if not find(in_columns[:LOOKED_AT]) and not find(_at_commas(first_lines)):
+        return []
+    pairs = find(in_columns)
+    # Names with commas and without quotes span several cells.
+    settled = {row.line for row in rows if row.line in pairs and (heading or sum(map(bool, row.cells)) == 2)}
+    pairs |= find(_at_commas([(number, line) for number, line in lines if number not in settled]))
     for number, line in lines:
-        if number not in pairs and not line.startswith("#"):
+        is_heading = heading is not None and number == heading.line
+        if number not in pairs and not is_heading and not _NO_PAIR.fullmatch(line):
             raise ValueError(
                 f"{path}:{number}: expected 'gt, lq', images below dataroot_gt and dataroot_lq, got '{line[:200]}'. "
                 "Correct the line, or remove it."
             )
-    return list(pairs.values())
+    return [pairs[number] for number in sorted(pairs)]
+
+
+def _heading(rows: Sequence[Row], find: Callable[[Sequence[_Candidate]], Mapping[int, object]]) -> Row | None:
+    """Return the first row if it names columns. A pair whose images are missing must not pass for that."""
+    first = next((row for row in rows if not _NO_PAIR.fullmatch(",".join(row.cells))), None)
+    if first is None or len(set(first.cells) - {""}) < 2:
+        return None
+    names_a_file = any(_has_suffix(cell) or _FOLDER_OR_NUMBER.search(cell) for cell in first.cells)
+    return None if names_a_file or find(_in_columns([first], None)) else first
+
+
+def _in_columns(rows: Sequence[Row], heading: Row | None) -> list[_Candidate]:
+    """Return the cells of GT and LQ in each row."""
+    titles = [set(re.findall(r"[a-z]+", cell.lower())) for cell in heading.cells] if heading else []
+    of_lq = [at for at, words in enumerate(titles) if words & {*LQ_WORDS, *LQ_WORDS_ALONE}]
+    of_gt = [at for at, words in enumerate(titles) if words & {*GT_WORDS, *GT_WORDS_ALONE} and at not in of_lq]
+    gt, lq = (of_gt[0], of_lq[0]) if of_gt and of_lq else (0, 1)
+    return [(row.line, row.cells[gt], row.cells[lq]) for row in rows if len(row.cells) > max(gt, lq)]
+
+
+def _at_commas(lines: Sequence[tuple[int, str]]) -> list[_Candidate]:
+    """Return each way to split the lines at one comma."""
+    return [
+        (number, line[: comma.start()].strip(), line[comma.end() :].strip())
+        for number, line in lines
+        for comma in re.finditer(",", line)
+    ]
 
 
 def _pairs(
-    lines: Sequence[tuple[int, str]], gt: AbstractSet[str], lq: AbstractSet[str], roots: Sequence[str | None]
+    candidates: Sequence[_Candidate], *, gt: AbstractSet[str], lq: AbstractSet[str], roots: Sequence[str | None]
 ) -> dict[int, tuple[str, str]]:
-    """Return the pairs in the lines, by line number. Names may contain commas."""
-    splits = [
-        (number, line[: comma.start()].strip(), line[comma.end() :].strip())
-        for number, line in lines
-        if len(_readings(line, IMAGES)) == 1  # without a shape
-        for comma in re.finditer(",", line)
-    ]
-    firsts = match_names([first for _, first, _ in splits], gt, roots=roots[:1])
-    seconds = match_names([last for *_, last in splits], lq, roots=roots[1:])
+    """Return the candidates whose two images exist, by line number."""
+    firsts = match_names([first for _, first, _ in candidates], gt, roots=roots[:1])
+    seconds = match_names([last for *_, last in candidates], lq, roots=roots[1:])
     return {
         number: (first, second)
-        for (number, *_), first, second in zip(splits, firsts, seconds, strict=True)
+        for (number, *_), first, second in zip(candidates, firsts, seconds, strict=True)
         if first in gt and second in lq
     }
 
@@ -142,11 +184,18 @@ def clips_in_lines(path: str, lines: Sequence[tuple[int, str]], known: Collectio
 
 def list_lines(path: str, argument: str) -> list[tuple[int, str]]:
     """Return the lines of a list, numbered, without surrounding spaces and empty lines."""
+    return _numbered(_list_text(path, argument))
+
+
+def _list_text(path: str, argument: str) -> str:
     file = existing(path, argument)
     if not file.is_file():
         raise ValueError(f"{argument}: expected a text file, got the folder '{path}'.")
-    lines = read_text(file).replace("\ufeff", "").split("\n")  # concatenated files contain byte-order marks
-    return [(number, stripped) for number, line in enumerate(lines, start=1) if (stripped := line.strip())]
+    return read_text(file).replace("\ufeff", "")  # concatenated files contain byte-order marks
+
+
+def _numbered(text: str) -> list[tuple[int, str]]:
+    return [(number, stripped) for number, line in enumerate(text.split("\n"), start=1) if (stripped := line.strip())]
 
 
 def match_names(names: Iterable[str], known: Collection[str], *, roots: Roots = ()) -> list[str]:
@@ -190,9 +239,9 @@ def check_suffixes_listed(path: str, chosen: Iterable[str], known: Collection[st
     if not (with_twins := [name for name in chosen if counts[stem(name)] > 1]):
         return
     text = "\n".join(line for _, line in list_lines(path, "meta_info_file"))
-    words = {word.rpartition("/")[2] for word in re.split(r"[\s,\"']+", _composed(text).replace("\\", "/"))}
+    words = {word.rpartition("/")[2] for word in re.split(r"[\s,;\"']+", _composed(text).replace("\\", "/"))}
     for name in with_twins:
-        last_word = re.split(r"[\s,\"'/]+", _composed(name))[-1]
+        last_word = re.split(r"[\s,;\"'/]+", _composed(name))[-1]
         if last_word not in words:
             both = " and ".join(other for other in known if stem(other) == stem(name))
             raise ValueError(f"{path}: expected one image for each name, got {both}. Write the suffix into the list.")

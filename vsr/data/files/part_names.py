@@ -12,6 +12,10 @@ import re
 
 # At the end of a folder's or a picture's name, and never the whole of it.
 _MARKS = re.compile(r"(?<=[^/])(?:_s\d{3,}|T[0-3]|x[2348])+(?=/|$)")
+_PART = re.compile(r"(?<=[^/])(?:_s\d{3,})+(?=/|$)")
+# Frames with the clip in their own name: the LMDB keys of the first EDVR and of OpenMMLab, and NAFNet's files.
+_OF_REDS = re.compile(r"(\d{3}(?:_s\d{3,})?)_(\d{8}(?:_s\d{3,})?)")
+_OF_VIMEO = re.compile(r"(\d{5})_(\d{4}(?:_s\d{3,})?)_([1-7])")
 
 
 def source_name(name: str) -> str:
@@ -23,3 +27,26 @@ def source_name(name: str) -> str:
         name: A path or an LMDB key, with / between folders and without the file's suffix.
     """
     return _MARKS.sub("", name)
+
+
+def whole_name(name: str) -> str:
+    """Return the name of the picture or clip that a sub-image was cut from; any other name is returned as it is."""
+    return _PART.sub("", name) if "_s" in name else name
+
+
+def part_number(name: str) -> int:
+    """Return the number of a sub-image, 3 for 0001_s003; 0 for any other name."""
+    mark = _PART.search(name)
+    return int(mark[0].rpartition("_s")[2]) if mark else 0
+
+
+def nested_name(name: str) -> str:
+    """Return 000/00000007 for a frame 000_00000007 of REDS, and 00001/0001/im4 for 00001_0001_4 of Vimeo-90K.
+
+    Any other name is returned as it is.
+    """
+    if match := _OF_REDS.fullmatch(name):
+        return f"{match[1]}/{match[2]}"
+    if match := _OF_VIMEO.fullmatch(name):
+        return f"{match[1]}/{match[2]}/im{match[3]}"
+    return name

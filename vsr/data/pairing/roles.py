@@ -6,18 +6,13 @@ from collections.abc import Iterable, Iterator
 from pathlib import PurePath
 from typing import NamedTuple
 
+from vsr.data.files.side_words import GT_WORDS, GT_WORDS_ALONE, LQ_WORDS, LQ_WORDS_ALONE
+
 GT, LQ = "GT", "LQ"
 TRAIN, VAL, TEST = "train", "val", "test"
 
-_SIDES = {
-    GT: ("gt", "gts", "hr", "hq", "sharp", "clean", "target", "targets", "groundtruth", "truth"),
-    LQ: ("lq", "lr", "blur", "blurred", "blurry", "noisy", "input", "inputs", "degraded", "lowres", "bicubic", "lrbic"),
-}
-# These are too common to mean anything beside other words: low_tide.
-_SIDES_ALONE = {
-    GT: ("high", "highres", "original", "reference", "label", "labels", "clear", "norain"),
-    LQ: ("low", "noise", "compressed", "rainy", "hazy", "bi", "bd"),
-}
+_SIDES = {GT: GT_WORDS, LQ: LQ_WORDS}
+_SIDES_ALONE = {GT: GT_WORDS_ALONE, LQ: LQ_WORDS_ALONE}
 _SPLITS = {
     TRAIN: ("train", "training", "trainset", "trainval"),
     VAL: ("val", "valid", "validation", "valset", "eval"),

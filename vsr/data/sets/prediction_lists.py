@@ -3,7 +3,6 @@
 import csv
 import difflib
 import hashlib
-import io
 import itertools
 import re
 import unicodedata
@@ -11,10 +10,12 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import TypeAlias
 
+from vsr.data.files.csv_lists import Row, read_rows
 from vsr.data.files.name_lists import clips_in_lines, match_names
+from vsr.data.files.part_names import whole_name
 from vsr.data.files.spelling import check_listable
 from vsr.media.images import natural_key
-from vsr.utils.csv_names import from_cell, to_cell
+from vsr.utils.csv_names import to_cell
 from vsr.utils.files import atomic_write, read_text
 
 PARTITIONS = ("train", "val", "test")
@@ -55,7 +56,7 @@ def is_background(name: str) -> bool:
 
 def hash_partition(name: str) -> str:
     """Return the partition of a clip, depending only on its name: 80 % train, 10 % val, 10 % test."""
-    at = _hash_fraction(name)
+    at = _hash_fraction(whole_name(name))  # the sub-images of a clip stay together
     if at < SHARES["train"]:
         return "train"
     return "val" if at < SHARES["train"] + SHARES["val"] else "test"
@@ -74,7 +75,7 @@ def split_by_scene(names: Sequence[str]) -> dict[str, list[str]]:
     names = [name for name in names if not is_background(name)]
     scenes: dict[str, list[str]] = {}
     for name in names:
-        scenes.setdefault(_CAMERA.sub("", name), []).append(name)
+        scenes.setdefault(_CAMERA.sub("", whole_name(name)), []).append(name)
     order = sorted(scenes, key=lambda scene: (_hash_fraction(scene), scene))
     held_out = max(1, round(SHARES["val"] * len(order))) if len(order) >= 3 else 0
     chosen = {"val": order[:held_out], "test": order[held_out : 2 * held_out], "train": order[2 * held_out :]}
@@ -134,12 +135,14 @@ def settle_lists(folder: Path, known: Collection[str], naming: Naming, split: Sp
 def _names_in(file: Path, known: Collection[str], naming: Naming, *, root: str | Path) -> list[str]:
     text = read_text(file)
     lines = text.split("\n")
-    try:
-        rows = csv.reader(io.StringIO(text), delimiter=_delimiter(lines), strict=True)
-        cells = [(rows.line_num, row[0].strip()) for row in rows if row and row[0].strip()]
-    except csv.Error as error:
-        raise ValueError(f"{file}: expected a csv file in UTF-8, got something else ({error}).") from error
-    found = match_names([naming(from_cell(cell)) for _, cell in cells], known)
+
+    def first_names(rows: Sequence[Row]) -> list[str]:
+        return match_names([naming(row.cells[0]) for row in rows], known)
+
+    rows = read_rows(file, text, lambda rows: sum(name in known for name in first_names(rows)))
+    rows = [row for row in rows if row.cells[0]]
+    cells = [(row.line, row.cells[0]) for row in rows]
+    found = first_names(rows)
     # names with commas, and BasicSR's 'clip n (h,w,c)', span several cells
     rest = [at for at, name in enumerate(found) if name not in known]
     whole = clips_in_lines(str(file), [(cells[at][0], lines[cells[at][0] - 1].strip()) for at in rest], known)
@@ -180,7 +183,3 @@ def named_once(names: Iterable[str], naming: Naming, *, root: str | Path) -> dic
             raise ValueError(f"{root}: expected one clip named '{own}', got {found[own]} and {name}. Rename one.")
         found[own] = name
     return found
-
-
-def _delimiter(lines: Sequence[str]) -> str:
-    return next((mark for line in lines for mark in ",;\t" if mark in line), ",")
