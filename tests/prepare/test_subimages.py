@@ -196,8 +196,8 @@ def test_folders_that_do_not_belong_together_are_refused_before_anything_is_writ
     write(div2k / "LR" / "X4" / "0001x4.png", noise(24, 30))
     with pytest.raises(ValueError, match=r"crop_size: expected a multiple of the scale 4, got 30. Use 32"):
         extract_subimages(roots(div2k), grid=Grid(30, 16))
-    with pytest.raises(ValueError, match=r"0002 \(ä\).png: expected an image of crop_size 76 or more, got 75x83"):
-        extract_subimages(roots(div2k), grid=Grid(76, 16))
+    with pytest.raises(ValueError, match=r"crop_size: expected at most 96, .* got 100: none of the 2 images"):
+        extract_subimages(roots(div2k), grid=Grid(100, 16))
     with pytest.raises(FileNotFoundError, match="root: expected an existing file or folder"):
         extract_subimages([str(div2k / "hr")], grid=Grid(76, 16))
     assert tree(div2k).keys() == before.keys()
@@ -275,3 +275,22 @@ def test_multiscale_adds_the_sizes_of_real_esrgan_that_are_large_enough(tmp_path
         extract_subimages([str(tmp_path / "hr")], grid=Grid(20, 20))
     with pytest.raises(ValueError, match="multiscale: expected one folder and no LMDB"):
         extract_subimages([str(tmp_path / "hr")], grid=Grid(20, 20), multiscale=True, lmdb="png")
+
+
+def test_small_photos_are_kept_and_named_and_two_calls_give_matching_parts(tmp_path, caplog):
+    sizes = {"alps": (48, 48), "barn": (20, 48), "dune": (20, 24)}
+    photos = {name: write(tmp_path / "hr" / f"{name}.png", noise(*size)) for name, size in sizes.items()}
+    for name, photo in photos.items():
+        write(tmp_path / "lr" / f"{name}.png", np.ascontiguousarray(photo[::2, ::2]))
+    with caplog.at_level("INFO"):
+        extract_subimages([str(tmp_path / "hr")], grid=Grid(32, 16))
+    assert "2 of 3 images are below crop_size 32, and so are their parts: barn, dune" in caplog.text
+    extract_subimages([str(tmp_path / "lr")], grid=Grid(16, 8))
+    gt, lq = ({path.stem: read_image(path) for path in (tmp_path / f).glob("*.png")} for f in ("hr_sub", "lr_sub"))
+    assert Counter(name[:4] for name in gt) == {"alps": 4, "barn": 2, "dune": 1}
+    assert np.array_equal(gt["barn_s002"], photos["barn"][:, 16:])
+    assert np.array_equal(gt["dune_s001"], photos["dune"])
+    assert gt.keys() == lq.keys()
+    assert all(np.array_equal(gt[name][::2, ::2], lq[name]) for name in gt)
+    extract_subimages([str(tmp_path / "hr")], [str(tmp_path / "sizes")], grid=Grid(32, 16), multiscale=True)
+    assert [path.stem for path in (tmp_path / "sizes").glob("dune*")] == ["dune_s001"]  # it is not enlarged

@@ -1,10 +1,12 @@
 """Cut large images into overlapping parts, as in the scripts of BasicSR and NAFNet, so that crops are read faster.
 
-The parts of NAME.png are NAME_s001.png, NAME_s002.png ... row by row from the top, as files or in an LMDB.
+The parts of NAME.png are NAME_s001.png, NAME_s002.png ... row by row from the top, as files or in an LMDB. A side that
+is shorter than a part stays whole, so no image is lost.
 """
 
 import contextlib
 import functools
+import logging
 import math
 import os
 import posixpath
@@ -31,6 +33,9 @@ from vsr.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.utils.files import way_to, write_once
 from vsr.utils.parallel_map import map_files
 from vsr.utils.provenance import FOLDER_RECORD
+from vsr.utils.text import and_more
+
+log = logging.getLogger(__name__)
 
 COMPRESSION = 3  # of the PNG files, as in BasicSR
 
@@ -65,15 +70,15 @@ class Grid:
 
     def starts(self, length: int) -> list[int]:
         """Return the start of each part in a row or column of ``length`` pixels."""
-        found = list(range(0, length - self.crop_size + 1, self.step))
+        found = list(range(0, max(0, length - self.crop_size) + 1, self.step))
         if length - (found[-1] + self.crop_size) > self.thresh_size:
             found.append(length - self.crop_size)
         return found
 
     def regions(self, height: int, width: int) -> list[Region]:
-        """Return the parts of an image of at least crop_size."""
-        side = self.crop_size
-        return [Region(top, left, side, side) for top in self.starts(height) for left in self.starts(width)]
+        """Return the parts of an image; they are smaller than crop_size only where the image is."""
+        size = min(height, self.crop_size), min(width, self.crop_size)
+        return [Region(top, left, *size) for top in self.starts(height) for left in self.starts(width)]
 
 
 DIV2K_GRID = Grid(480, 240)
@@ -107,12 +112,13 @@ def plan_cuts(images: Mapping[str, Sequence[Path]], grid: Grid) -> list[list[Cut
         For each resolution the cuts, in the order of ``images``.
 
     Raises:
-        ValueError: The sizes do not match, or an image is smaller than a part.
+        ValueError: The sizes do not match, or all images are smaller than a part.
     """
     paths = [path for files in images.values() for path in files]
     sizes = dict(zip(paths, map_files(functools.partial(image_size, most_bits=16), paths), strict=True))
     scales: list[int] = []
     plan: list[list[Cut]] = []
+    small: dict[str, int] = {}  # the shorter side of each image that is below crop_size
     for name, files in images.items():
         found = [_scale(files[0], sizes[files[0]], file, sizes[file]) for file in files]
         if not scales:
@@ -128,10 +134,7 @@ def plan_cuts(images: Mapping[str, Sequence[Path]], grid: Grid) -> list[list[Cut
         multiple = math.lcm(*scales)
         height, width = (side // multiple * multiple for side in sizes[files[0]])
         if min(height, width) < grid.crop_size:
-            raise ValueError(
-                f"{files[0]}: expected an image of crop_size {grid.crop_size} or more, got {_by(sizes[files[0]])}. "
-                "Remove it, or lower crop_size."
-            )
+            small[name] = min(height, width)
         regions = grid.regions(height, width)
         for cuts, file, scale in zip(plan, files, scales, strict=True):
             parts = {
@@ -139,6 +142,16 @@ def plan_cuts(images: Mapping[str, Sequence[Path]], grid: Grid) -> list[list[Cut
                 for number, region in enumerate(regions, start=1)
             }
             cuts.append(Cut(file, parts))
+    if small and len(small) == len(images):
+        raise ValueError(
+            f"crop_size: expected at most {max(small.values())}, the shorter side of the largest image, got "
+            f"{grid.crop_size}: none of the {len(images)} images ({and_more(small)}) can be cut. Lower it."
+        )
+    if small:
+        log.info(
+            "%d of %d images are below crop_size %d, and so are their parts: %s. A gt_size above %d needs "
+            "enlarge_small: true", len(small), len(images), grid.crop_size, and_more(small), min(small.values()),
+        )  # fmt: skip
     return plan
 
 
@@ -150,7 +163,7 @@ def reduced_cuts(name: str, path: Path, grid: Grid) -> list[Cut]:
     return [
         Cut(path, {f"{name}T{i}_s{n:03d}": region for n, region in enumerate(grid.regions(*small), start=1)}, small)
         for i, small in enumerate(sizes)
-        if min(small) >= grid.crop_size and small != size
+        if grid.crop_size <= min(small) < min(size)
     ]
 
 

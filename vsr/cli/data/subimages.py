@@ -7,7 +7,8 @@
 
 The parts of ROOT/0001.png are written as ROOT_sub/0001_s001.png and so on. LQ images are cut at the same places, and
 their parts get the same names: the first part of 0001x4.png is X4_sub/0001_s001.png. --crop_size, --step and
---thresh_size are in pixels of the images in ROOT. If the command is interrupted, run it again to continue.
+--thresh_size are in pixels of the images in ROOT. A side that is shorter than --crop_size stays whole.
+If the command is interrupted, run it again to continue.
 """
 
 import argparse
