@@ -72,7 +72,7 @@ COMMANDS = ("doctor", "info")  # whose main() starts the command of this name: p
 DATA = {  # floors within vsr.data; modules that are not here lie below
     "build": 6, "sources": 6,
     "fingerprint": 5, "inventory": 5, "overlap": 5, "known_files": 5, "pairing": 5,
-    "file_list": 5, "named_files": 5,
+    "file_list": 5, "named_files": 5, "part_overlap": 5,
     "sets": 4,
     "degradations": 3,
     "loading": 2, "batch_augment": 2,

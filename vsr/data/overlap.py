@@ -10,7 +10,7 @@ from collections.abc import Container, Hashable, Iterator, Sequence
 from dataclasses import replace
 from itertools import islice
 from pathlib import Path
-from typing import Any, NamedTuple, TypeAlias, TypeVar
+from typing import Any, NamedTuple, TypeVar
 
 import numpy as np
 
@@ -22,6 +22,7 @@ from vsr.data.files.picture_files import RGB_BYTES
 from vsr.data.files.roots import Clip, stem
 from vsr.data.files.stereo_layouts import FOLDERS, MARKS
 from vsr.data.known_files import KnownFiles, known_files, parts_of
+from vsr.data.part_overlap import Source, shared_part
 from vsr.media.array_files import ARRAY_SUFFIXES
 from vsr.media.images import IMAGE_SUFFIXES, MORE_IMAGE_SUFFIXES
 
@@ -35,7 +36,6 @@ SAMPLED_BYTES = 4096  # of two files of one size, to compare before all others
 _VIEWS = {mark.strip("_").lower() for marks in (*MARKS, *FOLDERS) for mark in marks}
 _ENDINGS = {"", *(suffix[1:] for suffix in (*IMAGE_SUFFIXES, *MORE_IMAGE_SUFFIXES, *ARRAY_SUFFIXES))}
 
-_Source: TypeAlias = tuple[Storage, str, str | Clip]  # with its name in the set: the path of an image, or a clip
 Item = TypeVar("Item")
 
 
@@ -61,13 +61,13 @@ class _Picture(NamedTuple):
 
 
 @without_garbage_collection()
-def shared_frames(train_set: Any, val_set: Any) -> str:
+def shared_frames(train_set: Any, val_set: Any, *, sub_images: bool = True) -> str:
     """Describe which frames two data sets share; '' if none.
 
     They share frames if they use the same files, even through links; if clips or folders with the same name have frames
     with the same name and pixels, such as a copy, or a folder and its LMDB; or if pictures are equal under any name and
     in any layout, including a single view of a stereo pair. For the last check only a part of a large set is searched.
-    Of large arrays only the middle is compared.
+    Of large arrays only the middle is compared. With ``sub_images`` they also share different cuts of a picture.
     """
     if shared := _shared_files(train_set, val_set):
         return f"{len(shared)}, such as {min(shared)}"
@@ -75,12 +75,23 @@ def shared_frames(train_set: Any, val_set: Any) -> str:
         if frames := _equal_frame(one, other):
             where = f"those of '{other.clip.name}': " if other.clip.name else ""
             return f"{where}{frames[1]} has the same pixels as {frames[0]} there"
-    pictures = [_picture(source) for source in _spread(_pictures(val_set), COMPARED)]
+    train, val = _pictures(train_set), _pictures(val_set)
+    pictures = [_picture(source) for source in _spread(val, COMPARED)]
     names = Counter(stem(os.path.basename(picture.path)) for picture in pictures if picture.clip is not None)
     ((usual, _),) = names.most_common(1) or [("", 0)]
-    if copied := _copied(_pictures(train_set), pictures, usual):
+    if copied := _copied(train, pictures, usual):
         return f"{copied[1].path} has the same pixels as {copied[0].path} there"
-    return ""
+    return _shared_cuts(train, val) if sub_images else ""
+
+
+def shared_sub_images(train_set: Any, val_set: Any) -> str:
+    """Describe a picture of which two data sets have overlapping cuts; '' if there is none. See part_overlap.py."""
+    return _shared_cuts(_pictures(train_set), _pictures(val_set))
+
+
+def _shared_cuts(train: Sequence[Source], val: Sequence[Source]) -> str:
+    paths = shared_part(train, val)
+    return f"sub-images: {paths[1]} overlaps {paths[0]} there" if paths else ""
 
 
 def _shared_files(train_set: Any, val_set: Any) -> set[str]:
@@ -196,9 +207,9 @@ def _equal_frame(one: _Frames, other: _Frames) -> tuple[str, str] | None:
 # --- pictures with any name ----------------------------------------------------------------------
 
 
-def _pictures(dataset: Any) -> list[_Source]:
+def _pictures(dataset: Any) -> list[Source]:
     """Return every image and every clip of a set's ground truth."""
-    found: list[_Source] = []
+    found: list[Source] = []
     for part in map(known_files, parts_of(dataset).values()):
         found += _clips(part)
         if part.gt_images and part.reader:
@@ -207,7 +218,7 @@ def _pictures(dataset: Any) -> list[_Source]:
     return found
 
 
-def _picture(source: _Source, frame: str = "") -> _Picture:
+def _picture(source: Source, frame: str = "") -> _Picture:
     """Return an image; for a clip the frame with this name, or else the middle one."""
     storage, name, clip = source
     if isinstance(clip, str):
@@ -221,7 +232,7 @@ def _position(files: tuple[str, ...], frame: str) -> int:
     return next(named, len(files) // 2) if frame else len(files) // 2
 
 
-def _copied(train: list[_Source], val: Sequence[_Picture], frame: str) -> tuple[_Picture, _Picture] | None:
+def _copied(train: list[Source], val: Sequence[_Picture], frame: str) -> tuple[_Picture, _Picture] | None:
     """Return a training picture that is also a validation picture: compare first the files' bytes, then pixels."""
     parents = {picture.clip.clip.folder.parent if picture.clip else None for picture in val}
     if len(parents) == 1 and None not in parents:  # ``_same_clip`` would reject those beside them

@@ -24,6 +24,7 @@ from vsr.data.files.reading import Reading, reading_as
 from vsr.data.files.roots import holds_lmdb
 from vsr.data.fingerprint import Image, differs, fingerprint, images_of, spread
 from vsr.data.known_files import known_files, parts_of
+from vsr.data.overlap import shared_sub_images
 from vsr.data.pairing.misnamed import misnamed_truth
 from vsr.data.pairing.noisy_truth import noisy_truth
 from vsr.data.pairing.own_lq import OWN_LQ
@@ -96,11 +97,13 @@ def check_data(options: Options, *, full: bool = False) -> list[SetCheck]:
     files: dict[str, set[str]] = {}  # the GT files of each set
     pixels: dict[str, dict[bytes, str]] = {}  # the names of its decoded images, by a digest
     videos: dict[str, str] = {}  # by their folders in the cache
+    datasets: dict[str, Any] = {}
     for key, section in options.datasets.items():
         result, dataset, digests = _check_set(key, section, options, full=full)
         results.append(result)
         files[key] = set(with_defaults(dataset, DataSet).gt_files)
         pixels[key] = digests
+        datasets[key] = dataset
         if isinstance(dataset, TrainClips | TestClips):
             videos |= {os.path.realpath(folder): str(video) for folder, video in dataset.clips.videos.items()}
     for result in results:
@@ -118,6 +121,8 @@ def check_data(options: Options, *, full: bool = False) -> list[SetCheck]:
             result.problem(
                 f"{len(same)} images have the same pixels as images in datasets.train: {name} is {duplicate} there."
             )
+        elif cuts := shared_sub_images(datasets["train"], datasets[result.key]):
+            result.problem(f"It and datasets.train share {cuts}. Keep all parts of a picture in one set.")
     _note_validated(results, options, files, pixels)
     return results
 

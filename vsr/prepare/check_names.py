@@ -15,12 +15,13 @@ from vsr.data.files.images import RootStorage, list_roots, open_storage
 from vsr.data.files.name_lists import match_names, read_clip_list, read_image_list, read_pair_list
 from vsr.data.files.names import gaps, paired_names
 from vsr.data.files.pairs import Pair, PairReader
+from vsr.data.files.part_names import nested_name, whole_name
 from vsr.data.files.roots import absolute, existing, in_order, stem
 from vsr.data.files.short_clips import require_frames, require_used
 from vsr.data.files.spelling import keyed_as, spelled_as
 from vsr.data.fingerprint import Image
 from vsr.data.known_files import known_files
-from vsr.data.sets.reds import partition_filter
+from vsr.data.sets.reds import reds_partition
 from vsr.interfaces import DataSet, with_defaults
 from vsr.registry import DATASETS, parameters_of
 
@@ -49,7 +50,7 @@ def search(section: DatasetOptions, scale: int, *, train: bool, tell: OnProblem)
         reader = PairReader(storage=storage, scale=scale, gt_downscale=downscale, exact=train)
         # as in REDS's data sets: by the last folder, whatever the nesting of the archives
         of_reds = "test_mode" in parameters_of(entry) or arguments.get("val_partition")
-        own = _in_last_folder if of_reds else str
+        own = _in_last_folder if of_reds else nested_name if in_clip else str
         if in_clip and any(_has_videos(root, storage) for roots in roots_of(arguments).values() for root in roots):
             return []  # their frames have no names to compare
         there = {
@@ -140,7 +141,7 @@ def _has_videos(root: str, storage: RootStorage) -> bool:
 
 
 def _in_last_folder(name: str) -> str:
-    return "/".join(name.split("/")[-2:])
+    return "/".join(nested_name(name).split("/")[-2:])
 
 
 def _names(
@@ -224,21 +225,22 @@ def _chosen(
         for name in ("clips", "exclude_clips")
     )
     listing = arguments.get("meta_info_file")
-    listed: Iterable[str] | None = None
+    listed: set[str] | None = None
     if isinstance(listing, str):
         folders = [root for roots in roots_of(arguments).values() for root in roots]
         read = read_clip_list if has_clips else read_image_list
         listed = set(read(listing, known, roots=folders))
     take = bool(arguments.get("test_mode")) or not of_training
-    of_reds = partition_filter(arguments.get("val_partition"), take=take) or (lambda clip: True)
+    partition = reds_partition(arguments.get("val_partition"), take=take)
 
     def chosen(name: str) -> bool:
         clip = os.path.dirname(name)
+        names = {clip, whole_name(clip)}
         return (
-            (include is None or clip in include)
-            and (exclude is None or clip not in exclude)
-            and (listed is None or (clip if has_clips else name) in listed)
-            and of_reds(clip)
+            (include is None or bool(names & include))
+            and (exclude is None or not names & exclude)
+            and (listed is None or bool((names if has_clips else {name}) & listed))
+            and (partition is None or partition.uses(clip))
         )
 
     return chosen

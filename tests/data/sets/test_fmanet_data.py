@@ -265,7 +265,7 @@ def test_training_on_all_of_reds_causes_no_warning(
     flat: dict[str, str], monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     monkeypatch.setattr("vsr.data.sets.fmanet.ALL_REDS", 4)
-    monkeypatch.setitem(PARTITIONS, "REDS4", (0, 11))
+    monkeypatch.setitem(PARTITIONS, "REDS4", ("000", "011"))
     with caplog.at_level(logging.WARNING):
         build(**flat)
         build(**flat, clips=["001"])  # who chooses knows

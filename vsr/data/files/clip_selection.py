@@ -1,14 +1,17 @@
 """Find the clips of a data set's roots, pair GT with LQ by name, and select them by lists and options."""
 
 import logging
+import re
+from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import TypeVar
 
 from vsr.data.files.images import RootPair, Storage
 from vsr.data.files.name_lists import read_clip_list, read_first_frames
 from vsr.data.files.names import log_left_out, paired_names, pick, same_names
-from vsr.data.files.roots import Clip, existing
+from vsr.data.files.part_names import nested_name, whole_name
+from vsr.data.files.roots import Clip, existing, in_order, stem
 from vsr.data.files.shots import Shot, check_unchanged, read_shots, selected_shots, shot_names
 from vsr.data.files.spelling import keyed_as, spelled_as
 from vsr.utils.text import and_more
@@ -16,6 +19,23 @@ from vsr.utils.text import and_more
 log = logging.getLogger(__name__)
 
 Value = TypeVar("Value")
+
+_CUT_FRAME = re.compile(r"\d+(_s\d{3,})")
+
+
+@dataclass(frozen=True)
+class Partition:
+    """One side of a published split.
+
+    Attributes:
+        option: The option that selects it, for messages.
+        uses: Returns whether a clip, by its name in the data set, is on this side.
+        advice: What to do if no clip is.
+    """
+
+    option: str
+    uses: Callable[[str], bool]
+    advice: str
 
 
 @dataclass(frozen=True)
@@ -79,19 +99,25 @@ class FoundClips:
         meta_info_file: str | None,
         clips: Sequence[str] | None,
         exclude_clips: Sequence[str] | None,
-        partition: Callable[[str], bool] | None,
+        partition: Partition | None,
     ) -> list[SelectedClip]:
         """Return the clips that the options of a data set select, in natural order; see ``ClipSet``."""
         listing = _Listing() if meta_info_file is None else self._read_list(meta_info_file)
         if partition is not None:
             self._keep_partition(partition)
-            listing.counts = {name: count for name, count in listing.counts.items() if partition(name)}
-        counts = self._by_full_names(listing.counts)
-        first_frames = self._by_full_names(listing.first_frames)
+            listing.counts = {name: count for name, count in listing.counts.items() if partition.uses(name)}
+        parts = self._parts()
+        counts = _for_parts(self._by_full_names(listing.counts), parts, self.names)
+        first_frames = _for_parts(self._by_full_names(listing.first_frames), parts, self.names)
         shots = self._by_full_names(listing.shots)
         known = dict.fromkeys([*self.names, *shot_names(shots)])
         clips = self._full_names(clips, known)
-        exclude_clips = self._full_names(exclude_clips, known)
+        if clips is not None:
+            clips = list(_for_parts(dict.fromkeys(clips), parts, known))
+        if exclude_clips is not None:  # also the sub-images of a clip that is there whole
+            cut = [part for name in exclude_clips for part in parts.get(name, ())]
+            exclude_clips = self._full_names(exclude_clips, known) or []
+            exclude_clips = [*_for_parts(dict.fromkeys(exclude_clips), parts, known), *cut]
         if shots:  # the two options may name shots; from here on only clips count
             shots = selected_shots(shots, self.names, clips, exclude_clips)
             clips = [name for name in shots if name in self.names]
@@ -136,6 +162,8 @@ class FoundClips:
         if root is None:
             return {}
         clips = self._storage.clips(root, argument)
+        if self._depth == 1:
+            clips = _regrouped(clips)
         return clips if self._depth is None else _by_last_folders(clips, self._depth, argument)
 
     def _named_like(self, lq: dict[str, Clip], gt: Mapping[str, Clip]) -> dict[str, Clip]:
@@ -154,15 +182,21 @@ class FoundClips:
             return _Listing(counts=dict.fromkeys(shots), shots=shots)
         return _Listing(read_clip_list(path, known, roots=folders), read_first_frames(path, known))
 
-    def _keep_partition(self, partition: Callable[[str], bool]) -> None:
-        log_left_out("val_partition", self.names, list(filter(partition, self.names)), "clips")
-        self.gt = {name: clip for name, clip in self.gt.items() if partition(name)}
-        self.lq = {name: clip for name, clip in self.lq.items() if partition(name)}
+    def _keep_partition(self, partition: Partition) -> None:
+        log_left_out(partition.option, self.names, list(filter(partition.uses, self.names)), "clips")
+        self.gt = {name: clip for name, clip in self.gt.items() if partition.uses(name)}
+        self.lq = {name: clip for name, clip in self.lq.items() if partition.uses(name)}
         if not self.names:
-            raise ValueError(
-                "val_partition: expected clips of this partition, got none. Check their names, or set "
-                "val_partition: null."
-            )
+            raise ValueError(f"{partition.option}: expected clips of this partition, got none. {partition.advice}")
+
+    def _parts(self) -> dict[str, list[str]]:
+        """Return the clips of sub-images by the name of their whole clip, with and without the label of its root."""
+        parts = defaultdict(list)
+        for name in self.names:
+            if (whole := whole_name(name)) != name:
+                for short in {whole, *(whole_name(roots.below(name)) for roots in self._roots)}:
+                    parts[short].append(name)
+        return dict(parts)
 
     def _in_each_root(self, name: str, known: Collection[str]) -> list[str]:
         """Return the names in the data set for a name without a root's label; any other name is returned as it is."""
@@ -207,6 +241,39 @@ def _selected_names(
     if not chosen:
         raise ValueError("clips: expected at least one clip, but meta_info_file, clips and exclude_clips leave none.")
     return [name for name in known if name in chosen]
+
+
+def _for_parts(
+    values: Mapping[str, Value], parts: Mapping[str, Sequence[str]], known: Collection[str]
+) -> dict[str, Value]:
+    """Return values by the names of clips; a clip that exists only as sub-images is replaced by these."""
+    return {
+        clip: value for name, value in values.items() for clip in ([name] if name in known else parts.get(name, [name]))
+    }
+
+
+def _regrouped(found: Mapping[str, Clip]) -> dict[str, Clip]:
+    """Return the clips of REDS that folders hold, where only the names of the frames tell them apart.
+
+    The frames 000/00000007_s002, as ``vsr data subimages`` cuts them, form the clip 000_s002. The frames 000_00000007
+    in a single folder, as NAFNet arranges them, form the clip 000.
+    """
+
+    def clip_of(folder: str, file: str) -> str:
+        flat_clip, _, frame = nested_name(stem(file)).rpartition("/")
+        cut = _CUT_FRAME.fullmatch(frame)
+        return (flat_clip if flat_clip and len(found) == 1 else folder) + (cut[1] if cut else "")
+
+    clips: dict[str, Clip] = {}
+    for name, clip in found.items():
+        if clip.is_video or clip_of(name, clip.files[0]) == name:
+            clips[name] = clip
+            continue
+        groups = defaultdict(list)
+        for file in clip.files:
+            groups[clip_of(name, file)].append(file)
+        clips |= {own: replace(clip, name=own, files=tuple(files)) for own, files in groups.items()}
+    return clips if clips.keys() == found.keys() else {name: clips[name] for name in in_order(list(clips))}
 
 
 def _by_last_folders(found: Mapping[str, Clip], depth: int, argument: str) -> dict[str, Clip]:

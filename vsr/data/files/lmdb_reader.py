@@ -1,8 +1,9 @@
-"""Read images from LMDBs: of BasicSR (current and 2018), EDVR (2019), and vsr (``vsr.prepare.lmdb_writer``).
+"""Read images from LMDBs: of BasicSR (current and 2018), EDVR (2019), OpenMMLab, vsr (``vsr.prepare.lmdb_writer``).
 
 An LMDB is a folder with data.mdb and a list of its content: meta_info.txt of BasicSR and vsr, with lines
 ``key.png (h,w,c) level``, or meta_info.pkl of 2019. The format of 2018 (also used by traiNNer) has no list, but a shape
-for every image. The key of an image is its path without suffix, '000/00000000'; in 2019 with '_' for the last '/'.
+for every image. The key of an image is its path without suffix, '000/00000000' or '00001/0001/im4'. Those of 2019 and
+of OpenMMLab are flat: '000_00000000' or '00001_0001_4'.
 For data sets an image has the path of a file: 'ROOT.lmdb/000/00000000.png'.
 """
 
@@ -25,6 +26,7 @@ import numpy as np
 
 from vsr.data.augment import Region
 from vsr.data.files.lmdb_encodings import Picture
+from vsr.data.files.part_names import nested_name
 from vsr.data.files.plain_pickle import read_plain_pickle
 from vsr.data.files.roots import Clip, existing, holds_lmdb, in_order, named_clips, stem
 from vsr.data.worker_status import note_file
@@ -40,6 +42,8 @@ SEARCHED = 20000  # keys to search for suggestions if one is missing
 _META = ".meta"  # suffix of keys with shapes in an LMDB of 2018
 _SHAPE = re.compile(rb"\s*([1-9]\d*)\s*,\s*([1-9]\d*)\s*,\s*(\d+)\s*")  # height, width, channels
 _OTHER_KEYS = {"__keys__", "__len__"}  # lists written by other programs
+_SEPTUPLET = re.compile(r"\d{5}_\d{4}")
+_PROBED = 20  # septuplets that show which frames an LMDB has of each
 _LINE = re.compile(r"(\S.*?)\s+\(\s*(\d+)\s*,\s*(\d+)\s*,\s*(\d+)\s*\)(?:\s+\d+)?")
 
 
@@ -48,17 +52,31 @@ class Listing:
     """The content of the list beside a data.mdb.
 
     Args:
-        legacy: Whether it is EDVR's format of 2019: raw BGR pixels.
-        shape: (height, width, channels) of all images in the legacy format.
+        shape: (height, width, channels) of all images in EDVR's format of 2019: raw BGR pixels.
         shapes: The same by key, if they differ.
         described: Whether it is BasicSR's format of 2018: raw BGR pixels, with the shape of each KEY under KEY.meta.
+        flat: Whether the keys have '_' between a clip and its frames.
     """
 
     keys: tuple[str, ...]
-    legacy: bool = False
     shape: tuple[int, int, int] | None = None
     shapes: dict[str, tuple[int, int, int]] | None = None
     described: bool = False
+    flat: bool = False
+
+    def name_of(self, key: str) -> str:
+        """Return the path of a frame, 'clip/frame'."""
+        if not self.flat:
+            return key
+        name = nested_name(key)
+        return name if name != key else "/".join(key.rsplit("_", 1))
+
+    def key_of(self, name: str) -> str:
+        """Return the key for a result of ``name_of``, or for a key itself."""
+        if not self.flat:
+            return name
+        septuplet_key = name.replace("/im", "_").replace("/", "_")
+        return septuplet_key if nested_name(septuplet_key) == name else name.replace("/", "_")
 
     def shape_of(self, key: str, database: "Database | None" = None) -> tuple[int, int, int] | None:
         if self.described and database is not None:
@@ -86,7 +104,7 @@ class LmdbStorage:
         path, listing = self._listing(root, argument)
         files: dict[str, list[str]] = {}
         for key in listing.keys:
-            clip, _, frame = key.rpartition("_" if listing.legacy else "/")
+            clip, _, frame = listing.name_of(key).rpartition("/")
             files.setdefault(clip or ".", []).append(f"{frame}.png")
         found = {
             name: Clip(name, path if name == "." else path / name, in_order(frames)) for name, frames in files.items()
@@ -152,7 +170,7 @@ class LmdbStorage:
         root = next((root for root in self._roots if path.startswith(root + os.sep)), None)
         assert root is not None, path
         listing, name = self._roots[root], stem(path[len(root) + 1 :]).replace(os.sep, "/")
-        key = name.replace("/", "_") if listing.legacy else name
+        key = listing.key_of(name)
         database = self._opened(root)
         value = database.get(key)
         if value is None:
@@ -282,7 +300,8 @@ def check_whole(file: Path) -> None:
 def read_listing(path: Path) -> Listing:
     """Read the list of an LMDB's images from meta_info.txt or meta_info.pkl, or else from the database."""
     if (path / "meta_info.txt").is_file():
-        return Listing(tuple(_text_keys(path / "meta_info.txt")))
+        listed = tuple(_text_keys(path / "meta_info.txt"))
+        return Listing(listed, flat=all(nested_name(key) != key for key in listed))
     if (path / "meta_info.pkl").is_file():
         return _legacy_listing(path / "meta_info.pkl")
     database = open_database(path)
@@ -331,6 +350,7 @@ def _legacy_listing(file: Path) -> Listing:
     meta = read_plain_pickle(file)
     keys = meta.get("keys") if isinstance(meta, dict) else None
     given = meta.get("resolution") if isinstance(meta, dict) else None
+    keys = sorted(keys, key=str) if isinstance(keys, set) else keys
     texts = [given] if isinstance(given, str) else given
     if not isinstance(keys, list) or not keys or not all(isinstance(key, str) for key in keys):
         raise ValueError(f"{file}: expected a dict with a list of 'keys', got something else. Make the LMDB again.")
@@ -343,8 +363,20 @@ def _legacy_listing(file: Path) -> Listing:
             raise ValueError(f"{file}: expected resolutions '3_720_1280' (channels, height, width), got {text!r:.80}.")
         shapes.append((int(match[2]), int(match[3]), int(match[1])))
     if len(set(shapes)) == 1:
-        return Listing(tuple(keys), legacy=True, shape=shapes[0])
-    return Listing(tuple(keys), legacy=True, shapes=dict(zip(keys, shapes, strict=True)))
+        return Listing(tuple(_septuplet_frames(keys, file.parent) or keys), flat=True, shape=shapes[0])
+    return Listing(tuple(keys), flat=True, shapes=dict(zip(keys, shapes, strict=True)))
+
+
+def _septuplet_frames(listed: Sequence[str], path: Path) -> list[str]:
+    """Return the keys of the frames if a list names septuplets, as EDVR's of Vimeo-90K does; else nothing.
+
+    Its LMDB of GT has only the fourth frame of each, and that of LQ all seven.
+    """
+    if not all(map(_SEPTUPLET.fullmatch, listed)):
+        return []
+    database = open_database(path)
+    frames = [i for i in range(1, 8) if any(database.get(f"{name}_{i}") for name in listed[:_PROBED])]
+    return [f"{name}_{i}" for name in listed for i in frames]
 
 
 def _check_keys(path: Path, listing: Listing, database: Database) -> None:

@@ -1,4 +1,4 @@
-"""Read pickled lists, dicts, text and numbers without executing anything.
+"""Read pickled lists, sets, dicts, text and numbers without executing anything.
 
 A pickle is a program that can call any function. EDVR's LMDBs of 2019 have their list in one. Here its opcodes are only
 listed (``pickletools``), and those that build plain values are carried out; any other opcode raises an error.
@@ -15,14 +15,15 @@ _PUSHED = {  # opcodes whose argument is the value
     "SHORT_BINSTRING", "UNICODE", "BINUNICODE", "SHORT_BINUNICODE", "BINUNICODE8",
 }  # fmt: skip
 _CONSTANTS = {"NONE": None, "NEWTRUE": True, "NEWFALSE": False}
-_EMPTY = {"EMPTY_LIST": list, "EMPTY_DICT": dict, "EMPTY_TUPLE": tuple}
+_EMPTY = {"EMPTY_LIST": list, "EMPTY_DICT": dict, "EMPTY_TUPLE": tuple, "EMPTY_SET": set}
 _SHORT_TUPLES = {"TUPLE1": 1, "TUPLE2": 2, "TUPLE3": 3}
 _IGNORED = {"PROTO", "FRAME"}
-_MARK = object()
+_SET_NAMES = {"builtins set", "__builtin__ set"}  # below protocol 4, a set is stored as a call of its type
+_MARK, _SET_TYPE = object(), object()
 
 
 def read_plain_pickle(path: Path) -> Any:
-    """Return the value of a pickle file: lists, tuples, dicts, text, numbers, booleans, None.
+    """Return the value of a pickle file: lists, tuples, sets, dicts, text, numbers, booleans, None.
 
     Raises:
         FileNotFoundError: The file does not exist.
@@ -84,6 +85,13 @@ def _built(data: bytes) -> Any:
         elif name in ("SETITEM", "SETITEMS"):
             items = [stack.pop(-2), stack.pop()] if name == "SETITEM" else since_mark()
             _of(dict, stack[-1]).update(_by_two(items))
+        elif name == "ADDITEMS":
+            items = since_mark()
+            _of(set, stack[-1]).update(items)
+        elif name == "GLOBAL" and argument in _SET_NAMES:
+            stack.append(_SET_TYPE)
+        elif name == "REDUCE" and stack[-2] is _SET_TYPE:
+            stack[-2:] = [set(*stack[-1])]
         elif name == "MEMOIZE":
             memo[len(memo)] = stack[-1]
         elif name in ("PUT", "BINPUT", "LONG_BINPUT"):

@@ -14,8 +14,9 @@ from vsr.data.files.clip_flows import FLOW_BYTES
 from vsr.data.files.clips import ClipSet, Deinterlace
 from vsr.data.files.extras import ExtraOption
 from vsr.data.files.pairs import ClipPair
+from vsr.data.files.part_names import source_name
 from vsr.data.sample import Sample, prefixed, stacked
-from vsr.data.sets.reds import PARTITIONS, partition_filter
+from vsr.data.sets.reds import PARTITIONS, reds_clips
 from vsr.data.sets.train_clips import TrainClips
 from vsr.data.sets.video import VideoTestDataset
 from vsr.media.optical_flow import dis_flow
@@ -103,7 +104,7 @@ class FMANetDataset(TrainClips):
             )
         if find_flow and dataroot_flow is not None:
             raise ValueError("find_flow: expected false with dataroot_flow, got true. Remove one of them.")
-        self._uses_clip = partition_filter(val_partition, take=False)
+        self.val_partition = val_partition
         super().__init__(
             dataroot_gt=dataroot_gt, dataroot_lq=dataroot_lq, dataroot_flow=dataroot_flow, scale=scale,
             num_frame=num_frame, gt_size=gt_size, use_hflip=use_hflip, use_rot=False, gt_downscale=gt_downscale,
@@ -137,8 +138,9 @@ class FMANetDataset(TrainClips):
             _warn_of_missing_train_clips(self.clips, val_partition)
 
     def _clip_set(self, **arguments: Any) -> ClipSet:
-        depth = 1 if self._uses_clip else None  # with val_partition, a clip is named after its last folder
-        return ClipSet(**arguments, depth=depth, partition=self._uses_clip)
+        if self.val_partition is None:
+            return ClipSet(**arguments)
+        return reds_clips(arguments, self.val_partition, take=False)
 
     def _flips(self, rng: np.random.Generator, region: Region) -> Flips:
         # With square=False, use_rot allows only the vertical flip: FMA-Net's samples are never transposed.
@@ -216,7 +218,7 @@ class FMANetTestDataset(VideoTestDataset):
         spread_degradations: bool = False,
         root_name_level: int = 0,
     ) -> None:
-        self._uses_clip = partition_filter(val_partition, take=True)
+        self.val_partition = val_partition
         self._has_ends = padding != "drop"
         if not self._has_ends:
             padding = "reflection_circle"  # pads no window, but asks for clips of at least num_frame frames
@@ -242,8 +244,9 @@ class FMANetTestDataset(VideoTestDataset):
             self.sample_bytes += (num_frame - 1) * self._gt_bytes
 
     def _clip_set(self, **arguments: Any) -> ClipSet:
-        depth = 1 if self._uses_clip else None  # with val_partition, a clip is named after its last folder
-        return ClipSet(**arguments, depth=depth, partition=self._uses_clip)
+        if self.val_partition is None:
+            return ClipSet(**arguments)
+        return reds_clips(arguments, self.val_partition, take=True)
 
     def __len__(self) -> int:
         return len(self._centres)
@@ -266,16 +269,17 @@ class FMANetTestDataset(VideoTestDataset):
 
 def _warn_of_missing_train_clips(found: ClipSet, val_partition: Partition) -> None:
     expected = ALL_REDS - len(PARTITIONS[val_partition])
-    if len(found.clips) != expected:
+    count = len({source_name(clip.name) for clip in found.clips})
+    if count != expected:
         log.warning(
             "%d clips to train on: REDS has %d outside val_partition %s, including the clips of val as 240 to 269, "
             "as `vsr data prepare reds` arranges them",
-            len(found.clips), expected, val_partition,
+            count, expected, val_partition,
         )  # fmt: skip
 
 
 def _warn_of_missing_val_clips(found: ClipSet, val_partition: Partition) -> None:
-    expected = [f"{number:03d}" for number in PARTITIONS[val_partition]]
+    expected = PARTITIONS[val_partition]
     last_folders = {clip.name.rpartition("/")[2] for clip in found.clips}
     missing = [name for name in expected if name not in last_folders]
     if missing:

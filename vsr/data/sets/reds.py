@@ -5,24 +5,34 @@ crop and the flips, and reads them.
 """
 
 import logging
-from collections.abc import Callable, Collection, Mapping, Sequence
+import re
+from collections import defaultdict
+from collections.abc import Collection, Mapping, Sequence
 from functools import partial
 from typing import Any, Literal
 
 from vsr.data.augment import GtSize
+from vsr.data.files.clip_selection import Partition
 from vsr.data.files.clips import ClipSet
 from vsr.data.files.extras import ExtraOption
+from vsr.data.files.pairs import ClipPair
+from vsr.data.files.part_names import source_name
 from vsr.data.sets.train_clips import TrainClips
 from vsr.registry import DATASETS
 from vsr.utils.text import and_more
 
 log = logging.getLogger(__name__)
 
-PARTITIONS = {"REDS4": (0, 11, 15, 20), "official": tuple(range(240, 270))}  # numbers of the validation clips
+# The validation clips. They have three digits: 000011 is a clip of another data set.
+PARTITIONS = {"REDS4": ("000", "011", "015", "020"), "official": tuple(map(str, range(240, 270)))}
+
+_FRAME = re.compile(r"(?<!\d)\d{8}(?!\d)")  # in the name of a frame of REDS
+_NUMBER_AND_ENDING = re.compile(r"(\d{3})(\D.*)")
+_VAL_ARCHIVE = re.compile(r"/val_(sharp|blur)[^/]*(/X4[^/]*)?/0[012]\d[^/]*$")  # the clips 000 to 029 of val
 
 
-def partition_filter(val_partition: str | None, *, take: bool) -> Callable[[str], bool] | None:
-    """Return a function that says whether a set uses a clip; None without a partition, when it uses all.
+def reds_partition(val_partition: str | None, *, take: bool) -> Partition | None:
+    """Return which clips a set uses; None without a partition, when it uses all. Sub-images count as their clip.
 
     Args:
         take: Use only the validation clips. False: use all other clips.
@@ -31,14 +41,50 @@ def partition_filter(val_partition: str | None, *, take: bool) -> Callable[[str]
         return None
     if val_partition not in PARTITIONS:
         raise ValueError(f"val_partition: expected {', '.join(PARTITIONS)} or none, got {val_partition!r}.")
-    val_clips = {f"{number:03d}" for number in PARTITIONS[val_partition]}  # 000011 is a clip of another data set
-    return partial(_is_used, val_clips, take)  # no local function, which could not be sent to a spawned worker
+    uses = partial(_is_used, PARTITIONS[val_partition], take)
+    return Partition("val_partition", uses, "Check their names, or set val_partition: null.")
 
 
 def _is_used(val_clips: Collection[str], take: bool, clip: str) -> bool:
     last_folder = clip.rpartition("/")[2]
-    is_val_clip = last_folder in val_clips
+    is_val_clip = source_name(last_folder) in val_clips
     return is_val_clip if take else not is_val_clip
+
+
+def reds_clips(arguments: Mapping[str, Any], val_partition: str | None, *, take: bool) -> ClipSet:
+    """Find the clips, name each after its last folder, and apply val_partition; see ``reds_partition``.
+
+    Raises:
+        ValueError: Validation clips are left under names that the partition does not match.
+    """
+    found = ClipSet(**arguments, depth=1, partition=reds_partition(val_partition, take=take))
+    if val_partition is None or take:
+        return found
+    if missed := _missed(found.clips, val_partition):
+        raise ValueError(
+            f"val_partition: expected to exclude the clips of {val_partition}, got them under other names: "
+            f"{and_more(missed)}. Name them in exclude_clips. If they are not of REDS, set val_partition: null."
+        )
+    _log_lookalikes(found, PARTITIONS[val_partition])
+    return found
+
+
+def _missed(clips: Sequence[ClipPair], val_partition: str) -> list[str]:
+    """Return the clips with the frames of REDS whose paths show a validation clip: 000-1, 000/left, val_sharp/007."""
+    val_clips = PARTITIONS[val_partition]
+    of_reds = [clip for clip in clips if _FRAME.search(clip.main.files[0])]
+    by_ending = defaultdict(list)
+    missed = set()
+    for clip in of_reds:
+        folders = f"{clip.name}/{clip.main.name}".split("/")  # the label of the root, and the path below it
+        is_in_val_archive = val_partition == "official" and _VAL_ARCHIVE.search(clip.main.folder.as_posix())
+        if is_in_val_archive or any(source_name(folder) in val_clips for folder in folders):
+            missed.add(clip.name)
+        if match := _NUMBER_AND_ENDING.fullmatch(folders[-1]):
+            by_ending[match[2]].append((match[1], clip.name))
+    # A script gives many clips one ending. Own clips, 000_beach and 001_city, have one each.
+    missed |= {name for alike in by_ending.values() if len(alike) > 1 for number, name in alike if number in val_clips}
+    return [clip.name for clip in of_reds if clip.name in missed]
 
 
 class _REDS(TrainClips):
@@ -49,7 +95,8 @@ class _REDS(TrainClips):
 
     Args:
         val_partition: Validation clips to exclude from training: REDS4 (000, 011, 015, 020) or official (240 to 269,
-            which are the official validation clips 000 to 029). null: no clip is excluded.
+            which are the official validation clips 000 to 029). Their sub-images, such as 000_s001, are excluded,
+            too. null: no clip is excluded.
         test_mode: Use only the clips of val_partition instead of excluding them.
     """
 
@@ -80,7 +127,6 @@ class _REDS(TrainClips):
         degradations: Sequence[Mapping[str, Any]] = (),
         seed: int = 0,
     ) -> None:
-        self._uses_clip = partition_filter(val_partition, take=test_mode)
         if test_mode and val_partition is None:
             raise ValueError("test_mode: expected val_partition with the clips to use, got none. Set it.")
         self.val_partition, self.test_mode = val_partition, test_mode
@@ -93,11 +139,7 @@ class _REDS(TrainClips):
         )  # fmt: skip
 
     def _clip_set(self, **arguments: Any) -> ClipSet:
-        """Find the clips, name each after its last folder, and apply val_partition."""
-        found = ClipSet(**arguments, depth=1, partition=self._uses_clip)
-        if self.val_partition is not None and not self.test_mode:
-            _log_lookalikes(found, PARTITIONS[self.val_partition])
-        return found
+        return reds_clips(arguments, self.val_partition, take=self.test_mode)
 
 
 @DATASETS.register
@@ -118,9 +160,9 @@ class REDSRecurrentDataset(_REDS):
     window = False
 
 
-def _log_lookalikes(found: ClipSet, val_numbers: Sequence[int]) -> None:
+def _log_lookalikes(found: ClipSet, val_clips: Collection[str]) -> None:
     """Log the training clips that have the number of a validation clip in another spelling, such as 11 or 000011."""
     names = [clip.name for clip in found.clips]
-    lookalikes = [name for name in names if name.isdecimal() and int(name) in val_numbers]
+    lookalikes = [name for name in names if name.isdecimal() and f"{int(name):03d}" in val_clips]
     if lookalikes:
         log.info("val_partition: trains on %s: the clips of REDS have three digits", and_more(lookalikes))

@@ -3,6 +3,7 @@
 import contextlib
 import logging
 import os
+import re
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -13,10 +14,13 @@ import torch
 from vsr.data.augment import GtSize
 from vsr.data.degradations.pipeline import build_degradations
 from vsr.data.files.clip_flows import FLOW_BYTES
+from vsr.data.files.clip_selection import Partition
 from vsr.data.files.clips import ClipSet
 from vsr.data.files.extras import ExtraOption
-from vsr.data.files.images import Roots, list_roots
+from vsr.data.files.images import Roots, list_roots, pair_roots
+from vsr.data.files.name_lists import list_lines
 from vsr.data.files.pairs import ClipPair
+from vsr.data.files.part_names import whole_name
 from vsr.data.files.reading import current_reading
 from vsr.data.files.roots import existing
 from vsr.data.files.short_clips import NAMED
@@ -34,6 +38,7 @@ CENTRE = 3  # the position of im4
 COMPARED = 4  # number of septuplets to check for the kind of LQ
 LISTS = {True: "sep_trainlist.txt", False: "sep_testlist.txt"}  # in the archive; by whether the set is for training
 OFFICIAL = {True: "meta_info_Vimeo90K_train_GT.txt", False: "meta_info_Vimeo90K_test_GT.txt"}  # BasicSR's versions
+_SEPTUPLET = re.compile(r"\d{5}/\d{4}")
 
 
 class _Vimeo90K(TrainClips):
@@ -64,7 +69,7 @@ class Vimeo90KDataset(_Vimeo90K):
             selects all frames. An even number selects one more frame before im4 than after im4.
         meta_info_file: Text file that lists the septuplets, in lines such as ``00001/0001 7 (h,w,c)``, or such as
             00001/0001 as in sep_trainlist.txt. null: vsr reads sep_trainlist.txt in the GT root or next to that root,
-            and uses all septuplets if this file does not exist.
+            and uses all septuplets if it finds neither this file nor sep_testlist.txt.
         random_reverse: Reverse the order of the frames of a sample with a probability of 0.5.
     """
 
@@ -247,6 +252,8 @@ def _septuplets(arguments: dict[str, Any], *, train: bool, single_gt: int | None
     arguments["meta_info_file"] = _list(
         arguments["meta_info_file"], arguments["dataroot_gt"] or arguments["dataroot_lq"], train=train
     )
+    if arguments["meta_info_file"] is None:
+        arguments["partition"] = _official_split(arguments["dataroot_gt"], arguments["dataroot_lq"], train=train)
     arguments["allow_gaps"] = True  # a missing frame is reported below, with advice that these sets can follow
     found = ClipSet(**arguments, depth=2, single_gt=single_gt)
     other = [clip for clip in found.clips if len(clip) != FRAMES]
@@ -295,6 +302,32 @@ def _list(given: str | None, roots: Roots | None, *, train: bool) -> str | None:
     if own is not None:
         log.info("meta_info_file: using the septuplets in %s", own)
         return str(own)
-    if given is None:
-        log.warning("meta_info_file: found no %s in or beside the root; using all septuplets", LISTS[train])
     return given
+
+
+def _official_split(gt: Roots | None, lq: Roots | None, *, train: bool) -> Partition | None:
+    """Return the set's side of the split for roots that no single list describes; None if the archive's lists are lost.
+
+    These are several roots, a root above or beside the folder vimeo_septuplet, and one with only the other side's list.
+    """
+    lists: dict[str, tuple[set[str], bool]] = {}  # by the root's label: septuplets, and whether they are of this side
+    for roots in pair_roots(gt, lq) if gt or lq else ():
+        root = existing(str(roots.gt or roots.lq), roots.argument("dataroot_gt" if roots.gt else "dataroot_lq"))
+        folders = [above / name for above in (root, root.parent) for name in ("", "vimeo_septuplet")]
+        files = (folder / LISTS[side] for side in (train, not train) for folder in folders)
+        if file := next(filter(os.path.isfile, files), None):
+            listed = {line for _, line in list_lines(str(file), "meta_info_file")}
+            lists[roots.label] = listed, file.name == LISTS[train]
+    if not lists:
+        log.warning("meta_info_file: found no %s in or beside the root; using all septuplets", LISTS[train])
+        return None
+
+    def uses(name: str) -> bool:
+        label, _, septuplet = ("", "", name) if "" in lists else name.partition("/")
+        septuplet = whole_name(septuplet)
+        if label not in lists or not _SEPTUPLET.fullmatch(septuplet):  # the user's own clips
+            return True
+        listed, is_this_side = lists[label]
+        return (septuplet in listed) == is_this_side
+
+    return Partition(LISTS[train], uses, "Name the septuplets to use in meta_info_file.")
