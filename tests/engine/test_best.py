@@ -171,7 +171,7 @@ def test_the_model_card_has_the_values_of_the_published_weights(
     run_test(quick(tiny, 2, *options, f"path.pretrain_network_g={newest}"))
     for name, more, value in (("the best; $(x)", [], first), ("newest", ["--weights", str(newest)], last)):
         folder = tmp_path / name
-        assert main(["publish", str(run), str(folder), "--licence", "mit", *more]) == 0
+        assert main(["publish", str(run), str(folder), "--licence", "mit", "--pictures", *more]) == 0
         card = (folder / "README.md").read_text(encoding="utf-8")
         assert [f"{each:.2f} |" in card for each in (first, last)] == [value == first, value == last]
         assert f"digest {weights_digest(read_weights(folder / 'model.safetensors'))}" in card

@@ -44,7 +44,9 @@ def test_the_export_of_a_run_folder_runs_and_names_no_folder(name: str, tmp_path
     torch.testing.assert_close(got, vsr.load_network("oslo/models/net_g_best.pth")(x))
 
 
-def test_only_an_unchanged_export_of_the_same_checkpoint_is_replaced(capsys: pytest.CaptureFixture[str]) -> None:
+def test_only_the_same_unchanged_export_is_replaced(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
     def refused(reason: str, *words: str) -> bool:
         before = Path("a.pt2").read_bytes()
         return export(*words) == 1 and reason in capsys.readouterr().err and Path("a.pt2").read_bytes() == before
@@ -53,8 +55,10 @@ def test_only_an_unchanged_export_of_the_same_checkpoint_is_replaced(capsys: pyt
     assert refused("got its checkpoint", "a.pt2", "a.pt2", "--overwrite")
     assert refused("vsr export did not write", "oslo", "a.pt2")
     assert export("oslo", "a.pt2", "--overwrite") == 0
-    assert refused("the export of another checkpoint", "rome", "a.pt2")
-    train("oslo")
     assert export("oslo", "a.pt2") == 0
+    assert refused("an export of other weights", "rome", "a.pt2")
+    assert refused("with other options", "oslo", "a.pt2", "--batch", "2")
+    train("oslo")
+    assert refused("an export of other weights", "oslo", "a.pt2")
     Path("a.pt2").write_bytes(b"?" + Path("a.pt2").read_bytes()[1:])
     assert refused("was changed since", "oslo", "a.pt2")

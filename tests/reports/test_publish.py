@@ -4,12 +4,14 @@ import shutil
 from pathlib import Path
 
 import pytest
+import torch
 import yaml
 from differences import assert_identical
 from run_folders import write_run
 
 import vsr
 from vsr.cli.main import main
+from vsr.reports.private import FileNames
 from vsr.reports.publish import model_card, shared
 from vsr.reports.runs import read_run
 from vsr.weights.find import find_weights
@@ -52,6 +54,47 @@ def test_shared_options_name_no_folder_account_or_server() -> None:
         "network_g": {"type": "BasicVSR", "spynet_path": "spynet.pth", "scale": 4},
         "extra": {"a": "a/", "b": "b.pth", "c": "hf://lab/net"},
     }
+
+
+def test_the_names_of_files_and_clips_get_stand_ins() -> None:
+    train = {"type": "VideoTrainDataset", "name": "Mine", "dataroot_gt": "anna.mp4", "exclude_clips": ["bath", "bed"]}
+    options = {
+        "datasets": {
+            "train": train | {"extra": {"mask": "faces"}, "num_frame": 5},
+            "val": {"type": "VideoTestDataset", "dataroot_gt": "anna.mp4", "padding": "replicate"},
+            "test": {"type": "OwnSet", "patient": "miller"},
+        },
+        "network_g": {"type": "Own", "backbone": "google/vit", "flow": "clinic.pth"},
+        "train": {"teacher": {"weights": "basicvsr_reds4"}},
+    }
+    names = FileNames()
+    hidden_train = {"dataroot_gt": "private_1.mp4", "exclude_clips": ["private_2", "private_3"]}
+    assert names.hide_in_options(options) == {
+        "datasets": {
+            "train": train | hidden_train | {"extra": {"mask": "private_4"}, "num_frame": 5},
+            "val": {"type": "VideoTestDataset", "dataroot_gt": "private_1.mp4", "padding": "replicate"},
+            "test": {"type": "OwnSet", "patient": "private_5"},
+        },
+        "network_g": {"type": "Own", "backbone": "google/vit", "flow": "private_6.pth"},
+        "train": {"teacher": {"weights": "basicvsr_reds4"}},
+    }
+    assert names.hide_in_text("own (weights: nets/clinic.pth), bed") == "own (weights: private_6.pth), bed"
+
+
+@pytest.mark.slow
+def test_pictures_and_file_names_are_published_only_with_the_flag(tiny: Path, tmp_path: Path) -> None:
+    start = tmp_path / "hospital.pth"
+    torch.save(vsr.build_network(vsr.load_options(tiny).network_g).state_dict(), start)
+    run = vsr.train(tiny, {"train.total_iter": 1, "path.pretrain_network_g": start})
+    psnr = vsr.test(run).metrics["val"]["psnr"]
+    published = {}
+    for name, flags in (("totals", []), ("all", ["--pictures"])):
+        assert main(["publish", str(run.folder), str(tmp_path / name), "--licence", "mit", *flags]) == 0
+        published[name] = b"".join(path.read_bytes() for path in (tmp_path / name).iterdir())
+    assert f"{psnr:.2f} |".encode() in published["totals"]
+    for private in (b"data:image/", b"hospital"):
+        assert private in published["all"]
+        assert private not in published["totals"]
 
 
 def test_the_card_names_every_part_of_a_mixed_training_set(tmp_path: Path) -> None:

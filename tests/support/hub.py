@@ -55,6 +55,11 @@ class _Handler(http.server.BaseHTTPRequestHandler):
     def do_HEAD(self) -> None:
         self.do_GET()
 
+    def do_PUT(self) -> None:  # the settings of a repository
+        given = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        self.server.private["/".join(self.path.split("/")[3:5])] = _is_private(given)
+        self.answer({})
+
     def do_POST(self) -> None:
         entries = [json.loads(line) for line in self.rfile.read(int(self.headers["Content-Length"])).splitlines()]
         repository = "/".join(self.path.split("/")[3:5])
@@ -63,9 +68,7 @@ class _Handler(http.server.BaseHTTPRequestHandler):
         elif self.path == "/api/repos/create":
             given = entries[0]
             repository = f"{given['organization']}/{given['name']}"
-            self.server.private.setdefault(
-                repository, bool(given.get("private")) or given.get("visibility") == "private"
-            )
+            self.server.private.setdefault(repository, _is_private(given))
             self.answer({"url": f"{self.server.url}/{repository}"})
         elif "/preupload/" in self.path:
             self.answer(
@@ -77,6 +80,10 @@ class _Handler(http.server.BaseHTTPRequestHandler):
             self.answer({"commitUrl": f"{self.server.url}/{repository}/commit/{COMMIT}", "commitOid": COMMIT})
         else:  # the check of the model card
             self.answer({})
+
+
+def _is_private(given: dict[str, Any]) -> bool:
+    return bool(given.get("private")) or given.get("visibility") == "private"
 
 
 @pytest.fixture

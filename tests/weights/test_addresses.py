@@ -12,7 +12,7 @@ import vsr
 from vsr.cli.main import main
 from vsr.utils.hub import parse_address
 from vsr.weights.find import find_weights
-from vsr.weights.hub import push, refuse_imports
+from vsr.weights.hub import push
 from vsr.weights.load import read_weights, write_file
 
 # ruff: noqa: F811
@@ -70,15 +70,6 @@ def test_an_address_is_read_as_the_package_of_the_hub_reads_it(address: str) -> 
     assert (found.revision, found.filename) == (expected.revision, expected.path_in_repo)
 
 
-@pytest.mark.parametrize("kind", ["models", "datasets", "spaces"])
-def test_options_from_any_kind_of_repository_may_not_import(kind: str, tmp_path: Path) -> None:
-    options = tmp_path / f"{kind}--lab--nets" / "snapshots" / "0123" / "options.yml"
-    options.parent.mkdir(parents=True)
-    options.write_text("imports: [their_code]")
-    with pytest.raises(ValueError, match="expected no imports"):
-        refuse_imports(options)
-
-
 def test_a_file_of_the_hub_is_downloaded_once(hub: Hub) -> None:
     hub.files["lab/nets/x2/net.pth"] = checkpoint()
     for address in ("hf://lab/nets/x2/net.pth", "hf://lab/nets@v1/x2/net.pth"):
@@ -99,11 +90,19 @@ def folder(tmp_path: Path) -> Path:
 
 
 def test_a_pushed_folder_comes_back_with_its_options(hub: Hub, folder: Path) -> None:
-    weights = find_weights(push(folder, "lab/mine", private=True))
+    weights = find_weights(push(folder, "lab/mine"))
     assert hub.private == {"lab/mine": True}
     assert hub.files == {f"lab/mine/{file.name}": file.read_bytes() for file in folder.iterdir()}
     assert weights.read_bytes() == (folder / "model.safetensors").read_bytes()
     assert weights.with_name("options.yml").read_text() == "name: mine"
+
+
+def test_a_repository_is_public_only_on_request(hub: Hub, folder: Path) -> None:
+    push(folder, "lab/mine")
+    push(folder, "lab/new", private=False)
+    assert hub.private == {"lab/mine": True, "lab/new": False}
+    push(folder, "lab/mine", private=False)
+    assert hub.private == {"lab/mine": False, "lab/new": False}
 
 
 def test_options_from_the_hub_import_nothing(hub: Hub, folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -111,7 +110,7 @@ def test_options_from_the_hub_import_nothing(hub: Hub, folder: Path, monkeypatch
     monkeypatch.syspath_prepend(folder.parent)
     (folder / "options.yml").write_text("imports: [their_nets]")
     address = push(folder, "lab/theirs")
-    with pytest.raises(ValueError, match=r"expected no imports.*their_nets.*hf download"):
+    with pytest.raises(ValueError, match=r"expected imports of your own runs.*--import their_nets"):
         vsr.load_network(address)
     assert "conv_first.weight" in read_weights(address)  # as for path.pretrain_network_g
 
@@ -125,7 +124,7 @@ def test_a_folder_in_the_home_folder_gives_its_weights(folder: Path, monkeypatch
 def test_a_refused_push_names_the_cause(hub: Hub, folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     hub.private["lab/open"] = False
     with pytest.raises(ValueError, match="lab/open is public"):
-        push(folder, "lab/open", private=True)
+        push(folder, "lab/open")
     with pytest.raises(ValueError, match="expected OWNER/REPO"):
         push(folder, "mine")
     monkeypatch.setenv("HF_TOKEN", "wrong")

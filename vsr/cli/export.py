@@ -7,20 +7,24 @@ examples:
 """
 
 import argparse
-import os
 import re
 import struct
 import tempfile
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from vsr.cli.arguments import add_option_file
 from vsr.utils.files import same_file
 from vsr.utils.provenance import Seal, short_digest
 
+if TYPE_CHECKING:
+    from vsr.config import Options
+
 AXES = ("batch", "size")
 FOR_PLAYERS = ("center_frame", "state", "fade")
-# An exported file ends with digests: of its checkpoint's place, of the checkpoint's content, and of all bytes before.
-STAMP = re.compile(rb"(?P<place>[0-9a-f]{16}) (?P<weights>[0-9a-f]{16}) [0-9a-f]{16}")
+OF_THE_FORM = ("layout", "size", "batch", "num_frame", "dynamic", "opset", "precision", "deform", *FOR_PLAYERS)
+# An exported file ends with digests: of its options and flags, of the checkpoint's content, and of all bytes before.
+STAMP = re.compile(rb"(?P<origin>[0-9a-f]{16} [0-9a-f]{16}) [0-9a-f]{16}")
 STAMP_BYTES = 50
 
 
@@ -71,7 +75,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )  # fmt: skip
     parser.add_argument(
         "--overwrite", action="store_true",
-        help="replace an existing file even if it is not an unchanged export of the same checkpoint",
+        help="replace an existing file even if it is not an unchanged export of the same weights and options",
     )  # fmt: skip
 
 
@@ -82,10 +86,10 @@ def run(given: argparse.Namespace) -> int:
     from vsr.inference.players import export_for_players, for_players, write_script
     from vsr.media.array_settings import array_settings_of
     from vsr.processes import logs
-    from vsr.utils.files import atomic_write, sha256, way_to
+    from vsr.utils.files import atomic_write, sha256
     from vsr.weights.files import ENTRY
     from vsr.weights.find import find_weights
-    from vsr.weights.load import load_network
+    from vsr.weights.load import load_network, options_beside
     from vsr.weights.tested import names_weights, with_trained_network
     from vsr.weights.trained_with import TrainedWith
 
@@ -103,13 +107,14 @@ def run(given: argparse.Namespace) -> int:
     source = find_weights(checkpoint)
     target = Path(given.file)
     files = sorted(source.glob("*.pt")) if source.is_dir() else [source]  # FMA-Net has two
-    place = _digest(os.fsencode(way_to(source, target.parent)))
     weights = _digest("".join(map(sha256, files)).encode())
     if target.exists() and any(same_file(target, each) for each in files):
         raise ValueError(f"{target}: expected another file for the export, got its checkpoint. Name another one.")
     if options is not None and given.checkpoint is None:
         options = with_trained_network(options, source, given.overrides)
-    _check_target(target, place, weights, overwrite=given.overwrite)
+    options = options or options_beside(source)
+    origin = _digest(_settings(given, options, param_key).encode()) + b" " + weights
+    _check_target(target, origin, overwrite=given.overwrite)
     network = load_network(source, options, param_key=param_key)
     trained = TrainedWith(arrays=array_settings_of(network), prediction=getattr(network, "prediction_settings", None))
     form = {key: vars(given)[key] for key in ("batch", "num_frame", "dynamic")}
@@ -132,8 +137,8 @@ def run(given: argparse.Namespace) -> int:
         content = made.read_bytes()
         if given.file.endswith(".onnx") and not trained.is_ordinary:
             content += _metadata("vsr.trained_with", trained.entries()[ENTRY])
-        content = _stamped(content, place + b" " + weights, onnx=given.file.endswith(".onnx"))
-    _check_target(target, place, weights, overwrite=given.overwrite)  # an export takes minutes
+        content = _stamped(content, origin, onnx=given.file.endswith(".onnx"))
+    _check_target(target, origin, overwrite=given.overwrite)  # an export takes minutes
     target.parent.mkdir(parents=True, exist_ok=True)
     with atomic_write(target) as file:
         file.write(content)
@@ -163,8 +168,15 @@ def _check_flags(given: argparse.Namespace) -> None:
         raise ValueError("--size: expected HEIGHT WIDTH, got none. Add it, or --layout players for any size.")
 
 
-def _check_target(target: Path, place: bytes, weights: bytes, *, overwrite: bool) -> None:
-    """Raise ValueError if ``target`` exists, unless it is an unchanged export of this checkpoint or of its weights."""
+def _settings(given: argparse.Namespace, options: "Options | None", param_key: str | None) -> str:
+    """Return all that decides, besides the checkpoint, what an export holds."""
+    flags = {key: vars(given)[key] for key in OF_THE_FORM}
+    of_options = options and (options.network_g.as_option(), options.val.weights, options.path.bgr_g, options.arrays)
+    return repr((flags, param_key, of_options))
+
+
+def _check_target(target: Path, origin: bytes, *, overwrite: bool) -> None:
+    """Raise ValueError if ``target`` exists, unless it is an unchanged export of these weights with these settings."""
     if target.is_dir():
         raise ValueError(f"{target}: expected a file for the export, got a folder. Name another one.")
     if overwrite or not target.exists():
@@ -173,8 +185,8 @@ def _check_target(target: Path, place: bytes, weights: bytes, *, overwrite: bool
     stamp = STAMP.fullmatch(content[-STAMP_BYTES:])
     if stamp is None or not Seal().is_intact(content):
         found = "one that vsr export did not write, or that was changed since"
-    elif stamp["place"] != place and stamp["weights"] != weights:
-        found = "the export of another checkpoint"
+    elif stamp["origin"] != origin:
+        found = "an export of other weights, or with other options"
     else:
         return
     raise ValueError(f"{target}: expected no such file, got {found}. Name another file, or allow it with --overwrite.")

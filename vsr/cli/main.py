@@ -27,11 +27,15 @@ import vsr
 from vsr.processes import hangs
 from vsr.processes.orphans import die_with_torchrun
 from vsr.registry import suggest
+from vsr.utils import working_folder
 from vsr.utils.allocator import restart_tuned
+from vsr.utils.logins import without_logins
 from vsr.utils.pasted import pasted_hint
 
 DONE, ERROR, USAGE, START_AGAIN, STOPPED = 0, 1, 2, 75, 130  # exit statuses; docs/commands.md
 WATCHED = ("train", "test")  # the commands that have dist.timeout
+# The commands that read the options beside weights, besides those that have -opt.
+WITH_WEIGHTS = ("compare", "watch", "table", "publish", "weights info", "weights convert", "recipes new")
 COMMANDS = {  # and groups of commands, in the order of ``--help``
     "train": "train a network with an option file, or continue its run",
     "test": "test a network on every test set of an option file",
@@ -113,6 +117,8 @@ def run_command(name: str, arguments: Sequence[str] | None = None, *, prog: str 
     given = parser.parse_args(arguments)
     try:
         with hangs.watching(is_command=True) if name in WATCHED else contextlib.nullcontext():
+            for trusted in vars(given).get("trusted_modules", ()):
+                working_folder.import_module(trusted)
             return int(module.run(given))
     except argparse.ArgumentError as error:
         parser.error(str(error))
@@ -121,7 +127,7 @@ def run_command(name: str, arguments: Sequence[str] | None = None, *, prog: str 
             os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())  # avoids an error message at exit
         return ERROR
     except (ValueError, OSError, ImportError, RuntimeError) as error:
-        sys.stderr.write(f"error: {error}\n")
+        sys.stderr.write(f"error: {without_logins(str(error))}\n")
         return ERROR
     except KeyboardInterrupt:
         sys.stderr.write(f"{vars(module).get('STOPPED', 'stopped')}\n")
@@ -138,6 +144,7 @@ class _Parser(argparse.ArgumentParser):
         return super().parse_known_args(args, namespace)
 
     def error(self, message: str) -> NoReturn:
+        message = without_logins(message)
         hint = pasted_hint(message)
         super().error(f"{message.rstrip('.')}.{hint}" if hint and hint not in message else message)
 
@@ -151,6 +158,11 @@ def make_parser(name: str, prog: str | None = None) -> argparse.ArgumentParser:
     )
     parser.register("action", None, _Last)
     module.add_arguments(parser)
+    if name in WITH_WEIGHTS or "-opt" in parser._option_string_actions:
+        parser.add_argument(
+            "--import", action="append", default=[], metavar="MODULE", dest="trusted_modules",
+            help="import this module, whose code you trust. Weights that are not from your own runs import none",
+        )  # fmt: skip
     return parser
 
 
@@ -163,7 +175,7 @@ class _Last(argparse.Action):
         self, parser: argparse.ArgumentParser, given: argparse.Namespace, value: Any, flag: str | None = None
     ) -> None:
         if self._seen is given and (before := vars(given)[self.dest]) != value:
-            sys.stderr.write(f"{flag} {before} is ignored: {flag} {value} comes after it\n")
+            sys.stderr.write(without_logins(f"{flag} {before} is ignored: {flag} {value} comes after it\n"))
         vars(given)[self.dest], self._seen = value, given
 
 

@@ -1,6 +1,7 @@
 """Write a folder for sharing a trained network: weights (safetensors), options, results, model card, an example.
 
-To use the folder, run `vsr restore in.mp4 out.mp4 --weights FOLDER`. vsr uploads the folder only if you give --push.
+To use the folder, run `vsr restore in.mp4 out.mp4 --weights FOLDER`. vsr uploads the folder only if you give --push,
+and to a private repository unless you add --public.
 
 examples:
   vsr publish experiments/edvr_l1 --licence cc-by-4.0
@@ -21,8 +22,14 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "-w", "--weights", metavar="FILE",
         help="the checkpoint to publish; default: the best checkpoint of the run, or the last one for a GAN",
     )  # fmt: skip
+    parser.add_argument(
+        "--pictures", action="store_true",
+        help="also publish the report of the test, with pictures of your data, and the names of your files and clips",
+    )  # fmt: skip
     parser.add_argument("--push", metavar="OWNER/REPO", help="upload the folder to the Hugging Face Hub")
-    parser.add_argument("--private", action="store_true", help="with --push: upload to a private repository")
+    access = parser.add_mutually_exclusive_group()
+    access.add_argument("--public", action="store_true", help="with --push: make the repository public")
+    access.add_argument("--private", action="store_true", help="with --push: upload to a private repository (default)")
 
 
 def run(given: argparse.Namespace) -> int:
@@ -35,13 +42,14 @@ def run(given: argparse.Namespace) -> int:
 
     logs.setup()
     if given.push is not None:
-        check_push(given.push)
-    elif given.private:
-        raise argparse.ArgumentError(None, "--private: expected --push, too")
+        check_push(given.push, private=not given.public)
+    elif given.public or given.private:
+        raise argparse.ArgumentError(None, f"--{'public' if given.public else 'private'}: expected --push, too")
     (source,) = read_runs([given.run])
     folder = Path(given.folder or Path("published", source.name))
-    publish(source, folder, licence=given.licence, weights=Path(given.weights) if given.weights else None)
+    weights = Path(given.weights) if given.weights else None
+    publish(source, folder, licence=given.licence, weights=weights, pictures=given.pictures)
     print(folder)
     if given.push:
-        print(push(folder, given.push, private=given.private))
+        print(push(folder, given.push, private=not given.public))
     return 0

@@ -94,7 +94,8 @@ def run(given: argparse.Namespace) -> int:
     logs.setup()
     file = Path(given.file)
     flags = Flags(overrides=(*given.overrides, *overrides_of_flags(given)), all_stages=given.all_stages)
-    if (before := stored_flags(file).arguments()) and before != flags.arguments():
+    before = stored_flags(file).without_logins().arguments()
+    if before and before != flags.without_logins().arguments():
         log.warning("%s: was last started with other flags: %s", file, shlex.join(before))
     runs = read_sweep(file, flags, probes=not given.list)
     try:

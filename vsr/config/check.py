@@ -2,7 +2,6 @@
 
 import dataclasses
 import difflib
-import importlib
 import inspect
 import logging
 import sys
@@ -20,6 +19,7 @@ from vsr.config.fields import rest_of
 from vsr.config.reader import Mark, Node, one, plain, show
 from vsr.config.schema import Component, FileOptions, Options, key_of
 from vsr.registry import Registry, measures_images, parameters_of, suggest, takes_any_option
+from vsr.utils import working_folder
 
 log = logging.getLogger(__name__)
 
@@ -75,7 +75,7 @@ class Checker:
         self.own_step = False  # whether the model class has its own training step, to which fewer rules apply
         self.unchecked: frozenset[str] = frozenset()  # tables whose components a fork's model class builds itself
         self._scale: Any = 1  # the option `scale` of the file
-        self._imported: list[str] = []  # modules in `imports`
+        self.imported: list[str] = []  # modules in `imports`
         self._missing = False  # whether one of them could not be imported
 
     def add(self, mark: Mark, text: str) -> None:
@@ -204,7 +204,7 @@ class Checker:
 
     def _unregistered(self, table_name: str, name: str) -> str:
         """Return what to do if a module in ``imports`` has a class of this name that it does not register."""
-        module = next((module for module in self._imported if name in vars(sys.modules[module])), None)
+        module = next((module for module in self.imported if name in vars(sys.modules[module])), None)
         return f" Put @{table_name}.register, from vsr.registry, above {name} in {module}." if module else ""
 
     def entry(self, table: Registry, name: str, mark: Mark) -> Any:
@@ -316,8 +316,8 @@ class Checker:
             if not isinstance(module, str):
                 continue  # reported by the check of the section
             try:
-                importlib.import_module(module)
-                self._imported.append(module)
+                working_folder.import_module(module)
+                self.imported.append(module)
             except Exception as error:  # a module may raise anything
                 self.cause = self.cause or error
                 self._missing = True

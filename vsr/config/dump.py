@@ -10,6 +10,7 @@ import yaml
 from vsr.config.former_defaults import with_former_defaults
 from vsr.config.reader import TUPLE_TAG, OptionError, TaggedTuple, parse, plain, resolvers
 from vsr.config.schema import Component, Options, key_of
+from vsr.utils.logins import without_logins
 
 
 def to_data(value: Any) -> Any:
@@ -29,29 +30,34 @@ def to_data(value: Any) -> Any:
     return [to_data(entry) for entry in value] if isinstance(value, list | tuple) else value
 
 
-def dump_options(options: Options) -> str:
-    """Return YAML with every default written out, which ``load_options`` reads to equal options."""
-    text: str = yaml.dump(to_data(options), Dumper=TextDumper, sort_keys=False, allow_unicode=True, width=120)
+def dump_options(options: Options, *, logins: bool = False) -> str:
+    """Return YAML with every default written out, which ``load_options`` reads to equal options.
+
+    Args:
+        logins: Keep the passwords and tokens in addresses: only for a text that is neither stored nor shown.
+    """
+    data = to_data(options) if logins else without_logins(to_data(options))
+    text: str = yaml.dump(data, Dumper=TextDumper, sort_keys=False, allow_unicode=True, width=120)
     return text
 
 
 def stored_options(state: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the options in a training state as plain data, without checking them; empty if it has none."""
+    """Return the options in a training state as plain data, unchecked and without logins; empty if it has none."""
     try:
         stored = plain(parse(str(state.get("options", "")), "the options of the training state"))
     except OptionError:
         return {}
-    return with_former_defaults(stored) if isinstance(stored, dict) else {}
+    return with_former_defaults(without_logins(stored)) if isinstance(stored, dict) else {}
 
 
 def flatten(options: Any, path: str = "") -> Iterator[tuple[str, str]]:
-    """Yield the key path and the value of each option, both as text."""
+    """Yield the key path and the value of each option, both as text, without logins."""
     if isinstance(options, Mapping) and options:
         for key, value in options.items():
             yield from flatten(value, f"{path}.{key}" if path else str(key))
     elif options is not None:
         words = {True: "true", False: "false"}
-        yield path, words[options] if isinstance(options, bool) else str(options)
+        yield path, words[options] if isinstance(options, bool) else without_logins(str(options))
 
 
 def hash_options(options: Options) -> str:

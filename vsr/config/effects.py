@@ -8,6 +8,7 @@ from vsr.config.dump import to_data
 from vsr.config.fields import EFFECTS, Effect
 from vsr.config.schema import Options
 from vsr.config.traits import Setting, top_level, trait_at
+from vsr.utils.logins import without_logins
 
 AnyOptions = Options | Mapping[str, Any]  # checked options, or plain data as ``to_data`` and options.yml have them
 
@@ -35,7 +36,7 @@ def differences(before: AnyOptions, now: AnyOptions, effects: Collection[Effect]
     """
     if not before or not now:
         return []
-    found = _differences(top_level(to_data(before)), top_level(to_data(now)))
+    found = _differences(_compared(before), _compared(now))
     return [difference for difference in found if difference.affects in effects]
 
 
@@ -44,9 +45,14 @@ def chosen_values(options: AnyOptions, effects: Collection[Effect] = EFFECTS) ->
 
     A new option at its default does not change the result, so it serves for digests and for grouping runs.
     """
-    found = _chosen(top_level(to_data(options)))
+    found = _chosen(_compared(options))
     values = {setting.key: _plain(setting.value) for setting in found if setting.trait.affects in effects}
     return dict(sorted(values.items()))
+
+
+def _compared(options: AnyOptions) -> Setting:
+    """Return options without their logins: runs store none, and a renewed password changes no run."""
+    return top_level(without_logins(to_data(options)))
 
 
 def _differences(before: Setting, now: Setting) -> Iterator[Difference]:

@@ -5,7 +5,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from vsr.config import own_sections
+from vsr.config import own_sections, received
 from vsr.config.base import mark_merging, merge, read_chain
 from vsr.config.check import Checker
 from vsr.config.dialects import forks, unread
@@ -48,6 +48,7 @@ def load_options(path: Source, overrides: Overrides = (), *, kind: Kind | None =
     Raises:
         FileNotFoundError: there is no such file.
         OptionError: the file has errors; lists all of them, one per line.
+        ValueError: the file came with weights, and names code that is not the user's own.
     """
     if isinstance(path, Options):
         options = load_options(to_data(path), overrides) if overrides else path
@@ -69,6 +70,7 @@ def read_options(
     root = _merged(source, texts, kind, problems, checker)
     _expand_home(root.get("path"))
     find_stage(root)
+    received.check_stages(root)
     refuse_absent(root)
     expand_protocol(root)
     options = checker.options(root)
@@ -101,7 +103,7 @@ def _merged(
     root, *above = layers = [*files, *changes]
     moved, gpus = move_down(layers), gpus_of_2019(layers)
     _announce_timeout(layers)
-    code = _import_code(layers, checker)
+    code = _import_code(layers, checker, is_run=kind is not None)
     own_sections.move_to_extra(layers, problems)
     of_basicsr = bool(code) or checker.of_fork or any(str(layer.get("model_type")) in MODEL_TYPES for layer in layers)
     for layer in layers:
@@ -139,14 +141,21 @@ def _announce_timeout(layers: Sequence[Node]) -> None:
             hangs.expect_timeout(seconds)
 
 
-def _import_code(layers: Sequence[Node], checker: Checker) -> forks.OwnCode | None:
-    """Load the fork and the modules that the options name: the translation depends on their classes."""
+def _import_code(layers: Sequence[Node], checker: Checker, *, is_run: bool) -> forks.OwnCode | None:
+    """Load the fork and the modules that the options name: the translation depends on their classes.
+
+    Args:
+        is_run: The options are for a training or a test, whose weights may import the same modules later.
+    """
     fork, imports, model = (
         next((layer for layer in reversed(layers) if key in layer), layers[0])
         for key in ("basicsr", "imports", "model_type")
     )
+    received.check_layers(layers, fork, imports)
     lost = forks.load_fork(fork)
     checker.import_modules(imports)
+    if is_run:
+        received.remember_modules(checker.imported, imports)
     for layer in layers:
         forks.name_classes(layer, lost)
     code = forks.code_of(model.get("model_type"))

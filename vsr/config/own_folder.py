@@ -32,7 +32,7 @@ def in_own_folder(options: Options, root: Node) -> Options:
     folder = Path(os.path.abspath(file.parent))  # as typed: experiments/ may be a link to another drive
     if folder.resolve() != file.resolve().parent or folder.is_symlink():  # a link to the file, or one such as 'latest'
         folder = file.resolve().parent
-    key = _root_option(folder)
+    key = root_option(folder)
     if key is None or "dist" not in root:  # vsr writes all sections; this file is the user's
         return options
 
@@ -90,7 +90,7 @@ def _logged_name(folder: Path) -> str | None:
     return PureWindowsPath(logged[-1]).name if logged else None  # it splits at both kinds of slash
 
 
-def _root_option(folder: Path) -> str | None:
+def root_option(folder: Path) -> str | None:
     """Return the key of ``path`` that places a folder of this kind; None if it holds neither a run nor a test."""
     has_weights = any((folder / names.MODELS).glob(names.weights_name("*")))
     if has_weights or (folder / names.STATES).is_dir() or (folder / names.LOG).is_file():

@@ -18,6 +18,7 @@ from typing import Any
 import yaml
 
 from vsr.utils.files import decode_text
+from vsr.utils.logins import without_logins
 from vsr.utils.pasted import QUOTES, hidden_in, pasted_hint
 
 log = logging.getLogger(__name__)
@@ -160,7 +161,7 @@ def read_file(path: str | Path, *, of_fork: bool = False) -> Node:
 
 def read_override(text: str) -> Node:
     """Return an override ``a.b=v`` (or ``a:b=v``) as nested mappings: {a: {b: v}}."""
-    mark = Mark(f"--set {one_line(text)}", hint=pasted_hint(text))
+    mark = Mark(f"--set {one_line(without_logins(text))}", hint=pasted_hint(text))
     name, equals, value = text.partition("=")
     keys = [key.strip() for key in re.split("[.:]", name)]
     if not equals or not all(keys):
@@ -260,7 +261,7 @@ def show(value: Any) -> str:
     elif value is None or isinstance(value, bool):
         text = {None: "null", True: "true", False: "false"}[value]
     else:
-        text = repr(value)
+        text = repr(without_logins(value))
     return text if len(text) <= 80 else f"{text[:77]}..."
 
 

@@ -7,6 +7,7 @@ from typing import Any
 from vsr.config.check import Checker
 from vsr.config.own_folder import in_own_folder
 from vsr.config.reader import Mark, Node, plain, read_file
+from vsr.config.received import is_received_fork, received_modules
 from vsr.config.schema import Component, Options
 from vsr.registry import Registry
 
@@ -20,6 +21,13 @@ class _AsStored(Checker):
 
 
 def unchecked_options(file: Path) -> Options:
-    """Return the complete options that a run has written. Nothing is imported, and nothing is checked."""
+    """Return the complete options that a run has written. Nothing is imported, and nothing is checked.
+
+    They lack the code that came with the run: a later call would take it for the caller's own.
+    """
     root = read_file(file)
+    if received := received_modules(root.get("imports"), file.parent):
+        root["imports"] = [module for module in root["imports"] if module not in received]
+    if is_received_fork(root.get("basicsr"), file.parent):
+        root["basicsr"] = None
     return in_own_folder(_AsStored().options(root), root)

@@ -11,6 +11,7 @@ import yaml
 from vsr.config import OptionError, Options, StageOptions, load_options
 from vsr.config.dump import TextDumper, stored_options, to_data
 from vsr.config.effects import chosen_values
+from vsr.config.received import refuse_code
 from vsr.data.build import dataset_of
 from vsr.data.inventory import inventories
 from vsr.engine.identities import data_record
@@ -104,6 +105,7 @@ def _judge(asked: Options, launch: Launch) -> str | None:
         "--force: no step is left, so the run stays as it was trained, although %s. To train that, choose another "
         "name, or start over with --fresh", described,
     )  # fmt: skip
+    refuse_code(trained.options, root)
     data = to_data(asked)
     text = _text(as_trained(trained.options, data))
     try:

@@ -36,7 +36,7 @@ Verdict = dict[str, dict[str, Result]]  # by implementation and precision
 Work = tuple[str, str]  # a pass and a precision
 Rankings = dict[Work, list[str]]  # the right implementations, the fastest first
 
-TRIAL = (sys.executable, "-c", "import sys; from vsr.ops.deform_trial import main; main(*sys.argv[1:])")
+TRIAL = (sys.executable, "-P", "-c", "import sys; from vsr.ops.deform_trial import main; main(*sys.argv[1:])")
 SECONDS = 150.0  # after which a trial counts as hung; a driver may need a minute to translate the kernels
 HANG_SECONDS = 24 * 3600.0  # for which a hang is remembered: a suspended or overloaded machine looks the same
 INTERRUPTED = "it was interrupted"

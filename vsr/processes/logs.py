@@ -16,6 +16,7 @@ from typing import Any
 from tqdm import tqdm
 
 from vsr.processes import dist, hangs
+from vsr.utils.logins import without_logins
 
 log = logging.getLogger(__name__)
 
@@ -56,13 +57,21 @@ class _Stream:
         return getattr(self._stream, name)
 
 
+class _Formatter(logging.Formatter):
+    """Removes the logins of addresses, which a message or a traceback may quote."""
+
+    def format(self, record: logging.LogRecord) -> str:
+        text: str = without_logins(super().format(record))
+        return text
+
+
 class _Screen(logging.Handler):
     """Writes through tqdm, so that log lines do not break progress bars. Marks warnings."""
 
     def __init__(self, level: int, prefix: str) -> None:
         super().__init__(level)
-        self._plain = logging.Formatter(f"%(asctime)s {prefix}%(message)s", "%H:%M:%S")
-        self._marked = logging.Formatter(f"%(asctime)s {prefix}warning: %(message)s", "%H:%M:%S")
+        self._plain = _Formatter(f"%(asctime)s {prefix}%(message)s", "%H:%M:%S")
+        self._marked = _Formatter(f"%(asctime)s {prefix}warning: %(message)s", "%H:%M:%S")
 
     def emit(self, record: logging.LogRecord) -> None:
         global _shown_at
@@ -250,7 +259,7 @@ def to_file(path: Path) -> None:
     except OSError as error:
         log.warning("%s: could not be opened: %s; the run continues without it", path, error)
         return
-    handler.setFormatter(logging.Formatter("%(asctime)s %(levelname)s %(name)s: %(message)s"))
+    handler.setFormatter(_Formatter("%(asctime)s %(levelname)s %(name)s: %(message)s"))
     for record in [record for kept in early for record in kept.records]:
         handler.handle(record)
     logger.addHandler(handler)

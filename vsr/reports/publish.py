@@ -15,6 +15,7 @@ from vsr import __version__
 from vsr.config.dump import TextDumper
 from vsr.reports.checks import results_of
 from vsr.reports.ema_lag import decay_of_run, warn_of_lagging_average
+from vsr.reports.private import STAND_IN, FileNames, without_folders, without_folders_within
 from vsr.reports.runs import Run
 from vsr.reports.tables.markup import markdown, markdown_code
 from vsr.reports.tables.table import make_table
@@ -36,9 +37,6 @@ _FOR_VIDEOS = ("VideoModel", "NoisyVideoModel")
 CARD = "README.md"
 EXAMPLE = "example.py"
 PRIVATE = ("path", "logger", "dist")  # sections about this machine, which may contain names of users and servers
-_OUTSIDE = r"(?:[/\\]|~\w*[/\\]|(?:\.[/\\])?\.\.[/\\]|[A-Za-z]:[/\\]|\w+://)"  # start of a path outside the project
-_ABSOLUTE = re.compile(rf"^{_OUTSIDE}(?:.*[/\\](?=[^/\\]))?")  # the folders of such a path
-_WITHIN = re.compile(rf"""(?<![^\s(=\['"]){_OUTSIDE}(?=\S)(?:[^,;:()'"]*[/\\])?""")  # the same within a text
 _EXAMPLE = '''\
 """Restore a video, a photo or a folder of them: python example.py INPUT OUTPUT"""
 
@@ -52,13 +50,14 @@ sys.exit(1 if outcome.failed else 0)
 '''
 
 
-def publish(run: Run, folder: Path, *, licence: str, weights: Path | None = None) -> None:
+def publish(run: Run, folder: Path, *, licence: str, weights: Path | None = None, pictures: bool = False) -> None:
     """Write the folder atomically.
 
     Args:
         folder: New, or empty.
         licence: The licence of the weights, as an SPDX identifier such as 'cc-by-4.0'.
         weights: The checkpoint; None: that of ``vsr.weights.of_run.run_weights``.
+        pictures: Also publish the report of the test, with its pictures, and the names of the files and clips.
 
     Raises:
         ValueError: The folder is not empty, the run has no option file, or the weights belong to another network.
@@ -81,16 +80,20 @@ def publish(run: Run, folder: Path, *, licence: str, weights: Path | None = None
     remove_tree(part, ignore_errors=True)  # left by a killed command
     part.mkdir(parents=True)
     try:
-        options = shared(run.options)
-        log.info("%s: without the sections %s; paths are cut to their last name", OPTIONS, ", ".join(PRIVATE))
+        convert(source, part / WEIGHTS, "params" if raw else None, options=run.root / OPTIONS)
+        names = FileNames()
+        options = shared(run.options if pictures else names.hide_in_options(run.options))
+        if not pictures:
+            names.hide(source.name)
+            log.info("publishing weights and totals; --pictures adds the test's report and the names of your files")
         with atomic_write(part / OPTIONS, "w") as file:
             yaml.dump(options, file, Dumper=TextDumper, sort_keys=False, allow_unicode=True, width=120)
-        convert(source, part / WEIGHTS, "params" if raw else None, options=run.root / OPTIONS)
         results = results_of(run, source, weights_digest(read_file(part / WEIGHTS)), step)
-        report = _report(results)
+        report = _report(results) if pictures else None
         card = model_card(
-            run, options, source, licence, report=report is not None, results=results, step=step, folder=folder.name
-        )
+            run, options, source, licence,
+            report=report is not None, results=results, step=step, folder=folder.name, names=names,
+        )  # fmt: skip
         for name, text in {REPORT: report, CARD: card, EXAMPLE: _EXAMPLE}.items():
             if text is not None:
                 with atomic_write(part / name, "w") as file:
@@ -104,27 +107,10 @@ def publish(run: Run, folder: Path, *, licence: str, weights: Path | None = None
 
 def shared(options: Mapping[str, Any]) -> dict[str, Any]:
     """Return the options without this machine's folders, accounts and servers; full paths are cut to the last name."""
-
-    def cleaned(value: Any, place: str) -> Any:
-        if isinstance(value, Mapping):
-            return {key: cleaned(entry, place) for key, entry in value.items()}
-        if isinstance(value, list):
-            return [cleaned(entry, place) for entry in value]
-        return _cut(value, place) if isinstance(value, str) else value
-
     return {
-        key: cleaned(value, "datasets/" if key == "datasets" else "")
+        key: without_folders(value, "datasets/" if key == "datasets" else "")
         for key, value in options.items() if key not in PRIVATE
     }  # fmt: skip
-
-
-def _cut(path: str, place: str = "") -> str:
-    """Replace the folders of a full path or an address by ``place``; drop an address's query, which may be a token."""
-    if re.match(r"\w+://", path):
-        path = path.partition("?")[0]
-    if path.startswith("hf://"):
-        return path
-    return _ABSOLUTE.sub(place, path)
 
 
 def model_card(
@@ -137,6 +123,7 @@ def model_card(
     results: Run | None = None,
     step: int | None = None,
     folder: str | None = None,
+    names: FileNames | None = None,
 ) -> str:
     """Return the model card: purpose of the network, usage, results, data and licence.
 
@@ -146,23 +133,25 @@ def model_card(
         results: The results of these weights, from ``results_of``; None: there are none.
         step: The step of the weights; None: unknown.
         folder: Name of the published folder; None: that of the run.
+        names: The file names that the card hides; None: it hides none.
     """
+    names = names or FileNames()
     network = options["network_g"]["type"]
     front = {"license": licence, "library_name": "vsr", "tags": ["image-restoration", network]}
     summary = f"{markdown(network)} {_purpose(options)}. Trained with vsr {__version__}"
     if step is not None:
         summary += f", {step} steps"
-    summary += f"; weights: {markdown_code(weights.name)}."
+    summary += f"; weights: {markdown_code(names.hide_in_text(weights.name))}."
     if step is not None and run.budget_note:
         summary += f" The training was {markdown(run.budget_note)}."
 
     paragraphs = [f"---\n{yaml.safe_dump(front, sort_keys=False)}---", f"# {markdown(run.name)}", summary]
     paragraphs += ["## Use", *_usage(options, folder or run.name, stored_with(weights) or TrainedWith.of(options))]
-    paragraphs += ["## Results", _results(results)]
+    paragraphs += ["## Results", _results(results, names)]
     if report:
         paragraphs.append(f"Each clip, curves and pictures: [{REPORT}]({REPORT}).")
     paragraphs += ["## Training data", "\n".join(_data(options))]
-    paragraphs += ["## Licence", _licences(run, licence)]
+    paragraphs += ["## Licence", _licences(run, licence, names)]
     return "\n\n".join(paragraphs) + "\n"
 
 
@@ -186,8 +175,9 @@ def _usage(options: Mapping[str, Any], folder: str, trained: TrainedWith) -> lis
     command = f"vsr restore in.{suffix} out.{suffix} --weights {shlex.quote(folder)}"
 
     needs = f"`--weights` names this folder; `{EXAMPLE}` does the same from Python."
-    if options.get("imports"):
-        needs += f" The modules {', '.join(map(markdown_code, options['imports']))} must be importable."
+    if modules := [module for module in options.get("imports") or () if not module.startswith("vsr.archs.")]:
+        needs += f" The modules {', '.join(map(markdown_code, modules))} must be importable."
+        needs += " If you trust them, name each with `--import`, or import it in Python."
     if options.get("basicsr"):
         needs += f" Set `basicsr` in {OPTIONS} to the full path of its fork."
     if lines := trained.lines():
@@ -195,25 +185,26 @@ def _usage(options: Mapping[str, Any], folder: str, trained: TrainedWith) -> lis
     return [f"```\n{command}\n```", needs]
 
 
-def _licences(run: Run, licence: str) -> str:
+def _licences(run: Run, licence: str, names: FileNames) -> str:
     text = f"The weights: {markdown(licence)}. The data sets have their own licences."
     started = (run.options.get("path") or {}).get("pretrain_network_g")
     if not started:
         return text
     if isinstance(started, Mapping):
         started = started.get("stage")
-    name = _cut(str(started))
+    name = without_folders(str(started))
     if not name.startswith("hf://"):
         name = PureWindowsPath(name).name  # which also splits at slashes
-    return f"{text}\nTraining started from {markdown_code(name)}, whose licence also applies."
+    return f"{text}\nTraining started from {markdown_code(names.hide_in_text(name))}, whose licence also applies."
 
 
-def _results(results: Run | None) -> str:
+def _results(results: Run | None, names: FileNames) -> str:
     if results is None or not any(part.totals for part in results.measured.values()):
         log.warning("published without results, as these weights were not measured. `vsr test` measures them")
         return "Not measured."
     table = make_table([replace(results, training={}, budget_note="")])
-    return replace(table, caption=[_WITHIN.sub("", line) for line in table.caption]).text("markdown")
+    caption = [names.hide_in_text(without_folders_within(line)) for line in table.caption]
+    return replace(table, caption=caption).text("markdown")
 
 
 def _data(options: Mapping[str, Any]) -> list[str]:
@@ -223,7 +214,7 @@ def _data(options: Mapping[str, Any]) -> list[str]:
     for part in [section, *(section.get("datasets") or [])]:
         words = [markdown(str(each)) for each in (part.get("name"), part.get("type")) if each]
         files = part.get("dataroot_gt") or part.get("dataroot")
-        if files:
+        if files and not str(files).startswith(STAND_IN):
             words.append(markdown_code(str(files)))
         if not words:
             continue
@@ -242,4 +233,4 @@ def _report(test: Run) -> str | None:
     text = (test.root / REPORT).read_text(encoding="utf-8")
     text = re.sub(r"(<dt>Checkpoint</dt><dd>)[^<]*[/\\]", r"\1", text)
     head, start, body = text.partition("<body>")  # definitions of metrics may name files
-    return head + start + re.sub(r"(?<=>)[^<]+", lambda found: escape(_WITHIN.sub("", unescape(found[0]))), body)
+    return head + start + re.sub(r"(?<=>)[^<]+", lambda found: escape(without_folders_within(unescape(found[0]))), body)

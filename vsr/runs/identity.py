@@ -20,6 +20,7 @@ from vsr.runs.origin import DIGITS, Origin, digest_of, read_origin
 from vsr.runs.probe import Probe
 from vsr.runs.status import status_of
 from vsr.utils.files import atomic_write, read_json, sha256
+from vsr.utils.logins import without_logins
 
 log = logging.getLogger(__name__)
 
@@ -104,7 +105,7 @@ class Identity:
             "teacher": self.teacher,
             "edits": None if self.edits is None else [asdict(edit) for edit in self.edits],
             # As text, since JSON would turn keys that are numbers into strings.
-            "options": yaml.dump(dict(self.options), Dumper=TextDumper, sort_keys=False),
+            "options": yaml.dump(without_logins(self.options), Dumper=TextDumper, sort_keys=False),
         }
 
     @classmethod

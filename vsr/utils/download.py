@@ -1,5 +1,6 @@
 """Download files atomically, one process at a time, and verify them."""
 
+import base64
 import contextlib
 import http.client
 import logging
@@ -15,6 +16,7 @@ from pathlib import Path
 
 from vsr.utils.files import DISK_FULL, cache_root, sha256, take_place
 from vsr.utils.locks import holding
+from vsr.utils.logins import without_logins
 from vsr.utils.trash import remove
 
 log = logging.getLogger(__name__)
@@ -45,8 +47,9 @@ def download(url: str, target: Path, *, digest: str = "", report: Callable[[int,
         InterruptedTransferError: The download is incomplete; call again to continue.
         ValueError: The content is a web page or does not match the digest; it is deleted.
     """
+    shown = without_logins(url)
     if not url.startswith(("http://", "https://")):
-        raise ValueError(f"{url}: expected an http or https address.")
+        raise ValueError(f"{shown}: expected an http or https address.")
     existed = target.is_file()
     with locked(target):
         if target.is_file() and (sha256(target).startswith(digest) if digest else not existed):
@@ -59,7 +62,7 @@ def download(url: str, target: Path, *, digest: str = "", report: Callable[[int,
             _transfer(url, part, report)
         except (urllib.error.URLError, http.client.HTTPException, ConnectionError, TimeoutError, ssl.SSLError) as error:
             come = part.stat().st_size if part.is_file() else 0
-            raise InterruptedTransferError(f"{url}: the download failed after {come} bytes: {error}.") from error
+            raise InterruptedTransferError(f"{shown}: the download failed after {come} bytes: {error}.") from error
         except OSError as error:
             if error.errno not in DISK_FULL:
                 raise
@@ -70,7 +73,7 @@ def download(url: str, target: Path, *, digest: str = "", report: Callable[[int,
         if _WEB_PAGE.match(start):
             part.unlink()
             raise ValueError(
-                f"{url}: expected a file, got a web page, which may ask for a login or report a limit. Use the "
+                f"{shown}: expected a file, got a web page, which may ask for a login or report a limit. Use the "
                 f"direct address of the file, or download it in a browser and save it as {target.absolute()}"
             )
         if digest:
@@ -156,7 +159,7 @@ def _transfer(url: str, part: Path, report: Callable[[int, int], None] | None) -
     headers = {"Range": f"bytes={have}-"} if have else {}
     if have and tag.is_file():
         headers["If-Range"] = tag.read_text(encoding="utf-8")  # if the file has changed, the server sends all of it
-    request = urllib.request.Request(url, headers=headers)
+    request = _request(url, headers)
     try:
         answer = urllib.request.urlopen(request, timeout=TIMEOUT)
     except urllib.error.HTTPError as error:
@@ -187,6 +190,17 @@ def _transfer(url: str, part: Path, report: Callable[[int, int], None] | None) -
             os.fsync(file.fileno())
         if total and come != total:
             raise http.client.HTTPException(f"expected {total} bytes, got {come}")
+
+
+def _request(url: str, headers: dict[str, str]) -> urllib.request.Request:
+    """Return the request for an address. urllib would take its login for a port, and quote it in an error."""
+    parts = urllib.parse.urlsplit(url)
+    login, _, host = parts.netloc.rpartition("@")
+    request = urllib.request.Request(parts._replace(netloc=host).geturl(), headers=headers)
+    if login:
+        credentials = urllib.parse.unquote_to_bytes(login if ":" in login else f"{login}:")
+        request.add_unredirected_header("Authorization", f"Basic {base64.b64encode(credentials).decode()}")
+    return request
 
 
 def _tag_file(part: Path) -> Path:

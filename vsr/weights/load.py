@@ -11,6 +11,7 @@ import torch
 from torch import Tensor, nn
 
 from vsr.config import Options, load_options
+from vsr.config.received import refuse_imports
 from vsr.interfaces import spec_of
 from vsr.media.array_settings import ArraySettings
 from vsr.registry import NETWORKS, Option
@@ -24,7 +25,6 @@ from vsr.weights.detect import deduce
 from vsr.weights.files import holds, read_file, write_file
 from vsr.weights.find import Named, find_checkpoint, is_download, local_path
 from vsr.weights.grey import folded_to_grey
-from vsr.weights.hub import refuse_imports
 from vsr.weights.input_kind import state_size_multiple, state_temporal
 from vsr.weights.key_maps import red_first, translate, unwrap
 from vsr.weights.layouts import as_mapping, describe_state, find_discriminator, find_network, get_entry
@@ -154,13 +154,22 @@ def _found_options(
     path: Path, options: Options | Mapping[str, Any] | str | Path | None
 ) -> Options | Mapping[str, Any] | None:
     """Return ``options``, loaded if it is a path; without any, those that belong to the checkpoint."""
-    if options is None and path.exists():  # look in the published folder or run folder
-        places = (path.parent / OPTIONS, path.parent.parent / OPTIONS)
-        if options := next((place for place in places if place.is_file()), None):
-            refuse_imports(options)
-    if isinstance(options, str | Path):
-        options = load_options(options)
-    return options
+    if options is None:
+        return options_beside(path)
+    return load_options(options) if isinstance(options, str | Path) else options
+
+
+def options_beside(path: Path) -> Options | None:
+    """Return the options of the published folder or the run folder that a checkpoint lies in.
+
+    Raises:
+        ValueError: They have errors, or name code that is not the user's own.
+    """
+    for file in (path.parent / OPTIONS, path.parent.parent / OPTIONS) if path.exists() else ():
+        if file.is_file():
+            refuse_imports(file)
+            return load_options(file)
+    return None
 
 
 def _settings(path: Path, options: Options | Mapping[str, Any] | None) -> TrainedWith:
@@ -211,7 +220,7 @@ def convert(
     *,
     bgr: bool | None = None,
     options: Options | Mapping[str, Any] | str | Path | None = None,
-    overwrite: bool = True,
+    overwrite: bool = False,
 ) -> None:
     """Convert a checkpoint of any framework to vsr's names, which are those of BasicSR and NAFNet.
 

@@ -15,6 +15,7 @@ from vsr.config.dialects.renames import is_own
 from vsr.config.dump import flatten, to_data
 from vsr.config.load import Source
 from vsr.config.own_sections import own_sections
+from vsr.config.received import refuse_code
 from vsr.config.schema import ArrayOptions
 from vsr.interfaces import spec_of
 from vsr.processes import logs
@@ -27,8 +28,7 @@ from vsr.runs.status import status_of
 from vsr.utils.meta import on_meta
 from vsr.utils.text import and_more
 from vsr.weights.find import Named, find_weights
-from vsr.weights.hub import refuse_imports
-from vsr.weights.load import build_network, find_option, load_network
+from vsr.weights.load import build_network, find_option, load_network, options_beside
 from vsr.weights.model_class import base_of_vsr, restores_in_own_way
 from vsr.weights.trained_network import (
     changes_since_run,
@@ -100,7 +100,7 @@ def options_for_weights(source: Source, overrides: Sequence[str], weights: Named
     stated = data["network_g"]
     has_own_class = is_own(registry.MODELS, of_test.model_type)  # now: the run may load a fork
     overrides_class = "model_type" in map(_key_of, overrides)
-    of_run = _options_beside(checkpoint)
+    of_run = _options_of_weights(checkpoint)
     if of_run is not None:
         if of_run.scale != of_test.scale:
             raise ValueError(
@@ -182,7 +182,7 @@ def with_trained_network(options: Options, weights: Path, overrides: Sequence[st
 
 def _as_in_run(options: Options, root: Path, overrides: Sequence[str]) -> Options:
     stated = to_data(options)
-    trained = read_identity(root).options
+    trained = _trained_options(root)
     kept = ["path", "manual_seed"]  # which name the weights to test, and draw the test sets
     if is_own(registry.MODELS, options.model_type):
         kept += _OF_THE_MODEL_CLASS
@@ -194,6 +194,13 @@ def _as_in_run(options: Options, root: Path, overrides: Sequence[str]) -> Option
         if data["network_g"] != stated["network_g"]:
             _fit_sets(data)
         return load_options(data, overrides)
+
+
+def _trained_options(root: Path) -> Mapping[str, Any]:
+    """Return the options in the identity of a run, which may name other code than its options.yml."""
+    options = read_identity(root).options
+    refuse_code(options, root)
+    return options
 
 
 def _key_of(override: str) -> str:
@@ -216,17 +223,13 @@ def _is_of_training(override: str) -> bool:
     return re.match(r"\s*(datasets\s*[.:]\s*)?(train|network_d)\s*[.:=]", override) is not None
 
 
-def _options_beside(checkpoint: Path) -> Options | None:
-    """Return the options of the run folder or the published folder that a checkpoint lies in."""
-    for folder in (checkpoint.parent, checkpoint.parent.parent):
-        if (folder / OPTIONS).is_file():
-            refuse_imports(folder / OPTIONS)
-            options = load_options(folder / OPTIONS)
-            if is_of_run(checkpoint) and changes_since_run(checkpoint, options, _OF_THE_RESULT):
-                with contextlib.suppress(OptionError):  # earlier versions wrote options that trained no step
-                    return load_options(read_identity(folder).options)
-            return options
-    return None
+def _options_of_weights(checkpoint: Path) -> Options | None:
+    """Return the options beside a checkpoint; for a run, those with which it was trained."""
+    options = options_beside(checkpoint)
+    if options and is_of_run(checkpoint) and changes_since_run(checkpoint, options, _OF_THE_RESULT):
+        with contextlib.suppress(OptionError):  # earlier versions wrote options that trained no step
+            return load_options(_trained_options(root_of(checkpoint)))
+    return options
 
 
 def _take_from_run(data: dict[str, Any], options: Options, *, keeps_class: bool) -> None:

@@ -24,7 +24,7 @@ from vsr.weights.model_class import base_of_vsr
 log = logging.getLogger(__name__)
 
 # Arguments with checkpoints for parts of a network: not needed when the whole network is loaded.
-PARTS_FROM = frozenset({"spynet_path", "edvr_path", "load_path"})
+PARTS_FROM = frozenset({"spynet_path", "spynet_pretrained", "edvr_path", "load_path"})
 RETURNS = {  # by prediction.test_type
     "nextframe": "the next frames",
     "subtract": "differences, which have to be added to the last input frame, as vsr itself does",

@@ -43,7 +43,7 @@ def _command(package: str, scratch: Path) -> tuple[str, list[str]]:
     """Return the name of an installer and its command: the environment's pip, uv, or the pip that Python bundles."""
     download = ["download", "--disable-pip-version-check", "--dest", str(scratch)]
     if importlib.util.find_spec("pip"):
-        return "pip", [sys.executable, "-m", "pip", *download]
+        return "pip", [sys.executable, "-P", "-m", "pip", *download]  # -P: no module of the working folder
     if uv := shutil.which("uv"):
         return "uv", [uv, "pip", "install", "--python", sys.executable, "--no-cache", "--target", str(scratch)]
     # Python keeps a wheel of pip for new environments, which runs without being installed

@@ -19,6 +19,7 @@ import torch
 from vsr.registry import suggest
 from vsr.utils.download import InterruptedTransferError, check, download, is_there, locked
 from vsr.utils.files import atomic_write, cache_root, sha256
+from vsr.utils.logins import without_logins
 from vsr.utils.pasted import hidden_in
 from vsr.utils.text import aligned
 from vsr.weights.published import TABLE, BuiltIn, Page, Part, Url, Weights, Wheel
@@ -83,7 +84,8 @@ def fetch_url(url: str, *, report: Report | None = None) -> Path:
     """Download a URL into the cache, as ``fetch`` does a name; the ending '#sha256=DIGITS' has it verified."""
     address, _, fragment = url.partition("#")
     if fragment and not re.fullmatch(r"sha256=[0-9a-fA-F]{8,64}", fragment):
-        raise ValueError(f"{url}: expected #sha256= and 8 to 64 hexadecimal digits at the end, got #{fragment}.")
+        shown = without_logins(url)
+        raise ValueError(f"{shown}: expected #sha256= and 8 to 64 hexadecimal digits at the end. Correct its ending.")
     digest = fragment.removeprefix("sha256=").lower()
     digest = digest or next((entry.digest for entry in TABLE.values() if entry.source == Url(address)), "")
     name = re.sub(r"[^\w.+-]", "_", urllib.parse.unquote(urllib.parse.urlsplit(address).path.rpartition("/")[2]))
@@ -92,7 +94,7 @@ def fetch_url(url: str, *, report: Report | None = None) -> Path:
     target = folder / (name[-60:].strip(".") or "weights")
     if is_there(target, digest):
         return target
-    log.info("fetching %s", address)
+    log.info("fetching %s", without_logins(address))
     try:
         download(urllib.parse.quote(address, safe="%/:=&?~+!$,;'@()*[]"), target, digest=digest, report=report)
     except InterruptedTransferError as error:

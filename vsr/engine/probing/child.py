@@ -18,7 +18,7 @@ from typing import Any
 
 from vsr._legacy.first_frame import check_run
 from vsr.config import Options, dump_options, load_options
-from vsr.config.dump import stored_options
+from vsr.config.reader import parse, plain
 from vsr.engine.probing.prober import Prober, attempt
 from vsr.processes.orphans import stop_with_parent
 from vsr.runs import names
@@ -51,7 +51,7 @@ class Child:
         """
         assert self._process.stdin is not None
         assert self._process.stdout is not None
-        request = {"question": question, "options": dump_options(options), "sources": sources, **details}
+        request = {"question": question, "options": dump_options(options, logins=True), "sources": sources, **details}
         with contextlib.suppress(OSError):
             self._process.stdin.write(f"{json.dumps(request)}\n".encode())
             self._process.stdin.flush()
@@ -82,7 +82,7 @@ def serve(folder: str) -> None:
 
 
 def _answer(prober: Prober, request: Mapping[str, Any], folder: str) -> Any:
-    options = load_options(stored_options(request))
+    options = load_options(plain(parse(request["options"], "the options of the probe")))
     if any(request["sources"].get(name, text) != text for name, text in all_sources(options).items()):
         raise ValueError("the files were edited after the sweep had read them")
     root = run_root(options)

@@ -2,10 +2,11 @@
 
 import json
 from collections.abc import Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 
 from vsr.utils.files import atomic_write, read_json
+from vsr.utils.logins import without_logins
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -27,12 +28,17 @@ class Flags:
             arguments += ["--set", *self.overrides]
         return arguments
 
+    def without_logins(self) -> "Flags":
+        """Return the flags as they are stored."""
+        return replace(self, overrides=tuple(map(without_logins, self.overrides)))
+
 
 NO_FLAGS = Flags()
 
 
 def store_flags(sweep_file: Path, flags: Flags) -> None:
     """Write the flags beside a sweep file; a sweep without flags has no such file."""
+    flags = flags.without_logins()
     path = _flags_file(sweep_file)
     if flags.arguments() == stored_flags(sweep_file).arguments():
         return

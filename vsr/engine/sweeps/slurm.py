@@ -1,12 +1,14 @@
 """Submit a sweep to SLURM."""
 
+import os
 import shlex
 import subprocess
 import sys
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from vsr.engine.sweeps.sweep_run import SweepRun, numbered
+from vsr.utils.logins import without_logins
 
 
 def submit(
@@ -37,19 +39,23 @@ def submit(
         RuntimeError: sbatch is missing or failed.
     """
     vsr = shlex.join([sys.executable, "-m", "vsr"])
-    each = f'{vsr} sweep {shlex.join([str(path), *flags])} --only "$SLURM_ARRAY_TASK_ID"'
+    # Others can read the script of a job, but not its environment.
+    secrets = {flag: f"VSR_FLAG_{number}" for number, flag in enumerate(flags) if flag != without_logins(flag)}
+    words = [f'"${secrets[word]}"' if word in secrets else shlex.quote(word) for word in (str(path), *flags)]
+    each = f'{vsr} sweep {" ".join(words)} --only "$SLURM_ARRAY_TASK_ID"'
+    variables = {name: flag for flag, name in secrets.items()}
     jobs: list[str] = []
     after: list[str] = []
     for numbers in _arrays(runs):
         is_range = numbers[-1] - numbers[0] + 1 == len(numbers)
         tasks = f"{numbers[0]}-{numbers[-1]}" if is_range else ",".join(map(str, numbers))
-        jobs.append(_sbatch([f"--array={tasks}", *after, f"--job-name={path.stem}", *arguments], each))
+        jobs.append(_sbatch([f"--array={tasks}", *after, f"--job-name={path.stem}", *arguments], each, variables))
         after = [f"--dependency=afterany:{jobs[-1]}"]
     compared = [*(str(run.root) for run in runs), "-o", str(page)]
     if curves is not None:
         compared += ["--curves", str(curves)]
     compare = f"{vsr} compare {shlex.join(compared)}"
-    return [*jobs, _sbatch([*after, f"--job-name={path.stem}_compare", *arguments], compare)]
+    return [*jobs, _sbatch([*after, f"--job-name={path.stem}_compare", *arguments], compare, {})]
 
 
 def _arrays(runs: Sequence[SweepRun]) -> list[list[int]]:
@@ -66,12 +72,13 @@ def _arrays(runs: Sequence[SweepRun]) -> list[list[int]]:
     return [[number for number, own in enumerate(turns, start=1) if own == each] for each in sorted(set(turns))]
 
 
-def _sbatch(arguments: Sequence[str], command: str) -> str:
-    """Submit a job that runs a command; return its job number."""
+def _sbatch(arguments: Sequence[str], command: str, variables: Mapping[str, str]) -> str:
+    """Submit a job that runs a command, with these further environment variables; return its job number."""
     try:
         done = subprocess.run(
-            ["sbatch", "--parsable", *arguments, f"--wrap={command}"], text=True, capture_output=True, check=True
-        )
+            ["sbatch", "--parsable", *arguments, f"--wrap={command}"],
+            env={**os.environ, **variables}, text=True, capture_output=True, check=True,
+        )  # fmt: skip
     except FileNotFoundError as error:
         raise RuntimeError("--slurm: expected the command sbatch, found none. Run this on a login node.") from error
     except subprocess.CalledProcessError as error:

@@ -17,6 +17,7 @@ from vsr.config.rules import MAX_NAME
 from vsr.runs.membership import Membership
 from vsr.runs.origin import digest_of
 from vsr.utils.files import decode_text
+from vsr.utils.logins import without_logins
 from vsr.utils.text import and_more
 
 log = logging.getLogger(__name__)
@@ -269,6 +270,6 @@ def _arguments(overrides: Overrides) -> list[str]:
 
 
 def _text(value: Any) -> str:
-    """Return a value in the syntax of ``--set``, on one line."""
-    text: str = yaml.dump(value, Dumper=TextDumper, default_flow_style=True, width=10**6)
+    """Return a value in the syntax of ``--set``, on one line, and without logins: it names runs."""
+    text: str = yaml.dump(without_logins(value), Dumper=TextDumper, default_flow_style=True, width=10**6)
     return text.removesuffix("\n").removesuffix("\n...")

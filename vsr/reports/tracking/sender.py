@@ -8,6 +8,7 @@ from collections.abc import Callable, Mapping
 
 from vsr.media.images import Frame
 from vsr.reports.tracking.tracker_clients import Client
+from vsr.utils.logins import without_logins
 
 log = logging.getLogger(__name__)
 
@@ -67,7 +68,7 @@ class Sender:
             client.finish()
         except Exception as error:  # missing package, key or server, or a failure: each client raises its own kinds
             if not self._ended.is_set():
-                reason = (str(error) or type(error).__name__).splitlines()[0].rstrip(".")
+                reason = (without_logins(str(error)) or type(error).__name__).splitlines()[0].rstrip(".")
                 log.warning("logger.%s: disabled after an error: %s. log.jsonl has all values, too", self.name, reason)
         finally:
             self._ended.set()

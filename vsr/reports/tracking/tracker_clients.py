@@ -13,6 +13,7 @@ from vsr.config import MlflowOptions, TrackioOptions, WandbOptions
 from vsr.config.dump import flatten
 from vsr.config.reader import plain, read_file
 from vsr.media.images import Frame
+from vsr.reports.private import without_folders
 from vsr.runs.names import OPTIONS
 from vsr.utils.optional import may_be_too_old, require
 
@@ -38,8 +39,8 @@ class Start:
     remember: Callable[[str], None]
 
     def options(self) -> dict[str, Any]:
-        """Return the run's complete options."""
-        options: dict[str, Any] = plain(read_file(self.folder / OPTIONS))
+        """Return the run's options, without logins, and with full paths cut to their last name."""
+        options: dict[str, Any] = without_folders(plain(read_file(self.folder / OPTIONS)))
         return options
 
 
@@ -64,7 +65,8 @@ class Wandb:
         self._wandb = require("wandb", "logger.wandb", "wandb")
         self._wandb.setup(self._wandb.Settings(silent=True))  # otherwise it asks for a missing key on the screen
         run_id = options.resume_id or start.run_id or uuid.uuid4().hex[:8]
-        common = {"console": "off", "silent": True, "init_timeout": SECONDS}
+        # wandb's metadata would hold the command line, with any password in --set, and the folders of this machine.
+        common = {"console": "off", "silent": True, "init_timeout": SECONDS, "x_disable_meta": True}
         try:
             settings = self._wandb.Settings(**common, finish_timeout=SECONDS)
         except (ValueError, TypeError):  # wandb 0.25 has no such setting; Sender limits the wait, too

@@ -42,7 +42,7 @@ class Visdom:
             visdom = importlib.import_module("visdom")
         except ImportError as error:
             raise RuntimeError(f"the package visdom cannot be imported ({error}): {INSTALL}") from error
-        host = options.server.rpartition("://")[2].rstrip("/")
+        host = options.server.rpartition("://")[2].rpartition("@")[2].rstrip("/")  # without a login
         try:  # the package itself would retry without end
             socket.create_connection((host, options.port), timeout=options.timeout).close()
         except OSError as error:

@@ -1,0 +1,33 @@
+"""Remove logins and tokens from addresses. Only the client that opens an address gets them."""
+
+import re
+from collections.abc import Mapping
+from typing import Any
+
+_LOGIN = re.compile(
+    r"""
+    (?<=://)[^\s/:@]*:(?!\d+[/?\#])(?:[^\s/]*|(?:(?!://)[^\s@])*)@  # a name and a password, which may have @ or /
+    | (?:(?<=http://)|(?<=https://))[^\s/?\#,]+@                    # a token in place of the name
+    """,
+    re.VERBOSE,
+)
+_SECRET_NAME = r"[\w.-]*(?:token|key|secret|password|passwd|pwd|signature|credential)|sig|auth|jwt|pass"
+_SECRET = rf"(?i:{_SECRET_NAME})=[^\s&#'\"]*(?<![,.:;)\]}}])"  # the punctuation of a message stays
+_IN_QUERY = re.compile(rf"(?<=[?&]){_SECRET}&|[?&]{_SECRET}")
+
+
+def without_logins(value: Any) -> Any:
+    """Return a text, or plain data with texts, without the logins and the secret parameters of its addresses.
+
+    'https://me:word@host/a?id=1&token=2' becomes 'https://host/a?id=1'.
+    """
+    if isinstance(value, str):
+        return _IN_QUERY.sub("", _LOGIN.sub("", value))
+    if isinstance(value, Mapping):
+        return {key: without_logins(_without_bare_login(key, entry)) for key, entry in value.items()}
+    return [without_logins(entry) for entry in value] if isinstance(value, list) else value
+
+
+def _without_bare_login(key: Any, value: Any) -> Any:
+    """Remove the login from the option ``server``, the only address that needs no scheme."""
+    return value.rpartition("@")[2] if key == "server" and isinstance(value, str) and "://" not in value else value
