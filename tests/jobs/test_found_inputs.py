@@ -45,9 +45,6 @@ def test_runs_and_results_beside_the_footage_are_no_inputs(given):
     preview({"mine": Doubled()}, [video])
     photo(Path("mine_restored.png"))
     run_folder()
-    if given == "*":
-        Path("a_preview.html").unlink()
-        Path("a_restored_compared.html").unlink()
     assert sources(given) == ["a.mp4", "b.png", "mine_restored.png"]
 
 

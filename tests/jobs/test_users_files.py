@@ -222,7 +222,7 @@ def test_a_second_job_with_other_options_is_refused_while_the_first_runs(tmp_pat
 
     def second():
         with pytest.raises(ValueError, match="a running one"):
-            restore_files(Doubled(), [video], output, outscale=1)
+            restore_files(Doubled(), [video], output, outscale=1, overwrite=True)
 
     restore_files(network := Doubled(events={6: second}), [video], output)
     assert network.calls == 9
@@ -288,3 +288,5 @@ def test_two_matches_of_a_pattern_get_no_advice_that_destroys_one(tmp_path, caps
     assert ("--output" in text, "--overwrite" in text) == (True, False)
     assert "--crf is ignored: it is for results that are videos" in text
     assert main([*command, "--output", "out"]) == main([*command, "--overwrite"]) == 0
+    assert main([*command, "--outscale", "1"]) == 1  # now the second file is a result of the first
+    assert "--overwrite" in capsys.readouterr().err

@@ -204,7 +204,7 @@ def seconds(text: str) -> float:
 def run(given: argparse.Namespace) -> int:
     with importing():
         from vsr.jobs.inputs import Inputs
-        from vsr.jobs.output_folder import OccupiedError
+        from vsr.jobs.output_folder import OF_OTHER_JOB, OccupiedError
         from vsr.jobs.preview import preview_jobs
         from vsr.jobs.run import run_job
         from vsr.processes import dist, logs
@@ -222,7 +222,7 @@ def run(given: argparse.Namespace) -> int:
         elif dist.is_main():
             preview_jobs(jobs, inputs)
     except OccupiedError as error:
-        if given.output is not None or not _like_two_matches(given.files):
+        if given.output is not None or error.found == OF_OTHER_JOB or not _like_two_matches(given.files):
             raise
         raise ValueError(  # without the advice --overwrite, which would destroy an input
             f"{inputs.output}: expected a name for the result of {inputs.names[0]}, got {error.found}. If both are "

@@ -24,6 +24,7 @@ from vsr.utils.trash import remove
 log = logging.getLogger(__name__)
 
 _TEMPORARY = f".*.{'[0-9a-f]' * 8}.tmp"  # the names that ``atomic_write`` gives
+OF_OTHER_JOB = "a result of other weights or options, or of an edited network"  # and of the same source
 LATE = 10  # seconds; a file without a digest has been changed if it is this much newer than the record
 
 
@@ -296,7 +297,7 @@ class ResultFolder:
         if self.job_hash.is_excerpt and EXCERPT not in entry.job_hash:
             return "the result of a whole input, not of an excerpt"
         if not of_any_job and not self._is_of_this_job(entry, origins):
-            return "a result of other weights or options, or of an edited network"
+            return OF_OTHER_JOB
         return ""
 
     def _is_of_this_job(self, entry: Entry, origins: Sequence[Origin]) -> bool:
