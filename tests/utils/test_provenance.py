@@ -44,6 +44,13 @@ def test_a_list_is_replaced_until_somebody_edits_it(tmp_path):
     assert file.read_bytes() == b"mine"
 
 
+def test_a_list_without_a_record_is_the_users(tmp_path):
+    file = tmp_path / "list.txt"
+    file.write_bytes(b"mine")
+    assert not write_unless_edited(file, b"a")
+    assert file.read_bytes() == b"mine"
+
+
 def test_a_folder_record_names_the_settings_that_changed(tmp_path):
     record = FolderRecord(tmp_path)
     assert record.read() == {}

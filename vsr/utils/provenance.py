@@ -112,20 +112,17 @@ class Seal:
 def write_unless_edited(path: Path, content: bytes) -> bool:
     """Write a file and record its digest in a hidden file beside it; return False, and keep it, if it was edited.
 
-    A file without such a record is replaced: it is from a version of vsr that kept none.
+    Another file without such a record is kept, too: nothing shows that vsr has written it.
     """
     record = path.with_name(f".{path.name}.sha256")
     recorded = record.read_text(encoding="ascii").split() if record.is_file() else []
     present = sha256(path) if path.is_file() else None
     new = hashlib.sha256(content).hexdigest()
-    versions = list(recorded)
     if present is not None and present != new and present not in recorded:
-        if recorded:
-            return False
-        versions.append(present)
-    if new not in versions:
+        return False
+    if new not in recorded:
         with atomic_write(record, "w") as file:  # first, so that a killed run leaves no unknown version
-            file.write("\n".join([*versions, new]))
+            file.write("\n".join([*recorded, new]))
     if present != new:
         with atomic_write(path) as file:
             file.write(content)

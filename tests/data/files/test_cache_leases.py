@@ -45,6 +45,14 @@ def test_the_oldest_frames_make_room(root: Path) -> None:
     assert kept(root) == "c"
 
 
+def test_folders_and_files_of_the_user_never_make_room(root: Path) -> None:
+    (root / "mine").mkdir()
+    for name in ("mine/00000000.png", "a/00000000_retouched.png", "b/00000000.png"):
+        (root / name).write_bytes(b"x")
+    make_room(root, 3_000_000)
+    assert kept(root) == "amine"
+
+
 @pytest.mark.slow
 def test_frames_in_use_by_another_process_are_kept_until_it_ends(root: Path) -> None:
     code = f"{HOLD}lease(Path(sys.argv[1]), ['a']); print('holds', flush=True); sys.stdin.read()"

@@ -4,6 +4,7 @@ import contextlib
 import json
 import logging
 import os
+import re
 import shutil
 import uuid
 from collections.abc import Iterable, Iterator
@@ -21,6 +22,8 @@ RECORD = "video.json"  # description of the frames in a video's folder
 _LEASES = ".leases"  # two files per process: NAME.lock is locked while it runs, NAME.txt lists its folders
 _REMOVED = ".old."
 _NEW = ".new."
+_OF_A_VIDEO = re.compile(r".*-[0-9a-f]{16}\b.*")  # a folder's name; earlier versions wrote no RECORD
+_FRAME = re.compile(r"\d{8}\.\w+")
 _DISK_MARGIN = 2  # noisy frames take up to twice their estimated size, and a run needs the disk, too
 _POLL = 0.1  # seconds between looks at a process that decodes
 
@@ -87,7 +90,7 @@ class Room:
 def make_room(root: Path, needed: float) -> float:
     """Remove the least recently used frames until ``needed`` bytes fit below the limit, and on the disk.
 
-    Videos in use by a running process are kept.
+    Videos in use by a running process are kept, and so is every folder with a file of the user's.
 
     Returns:
         The bytes that fit now.
@@ -96,14 +99,14 @@ def make_room(root: Path, needed: float) -> float:
     remove_leftovers(root)
     victims: list[Path] = []
     with _locked(root):
-        found = [_entry(path) for path in root.iterdir() if path.is_dir() and not path.name.startswith(".")]
+        found = [_entry(path) for path in root.iterdir() if _is_of_a_video(path)]
         below_limit = limit - sum(size for _, size, _ in found)
         free: float = shutil.disk_usage(root).free
         used = _used(root)
         for _, size, path in sorted(found):
             if needed <= min(below_limit, free / _DISK_MARGIN):
                 break
-            if path.name not in used:
+            if path.name not in used and _has_only_frames(path):
                 victims.append(path.rename(path.with_name(_REMOVED + path.name)))
                 below_limit += size
                 free += size
@@ -206,6 +209,17 @@ def _used(root: Path) -> set[str]:
                 continue
         used |= set(path.read_text(encoding="utf-8").split("\n"))
     return used
+
+
+def _is_of_a_video(path: Path) -> bool:
+    """Return whether vsr has made a folder. $VSR_CACHE may name a place where the user has a folder frames, too."""
+    if path.name.startswith(".") or not path.is_dir():
+        return False
+    return bool(_OF_A_VIDEO.fullmatch(path.name)) or "bytes" in read_record(path)
+
+
+def _has_only_frames(folder: Path) -> bool:
+    return all(name == RECORD or name[0] == "." or _FRAME.fullmatch(name) for name in os.listdir(folder))
 
 
 def _entry(folder: Path) -> tuple[float, float, Path]:
