@@ -9,10 +9,11 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from vsr.data.file_list import FileList, Group, group_of
-from vsr.data.files.folders import is_litter
+from vsr.data.files.folders import is_litter, kind_of
 from vsr.data.files.listing import once
 from vsr.data.known_files import known_files, parts_of
 from vsr.registry import DATASETS
+from vsr.utils.own_files import OwnFiles
 from vsr.utils.progress import Progress
 
 MOST_FOLDERS = 2000  # to list for one argument, which may name a whole drive
@@ -70,8 +71,9 @@ def _files_at(place: str) -> Group:
 
 
 def _files_below(root: str) -> dict[str, str]:
-    """Return the paths of files by their names in a folder, those of the upper folders first."""
+    """Return the paths of files by their names in a folder, those of the upper folders first; none of vsr's."""
     found: dict[str, str] = {}
+    own = OwnFiles(root, kind_of)
     pending = deque([""])
     progress = Progress(f"listing {root}", None, unit="folders")
     for _ in range(MOST_FOLDERS):
@@ -79,10 +81,13 @@ def _files_below(root: str) -> dict[str, str]:
             break
         below = pending.popleft()
         progress.step()
-        with contextlib.suppress(OSError), os.scandir(os.path.join(root, below)) as entries:  # the set reports it
-            for entry in sorted((entry for entry in entries if _is_data(entry.name)), key=lambda entry: entry.name):
-                if entry.is_dir():
-                    pending.append(f"{below}{entry.name}/")
-                elif entry.is_file():
-                    found[below + entry.name] = entry.path
-    return found
+        folder = os.path.normpath(os.path.join(root, below))
+        with contextlib.suppress(OSError), os.scandir(folder) as listing:  # the set reports it
+            entries = {entry.name: entry for entry in listing}
+            names = sorted(filter(_is_data, entries)) if own.enter(folder, entries) else []
+            pending += [f"{below}{name}/" for name in names if entries[name].is_dir()]
+            files = [name for name in names if entries[name].is_file()]
+            made = own.made_here(folder, files)
+            found |= {below + name: entries[name].path for name in files if name not in made}
+    strays = {os.path.join(folder, name) for folder in own.imported for name in own.strays(folder)}
+    return {name: path for name, path in found.items() if path not in strays}

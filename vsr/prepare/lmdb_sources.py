@@ -14,6 +14,7 @@ import numpy as np
 
 from vsr.data.augment import Region
 from vsr.data.files.folders import Skipped, unpack_hint, walk
+from vsr.data.files.listing import even_if_own
 from vsr.data.files.lmdb_encodings import TILE, encode
 from vsr.data.files.name_lists import read_any_list
 from vsr.data.files.names import check_template, first_duplicate, pick, same_names
@@ -146,6 +147,10 @@ def find_sources(root: str, *, only: str | None = None) -> Sources:
         return Sources(path, (), (path.name,))
     if holds_lmdb(path):
         raise ValueError(f"root: expected a folder of images or videos, got the LMDB '{root}'.")
+    return even_if_own(functools.partial(_in_folder, path, root, only), by_name=only is not None)
+
+
+def _in_folder(path: Path, root: str, only: str | None) -> Sources:
     images = []
     videos = []
     skipped = Skipped(path)

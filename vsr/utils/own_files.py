@@ -148,12 +148,13 @@ class OwnFiles:
         return False
 
     def _is_cut_from_footage(self, folder: str, names: Collection[str]) -> bool:
-        """Return whether a folder holds the sub-images of pictures in the root."""
+        """Return whether a folder holds sub-images, reduced copies or stereo patches of pictures in the root."""
         if FOLDER_RECORD not in names:
             return False
         recipe = FolderRecord(Path(folder)).read().get("recipe")
-        way = recipe.get("made_of") if isinstance(recipe, dict) else None
-        return isinstance(way, str) and self._is_footage(os.path.realpath(os.path.join(folder, way)))
+        made_of = recipe.get("made_of", []) if isinstance(recipe, dict) else []
+        ways = [made_of] if isinstance(made_of, str) else made_of
+        return any(self._is_footage(os.path.realpath(os.path.join(folder, way))) for way in ways)
 
     def _is_in_root(self, source: str) -> bool:
         return Path(source).is_relative_to(self._real_root) and os.path.exists(source)

@@ -5,7 +5,8 @@ import os
 import re
 from pathlib import Path
 
-_WILDCARD = re.compile(r"[*?\[]")
+_ESCAPED = r"\[([\[*?])\]"  # as by glob.escape
+_TOKEN = re.compile(rf"{_ESCAPED}|((?:\*|\?|(?!{_ESCAPED})\[[^/]+?\])+)")
 
 
 def with_names_escaped(pattern: str) -> str:
@@ -23,11 +24,12 @@ def expand(pattern: str) -> list[Path]:
     return [Path(name) for name in sorted(glob.glob(with_names_escaped(pattern), recursive=True))]
 
 
+def texts_of(pattern: str) -> list[str]:
+    """Return the texts before, between and after the wildcards of a pattern: ['a [1]/', '.png'] for a [1]/*.png."""
+    marked = _TOKEN.sub(lambda token: token[1] or "\0", Path(with_names_escaped(pattern)).as_posix())
+    return marked.split("\0")
+
+
 def fixed_folder(pattern: str) -> Path:
     """Return the folder with which a pattern begins: the names before its first wildcard."""
-    folder = Path()
-    for name in Path(pattern).parts[:-1]:
-        if _WILDCARD.search(name) and not os.path.lexists(folder / name):
-            break
-        folder /= name
-    return folder
+    return Path(os.path.dirname(texts_of(pattern)[0]))

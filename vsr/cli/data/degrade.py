@@ -42,6 +42,7 @@ def run(given: argparse.Namespace) -> int:
     from vsr.data.files.reading import reading_as
     from vsr.media.images import write_image
     from vsr.prepare.contact_sheet import Stages, check_sheet_file, contact_sheet
+    from vsr.utils.own_files import record_own
 
     if bool(given.stages) == bool(given.opt):
         raise argparse.ArgumentError(None, "expected --stages or -opt, and not both")
@@ -70,5 +71,6 @@ def run(given: argparse.Namespace) -> int:
             given.clip, rows, scale=scale, first=given.first, draws=given.draws, seed=given.seed, show_bands=show_bands
         )
     write_image(given.output, sheet)
+    record_own(Path(given.output))
     print(f"{given.output}: {len(rows) * given.draws} rows below the original clip")
     return 0

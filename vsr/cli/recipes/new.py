@@ -8,12 +8,14 @@
 
 --data names your high-quality material. If that folder has subfolders such as gt and lq (or hr and lr, sharp and blur,
 target and input), at any depth, vsr uses them as pairs. If it has train, and val or test, vsr uses that split.
-Otherwise vsr keeps some clips or photos for validation. If the list of `vsr data scan` is beside the data, vsr uses
-that list. From long videos vsr takes excerpts, and it reports everything that it does not use.
+Otherwise vsr keeps some clips or photos for validation, each with all its sub-images and sizes. If the list of
+`vsr data scan` is beside the data, vsr uses that list. From long videos vsr takes excerpts, and it reports everything
+that it does not use.
 
 If the folder holds several versions of the same pictures, such as dark copies or masks, vsr does not guess which is
 the ground truth. It prints a command for each likely reading. A pattern in quotes selects folders, videos or photos,
-and vsr takes all that it matches. FILE_pairs.png shows some of the pairs that were taken.
+and vsr takes all that it matches. FILE_pairs.png shows some of the pairs that were taken. Runs and results of vsr
+below --data are skipped.
 
 With --noisy, --data is the noisy footage itself: videos or frames, but no photos. The network learns from the
 neighbours of each frame, and needs no clean frames.
@@ -66,7 +68,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="number of training steps (iterations); default: 100000, or 10000 to fine-tune; on a CPU, a tenth. "
         "--noisy has its own default",
     )  # fmt: skip
-    parser.add_argument("--force", action="store_true", help="overwrite an existing file")
+    parser.add_argument("--force", action="store_true", help="overwrite FILE and its lists, also edited ones")
 
 
 @printing

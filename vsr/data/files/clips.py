@@ -15,7 +15,7 @@ from vsr.data.files.affixes import log_pairs
 from vsr.data.files.clip_selection import FoundClips, SelectedClip
 from vsr.data.files.folders import note_change
 from vsr.data.files.images import Roots, open_storage, pair_roots
-from vsr.data.files.listing import is_quick_start, without_garbage_collection
+from vsr.data.files.listing import even_if_own, is_quick_start, takes_own_files, without_garbage_collection
 from vsr.data.files.names import (
     check_template,
     first_duplicate,
@@ -100,8 +100,7 @@ class ClipSet:
         self._deinterlace = deinterlace
         self._for_crops = for_crops and not self.storage.keeps_bands  # arrays.range applies before gt_downscale
         self.roots = pair_roots(dataroot_gt, dataroot_lq, root_name_level)
-        found = FoundClips(self.roots, self.storage, depth)
-        selected = found.select(meta_info_file, clips, exclude_clips, partition)
+        found, selected = self._select(meta_info_file, clips, exclude_clips, partition)
         self._unlike = found.renamed  # paired clips and frames whose names differ, for the log
         self._look_ahead(selected, frames, is_listed=meta_info_file is not None)
         self.clips: list[ClipPair] = []
@@ -138,6 +137,25 @@ class ClipSet:
         number = int(np.searchsorted(self._ends, index, side="right"))
         first_index = int(self._ends[number]) - self.lengths[number]
         return self.clips[number], index - first_index
+
+    def _select(
+        self,
+        meta_info_file: str | None,
+        clips: Sequence[str] | None,
+        exclude_clips: Sequence[str] | None,
+        partition: Callable[[str], bool] | None,
+    ) -> tuple[FoundClips, list[SelectedClip]]:
+        is_chosen = meta_info_file is not None or clips is not None
+
+        def select() -> tuple[FoundClips, list[SelectedClip], bool]:
+            found = FoundClips(self.roots, self.storage, self.depth)
+            return found, found.select(meta_info_file, clips, exclude_clips, partition), takes_own_files()
+
+        found, selected, has_own = even_if_own(select, by_name=is_chosen or bool(exclude_clips))
+        if has_own and not is_chosen:  # to exclude one of vsr's files does not select the others
+            of_user = FoundClips(self.roots, self.storage, self.depth).names
+            selected = [clip for clip in selected if clip.name in of_user]
+        return found, selected
 
     def _look_ahead(self, selected: Sequence[SelectedClip], frames: Sequence[int] | None, *, is_listed: bool) -> None:
         """Check the lengths of all clips and reserve cache for all videos, before any of them is decoded."""

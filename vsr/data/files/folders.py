@@ -11,7 +11,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from vsr.data.files.listing import facts_of
+from vsr.data.files.listing import facts_of, takes_own_files
 from vsr.data.files.roots import in_order
 from vsr.media.array_files import ARRAY_SUFFIXES, UNREAD_ARRAY_SUFFIXES, unread_array_format
 from vsr.media.images import IMAGE_SUFFIXES, MORE_IMAGE_SUFFIXES, UNREAD_IMAGE_SUFFIXES, VIDEO_SUFFIXES
@@ -303,6 +303,7 @@ class _Search:
     ) -> None:
         self._root = root
         self._own = OwnFiles(root, kind_of)
+        self._skips_own = not takes_own_files()
         self._kinds = kinds
         self._skipped = skipped
         self._arrays = arrays
@@ -372,7 +373,7 @@ class _Search:
                     self._skipped.system[entry.name] += 1
                 else:
                     subfolders.append(entry)
-        if not self._own.enter(path, {*names, *(entry.name for entry in subfolders)}):
+        if self._skips_own and not self._own.enter(path, {*names, *(entry.name for entry in subfolders)}):
             self._skipped.own.append(path)
             names, subfolders = [], []
         key = tuple(sorted(names))

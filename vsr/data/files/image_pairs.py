@@ -3,10 +3,12 @@
 import os
 import posixpath
 from collections.abc import Sequence
+from functools import partial
 from typing import NamedTuple
 
 from vsr.data.files.affixes import find_affixes, log_pairs, several_lq
 from vsr.data.files.images import RootPair, Storage
+from vsr.data.files.listing import even_if_own
 from vsr.data.files.name_lists import check_suffixes_listed, match_names, read_image_list, read_pair_list
 from vsr.data.files.names import first_duplicate, log_left_out, pick, same_names
 from vsr.data.files.roots import absolute, stem
@@ -43,6 +45,13 @@ def find_pairs(
     Raises:
         FileNotFoundError, ValueError: A root or the list is missing, or an image has no partner.
     """
+    find = partial(_pairs, roots, storage, filename_tmpl, meta_info_file, is_train=is_train)
+    return even_if_own(find, by_name=meta_info_file is not None)
+
+
+def _pairs(
+    roots: Sequence[RootPair], storage: Storage, filename_tmpl: str, meta_info_file: str | None, *, is_train: bool
+) -> list[PairNames]:
     is_listed = meta_info_file is not None
     gt = [_images(storage, pair.gt, pair.argument("dataroot_gt"), is_listed=is_listed) for pair in roots]
     lq = [_images(storage, pair.lq, pair.argument("dataroot_lq"), is_listed=is_listed) for pair in roots]

@@ -16,6 +16,7 @@ from vsr.utils.files import FileId, file_id
 Found = TypeVar("Found")
 
 _memory: ContextVar[dict[Hashable, Any] | None] = ContextVar("memory", default=None)
+_takes_own_files = ContextVar("takes_own_files", default=False)
 
 
 @contextlib.contextmanager
@@ -37,10 +38,34 @@ def once(key: Hashable, find: Callable[[], Found]) -> Found:
     memory = _memory.get()
     if memory is None:
         return find()
+    key = key, takes_own_files()
     if key not in memory:
         memory[key] = find()
     found: Found = memory[key]
     return found
+
+
+def takes_own_files() -> bool:
+    """Return whether searches also find what vsr has written; see ``even_if_own``."""
+    return _takes_own_files.get()
+
+
+def even_if_own(select: Callable[[], Found], *, by_name: bool) -> Found:
+    """Return ``select()``, which searches roots. What the user selects ``by_name`` is found even if vsr has written it.
+
+    Those files are searched only if the selection fails without them: a run has many pictures, and with any names.
+    """
+    try:
+        return select()
+    except ValueError:
+        if by_name:
+            token = _takes_own_files.set(True)
+            try:
+                with contextlib.suppress(ValueError):  # the first error is about the user's own files
+                    return select()
+            finally:
+                _takes_own_files.reset(token)
+        raise
 
 
 @contextlib.contextmanager

@@ -30,7 +30,7 @@ from vsr.data.files.disparity import find_disparities, read_disparity
 from vsr.data.files.extra_roots import ExtraRoot
 from vsr.data.files.extras import Extra, ExtraOption, Extras
 from vsr.data.files.images import Storage
-from vsr.data.files.listing import without_garbage_collection
+from vsr.data.files.listing import even_if_own, without_garbage_collection
 from vsr.data.files.name_lists import read_image_list
 from vsr.data.files.names import log_left_out, pick, same_names
 from vsr.data.files.pairs import Pair, PairReader
@@ -175,8 +175,12 @@ class PairedStereoImageDataset(Dataset[Sample]):
         self.flips = {"use_hflip": use_hflip, "use_vflip": use_vflip, "flip_RGB": flip_RGB}  # which are allowed
         self.has_gt = dataroot_gt is not None
 
-        self._roots = self._find({"dataroot_gt": dataroot_gt, "dataroot_lq": dataroot_lq}, frame_packing)
-        self.keys = self._chosen_keys(meta_info_file)
+        def find_keys() -> list[str]:
+            self._roots = self._find({"dataroot_gt": dataroot_gt, "dataroot_lq": dataroot_lq}, frame_packing)
+            return self._chosen_keys(meta_info_file)
+
+        self._roots: dict[str, _Root]
+        self.keys = even_if_own(find_keys, by_name=meta_info_file is not None)
         self._known_views: list[tuple[Pair, Pair]] | None = None  # with cache_data; else each sample reads headers
         self._disparities: dict[str, str] = {}
         if dataroot_disparity is not None:

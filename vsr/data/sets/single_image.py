@@ -12,6 +12,7 @@ from vsr.data.files.extra_roots import ExtraRoot
 from vsr.data.files.extras import ExtraOption, Extras
 from vsr.data.files.folders import Skipped, kind_of, unpack_hint, walk
 from vsr.data.files.images import DiskStorage, open_storage
+from vsr.data.files.listing import even_if_own
 from vsr.data.files.name_lists import check_suffixes_listed, read_image_list
 from vsr.data.files.names import first_duplicate, log_left_out, pick
 from vsr.data.files.pairs import Pair, PairReader
@@ -65,16 +66,21 @@ class SingleImageDataset(Dataset[Sample]):
         storage = open_storage(io_backend)
         self.reader = PairReader(storage=storage, scale=1)
         root = existing(dataroot_lq, "dataroot_lq")
-        if not storage.is_lmdb(dataroot_lq):
-            self._files = _files(root, storage.disk, deinterlace)
-        else:
-            self._files = {name: os.path.join(root, name) for name in storage.images(dataroot_lq, "dataroot_lq")}
-        self._names = list(self._files)
-        if meta_info_file is not None:
-            listed = read_image_list(meta_info_file, self._files, roots=[dataroot_lq])
-            self._names = pick(listed, self._files, f"meta_info_file {meta_info_file}")
-            log_left_out(f"meta_info_file {meta_info_file}", self._files, self._names, "images")
-            check_suffixes_listed(meta_info_file, self._names, self._files)
+
+        def find() -> tuple[dict[str, str], list[str]]:
+            if storage.is_lmdb(dataroot_lq):
+                files = {name: os.path.join(root, name) for name in storage.images(dataroot_lq, "dataroot_lq")}
+            else:
+                files = _files(root, storage.disk, deinterlace)
+            if meta_info_file is None:
+                return files, list(files)
+            listed = read_image_list(meta_info_file, files, roots=[dataroot_lq])
+            names = pick(listed, files, f"meta_info_file {meta_info_file}")
+            log_left_out(f"meta_info_file {meta_info_file}", files, names, "images")
+            check_suffixes_listed(meta_info_file, names, files)
+            return files, names
+
+        self._files, self._names = even_if_own(find, by_name=meta_info_file is not None)
         if twice := first_duplicate(self._names):
             raise ValueError(
                 f"dataroot_lq {dataroot_lq}: expected one image for each name, got {twice}. Rename one of them."

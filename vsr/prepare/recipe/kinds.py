@@ -10,7 +10,8 @@ from typing import NamedTuple
 
 from vsr.data.files.folders import noted, walk
 from vsr.data.files.images import Storage
-from vsr.data.files.roots import absolute, holds_lmdb, in_order
+from vsr.data.files.part_names import whole_name
+from vsr.data.files.roots import absolute, holds_lmdb, in_order, stem
 from vsr.data.files.scenes import scene_ranges
 from vsr.data.fingerprint import spread
 from vsr.data.pairing.roles import pairs_among
@@ -134,6 +135,11 @@ def _photo_folders(storage: Storage, images: Mapping[Path, Sequence[str]], folde
     return frozenset(folder for folder, is_clip in zip(folders, are_frames, strict=True) if not is_clip)
 
 
+def is_sub_image(name: str, size: tuple[int, int]) -> bool:
+    """Return whether a name without suffix is that of a sub-image, and the picture is square as those are."""
+    return size[0] == size[1] and whole_name(name) != name
+
+
 def _are_frames(storage: Storage, folder: Path, names: Sequence[str]) -> bool:
     """Return whether most images have the size of the next one and show the same scene."""
     changes = []
@@ -141,7 +147,8 @@ def _are_frames(storage: Storage, folder: Path, names: Sequence[str]) -> bool:
     for at in spread([at for at in range(len(names) - 1) if at not in last_of_scenes], COMPARED_PAIRS):
         one, other = (str(folder / name) for name in names[at : at + 2])
         try:
-            if storage.size(one) == storage.size(other):
+            size = storage.size(one)
+            if size == storage.size(other) and not is_sub_image(stem(names[at]), size):  # those overlap, too
                 changes.append(difference(thumbnail(storage.read(one)), thumbnail(storage.read(other))))
             else:
                 changes.append(1.0)

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path, PurePath
 from typing import NamedTuple
 
-from vsr.data.files.folders import noted, walk
+from vsr.data.files.folders import Skipped, noted, walk
 from vsr.data.files.roots import absolute, holds_lmdb, in_order
 from vsr.data.pairing.roles import GT, LQ, NAMED_LIKE, TEST, TRAIN, VAL, Role, folders_named, misleading_name, role_of
 from vsr.prepare.recipe.left_out import LeftOut
@@ -121,7 +121,7 @@ def _tree(root: Path) -> _Folder:
     if not root.is_dir() or holds_lmdb(root):
         return top
     with noted():  # the search for the data themselves reports what it skips
-        for folder, images, videos in walk(root):
+        for folder, images, videos in _walk_with_roles(root):
             below = folder.relative_to(root).parts
             if any(name == "rejected" or name.endswith("_scan") for name in below):  # of vsr data align and scan
                 continue
@@ -134,6 +134,19 @@ def _tree(root: Path) -> _Folder:
                 added.role = role_of(Path(video).stem)
                 added.files = 1
     return top
+
+
+def _walk_with_roles(root: Path) -> Iterator[tuple[Path, list[str], list[str]]]:
+    """Yield what ``walk`` does, and the results of vsr that the user has put into a folder named like GT or LQ."""
+    skipped = Skipped(root)
+    found = list(walk(root, skipped=skipped))
+    yield from found
+    with_data = {above for folder, images, videos in found if images or videos for above in (folder, *folder.parents)}
+    places = {Path(path) if os.path.isdir(path) else Path(path).parent for path in skipped.own}
+    for folder in sorted({above for place in places for above in (place, *place.parents)} - with_data):
+        role = role_of(folder.name)
+        if folder.parent in with_data and role.side and role.is_only_a_role:
+            yield from walk(folder)
 
 
 def _added(folder: _Folder, names: Iterable[str]) -> _Folder:

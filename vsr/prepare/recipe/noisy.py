@@ -104,7 +104,7 @@ def write_noisy_recipe(
     ]
     top = fixed_folder(os.path.expanduser(data))
     sheet = sheet_file(file, top, "frames")
-    option_file.write_all({sheet: neighbour_sheet(split.sets), **option_file.encoded(texts)}, force=force)
+    option_file.write_all(sheet, neighbour_sheet(split.sets), texts, force=force)
     return [
         option_file.found_line(split, guessed=False),
         *taken_lines(split, noisy=True),

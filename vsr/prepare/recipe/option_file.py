@@ -49,6 +49,7 @@ from vsr.prepare.recipe.tasks import LEARNED, SCALES, degradations_for
 from vsr.utils.devices import device_name
 from vsr.utils.files import atomic_write
 from vsr.utils.memory import free_memory
+from vsr.utils.own_files import record_own
 from vsr.utils.precision import half_precision
 from vsr.utils.progress import size_text
 from vsr.utils.text import amount
@@ -142,7 +143,7 @@ def write_recipe(
     top = fixed_folder(os.path.expanduser(data))
     sheet = sheet_file(file, top)
     stages = degradations_for(task, video=types.model != "ImageModel")
-    write_all({sheet: pair_sheet(split.sets, stages, scale), **encoded(texts)}, force=force)
+    write_all(sheet, pair_sheet(split.sets, stages, scale), texts, force=force)
     return [
         found_line(split, guessed=kind is None and not Path(data).is_file()),
         *taken_lines(split),
@@ -270,12 +271,10 @@ def _check_free(path: Path, content: bytes | None, *, force: bool) -> None:
         raise FileExistsError(f"{path}: expected no such file, found one. Choose another name, or add --force.")
 
 
-def encoded(texts: Mapping[Path, Sequence[str]]) -> dict[Path, bytes]:
-    return {path: "".join(f"{line}\n" for line in lines).encode() for path, lines in texts.items()}
-
-
-def write_all(contents: dict[Path, bytes], *, force: bool) -> None:
+def write_all(sheet: Path, picture: bytes, texts: Mapping[Path, Sequence[str]], *, force: bool) -> None:
     """Write files; none gets its name before all are on the disk, so a full disk leaves the old ones together."""
+    contents = {sheet: picture}
+    contents |= {path: "".join(f"{line}\n" for line in lines).encode() for path, lines in texts.items()}
     for path, content in contents.items():
         _check_free(path, content, force=force)
     with contextlib.ExitStack() as stack:
@@ -284,6 +283,8 @@ def write_all(contents: dict[Path, bytes], *, force: bool) -> None:
             file = stack.enter_context(atomic_write(path))
             file.write(content)
             file.flush()
+    if not sheet.name.startswith("."):
+        record_own(sheet)  # a later search may begin in this folder
 
 
 def _with_fitting_pairs(found: Sequence[Material], task: str, left_out: LeftOut) -> list[Material]:

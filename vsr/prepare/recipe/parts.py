@@ -13,8 +13,10 @@ from vsr.data.files.folders import is_litter, kind_of, noted, walk
 from vsr.data.files.roots import absolute, holds_lmdb, in_order
 from vsr.data.pairing.roles import TEST, TRAIN, VAL, role_of
 from vsr.prepare.recipe.left_out import LeftOut
+from vsr.utils import patterns
+from vsr.utils.own_files import without_own
 
-_WILDCARD = re.compile(r"(?:\*|\?|\[[^/]+?\])+")
+_WILDCARD = re.compile(r"[*?]|\[[^/]+?\]")
 
 _Matches = dict[tuple[str, ...], Path]  # by the text that the wildcards stand for
 
@@ -100,9 +102,7 @@ def is_pattern(given: str | None) -> bool:
 
 def fixed_folder(given: str) -> Path:
     """Return the folder with which a pattern begins, or a path as it is."""
-    if not is_pattern(given):
-        return Path(given)
-    return Path(os.path.dirname(_WILDCARD.split(given)[0]))
+    return patterns.fixed_folder(given) if is_pattern(given) else Path(given)
 
 
 def parts_by_patterns(data: str, lq: str | None, left_out: LeftOut) -> list[Part]:
@@ -121,7 +121,7 @@ def parts_by_patterns(data: str, lq: str | None, left_out: LeftOut) -> list[Part
     all_lq = set(lq_matches.values())
     gt_matches = {key: path for key, path in _matches(data, "--data").items() if path not in all_lq}
     gt_matches = _of_one_kind(gt_matches if lq else _as_photos(gt_matches), left_out)
-    partners = _by_key_of_gt(lq_matches, wildcards=len(_WILDCARD.findall(data)))
+    partners = _by_key_of_gt(lq_matches, wildcards=len(patterns.texts_of(data)) - 1)
     pairs = {path: partners.get(key, []) for key, path in gt_matches.items() if not lq or key in partners}
     if not pairs:
         raise ValueError(
@@ -131,9 +131,10 @@ def parts_by_patterns(data: str, lq: str | None, left_out: LeftOut) -> list[Part
     left_out.add("path", f"nothing in {lq} matches", unpaired)
 
     by_split: dict[str, dict[Path, list[Path]]] = defaultdict(dict)
+    top = fixed_folder(data)
     for gt, own_lq in pairs.items():
         below = gt.parent if kind_of(gt) == "image" else gt
-        splits = (role_of(name).split for name in below.relative_to(fixed_folder(data)).parts)
+        splits = (role_of(name).split for name in below.relative_to(top).parts)
         by_split[next(filter(None, splits), TRAIN)][gt] = own_lq
     if TRAIN not in by_split:
         return [_part(pairs, TRAIN)]
@@ -152,7 +153,7 @@ def _by_key_of_gt(lq: _Matches, wildcards: int) -> dict[tuple[str, ...], list[Pa
 
 def _as_pattern(given: str, like: str) -> str:
     """Return a pattern for the entries of a folder; also for those of matched folders, if ``like`` matches files."""
-    pattern = given if is_pattern(given) else glob.escape(given)
+    pattern = patterns.with_names_escaped(given) if is_pattern(given) else glob.escape(given)
     entries = os.path.join(pattern, "*")
     kind = kind_of(like)
     suffixes = Counter(Path(name).suffix for name in glob.iglob(entries) if kind_of(name) == kind) if kind else None
@@ -164,10 +165,10 @@ def _as_pattern(given: str, like: str) -> str:
 
 def _matches(pattern: str, argument: str) -> _Matches:
     """Return the paths with data that a pattern matches, by the text that its wildcards stand for."""
-    form = "([^/]*)".join(map(re.escape, _WILDCARD.split(Path(pattern).as_posix())))
+    form = "([^/]*)".join(map(re.escape, patterns.texts_of(pattern)))
+    paths = [Path(name) for name in in_order(glob.glob(patterns.with_names_escaped(pattern)))]
     found = {}
-    for name in in_order(glob.glob(pattern)):
-        path = Path(name)
+    for path in without_own(paths, patterns.fixed_folder(pattern), kind_of):
         match = re.fullmatch(form, path.as_posix(), re.IGNORECASE)
         if match and not is_litter(path.name) and _has_data(path):
             found[match.groups()] = path

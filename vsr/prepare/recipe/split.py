@@ -12,6 +12,7 @@ from vsr.data.files.cache_leases import size_limit
 from vsr.data.pairing.roles import TEST, TRAIN, VAL
 from vsr.prepare.recipe.left_out import LeftOut
 from vsr.prepare.recipe.material import Item, Material, picture_at
+from vsr.prepare.recipe.sources import by_source
 from vsr.prepare.scan.cuts import CUT, difference, thumbnail
 from vsr.utils.files import cache_root
 from vsr.utils.progress import size_text
@@ -122,7 +123,7 @@ def divided(
     if given_val is not None:
         val = usable_items(given_val, side, num_frame, left_out)
     else:
-        val = _single_photos(whole, train) if whole.kind == "photos" else _short_clips(whole, train)
+        val = _whole_sources(whole, train)
         longest = max((item.frames for item in train), default=0)
         count = max(num_frame, min(aside.frames, longest // 5))
         long = [item for item in train if item.frames >= count + aside.gap + num_frame]
@@ -134,7 +135,8 @@ def divided(
             val = _spread(long, VAL_CLIPS)
             last_frames = count
         else:
-            train = [item for item in train if item not in val]
+            kept_aside = {item.name for item in val}
+            train = [item for item in train if item.name not in kept_aside]
     if not train or not val:
         wanted = f"several clips of {num_frame} frames, or one of {2 * num_frame + aside.gap},"
         if whole.kind == "photos":
@@ -191,6 +193,13 @@ def _validation_clips(material: Material, val: Sequence[Item]) -> Material:
 
 def _frames(items: Sequence[Item]) -> int:
     return sum(item.frames for item in items)
+
+
+def _whole_sources(material: Material, items: Sequence[Item]) -> list[Item]:
+    """Choose photos or clips for validation, each with all its parts and sizes."""
+    groups = {group[0].name: group for group in by_source(material, items)}
+    choose = _single_photos if material.kind == "photos" else _short_clips
+    return [item for first in choose(material, [group[0] for group in groups.values()]) for item in groups[first.name]]
 
 
 def _short_clips(material: Material, clips: Sequence[Item]) -> list[Item]:

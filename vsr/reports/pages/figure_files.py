@@ -7,6 +7,7 @@ from matplotlib import rc_context
 from matplotlib.figure import Figure
 
 from vsr.utils.files import atomic_write
+from vsr.utils.own_files import record_own
 
 CREATOR = "vsr compare"  # in the metadata of both files; only such files are replaced
 METADATA = {"png": {"Software": CREATOR}, "pdf": {"Creator": CREATOR, "CreationDate": None}}
@@ -38,4 +39,5 @@ def save_figure(path: Path, draw: Callable[[], Figure]) -> list[Path]:
         for kind, file in files.items():
             with atomic_write(file) as out:
                 figure.savefig(out, format=kind, dpi=DPI, metadata=METADATA[kind])
+    record_own(files["png"])
     return list(files.values())

@@ -23,6 +23,7 @@ from vsr.reports.saved_frames import read_saved, reading_of_results, saved_file
 from vsr.runs.names import PICTURES
 from vsr.runs.origin import digest_of
 from vsr.utils.levels import three_bands
+from vsr.utils.own_files import PAGE_PICTURES
 
 log = logging.getLogger(__name__)
 
@@ -77,7 +78,7 @@ def collect(runs: Sequence[Run], page: Path, most: int) -> list[SetOfPictures]:
 def _bring(sets: Sequence[SetOfPictures], page: Path) -> None:
     """Assign each picture a URL: embedded data, or a copy beside the page."""
     total = sum(path.stat().st_size for part in sets for path in part.files())
-    folder = page.with_name(f"{page.stem}_pictures")
+    folder = page.with_name(f"{page.stem}{PAGE_PICTURES}")
     if total > LARGEST_PAGE:
         folder.mkdir(exist_ok=True)
         log.info("pictures: %.0f MB in %s, which belongs to the page", total / 1e6, folder)
