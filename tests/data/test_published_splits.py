@@ -12,6 +12,7 @@ from vsr.data.overlap import shared_frames
 from vsr.data.sets.prediction_lists import hash_partition, split_by_scene
 from vsr.media.images import write_image
 from vsr.prepare.check import check_data
+from vsr.prepare.stereo_sets import prepare_stereo
 from vsr.prepare.subimages import Grid, extract_subimages
 from vsr.registry import DATASETS
 
@@ -164,6 +165,13 @@ def test_the_first_edvrs_lmdbs_of_vimeo_give_the_samples_of_the_files(tmp_path, 
         assert all(np.array_equal(ours[item][name], expected[item][name]) for name in ("gt", "lq"))
 
 
+def test_the_test_scenes_of_middlebury_give_no_training_patches(tmp_path):
+    scenes = ("Aloe", "Cloth2", "Piano-perfect")
+    root = as_files(tmp_path / "all", named([f"{scene}/im{view}" for scene in scenes for view in (0, 1)], (160, 400)))
+    prepare_stereo("middlebury", root, str(tmp_path), train=True, scales=[2])
+    assert len(list(tmp_path.glob("patches_x2/*/hr0.png"))) == 1  # an LQ of 40x100 holds one patch of 30x90
+
+
 def images(root, **arguments):
     return DATASETS.build({"type": "PairedImageDataset", "dataroot_gt": str(root), "scale": 2, **arguments})
 
@@ -184,6 +192,15 @@ def test_sub_images_of_a_validation_picture_are_found_by_their_pixels(tmp_path):
     assert not shared_frames(parts("0002_s007"), val, sub_images=False)
     unrelated = images(as_files(tmp_path / "other", {"0001": noise(7, (32, 48)), "0002": noise(8, (32, 48))}))
     assert not shared_frames(images(tmp_path / "hr_sub"), unrelated)
+
+
+def test_sub_images_that_were_saved_as_jpeg_again_are_found(tmp_path):
+    photo = cv2.resize(noise(0, (4, 6)), (96, 64), interpolation=cv2.INTER_CUBIC)
+    val = images(as_files(tmp_path / "val", {"a": photo}, ".jpg"))
+    cut = images(as_files(tmp_path / "cut", {"a_s002": photo[:48, 21:69].copy()}, ".jpg"))
+    other = images(as_files(tmp_path / "other", {"a_s002": photo[::-1][:48, 21:69].copy()}, ".jpg"))
+    assert shared_frames(cut, val)
+    assert not shared_frames(other, val)
 
 
 def test_the_check_finds_sub_images_of_a_validation_clip(tmp_path):

@@ -178,7 +178,7 @@ def test_errors_in_gopro_are_reported_before_anything_is_written(large: Path, tm
     with pytest.raises(ValueError, match=r"blur/000047.png: expected an integer fraction of the size of .*got 24x31"):
         prepare_gopro([str(large)], root, grid=GRID)
     (tmp_path / "kept.png").replace(clip / "blur" / "000047.png")
-    with pytest.raises(ValueError, match="expected an image of crop_size 40 or more, got 24x32"):
+    with pytest.raises(ValueError, match=r"crop_size: expected at most 24, .* got 40"):
         prepare_gopro([str(large)], root, grid=Grid(40, 20))
     write_pairs(large, names=("GOPR0372_07_00-000047",))
     with pytest.raises(ValueError, match=r"expected each image once, got .* as well\. Name the folder"):

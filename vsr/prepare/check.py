@@ -247,6 +247,8 @@ def _check_images(
     grey: list[str] = []
     flat: list[str] = []
     unlike: list[str] = []
+    # Of a septuplet, GT may be im4 alone, which the other frames of LQ need not resemble.
+    frames_of_gt = Counter(image.key for image in images if image.in_clip)
     for image, look in zip(chosen, looks, strict=True):
         result.decoded += len(image.files) - len(look.faults)
         for fault in look.faults:
@@ -256,7 +258,8 @@ def _check_images(
         first = digests.setdefault(look.digest, image.key)
         if first != image.key:
             duplicates.append(f"{image.key} = {first}")
-        for names, applies in ((grey, look.grey), (flat, look.flat), (unlike, look.unlike)):
+        is_unlike = look.unlike and frames_of_gt[image.key] < 2
+        for names, applies in ((grey, look.grey), (flat, look.flat), (unlike, is_unlike)):
             if applies:
                 names.append(image.key)
     for names, text in (

@@ -10,11 +10,19 @@ from typing import Any
 from vsr.data.files.disparity import KITTI_MULTIPLE, MULTIPLE
 from vsr.data.files.folders import is_litter
 from vsr.data.files.name_lists import read_image_list
-from vsr.data.files.names import pick
+from vsr.data.files.names import log_left_out, pick
 from vsr.data.files.roots import absolute, existing
 from vsr.data.pairing.misnamed import warn_of_misnamed_sources
 from vsr.data.pairing.roles import LQ, role_of
-from vsr.prepare.stereo_files import KITTI, find_kitti, find_marked, holds_only_lq, subfolders, without_wrapping
+from vsr.prepare.stereo_files import (
+    KITTI,
+    StereoFiles,
+    find_kitti,
+    find_marked,
+    holds_only_lq,
+    subfolders,
+    without_wrapping,
+)
 from vsr.prepare.stereo_patches import PairSet, make_patches, make_test_set
 from vsr.utils.archives import safe_unpack
 
@@ -23,6 +31,8 @@ log = logging.getLogger(__name__)
 FLICKR = {"train": ("Train", 800), "val": ("Validation", 112), "test": ("Test", 112)}  # folder, number of pairs
 TEST_NAMES = {"middlebury": "Middlebury", "kitti2012": "KITTI2012", "kitti2015": "KITTI2015"}
 PUBLISHED = {2: 298143, 4: 49020}  # number of patches from Middlebury's 60 and Flickr1024's 800 pairs, by scale
+# The five test scenes of Middlebury, in any version: Piano-perfect, MotorcycleE.
+_MIDDLEBURY_TEST = re.compile(r"(cloth2|motorcycle|piano|pipes|sword2)", re.IGNORECASE)
 _NOT_UNPACKED = "the archives are complete; their content is only listed after unpacking"
 
 
@@ -75,7 +85,7 @@ def prepare_flickr1024(
             log.warning("%s: has %d pairs, but %d were published", folder, len(sets[part].pairs), published)
     train = [sets["train"]] if "train" in sets else []
     if scenes is not None:
-        train.insert(0, PairSet(scenes, find_marked(scenes, "middlebury"), halved=True))
+        train.insert(0, PairSet(scenes, _without_test_scenes(find_marked(scenes, "middlebury")), halved=True))
     how: dict[str, Any] = {"lmdb": lmdb, "workers": workers, "dry_run": dry_run}
     lines = []
     for scale in scales if train else ():
@@ -132,6 +142,8 @@ def prepare_stereo(
             by_name = {files.name: files for files in found}
             listed = read_image_list(names_file, by_name, argument="list")
             found = [by_name[name] for name in pick(listed, by_name, f"list {names_file}")]
+        elif train and kind == "middlebury":
+            found = _without_test_scenes(found)
     multiple = KITTI_MULTIPLE if kind in KITTI else MULTIPLE
     pairs = PairSet(folder, found, halved=train and kind == "middlebury", multiple=multiple)
     how: dict[str, Any] = {"lmdb": lmdb, "workers": workers, "dry_run": dry_run}
@@ -146,6 +158,18 @@ def prepare_stereo(
         log.info("published results are for reduced copies of five scenes, which come with iPASSR: see docs/stereo.md")
     name = name or TEST_NAMES.get(kind) or _without_suffix(absolute(root))
     return [make_test_set(pairs, Path(output) / "test" / name, **how)]
+
+
+def _without_test_scenes(pairs: Sequence[StereoFiles]) -> list[StereoFiles]:
+    """Return the pairs of Middlebury that papers train on. Its downloads have no split, and patches have no names."""
+    kept = [files for files in pairs if not _MIDDLEBURY_TEST.match(files.name)]
+    names = [files.name for files in pairs]
+    if not kept:
+        raise ValueError(
+            f"middlebury: expected scenes for training, got only those of the test: {', '.join(names)}. Add others."
+        )
+    log_left_out("middlebury", names, [files.name for files in kept], "pairs, which are of the published test set")
+    return kept
 
 
 def _unpacked(source: str, output: str, argument: str, *, named: str = "", dry_run: bool) -> Path | None:
