@@ -101,6 +101,8 @@ def test_clips_of_a_partition_under_other_names_are_refused_and_own_clips_are_no
     assert len(build("REDSDataset", root, exclude_clips=["000-1", "000-2", "011-1", "011-2"]).clip_names) == 4
     with pytest.raises(ValueError, match=r"clips of official, got them under other names: 007\."):
         build("REDSDataset", as_files(tmp_path / "val_sharp", reds("{0}/{1:08}", ["007"])), val_partition="official")
+    with pytest.raises(ValueError, match=r"under other names: part1, part2\."):
+        build("REDSDataset", as_files(tmp_path / "flat", reds("part{2}/{0}_{1:08}")), allow_gaps=True)
     own = ["000_beach", "001", "011_city", "clip_015", "clip_020"]
     assert build("REDSDataset", as_files(tmp_path / "own", reds("{0}/{1:08}", own))).clip_names == own
 

@@ -159,7 +159,7 @@ def test_mistakes_end_in_one_line_and_a_dry_run_writes_nothing(large: Path, tmp_
     status, output, errors = run_script(*arguments)
     assert (status, output) == (1, "")
     assert errors.startswith("error: ")
-    assert "expected an image of crop_size 512 or more, got 72x128" in errors
+    assert "crop_size: expected at most 72, the shorter side of the largest image, got 512" in errors
     assert errors.count("\n") == 1
     (tmp_path / "x.zip").write_text("no archive")
     status, output, errors = run_script("prepare_gopro.py", str(tmp_path / "x.zip"), "--root", str(tmp_path / "out"))

@@ -73,12 +73,14 @@ def _missed(clips: Sequence[ClipPair], val_partition: str) -> list[str]:
     """Return the clips with the frames of REDS whose paths show a validation clip: 000-1, 000/left, val_sharp/007."""
     val_clips = PARTITIONS[val_partition]
     of_reds = [clip for clip in clips if _FRAME.search(clip.main.files[0])]
+    flat_starts = tuple(f"{name}_0000" for name in val_clips)  # 011_00000007, in one of several folders
     by_ending = defaultdict(list)
     missed = set()
     for clip in of_reds:
         folders = f"{clip.name}/{clip.main.name}".split("/")  # the label of the root, and the path below it
         is_in_val_archive = val_partition == "official" and _VAL_ARCHIVE.search(clip.main.folder.as_posix())
-        if is_in_val_archive or any(source_name(folder) in val_clips for folder in folders):
+        has_flat_frames = any(file.startswith(flat_starts) for file in clip.main.files)
+        if is_in_val_archive or has_flat_frames or any(source_name(folder) in val_clips for folder in folders):
             missed.add(clip.name)
         if match := _NUMBER_AND_ENDING.fullmatch(folders[-1]):
             by_ending[match[2]].append((match[1], clip.name))
