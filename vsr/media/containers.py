@@ -1,11 +1,16 @@
 """Detect truncated video files by the sizes in their headers, and files that are not videos."""
 
-import itertools
-from collections.abc import Iterator
+import functools
+import os
+import struct
+from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import IO
+from typing import IO, NamedTuple
 
-_SLACK = 16  # bytes by which writers may be off
+from vsr.media.zeros import SLACK, Part, asf_object, box, chunk, element, lacks_part, written_bytes
+from vsr.utils.files import file_version
+
+_FIRST_BOXES = (b"ftyp", b"moov", b"mdat", b"wide", b"free", b"skip", b"pnot", b"styp")
 _EBML, _SEGMENT = b"\x1a\x45\xdf\xa3", b"\x18\x53\x80\x67"
 _ASF = bytes.fromhex("3026b2758e66cf11a6d900aa0062ce6c")
 _ASF_FILE = bytes.fromhex("a1dcab8c47a9cf118ee400c00c205365")  # the object with the file's properties
@@ -39,7 +44,8 @@ def other_kind(path: Path) -> str | None:
 
 def lacks_index(path: Path) -> bool:
     """Return whether a file is an MP4 or MOV with frames but without their index, which a camera writes last."""
-    names = _box_names(path)
+    with path.open("rb") as file:
+        names = _box_names(file, path.stat().st_size)
     return b"mdat" in names and b"moov" not in names
 
 
@@ -47,39 +53,80 @@ def unread_files(path: Path) -> int:
     """Return how many appended files ffmpeg ignores: it reads one MP4, or two Matroska files."""
     with path.open("rb") as file:
         if file.read(4) != _EBML:
-            return max(0, _box_names(path).count(b"moov") - 1)
+            return max(0, _box_names(file, path.stat().st_size).count(b"moov") - 1)
         return max(0, len(list(_matroska(file, path.stat().st_size))) - 2)
 
 
-def _box_names(path: Path) -> list[bytes]:
-    with path.open("rb") as file:
-        names = []
-        for start in (0, *_boxes(file, path.stat().st_size)):
-            file.seek(start + 4)
-            names.append(file.read(4))
+def _box_names(file: IO[bytes], total: int) -> list[bytes]:
+    names = []
+    for start in (0, *_boxes(file, total)):
+        file.seek(start + 4)
+        names.append(file.read(4))
     return names
 
 
-def missing_bytes(path: Path) -> int:
-    """Return the minimum number of bytes missing at the end of a file; 0: none, or the container has no size.
+class Extent(NamedTuple):
+    """The sizes of a file, in bytes.
 
-    MP4, MOV, AVI, Matroska, WebM and WMV store sizes in their headers; an interrupted live recording has none.
+    Args:
+        total: Its size.
+        written: Its size without the zeros at its end.
+        stated: The least size that its headers state; 0: none, as in a recording, which may end anywhere.
+        hollow: Whether parts that the headers announce are zeros, or missing.
     """
-    total = path.stat().st_size
+
+    total: int
+    written: int
+    stated: int = 0
+    hollow: bool = False
+
+    @property
+    def missing(self) -> int:
+        """The least number of bytes that are missing at the end."""
+        return self.stated - self.total if self.stated - self.total > SLACK else 0
+
+    @property
+    def has_zeros(self) -> bool:
+        """Whether the content ends in zeros; padding after the stated size does not count."""
+        return (self.stated or self.total) - self.written > SLACK
+
+
+def extent(path: Path) -> Extent:
+    """Return the sizes of a file. They are kept until it changes, because gigabytes may be zeros."""
+    return _extent(path, file_version(path))
+
+
+@functools.lru_cache(1 << 12)
+def _extent(path: Path, version: tuple[int, ...]) -> Extent:
     with path.open("rb") as file:
-        head = file.read(12)
-        if head[:4] == b"RIFF":
-            ends = _riff(file, total)
-        elif head[:4] == _EBML:
-            ends = itertools.islice(_matroska(file, total), 1)
-        elif head == _ASF[:12]:
-            ends = _asf(file)
-        elif head[4:8] in (b"ftyp", b"moov", b"mdat", b"wide", b"free", b"skip", b"pnot", b"styp"):
-            ends = _boxes(file, total)
-        else:
-            return 0
-        missing = max(ends, default=total) - total
-    return missing if missing > _SLACK else 0
+        return _extent_of(file)
+
+
+def _extent_of(file: IO[bytes]) -> Extent:
+    """Return the sizes of an open file. MP4, MOV, AVI, Matroska, WebM and WMV state theirs."""
+    head = file.read(12)
+    size = Extent(file.seek(0, os.SEEK_END), written_bytes(file))
+    part_of: Callable[[bytes], Part | None]
+    if head[:4] == b"RIFF":
+        stated, part_of = max(_riff(file, size.total), default=0), chunk
+    elif head[:4] == _EBML:
+        stated, part_of = next(_matroska(file, size.total), 0), element
+    elif head[4:8] in _FIRST_BOXES and not _is_fragmented(file, size.total):
+        stated, part_of = max(_boxes(file, size.total), default=0), box
+    elif head == _ASF[:12]:
+        stated, packet = _asf(file)
+        lacks_packet = stated - size.written > packet  # zeros may fill the rest of the last one
+        hollow = lacks_packet or lacks_part(file, asf_object, 0, stated, size.written)
+        return size._replace(stated=stated, hollow=hollow)
+    else:
+        return size
+    return size._replace(stated=stated, hollow=lacks_part(file, part_of, 0, stated, size.written))
+
+
+def _is_fragmented(file: IO[bytes], total: int) -> bool:
+    """Return whether an MP4 is written in fragments, as by a recorder; a download has one index of all of them."""
+    names = _box_names(file, total)
+    return b"moof" in names and names.count(b"sidx") != 1
 
 
 def _boxes(file: IO[bytes], total: int) -> Iterator[int]:
@@ -88,12 +135,10 @@ def _boxes(file: IO[bytes], total: int) -> Iterator[int]:
     while start + 8 <= total:
         file.seek(start)
         head = file.read(16)
-        size = int.from_bytes(head[:4], "big")
-        if size == 1:  # a 64-bit size follows the name
-            size = int.from_bytes(head[8:16], "big")
-        if size < 8 or not all(32 <= byte < 127 or byte == 0xA9 for byte in head[4:8]):  # until the end, or not a box
+        part = box(head)
+        if part is None or not all(32 <= byte < 127 or byte == 0xA9 for byte in head[4:8]):  # to the end, or no box
             return
-        start += size
+        start += part.header + part.content
         yield start
 
 
@@ -115,22 +160,21 @@ def _matroska(file: IO[bytes], total: int) -> Iterator[int]:
     start = 0
     while start + 12 <= total:
         file.seek(start)
-        name, head = file.read(4), file.read(8)
-        length = 9 - head[0].bit_length()  # of the size field: given by the leading zeros of its first byte
-        if length > 8:
+        head = file.read(16)
+        part = element(head)
+        if part is None:
             return
-        size = int.from_bytes(head[:length], "big") & ((1 << 7 * length) - 1)
-        if size == (1 << 7 * length) - 1:  # unknown: a live recording
-            return
-        start += 4 + length + size
-        if name == _SEGMENT:
+        start += part.header + part.content
+        if head.startswith(_SEGMENT):
             yield start
 
 
-def _asf(file: IO[bytes]) -> Iterator[int]:
-    """Yield the end of a WMV file."""
+def _asf(file: IO[bytes]) -> tuple[int, int]:
+    """Return the size of a WMV file, and of its packets; 0: unknown."""
     file.seek(0)
     header = file.read(1 << 16)
     start = header.find(_ASF_FILE)
-    if 0 <= start <= len(header) - 92 and not header[start + 88] & 1:  # the bit marks a live recording
-        yield int.from_bytes(header[start + 40 : start + 48], "little")
+    if not 0 <= start <= len(header) - 100 or header[start + 88] & 1:  # the bit marks a live recording
+        return 0, 0
+    size, packet = struct.unpack_from("<Q48xI", header, start + 40)
+    return size, packet

@@ -7,6 +7,7 @@ from pathlib import Path
 import av.error
 from av import VideoFrame
 
+from vsr.media.ending import whole_packets
 from vsr.media.opening import packets_of
 from vsr.media.reader import open_stream
 from vsr.media.timeline import Timeline
@@ -25,7 +26,7 @@ def decode_all(path: Path, time: int | None = None) -> Generator[VideoFrame]:
         stream.codec_context.options = {}  # remove the option that makes some decoders stop at damage
         if time is not None:
             container.seek(time, stream=stream)
-        for packet in itertools.chain(packets_of(container, [stream]), [None]):
+        for packet in itertools.chain(whole_packets(path, stream, packets_of(container, [stream])), [None]):
             try:
                 yield from stream.decode(packet)
             except (av.error.FFmpegError, MemoryError):  # dav1d reports damaged data as MemoryError

@@ -17,6 +17,7 @@ from av.codec.hwaccel import HWAccel
 from av.container import InputContainer
 from av.video.stream import VideoStream
 
+from vsr.media.ending import whole_packets
 from vsr.media.opening import fraction, is_recording, packets_of
 from vsr.media.reader import open_stream
 
@@ -80,7 +81,8 @@ class FrameIndex:
     def _noted(self, container: InputContainer, stream: VideoStream) -> Iterator["Packet[VideoStream]"]:
         length = 0.0
         end = -math.inf
-        for packet in packets_of(container, [stream, *container.streams.audio[:1]]):
+        packets = packets_of(container, [stream, *container.streams.audio[:1]])
+        for packet in whole_packets(self.path, stream, packets):
             if packet.stream.index != stream.index:
                 unit = float(fraction(packet.time_base))
                 ticks = packet.duration or 0
@@ -133,8 +135,9 @@ class FrameIndex:
         self, container: InputContainer, stream: VideoStream, first: int, seek: str
     ) -> Iterator[tuple[int, "Packet[VideoStream]"]]:
         """Yield the packets from number ``first`` with their numbers; none if this way of seeking misses it."""
+        packets = whole_packets(self.path, stream, packets_of(container, [stream]))
         if not seek:
-            yield from itertools.islice(enumerate(packets_of(container, [stream])), first, None)
+            yield from itertools.islice(enumerate(packets), first, None)
             return
         # The first packets after a seek may be incomplete, so it starts some packets earlier.
         located = list(itertools.islice((n for n in range(first, -1, -1) if self._places[n].byte is not None), 4))
@@ -149,7 +152,6 @@ class FrameIndex:
                 container.seek(earlier.byte or 0, unsupported_byte_offset=True)
         except av.error.FFmpegError:
             return
-        packets = packets_of(container, [stream])
         for packet in packets:
             if (packet.pos, packet.size) == (wanted.byte, wanted.size):
                 numbered = enumerate(itertools.chain([packet], packets), located[0])

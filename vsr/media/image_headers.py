@@ -26,6 +26,7 @@ _JP2 = b"\0\0\0\x0cjP  \r\n\x87\n"
 _JPEG_2000 = b"\xff\x4f\xff\x51"  # start of a codestream: alone in a file, or in a box of a JP2
 _RAW_EXIF = b"Raw profile type exif\0"  # the keyword under which ImageMagick 6 stores Exif as a text of a PNG
 _START_OF_SCAN = 0xDA  # a marker of JPEG: entropy-coded data follow
+_ZEROS = bytes(32)  # an unfinished download or copy has its full size, and ends in these
 _CONVERT = ". Convert it to PNG"
 _OTHER_KINDS = {  # by their first bytes: files of other formats that often have a picture's suffix
     rb"GIF8": "GIF" + _CONVERT,
@@ -55,6 +56,7 @@ class Header(NamedTuple):
         trouble: Description of what vsr would lose by reading the file, except for alpha and bit depth; '': nothing.
         orientation: Exif orientation, 1 to 8: how to rotate or flip the stored pixels.
         needed: Minimum size of the complete file in bytes.
+        coded_end: Where compressed pixels end, which they never do in zeros; 0: unknown, or not compressed.
         turned: The decoder always returns the upright picture, whatever its flags and version.
         alpha: Whether it has an alpha channel, which may be opaque everywhere.
         bits: The bits per channel; 8 for fewer that can be decoded.
@@ -79,6 +81,7 @@ class Header(NamedTuple):
     white: int | None = None
     transparent: int | None = None
     extra: str = ""
+    coded_end: int = 0
 
     @property
     def size(self) -> tuple[int, int]:
@@ -127,7 +130,7 @@ def other_kind(data: bytes) -> str:
 
 
 def is_truncated(data: bytes, header: Header) -> bool:
-    """Return whether a complete file ends too early: decoders fill the missing part with grey."""
+    """Return whether a complete file ends too early, or in zeros: decoders fill the missing part with grey."""
     if data.startswith(_JPEG):
         segments = _jpeg_segments(data)
         # the embedded preview before the scan may contain an end mark, too
@@ -137,7 +140,7 @@ def is_truncated(data: bytes, header: Header) -> bool:
         return marker != _START_OF_SCAN or data.find(b"\xff\xd9", at) < 0
     if data.startswith((_JP2, _JPEG_2000)):
         return data.find(b"\xff\xd9", data.find(_JPEG_2000)) < 0  # the end mark never occurs within packets
-    return len(data) < header.needed
+    return len(data) < header.needed or (data.endswith(_ZEROS) and data.endswith(_ZEROS, 0, header.coded_end))
 
 
 def has_late_exif(end: bytes) -> bool:
@@ -277,11 +280,11 @@ def _webp(data: bytes, whole: bool) -> Header | None:
     kind = data[12:16]
     if kind == b"VP8 ":
         width, height = struct.unpack_from("<HH", data, 26)
-        return Header(height & 0x3FFF, width & 0x3FFF, needed=needed)
+        return Header(height & 0x3FFF, width & 0x3FFF, needed=needed, coded_end=needed)
     if kind == b"VP8L":
         bits = struct.unpack_from("<I", data, 21)[0]
         size = (bits >> 14 & 0x3FFF) + 1, (bits & 0x3FFF) + 1
-        return Header(*size, needed=needed, alpha=bool(bits >> 28 & 1))
+        return Header(*size, needed=needed, alpha=bool(bits >> 28 & 1), coded_end=needed)
     if kind != b"VP8X":
         return None
     (flags,) = struct.unpack_from("B", data, 20)
@@ -290,18 +293,21 @@ def _webp(data: bytes, whole: bool) -> Header | None:
     lacks_exif = bool(flags & 8)  # it is announced, and not found yet
     orientation = 1
     frames = 0
+    coded_end = 0
     at = 12
     while at + 8 <= len(data):
         name, length = struct.unpack_from("<4sI", data, at)
         if name == b"EXIF" and at + 8 + length <= len(data):
             orientation = exif_orientation(data[at + 8 : at + 8 + length])
             lacks_exif = False
+        if name in (b"VP8 ", b"VP8L"):
+            coded_end = at + 8 + length
         frames += name == b"ANMF"
         at += 8 + length + length % 2
     if lacks_exif and not whole:  # Exif data come after the pixels
         return None
     trouble = _trouble(frames=max(2, frames) if is_animated else 1, what="frames")
-    return Header(height, width, trouble, orientation, needed, alpha=bool(flags & 16))
+    return Header(height, width, trouble, orientation, needed, alpha=bool(flags & 16), coded_end=coded_end)
 
 
 def _pnm(data: bytes) -> Header | None:
@@ -382,6 +388,7 @@ def _tiff(data: bytes, whole: bool) -> Header | None:
         _trouble(colours=tiff_fault(page, form, starts_with_preview), frames=frames),
         orientation=orientation if 1 <= orientation <= 8 else 1,
         needed=max(ends),
+        coded_end=max(ends) if page.number(Tag.COMPRESSION, 1) != 1 else 0,
         turned=decoder != "tifffile",
         alpha=bool(form.extra),
         bits=max(8, form.bits),

@@ -238,9 +238,14 @@ def _without_waiting(path: str, flags: int) -> int:
 def checked_header(data: bytes, name: str | Path, *, most_bits: int = 8, any_size: bool = False) -> Header:
     """Return the header of a complete image that can be read without loss; ``any_size`` ignores ``most_pixels``."""
     header = _whole_header(data, name, most_bits, any_size)
+    check_complete(data, name, header)
+    return header
+
+
+def check_complete(data: bytes, name: str | Path, header: Header) -> None:
+    """Raise ValueError if an image is truncated."""
     if is_truncated(data, header):
         raise ValueError(f"{name}: expected a complete image, but the file ends too early. Copy it again")
-    return header
 
 
 def _whole_header(data: bytes, name: str | Path, most_bits: int, any_size: bool = False) -> Header:

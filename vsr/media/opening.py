@@ -15,6 +15,7 @@ from av import Packet
 from av.codec.hwaccel import HWAccel
 from av.container import InputContainer, OutputContainer
 from av.stream import Stream
+from av.video.stream import VideoStream
 from PIL import Image, ImageSequence
 
 from vsr.utils.files import file_version
@@ -22,8 +23,11 @@ from vsr.utils.files import file_version
 PYAV_18 = av.__version__.startswith("18.")
 # PyAV 19 always escapes bytes of metadata that are not UTF-8; PyAV 18 raises an error by default.
 _ESCAPING: dict[str, Any] = {"metadata_errors": "surrogateescape"} if PYAV_18 else {}
+MP4 = "mov,mp4,m4a,3gp,3g2,mj2"  # ffmpeg's name of the format
 _RECORDINGS = ("mpegts", "mpeg", "mpegvideo", "h264", "hevc", "dv")
 _SEARCH_ALL = {"probesize": str(1 << 60), "analyzeduration": str(1 << 60), "fflags": "+nobuffer"}
+_PROGRESSIVE = (0, 1)  # AVFieldOrder: unknown, progressive
+_MOST_GAPS = 1 << 20  # pieces of 64 kB in which ffmpeg finds no packet of a transport stream
 _MOST_ERRORS = 100  # in a row, after which the rest of a file counts as unreadable
 
 
@@ -53,19 +57,35 @@ def is_recording(container: InputContainer) -> bool:
     return container.format.name in _RECORDINGS
 
 
+def holds_fields(stream: VideoStream) -> bool:
+    """Return whether the two fields of an interlaced frame may be separate packets."""
+    context = stream.codec_context
+    return context.codec.canonical_name in ("h264", "hevc") and int(context.field_order) not in _PROGRESSIVE
+
+
+def demuxed(container: InputContainer, streams: Sequence[Stream]) -> Iterator["Packet[Any]"]:
+    """Yield the packets of some streams as ffmpeg reads them, and an empty one for each stream at the end."""
+    for _ in range(_MOST_GAPS):
+        try:
+            yield from container.demux(list(streams))
+        except av.error.BlockingIOError:  # ffmpeg asks to be called again, such as after a stretch of zeros
+            continue
+        except IndexError:  # at the end, PyAV 18 looks for the streams that began after it had opened the file
+            pass
+        return
+
+
 def packets_of(container: InputContainer, streams: Sequence[Stream]) -> Iterator["Packet[Any]"]:
     """Yield the packets of some streams, without empty ones, and continue after unreadable parts of the file."""
     errors = 0
     while errors < _MOST_ERRORS:
         try:
-            for packet in container.demux(list(streams)):
+            for packet in demuxed(container, streams):
                 if packet.size:
                     errors = 0
                     yield packet
         except av.error.InvalidDataError:
             errors += 1
-        except IndexError:  # at the end, PyAV 18 looks for the streams that began after it had opened the file
-            return
         else:
             return
 

@@ -18,8 +18,16 @@ from vsr.media.array_writing import write_into
 from vsr.media.arrays import ArrayHeader
 from vsr.media.icc import for_rgb
 from vsr.media.image_decoding import decode_pixels
-from vsr.media.image_headers import PNG, Header, is_truncated, png_exif
-from vsr.media.images import RAW_SUFFIXES, check_header, checked_header, quick_header, read_bytes, to_8_bits
+from vsr.media.image_headers import PNG, Header, png_exif
+from vsr.media.images import (
+    RAW_SUFFIXES,
+    check_complete,
+    check_header,
+    checked_header,
+    quick_header,
+    read_bytes,
+    to_8_bits,
+)
 from vsr.media.pillow_formats import more_header, opened
 from vsr.media.png_colours import PngProfile, png_profile, to_srgb
 from vsr.media.tiff_marks import TiffMarks, marks_of_picture
@@ -236,8 +244,9 @@ def _header(data: bytes, path: str | Path, limit: bool) -> Header:
         raise ValueError(
             f"{path}: expected an image, but it cannot be decoded: {error}. The file is damaged; copy it again"
         ) from error
-    if header is None or is_truncated(data, header):
+    if header is None:
         return checked_header(data, path, most_bits=16, any_size=not limit)
+    check_complete(data, path, header)
     check_header(path, header, any_size=not limit)
     return header
 

@@ -43,9 +43,11 @@ def more_header(data: bytes) -> Header | None:
         orientation = image.getexif().get(ExifTags.Base.Orientation, 1)
         frames = getattr(image, "n_frames", 1) if image.format == "AVIF" else 1  # a HEIC's others are previews
         trouble = f"{frames} frames" if frames > 1 else ""
+        exif_has_zeros = (image.info.get("exif") or b"").endswith(bytes(8))  # it may follow the pixels
         return Header(
-            image.height, image.width, trouble, orientation, alpha=image.has_transparency_data, decoder="pillow"
-        )
+            image.height, image.width, trouble, orientation,
+            alpha=image.has_transparency_data, decoder="pillow", coded_end=0 if exif_has_zeros else len(data),
+        )  # fmt: skip
     header = read_header(data, whole=True)
     if header is None or header.trouble != CMYK:
         return None

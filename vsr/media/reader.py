@@ -21,9 +21,10 @@ from av.stream import Disposition
 from av.video.stream import VideoStream
 from numpy.typing import NDArray
 
-from vsr.media.containers import lacks_index, missing_bytes, other_kind
+from vsr.media.containers import extent, lacks_index, other_kind
+from vsr.media.ending import ending, whole_packets
 from vsr.media.hardware import EXACT_CODECS, hardware_decoder
-from vsr.media.opening import fraction, is_recording, open_media, packets_of, reason
+from vsr.media.opening import MP4, demuxed, fraction, is_recording, open_media, packets_of, reason
 from vsr.media.pictures import Picture, Pictures, Shape, deinterlacer
 from vsr.media.timeline import Timeline, every_packet_shows, one_to_one, read_timeline
 from vsr.utils.drives import read_again
@@ -34,11 +35,9 @@ log = logging.getLogger(__name__)
 # Version of everything that affects pixels. It is part of the names of cached frames: increase it when they change.
 DECODING = 1
 
-_MP4 = "mov,mp4,m4a,3gp,3g2,mj2"
 _STRICT = ("mjpeg", "ffv1")  # by default these decoders only log errors
 _COVERS = Disposition.attached_pic | Disposition.timed_thumbnails
 _Take = Callable[[int, int | None], Generator[VideoFrame]]
-_TORN = 3  # maximum distance, in packets, of a broken packet from the end of a cut recording
 _MOST_HEADERS = 1 << 16  # that are kept; Vimeo-90K has 64612 training clips
 
 _cpu_only: set[Path] = set()  # videos on which the hardware decoder has failed
@@ -128,7 +127,7 @@ def _header(path: Path, version: tuple[int, ...]) -> Header:
     with open_stream(path) as (container, stream):
         context = stream.codec_context
         promised = None
-        if stream.frames and one_to_one(stream) and container.format.name in ("avi", _MP4):
+        if stream.frames and one_to_one(stream) and container.format.name in ("avi", MP4) and extent(path).stated:
             promised = sum(1 for entry in stream.index_entries if entry.size and not entry.is_discard)
         ticks = stream.duration
         base = fraction(stream.time_base)
@@ -145,13 +144,22 @@ def _header(path: Path, version: tuple[int, ...]) -> Header:
 
 
 def check_whole(path: Path) -> None:
-    """Raise ValueError if a file is shorter than its header says."""
-    missing = read_again(lambda: missing_bytes(path), path)
-    if missing:
-        raise ValueError(
-            f"{path}: expected a complete video, but at least {missing} bytes are missing at its end. "
-            "The file is truncated; copy it again."
-        )
+    """Raise ValueError if a file is shorter than its header says, or has zeros in place of its end."""
+    size = read_again(lambda: extent(path), path)
+    if size.missing:
+        lack = f"at least {size.missing} bytes are missing at its end"
+    elif size.hollow and not size.has_zeros:
+        lack = "its end is missing"
+    elif size.stated and size.has_zeros and (size.hollow or _has_zeroed_frames(path)):
+        lack = f"its last {size.total - size.written} bytes are zeros, as after an unfinished download or copy"
+    else:
+        return
+    raise ValueError(f"{path}: expected a complete video, but {lack}. The file is truncated; copy it again.")
+
+
+def _has_zeroed_frames(path: Path) -> bool:
+    with open_stream(path) as (_, stream):
+        return any(ending(path, stream.index))
 
 
 @contextlib.contextmanager
@@ -197,7 +205,7 @@ def _rank(stream: VideoStream) -> tuple[bool, int, int]:
 
 def _timeline(path: Path) -> Timeline | None:
     with open_stream(path) as (container, stream):
-        return read_timeline(container, stream)
+        return read_timeline(path, container, stream)
 
 
 def frames_between(path: Path, start: int, stop: int | None, timeline: Timeline | None = None) -> Generator[VideoFrame]:
@@ -301,19 +309,14 @@ def _decoded(path: Path, container: InputContainer, stream: VideoStream) -> Iter
     number = 0
     begun = False
     times: list[int | None] = []
-    packets = _until_flushed(container, stream)
     first = None
     recording = is_recording(container)
     try:
-        for packet in packets:
+        for packet in whole_packets(path, stream, _until_flushed(path, container, stream)):
             begun = begun or (packet.is_keyframe and not recording)
             frames, sound = _decode(packet)
             if not sound and (begun or number):  # a recording starts with the first frame that can be decoded
-                rest = list(itertools.islice(packets, _TORN + 1)) if recording else None
-                if rest is None or len(rest) > _TORN:
-                    raise ValueError(f"frame {number} cannot be decoded")
-                log.warning("%s: the recording ends within a frame, which is dropped", path)
-                frames += [frame for other in rest for frame in _decode(other)[0]]
+                raise ValueError(f"frame {number} cannot be decoded")
             if packet.size and not packet.is_discard:
                 times.append(packet.pts)
             for frame in frames:
@@ -333,9 +336,15 @@ def _decoded(path: Path, container: InputContainer, stream: VideoStream) -> Iter
         ) from error
 
 
-def _until_flushed(container: InputContainer, stream: VideoStream) -> Iterator["Packet[VideoStream]"]:
-    with contextlib.suppress(IndexError):  # see packets_of
-        yield from container.demux(stream)
+def _until_flushed(path: Path, container: InputContainer, stream: VideoStream) -> Iterator["Packet[VideoStream]"]:
+    try:
+        yield from demuxed(container, [stream])
+    except av.error.FFmpegError:
+        if extent(path).stated or next(packets_of(container, [stream]), None) is not None:
+            raise
+        flush: Packet[VideoStream] = Packet()  # the cut end of a recording cannot be read
+        flush.stream = stream
+        yield flush
 
 
 def _decode(packet: "Packet[VideoStream]") -> tuple[list[VideoFrame], bool]:

@@ -147,7 +147,7 @@ class VideoSource:
             marks = deinterlacer(stream)
             recording = is_recording(container)
             unordered = in_decoding_order(container, stream)
-            timeline = None if unordered else read_timeline(container, stream)
+            timeline = None if unordered else read_timeline(self.path, container, stream)
         self._index: Timeline | FrameIndex
         if timeline and not (recording and has_long_gap(timeline.times, self.time_base)):
             self._index = timeline

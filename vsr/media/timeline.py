@@ -6,18 +6,19 @@ import math
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from fractions import Fraction
+from pathlib import Path
 
 from av.container import InputContainer
 from av.video.stream import VideoStream
 
-from vsr.media.opening import fraction, is_recording, packets_of
+from vsr.media.ending import whole_packets
+from vsr.media.opening import fraction, holds_fields, is_recording, packets_of
 
 # Each packet of these codecs contains one frame. In others some are hidden (VP8), empty or half a frame (MPEG-4).
 _ONE_TO_ONE = {
     "h264", "hevc", "av1", "vp9", "prores", "dnxhd", "cfhd", "mjpeg", "jpeg2000", "ffv1", "png", "huffyuv", "ffvhuff",
     "utvideo", "magicyuv", "rawvideo", "v210", "qtrle", "dvvideo",
 }  # fmt: skip
-_PROGRESSIVE = (0, 1)  # AVFieldOrder: unknown, progressive
 _FINE = 10000  # time units per second
 
 
@@ -47,10 +48,8 @@ class Timeline:
 def one_to_one(stream: VideoStream) -> bool:
     """Return whether each packet of a stream contains exactly one frame."""
     context = stream.codec_context
-    # the two fields of an interlaced frame may be separate packets
-    fields = context.codec.canonical_name in ("h264", "hevc") and int(context.field_order) not in _PROGRESSIVE
     palette = context.format is not None and context.format.has_palette  # only the first packet contains it
-    return context.codec.canonical_name in _ONE_TO_ONE and not fields and not palette
+    return context.codec.canonical_name in _ONE_TO_ONE and not holds_fields(stream) and not palette
 
 
 def every_packet_shows(stream: VideoStream) -> bool:
@@ -58,7 +57,7 @@ def every_packet_shows(stream: VideoStream) -> bool:
     return one_to_one(stream) and stream.codec_context.codec.canonical_name != "h264"
 
 
-def read_timeline(container: InputContainer, stream: VideoStream) -> Timeline | None:
+def read_timeline(path: Path, container: InputContainer, stream: VideoStream) -> Timeline | None:
     """Read all packets of a stream without decoding; return None if they do not identify the frames."""
     if not one_to_one(stream):
         return None
@@ -67,7 +66,7 @@ def read_timeline(container: InputContainer, stream: VideoStream) -> Timeline | 
     recording = is_recording(container)
     latest = -math.inf
     decoded = -math.inf
-    for packet in packets_of(container, [stream]):
+    for packet in whole_packets(path, stream, packets_of(container, [stream])):
         if packet.is_discard:  # removed by an edit list
             continue
         if packet.pts is None or (packet.is_keyframe and packet.pts < latest):  # the times start again
