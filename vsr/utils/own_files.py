@@ -29,6 +29,8 @@ _BESIDE_OPTIONS = (
     WEIGHTS,
 )  # fmt: skip
 _OF_A_JOB = re.compile(r"[0-9a-f]{16}")
+_OF_A_VIDEO = re.compile(r".*-[0-9a-f]{16}\b.*")
+_OF_MLFLOW = re.compile(r"[0-9a-f]{32}")  # a run in mlruns, which gets pictures of the validation
 _OF_A_PAGE = re.compile(r"[0-9a-f]{24}\.png")
 
 Line = dict[str, Any]  # of RECORD
@@ -40,13 +42,21 @@ def is_work_folder(folder: str | Path) -> bool:
     return parent.endswith(".parts") and _OF_A_JOB.fullmatch(name) is not None
 
 
+def is_cache_folder(folder: str | Path) -> bool:
+    """Return whether a folder holds the decoded frames of a video; $VSR_CACHE may lie among the data."""
+    parent, name = os.path.split(folder)
+    return os.path.basename(parent) == "frames" and _OF_A_VIDEO.fullmatch(name) is not None
+
+
 def is_own_folder(folder: str, names: Collection[str]) -> bool:
-    """Return whether vsr has made a folder with these entries for a run, a test, a publication, a page or segments."""
+    """Return whether vsr has made a folder with these entries: for a run, a test, a publication, a page or a job."""
     if run_names.OPTIONS in names:
         return any(name in names for name in _BESIDE_OPTIONS)
     if folder.endswith(PAGE_PICTURES) and all(_OF_A_PAGE.fullmatch(name) for name in names if name[0] != "."):
         return os.path.isfile(f"{folder.removesuffix(PAGE_PICTURES)}.html")
-    return run_names.ELSEWHERE in names or is_work_folder(folder)
+    if "artifacts" in names and _OF_MLFLOW.fullmatch(os.path.basename(folder)):
+        return True
+    return run_names.ELSEWHERE in names or is_work_folder(folder) or is_cache_folder(folder)
 
 
 def record_own(file: Path) -> None:

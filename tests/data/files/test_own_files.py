@@ -65,7 +65,8 @@ def test_folders_that_are_only_named_like_those_of_vsr_are_data():
     assert images() == sorted(OWN + names)
 
 
-def test_segments_the_pictures_of_a_page_sheets_and_sub_images_are_skipped():
+def test_the_other_pictures_that_vsr_writes_are_skipped():
+    put(f"data/cache/frames/film-{'0' * 16}-2/00000000.png", f"data/mlruns/1/{'a' * 32}/artifacts/images/val.png")
     put(f"data/out.mp4.parts/{'0' * 16}/0.png", "data/page.html", f"data/page_pictures/{'f' * 24}.png")
     write_all(Path("data/mine_pairs.png"), png(), {}, force=False)
     with target_folder("data/cut", {"made_of": ".."}):

@@ -14,6 +14,7 @@ from filelock import FileLock, Timeout
 
 from vsr.data.worker_status import note_work
 from vsr.utils.files import atomic_write, read_json, temporary_beside
+from vsr.utils.own_files import is_cache_folder
 from vsr.utils.text import amount
 
 log = logging.getLogger(__name__)
@@ -22,7 +23,6 @@ RECORD = "video.json"  # description of the frames in a video's folder
 _LEASES = ".leases"  # two files per process: NAME.lock is locked while it runs, NAME.txt lists its folders
 _REMOVED = ".old."
 _NEW = ".new."
-_OF_A_VIDEO = re.compile(r".*-[0-9a-f]{16}\b.*")  # a folder's name; earlier versions wrote no RECORD
 _FRAME = re.compile(r"\d{8}\.\w+")
 _DISK_MARGIN = 2  # noisy frames take up to twice their estimated size, and a run needs the disk, too
 _POLL = 0.1  # seconds between looks at a process that decodes
@@ -215,7 +215,7 @@ def _is_of_a_video(path: Path) -> bool:
     """Return whether vsr has made a folder. $VSR_CACHE may name a place where the user has a folder frames, too."""
     if path.name.startswith(".") or not path.is_dir():
         return False
-    return bool(_OF_A_VIDEO.fullmatch(path.name)) or "bytes" in read_record(path)
+    return is_cache_folder(path) or "bytes" in read_record(path)  # earlier versions wrote no record
 
 
 def _has_only_frames(folder: Path) -> bool:
