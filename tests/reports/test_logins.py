@@ -1,6 +1,7 @@
 """Only the client that opens an address gets its login."""
 
 import http.server
+import json
 import logging
 import subprocess
 import sys
@@ -16,7 +17,9 @@ from vsr.config import OptionError, load_options
 from vsr.config.effects import differences
 from vsr.engine.sweeps import slurm
 from vsr.engine.sweeps.flags import Flags, store_flags, stored_flags
+from vsr.engine.sweeps.sweep_file import read_sweep_file
 from vsr.reports.tracking.sender import Sender
+from vsr.runs.code import all_sources
 from vsr.utils.download import download
 from vsr.utils.logins import without_logins
 
@@ -88,6 +91,20 @@ def test_a_sweep_stores_no_password_and_gives_it_to_slurm_by_the_environment(tmp
     tasks = sbatch.call_args_list[0]
     assert 'sweep.yml --set "$VSR_FLAG_1" --only' in tasks.args[0][-1]
     assert tasks.kwargs["env"]["VSR_FLAG_1"] == OVERRIDE
+
+
+def test_the_runs_of_a_sweep_get_a_password_and_their_names_do_not(tiny, tmp_path):
+    grid = {"logger.mlflow.tracking_uri": [ADDRESS, "http://localhost"]}
+    (tmp_path / "sweep.yml").write_text(json.dumps({"opt": str(tiny), "grid": grid}))
+    first = load_options(tiny, read_sweep_file(tmp_path / "sweep.yml", []).runs[0].overrides)
+    assert (first.name, first.logger.mlflow.tracking_uri) == ("tiny_tracking_uri=https-tracker.invalid", ADDRESS)
+
+
+def test_the_copy_of_a_script_has_no_password(tiny, tmp_path, monkeypatch):
+    (tmp_path / "with_login.py").write_text(f"URI = '{ADDRESS}'\nmask = key = 1\nmask&key==1\n")
+    monkeypatch.syspath_prepend(tmp_path)
+    copy = all_sources(load_options(tiny, ["imports=[with_login]"]))["with_login.py"]
+    assert copy == "URI = 'https://tracker.invalid'\nmask = key = 1\nmask&key==1\n"
 
 
 def test_a_download_sends_the_login_of_its_address(tmp_path, monkeypatch):

@@ -31,6 +31,7 @@ from vsr.config.dump import to_data
 from vsr.runs.loaded_text import text_of
 from vsr.runs.origin import DIGITS, digest_of
 from vsr.torch_private import tree_leaves
+from vsr.utils.logins import without_logins
 
 log = logging.getLogger(__name__)
 
@@ -86,8 +87,14 @@ def network_sources(options: Options) -> dict[str, str]:
 
 
 def all_sources(options: Options) -> dict[str, str]:
-    """Return the files of which a run keeps a copy."""
-    return {**user_sources(options), **network_sources(options)}
+    """Return the files of which a run keeps a copy, without the logins in their addresses."""
+    sources = {**user_sources(options), **network_sources(options)}
+    return {name: _without_logins(text) for name, text in sources.items()}
+
+
+def _without_logins(source: str) -> str:
+    """Remove logins from the addresses alone: other code, such as ``mask&key==1``, may look like a query."""
+    return re.sub(r"""://[^\s'"]+""", lambda address: without_logins(address[0]), source)
 
 
 def present_code(options: Options) -> dict[str, str]:
@@ -200,7 +207,8 @@ def read_sources(folder: Path) -> dict[str, str]:
     sources = {}
     for path in sorted(folder.rglob("*.py")):
         with contextlib.suppress(OSError):
-            sources[path.relative_to(folder).as_posix()] = path.read_text(encoding="utf-8", errors="replace")
+            text = path.read_text(encoding="utf-8", errors="replace")
+            sources[path.relative_to(folder).as_posix()] = _without_logins(text)  # earlier versions copied them
     return sources
 
 

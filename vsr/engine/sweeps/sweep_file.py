@@ -232,6 +232,7 @@ def _names(base: str, variants: Sequence[Overrides], grid: Mapping[str, Sequence
 
     A variant that states a name keeps it, followed by its values of the grid.
     """
+    variants = [without_logins(overrides) for overrides in variants]
     differing = _differing_keys(variants) or [key for overrides in variants[:1] for key in overrides]
     of_grid = [key for key, values in grid.items() if len(values) > 1 and key != "name"]
     names = []
@@ -270,6 +271,6 @@ def _arguments(overrides: Overrides) -> list[str]:
 
 
 def _text(value: Any) -> str:
-    """Return a value in the syntax of ``--set``, on one line, and without logins: it names runs."""
-    text: str = yaml.dump(without_logins(value), Dumper=TextDumper, default_flow_style=True, width=10**6)
+    """Return a value in the syntax of ``--set``, on one line."""
+    text: str = yaml.dump(value, Dumper=TextDumper, default_flow_style=True, width=10**6)
     return text.removesuffix("\n").removesuffix("\n...")
