@@ -154,6 +154,7 @@ RUN_CODE = {  # imports of these, too, so that another name does not hide them
     "yaml.load_all", "torch.hub.load", "joblib.load", "pandas.read_pickle", "shutil.unpack_archive", "tempfile.mktemp",
 }  # fmt: skip
 PICKLES = ("pickle", "cPickle", "_pickle", "cloudpickle", "dill", "marshal", "shelve")
+UNPICKLER = ROOT / "vsr/data/files/plain_pickle.py"
 METHODS = {  # of whatever object: archives that are unpacked unseen; pickles that go over the wire
     "extractall", "all_gather_object", "gather_object", "broadcast_object_list", "scatter_object_list",
     "send_object_list", "recv_object_list", "getoutput", "mktemp",
@@ -231,8 +232,18 @@ def test_nothing_runs_what_a_file_contains() -> None:
         f"{path.relative_to(ROOT).as_posix()}:{found}"
         for path in [*LIBRARY, *ENTRIES]
         for found in forbidden_calls(path.read_text(encoding="utf-8"))
+        if not (path == UNPICKLER and found.endswith(": pickle"))
     ]
     assert_no_offenders("No code runs what a file or a user's text contains", offenders)
+
+
+def test_the_one_import_of_pickle_only_derives_an_unpickler() -> None:
+    tree = ast.parse(UNPICKLER.read_text(encoding="utf-8"))
+    (use,) = (node for node in ast.walk(tree) if isinstance(node, ast.Name) and node.id == "pickle")
+    (unpickler,) = (node for node in tree.body if isinstance(node, ast.ClassDef) and use in ast.walk(node))
+    assert [ast.unparse(base) for base in unpickler.bases] == ["pickle.Unpickler"]
+    assert use in ast.walk(unpickler.bases[0])
+    assert "find_class" in [node.name for node in unpickler.body if isinstance(node, ast.FunctionDef)]
 
 
 @pytest.mark.parametrize(

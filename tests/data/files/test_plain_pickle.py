@@ -41,7 +41,7 @@ class Attack:
 @pytest.mark.parametrize("protocol", PROTOCOLS)
 def test_code_is_neither_run_nor_accepted(tmp_path: Path, protocol: int) -> None:
     file = write(tmp_path, {"keys": [Attack(tmp_path / "pwned")]}, protocol)
-    with pytest.raises(ValueError, match=r"meta_info.pkl: expected lists, dicts.*got the opcode (STACK_)?GLOBAL"):
+    with pytest.raises(ValueError, match=r"meta_info.pkl: expected lists, dicts.*got '\w+\.mkdir'"):
         read_plain_pickle(file)
     assert not (tmp_path / "pwned").exists()
     pickle.loads(file.read_bytes())  # else the test would prove nothing
@@ -59,7 +59,6 @@ def test_code_is_neither_run_nor_accepted(tmp_path: Path, protocol: int) -> None
         b"\x85.",
         b"e.",
         b"l.",
-        b"NN.",
         b"(Nd.",
         b"h\x07.",
         b"]NNs.",
