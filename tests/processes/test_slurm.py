@@ -10,7 +10,7 @@ from faultkit import stub_program
 from kit import ROOT
 
 from vsr.processes import slurm
-from vsr.processes.slurm import expand, variables
+from vsr.processes.slurm import variables
 
 TASK = {
     "SLURM_JOB_ID": "1234",
@@ -25,34 +25,34 @@ TASK = {
 
 
 @pytest.mark.parametrize(
-    ("nodes", "hosts"),
+    ("nodes", "host"),
     [
-        ("localhost", ["localhost"]),
-        ("a,b.example.org,c_1", ["a", "b.example.org", "c_1"]),
-        ("node[01-03,7],gpu-a[1-2]b", ["node01", "node02", "node03", "node7", "gpu-a1b", "gpu-a2b"]),
-        ("n[8-11]", ["n8", "n9", "n10", "n11"]),
-        ("n[098-101]", ["n098", "n099", "n100", "n101"]),
-        ("r[1-2]n[1-2]", ["r1n1", "r1n2", "r2n1", "r2n2"]),
-        ("[3-4]", ["3", "4"]),
-        ("10.0.0.[1-2]", ["10.0.0.1", "10.0.0.2"]),
+        ("localhost", "localhost"),
+        ("b.example.org,a,c_1", "b.example.org"),
+        ("node[01-03,7],gpu-a[1-2]b", "node01"),
+        ("gpu-a[1,5]b,node[01-03,7]", "gpu-a1b"),
+        ("login,n[8-11]", "login"),
+        ("n[098-101]", "n098"),
+        ("r[1-2]n[1-2]", "r1n1"),
+        ("[3-4]", "3"),
+        ("10.0.0.[1-2]", "10.0.0.1"),
     ],
 )
-def test_a_node_list_is_expanded(nodes: str, hosts: list[str]) -> None:
-    assert expand(nodes) == hosts
+def test_the_tasks_meet_at_the_first_host(nodes: str, host: str) -> None:
+    assert variables({**TASK, "SLURM_NODELIST": nodes})["MASTER_ADDR"] == host
 
 
 HOSTILE = [
     "x; touch pwned", "$(touch pwned)", "`touch pwned`", "x|touch pwned", "x\ntouch pwned", "x\n", "a b", "", ",",
-    "a,,b", "n[1-", "n[1-2", "n1-2]", "n[]", "n[a-b]", "n[1-2-3]", "n[[1]]", "n[2-1]", "n[-1]", "-oProxyCommand=x",
+    "n[1-", "n[1-2", "n1-2]", "n[]", "n[a-b]", "n[[1]]", "n[-1]", "-oProxyCommand=x",
     "../x", "n[\N{ARABIC-INDIC DIGIT THREE}]", "\N{FULLWIDTH LATIN SMALL LETTER N}1",
-    "n[0-999999999]", "n[0-9]" * 9, f"n[{'9' * 60}]", "n[1-9][0-9999][0-9999]", "a" * (2 << 20),
 ]  # fmt: skip
 
 
 @pytest.mark.parametrize("nodes", HOSTILE, ids=lambda text: ascii(text[:20]))
 def test_an_invalid_node_list_is_refused(nodes: str) -> None:
     with pytest.raises(ValueError, match=r"^SLURM_NODELIST: expected "):
-        expand(nodes)
+        variables({**TASK, "SLURM_NODELIST": nodes})
 
 
 def test_a_task_of_srun_gets_the_variables_of_torchrun() -> None:

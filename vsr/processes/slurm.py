@@ -6,22 +6,17 @@ No program and no shell is called: SLURM_NODELIST is untrusted text.
 import logging
 import os
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from pathlib import PurePath
 
 import psutil
 
 log = logging.getLogger(__name__)
 
-MOST_NODES = 100_000  # limit for a node list: 'n[0-999999999]' is a mistake or an attack
-MOST_RANGES = 8  # limit for one name
-_RANGES = r"\[[0-9]+(?:-[0-9]+)?(?:,[0-9]+(?:-[0-9]+)?)*\]"
-_HOST = rf"[A-Za-z0-9](?:[A-Za-z0-9_.-]|{_RANGES})*|{_RANGES}(?:[A-Za-z0-9_.-]|{_RANGES})*"
-_LIST = re.compile(rf"(?:{_HOST})(?:,(?:{_HOST}))*")
-_EACH = re.compile(rf"(?:[^,\[]|{_RANGES})+")
+_HOST = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]*")
+_RANGES = re.compile(r"\[([0-9]+)[0-9,-]*\]")  # with the first number as a group
 _SHELLS = frozenset({"sh", "bash", "zsh", "csh", "tcsh", "ksh", "dash", "fish", "tmux", "screen"})
 _FIRST_SPECIAL_STEP = 0xFFFFFFF0  # SLURM numbers the shell of salloc, a login by ssh and the batch script from here
-_LONGEST = 1 << 20  # characters; limit for a node list
 
 
 def adopt() -> bool:
@@ -48,10 +43,6 @@ def variables(environment: Mapping[str, str]) -> dict[str, str]:
     # Prefer the number of the step: in a shell opened by salloc, SLURM_NTASKS is that of the job.
     tasks = _number(environment, "SLURM_STEP_NUM_TASKS", _number(environment, "SLURM_NTASKS", 1))
     rank = _number(environment, "SLURM_PROCID")
-    list_name = next(
-        (n for n in ("SLURM_STEP_NODELIST", "SLURM_NODELIST", "SLURM_JOB_NODELIST") if environment.get(n)), ""
-    )
-    hosts = expand(environment[list_name], list_name) if list_name else []
     if tasks == 1:
         return {}
     if not _is_regular_step(environment):
@@ -67,10 +58,6 @@ def variables(environment: Mapping[str, str]) -> dict[str, str]:
         return {}
     if rank >= tasks:
         raise ValueError(f"SLURM_PROCID: expected less than SLURM_NTASKS, {tasks}, got {rank}.")
-    if not hosts and "MASTER_ADDR" not in environment:
-        raise ValueError(
-            "SLURM_NODELIST: expected the names of the nodes, found none. Set MASTER_ADDR to the first one."
-        )
     node = _number(environment, "SLURM_NODEID", 0)
     per_node = environment.get("SLURM_STEP_TASKS_PER_NODE") or environment.get("SLURM_TASKS_PER_NODE") or "1"
     return {
@@ -78,7 +65,7 @@ def variables(environment: Mapping[str, str]) -> dict[str, str]:
         "WORLD_SIZE": str(tasks),
         "LOCAL_RANK": str(_number(environment, "SLURM_LOCALID", 0)),
         "LOCAL_WORLD_SIZE": str(_tasks_of(node, per_node)),
-        "MASTER_ADDR": environment.get("MASTER_ADDR") or hosts[0],
+        "MASTER_ADDR": environment.get("MASTER_ADDR") or _first_host(environment),
         "MASTER_PORT": environment.get("MASTER_PORT") or str(_port(environment)),
     }
 
@@ -109,49 +96,18 @@ def _in_interactive_shell(environment: Mapping[str, str]) -> bool:
     return PurePath(program).name.lstrip("-") in _SHELLS and not runs_a_script
 
 
-def expand(nodes: str, name: str = "SLURM_NODELIST") -> list[str]:
-    """Return the hosts in a SLURM node list: 'node[01-03,7],gpu-a[1-2]b' are six.
-
-    Args:
-        nodes: Names separated by commas; '[01-03,7]' is expanded to each of its numbers.
-        name: The variable that contains it, for error messages.
-
-    Raises:
-        ValueError: The list is malformed or too long.
-    """
-    if len(nodes) > _LONGEST or not _LIST.fullmatch(nodes):
-        raise ValueError(
-            f"{name}: expected names of hosts, as in node[01-03,7],gpu-a[1-2]b, got {nodes[:100]!r}. "
-            "It comes from SLURM; unset it, or correct it."
-        )
-    hosts: list[str] = []
-    for entry in _EACH.findall(nodes):
-        if entry.count("[") > MOST_RANGES:
-            raise ValueError(f"{name}: expected at most {MOST_RANGES} ranges in a name, got {entry[:100]!r}.")
-        for host in _hosts(re.split(rf"({_RANGES})", entry), name):
-            hosts.append(host)
-            if len(hosts) > MOST_NODES:
-                raise ValueError(f"{name}: expected at most {MOST_NODES} hosts, got more: {nodes[:100]!r}.")
-    return hosts
-
-
-def _hosts(parts: list[str], name: str) -> Iterator[str]:
-    """Yield the expansions of a name that was split at its ranges: text, range, text ..."""
-    if len(parts) == 1:
-        yield parts[0]
-        return
-    for number in _numbers(parts[1][1:-1], name):
-        for rest in _hosts(parts[2:], name):
-            yield f"{parts[0]}{number}{rest}"
-
-
-def _numbers(ranges: str, name: str) -> Iterator[str]:
-    for part in ranges.split(","):
-        low, _, high = part.partition("-")
-        if len(part) > 40 or int(high or low) < int(low):
-            raise ValueError(f"{name}: expected a range from less to more, got [{part[:50]}].")
-        for number in range(int(low), int(high or low) + 1):
-            yield f"{number:0{len(low)}d}"
+def _first_host(environment: Mapping[str, str]) -> str:
+    """Return the first host of the step or the job: 'node01' of 'node[01-03,7],gpu-a[1-2]b'."""
+    for name in ("SLURM_STEP_NODELIST", "SLURM_NODELIST", "SLURM_JOB_NODELIST"):
+        if nodes := environment.get(name):
+            host = _RANGES.sub(r"\1", nodes).partition(",")[0]
+            if not _HOST.fullmatch(host):
+                raise ValueError(
+                    f"{name}: expected names of hosts, as in node[01-03,7],gpu-a[1-2]b, got {nodes[:100]!r}. "
+                    "It comes from SLURM; unset it, or correct it."
+                )
+            return host
+    raise ValueError("SLURM_NODELIST: expected the names of the nodes, found none. Set MASTER_ADDR to the first one.")
 
 
 def _tasks_of(node: int, tasks: str) -> int:
