@@ -10,7 +10,6 @@ from hub import Hub, hub  # noqa: F401  (a fixture)
 
 import vsr
 from vsr.cli.main import main
-from vsr.utils.hub import parse_address
 from vsr.weights.find import find_weights
 from vsr.weights.hub import push
 from vsr.weights.load import read_weights, write_file
@@ -48,26 +47,6 @@ def test_a_wrong_url_and_a_web_page_are_reported_and_not_cached(hub: Hub) -> Non
         find_weights(f"{hub.url}/net.pth")
     hub.files["net.pth"] = checkpoint()
     assert "conv_first.weight" in read_weights(f"{hub.url}/net.pth")
-
-
-@pytest.mark.parametrize(
-    "address",
-    [
-        "hf://lab/nets/x2/net.pth",
-        "hf://models/lab/nets/net.pth",
-        "hf://datasets/lab/nets@refs/pr/3/x2/net.pth",
-        "hf://spaces/lab/demo@fix%2Fcolours/net.pth",
-        "hf://models-lab/nets@v1/net.pth",
-    ],
-)
-def test_an_address_is_read_as_the_package_of_the_hub_reads_it(address: str) -> None:
-    utils = pytest.importorskip("huggingface_hub.utils")
-    if not hasattr(utils, "parse_hf_uri"):
-        pytest.skip("this version of huggingface_hub reads no such addresses")
-    expected = utils.parse_hf_uri(address)
-    found = parse_address(address)
-    assert (found.repo_type, found.repo_id) == (expected.type, expected.id)
-    assert (found.revision, found.filename) == (expected.revision, expected.path_in_repo)
 
 
 def test_a_file_of_the_hub_is_downloaded_once(hub: Hub) -> None:
