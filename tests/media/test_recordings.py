@@ -220,12 +220,12 @@ def with_lines(path: Path, lines: list[tuple[int, int, bytes]]) -> Path:
 
 
 @pytest.mark.parametrize("target", ["b.mp4", "b.mkv", "b.webm"])
-def test_late_subtitles_in_a_code_page_are_repaired(
+def test_late_subtitles_in_a_code_page_are_kept_with_a_warning(
     tmp_path: Path, target: str, caplog: pytest.LogCaptureFixture
 ) -> None:
     path = with_lines(tmp_path / "a.mkv", [(100, 200, "été".encode()), (3_000_000, 3_001_000, b"caf\xe9")])
-    assert subtitles_of(rewritten(path, tmp_path / target).target) == [("été", 0.1), ("café", 3000)]
-    assert "subtitle track 1 (subrip, fra): read as Windows-1252, not being UTF-8: 1 line" in caplog.text
+    assert subtitles_of(rewritten(path, tmp_path / target).target) == [("été", 0.1), ("caf\ufffd", 3000)]
+    assert "subtitle track 1 (subrip, fra): characters that are not UTF-8 were replaced: 1 line" in caplog.text
 
 
 def test_overlapping_subtitles_are_shown_together(tmp_path: Path) -> None:

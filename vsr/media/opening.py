@@ -154,21 +154,13 @@ def reason(error: Exception) -> str:
     return str(error.strerror if isinstance(error, av.error.FFmpegError) else error)
 
 
-def as_text(data: bytes) -> str:
-    """Decode UTF-8, or else Windows-1252, the most common code page of old subtitles and tags."""
-    try:
-        return data.decode()
-    except UnicodeDecodeError:
-        return data.decode("cp1252", "replace")
-
-
 def readable(metadata: Mapping[str, str]) -> dict[str, str]:
-    """Return the metadata of a file, stream or chapter without escaped bytes, which cannot be printed or written."""
+    """Return the metadata of a file, stream or chapter with U+FFFD for bytes that are not UTF-8."""
     return {_unescaped(key): _unescaped(value) for key, value in metadata.items()}
 
 
 def _unescaped(text: str) -> str:
-    return as_text(text.encode(errors="surrogateescape"))
+    return text.encode(errors="surrogateescape").decode(errors="replace")
 
 
 def fraction(value: Any, default: Fraction | int = 0) -> Fraction:

@@ -12,7 +12,7 @@ from av.container import OutputContainer
 from av.subtitles.stream import SubtitleStream
 from av.subtitles.subtitle import AssSubtitle, SubtitleSet
 
-from vsr.media.opening import as_text, fraction
+from vsr.media.opening import fraction
 from vsr.media.source import Track, VideoSource
 
 _TEXTS = ("subrip", "ass", "webvtt", "text", "mov_text")
@@ -80,15 +80,15 @@ class Subtitles:
             end = 2 + int.from_bytes(text[:2], "big")
             styles = text[end:]
             text = text[2:end]
-        if text.startswith(b"\xfe\xff"):
-            encoding = "UTF-16"
+        if text.startswith(b"\xfe\xff"):  # the mark by which MP4 declares UTF-16
+            note = "converted from UTF-16"
             repaired = text.decode("utf-16", "replace").encode()
         else:
-            encoding = "Windows-1252"
-            repaired = as_text(text).encode()
+            note = "characters that are not UTF-8 were replaced"
+            repaired = text.decode(errors="replace").encode()
         if repaired == text:
             return packet
-        self._faults[f"read as {encoding}, not being UTF-8"] += 1
+        self._faults[note] += 1
         length = len(repaired).to_bytes(2, "big") if has_length else b""
         new: Packet[Any] = Packet(length + repaired + styles)
         new.pts = packet.pts
