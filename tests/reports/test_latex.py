@@ -6,7 +6,7 @@ import subprocess
 import pytest
 
 from vsr.reports.tables.latex import LatexColumn, latex_table
-from vsr.reports.tables.latex_text import latex
+from vsr.reports.tables.latex_text import latex, unprintable
 
 GREEK = "".join(map(chr, [*range(0x391, 0x3A2), *range(0x3A3, 0x3AA), *range(0x3B1, 0x3CA)]))
 NAMES = [
@@ -36,7 +36,12 @@ def ablation(names, sets, metrics):
 
 @pytest.mark.parametrize(
     ("text", "expected"),
-    [("λ=1", r"$\lambda$=1"), ("Ωµ", r"$\Omega$$\mu$"), ("u\u0308", r"\"{u}"), ("a--b\N{EN DASH}c", "a-{}-b--{}c")],
+    [
+        ("λ=1", r"\ensuremath{\lambda}=1"),
+        ("u\u0308", r"\"u"),
+        ("a--b\N{EN DASH}c", r"a-{}-b{\textendash}c"),
+        ("ąș", "as"),
+    ],
 )
 def test_letters_become_commands_of_plain_latex(text, expected):
     assert latex(text) == expected
@@ -59,6 +64,7 @@ def test_pdftex_compiles_any_name_and_nothing_exceeds_the_page(tmp_path):
     tables = [
         ablation(["plain", "λ=0.1"], ["Set"], ["PSNR"]),
         ablation(NAMES, ["REDS4", "a_set_with_a_very_long_name_" * 2], ["PSNR", "SSIM", "ΔE_" + "m" * 20]),
+        "\n\n".join(latex(chr(code)) for code in range(0x2300) if not unprintable(chr(code))),
         ablation([f"variant {number}" for number in range(40)], ["Set"], ["PSNR"]),
     ]
     (tmp_path / "table.tex").write_text("\n\\clearpage\n".join(tables), encoding="utf-8")
