@@ -48,7 +48,7 @@ def test_names_stay_text(tests: list[Path]) -> None:
     names = ["[12] a<b --c", "*x* _y_ z_1 <i> `|\n$"]
     table = make_table([replace(run, name=name) for run, name in zip(read_runs(tests), names, strict=True)])
     assert r"{[}12{]} a\ensuremath{<}b -{}-c & " in table.text("latex")
-    assert r"{*}x{*} \_y\_ z\_1 \textless{}i\textgreater{} \textasciigrave{}\textbar{} \$ & " in table.text("latex")
+    assert r"{*}x{*} \_y\_ z\_1 \ensuremath{<}i\ensuremath{>} \textasciigrave{}\textbar{} \$ & " in table.text("latex")
     assert r"| \*x\* \_y\_ z_1 \<i\> \`\| \$ |" in table.text("markdown")
 
 

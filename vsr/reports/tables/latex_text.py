@@ -5,13 +5,14 @@ import unicodedata
 
 EM = 8.7  # points; a little more than that of \footnotesize, as the widths are estimates
 
-_SPECIAL = {  # pylatexenc passes these on, or prints another sign
+_SPECIAL = {  # pylatexenc passes most of these on, or prints another sign
     "|": r"\textbar{}",
     '"': r"\texttt{\char34}",
     "`": r"\textasciigrave{}",
     "[": "{[}",  # after the end of a row, brackets and a star would be its arguments
     "]": "{]}",
     "*": "{*}",
+    "±": r"$\pm$",  # in many cells, which authors edit
 }
 # Half of pylatexenc's commands need a package or another font encoding. Those of these characters do not.
 _IN_DEFAULT_FONTS = re.compile("(?![«»¸ÐÞðþĄąĐđĘęĮįŉŊŋŲų])[ -žΑ-ώϕ–—‘’“”†‡…⁰⁴-₉€ℓ™←-↕∂∆∇−√∞≈≠≤≥]")  # noqa: RUF001
