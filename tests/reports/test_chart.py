@@ -1,17 +1,15 @@
 """Charts: their data, and what a browser draws of them."""
 
-import html
 import json
 import math
-import re
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 from browser import Page, chromium_page, needs_chromium
 
-from vsr.reports.pages.chart import MOST_POINTS, Chart, Line, chart_html, clip_starts, thinned, with_fewer_points
-from vsr.reports.pages.report_page import END_OF_PAGE, start_page
+from vsr.reports.pages.chart import MOST_POINTS, Chart, Line, clip_starts, thinned, with_fewer_points
+from vsr.reports.pages.report_page import _environment
 
 
 @pytest.fixture(scope="module")
@@ -21,7 +19,9 @@ def browser(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Page]:
 
 
 def show(browser: Page, folder: Path, chart: Chart) -> None:
-    (folder / "page.html").write_text(start_page("") + chart_html(chart) + END_OF_PAGE, encoding="utf-8")
+    page = '{% extends "base.html" %}{% import "parts.html" as parts %}'
+    page += "{% block content %}{{ parts.chart(chart) }}{% endblock %}"
+    _environment().from_string(page).stream(title="", chart=chart).dump(str(folder / "page.html"), "utf-8")
     browser.open(folder / "page.html", width=800, height=600)
 
 
@@ -75,20 +75,18 @@ def test_a_flat_line_has_ticks_above_and_below_also_when_smoothed(browser: Page,
 
 
 def test_values_that_are_all_not_finite_give_no_chart() -> None:
-    assert chart_html(Chart("psnr", [Line("restored", [0, 1], [math.inf, math.nan])])) == ""
-    assert chart_html(Chart("psnr", [])) == ""
+    assert not Chart("psnr", [Line("restored", [0, 1], [math.inf, math.nan])]).has_values
+    assert not Chart("psnr", []).has_values
 
 
 def test_long_sets_are_drawn_as_means_of_neighbours_and_say_so() -> None:
     frames = range(25 * MOST_POINTS)
     values = [30.0 + frame % 25 for frame in frames]  # the mean of each 25 is 42
-    text = chart_html(
-        with_fewer_points(Chart("psnr", [Line("restored", frames, values)], labels=list(map(str, frames))))
-    )
-    (line,) = json.loads(html.unescape(re.search('data-chart="(.*?)"', text)[1]))["lines"]
+    data = with_fewer_points(Chart("psnr", [Line("restored", frames, values)], labels=list(map(str, frames)))).data()
+    (line,) = data["lines"]
     assert line["y"] == [42.0] * MOST_POINTS
-    assert "<h4>psnr (means of 25)" in text
-    assert len(text) < 20_000
+    assert data["title"] == "psnr (means of 25)"
+    assert len(json.dumps(data)) < 20_000
 
 
 def test_thinning_skips_missing_values() -> None:

@@ -1,7 +1,5 @@
 """Scan the clips of a root, and write the list of their shots and a contact sheet into a folder."""
 
-import base64
-import html
 import logging
 from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
@@ -12,30 +10,18 @@ from vsr.data.files.name_lists import check_list_names
 from vsr.data.files.names import gaps
 from vsr.data.files.roots import absolute, existing, holds_lmdb
 from vsr.data.files.scenes import scene_ranges
-from vsr.data.files.shots import scanned_line
+from vsr.data.files.shots import Shot, scanned_line
 from vsr.prepare.jobs import run_jobs, target_folder
 from vsr.prepare.outputs import write_lines
 from vsr.prepare.scan.frames import PART, Frames, Measured
 from vsr.prepare.scan.stretches import KINDS, Stretch, find_stretches
-from vsr.utils.files import atomic_write
+from vsr.reports.pages.report_page import write_html
 
 log = logging.getLogger(__name__)
 
 LIST, SHEET = "shots.txt", "sheet.html"
 LONG = 20_000_000  # bytes from which a video is long
 DEINTERLACE = "# deinterlace: "  # begins a line of the list if data sets need this option to count the same frames
-_PAGE = """\
-<!doctype html><meta charset="utf-8"><title>vsr data scan</title>
-<style>
-body { font: 13px sans-serif; background: #222; color: #eee }
-figure { display: inline-block; vertical-align: top; margin: 4px; padding: 4px; border: 2px solid #d73 }
-figure.shot { border-color: #4a5 }
-span { display: inline-block; position: relative; margin: 1px }
-img { display: block }
-i { position: absolute; outline: 1px dashed #0ff }
-</style>
-<p>Green: shots in the list. Orange: dropped. Dashed: the picture within the bars.</p>
-"""
 
 
 def scan_folder(root: str) -> Path:
@@ -77,9 +63,8 @@ def scan(
         jobs = _measure(jobs, workers)
         clips = list(zip(jobs, find_stretches(list(map(_frames, jobs)), keep=keep), strict=True))
         write_lines(target / LIST, _lines(clips, target, deinterlace))
-        with atomic_write(target / SHEET, "w") as file:
-            file.write(_PAGE)
-            file.writelines(line for clip in clips for line in _figures(*clip))
+        shown = ((job.clip.name, _summary(stretches), _pictures(job, stretches)) for job, stretches in clips)
+        write_html(target / SHEET, "scan.html", clips=shown, box_of=_box)
     return [
         _summary([stretch for _, stretches in clips for stretch in stretches]),
         f"contact sheet: {folder / SHEET}",
@@ -138,12 +123,12 @@ def _summary(stretches: Sequence[Stretch]) -> str:
     return f"{len(shots)} shots, {barred} with bars: {frames['shot']} of {frames.total()} frames; dropped: {dropped}"
 
 
-def _figures(job: Measured, stretches: Sequence[Stretch]) -> Iterator[str]:
-    """Yield the HTML of a clip: for each stretch a picture of its start, its middle and its end."""
-    yield f"<h2>{html.escape(job.clip.name)}</h2><p>{_summary(stretches)}</p>\n"
+def _pictures(job: Measured, stretches: Sequence[Stretch]) -> Iterator[tuple[Stretch, list[bytes]]]:
+    """Yield each stretch of a clip with JPEGs of its start, its middle and its end."""
     previews = job.previews()
     upcoming = next(previews, None)
-    for kind, shot in stretches:
+    for stretch in stretches:
+        shot = stretch.shot
         files: dict[int, bytes] = {}  # by the third of the stretch
         while upcoming is not None:
             position, jpeg = upcoming
@@ -153,11 +138,10 @@ def _figures(job: Measured, stretches: Sequence[Stretch]) -> Iterator[str]:
             if third not in files or third == 2:  # of the last third the last picture, else the first
                 files[third] = jpeg
             upcoming = next(previews, None)
-        shares = zip(("top", "left", "height", "width"), shot.region, 2 * shot.size, strict=True)
-        box = ";".join(f"{name}:{pixels / side:.1%}" for name, pixels, side in shares)
-        mark = f'<i style="{box}"></i>' if shot.has_bars else ""
-        sources = (f"data:image/jpeg;base64,{base64.b64encode(file).decode()}" for file in files.values())
-        pictures = "".join(f'<span><img src="{source}" alt="">{mark}</span>' for source in sources)
-        label = html.escape(shot.name(job.clip.name)) if kind == "shot" else kind
-        caption = f"{label}: frames {shot.frames[0]}-{shot.frames[-1]}"
-        yield f'<figure class="{kind}">{pictures}<figcaption>{caption}</figcaption></figure>\n'
+        yield stretch, list(files.values())
+
+
+def _box(shot: Shot) -> str:
+    """Return the place of the picture within the bars, in CSS."""
+    shares = zip(("top", "left", "height", "width"), shot.region, 2 * shot.size, strict=True)
+    return ";".join(f"{name}:{pixels / side:.1%}" for name, pixels, side in shares)

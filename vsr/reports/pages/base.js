@@ -1,4 +1,4 @@
-// What the scripts of all pages use. report_page.py joins them into one.
+// What the scripts of all pages use. templates/base.html joins them into one.
 'use strict';
 document.documentElement.classList.add('js');
 

@@ -1,16 +1,13 @@
 """Line charts of all pages. A ``Chart`` says what is shown, and ``chart.js`` draws it in the browser."""
 
 import dataclasses
-import json
 import math
 from collections.abc import Sequence
 from dataclasses import dataclass
-from html import escape
 from typing import Any, NamedTuple
 
 MOST_POINTS = 1000  # per line; neighbours are averaged above that
 MOST_CLIPS = 48  # the borders of more clips would hide the lines
-COLOURS = 8  # of chart.css
 
 
 class Band(NamedTuple):
@@ -79,6 +76,15 @@ class Chart:
     labels: Sequence[str] = ()
     clips: Sequence[ClipStart] = ()
 
+    @property
+    def has_values(self) -> bool:
+        """Whether any value is finite; pages skip other charts."""
+        return any(y is not None and math.isfinite(y) for line in self.lines for y in line.y)
+
+    def data(self) -> dict[str, Any]:
+        """Return the chart as ``chart.js`` reads it."""
+        return {**vars(self), "lines": list(map(_data_of, self.lines))}
+
 
 def clip_starts(clips: Sequence[str]) -> list[ClipStart]:
     """Return where clips begin, given the clip of each frame; nothing for a single clip, or for very many."""
@@ -104,31 +110,6 @@ def with_fewer_points(chart: Chart) -> Chart:
         return chart
     lines = [line.with_fewer_points() for line in chart.lines]
     return dataclasses.replace(chart, title=f"{chart.title} (means of {size})", lines=lines, labels=())
-
-
-def chart_html(chart: Chart, *, group: str = "", legend: bool = False) -> str:
-    """Return a chart for a page; empty if no value is finite.
-
-    Args:
-        group: Charts of one group share their cursor and zoom.
-        legend: Name the lines beside the title.
-    """
-    lines = [_data_of(line) for line in chart.lines]
-    if all(y is None for line in lines for y in line["y"]):
-        return ""
-    data = json.dumps({**vars(chart), "lines": lines}, separators=(",", ":"))
-    names = "".join(f"<span>{chip(line.colour)}{escape(line.name)}</span>" for line in chart.lines if legend)
-    title = escape(chart.title)
-    return (
-        f'<div class="chart" data-group="{escape(group)}" data-chart="{escape(data)}">'
-        f'<h4>{title}{names}</h4><svg role="img" aria-label="{title}"></svg>'
-        '<noscript><p class="faint">This chart needs JavaScript.</p></noscript></div>\n'
-    )
-
-
-def chip(colour: int) -> str:
-    """Return a small square in a colour of the lines."""
-    return f'<i class="chip" style="--colour: var(--colour{colour % COLOURS})"></i>'
 
 
 def _data_of(line: Line) -> dict[str, Any]:

@@ -1,8 +1,7 @@
 """The pages of ``vsr restore --compare`` and ``--preview``: results under a slider, against plain enlargement."""
 
 import os
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from html import escape
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple, Protocol
 from urllib.parse import quote
@@ -12,9 +11,9 @@ import numpy as np
 
 from vsr.media.images import Frame, to_8_bits
 from vsr.media.photo_files import Photo, Pixels, over_white, read_photo
-from vsr.reports.pages.report_page import END_OF_PAGE, start_page
+from vsr.reports.pages.report_page import render
 from vsr.reports.pages.side_by_side import PLAIN, enlarge
-from vsr.reports.pages.slider import HINT, Layer, figure
+from vsr.reports.pages.slider import Figure, Layer
 
 MOST = 8  # pictures on a page
 LARGEST = (2000, 1500)  # pixels, width and height; larger pictures are cropped
@@ -44,7 +43,7 @@ def page_of_photos(
     """
     chosen = [photos[number] for number in spread(len(photos))]
     figures = (_figure(before.name, *read(before, after)) for before, after in chosen)
-    return _page(figures, len(photos), "photos")
+    return render("restored.html", figures=figures, count=len(photos), most=MOST, kind="photos")
 
 
 def page_of_clips(name: str, before: Frames, after: Frames) -> bytes:
@@ -55,7 +54,7 @@ def page_of_clips(name: str, before: Frames, after: Frames) -> bytes:
         )
         for number in spread(min(before.frames, after.frames))
     )
-    return _page(frames, before.frames, "frames")
+    return render("restored.html", figures=frames, count=before.frames, most=MOST, kind="frames")
 
 
 class Shot(NamedTuple):
@@ -64,6 +63,13 @@ class Shot(NamedTuple):
     name: str
     text: str
     panels: Mapping[str, Frame]
+
+    def figures(self) -> Iterator[Figure]:
+        """Yield each result under a slider with the plain enlargement."""
+        plain = Layer("input", PLAIN, self.panels[PLAIN])
+        for label, picture in self.panels.items():
+            if label != PLAIN:
+                yield Figure(label, self.text, [Layer("restored", label, picture), plain])
 
 
 def page_of_preview(
@@ -75,23 +81,7 @@ def page_of_preview(
         video: The name of a video beside the page.
         times: The time for one frame and for the whole video, by label.
     """
-    style = "video { display: block; max-width: 100%; margin: 0 0 1rem; }"
-    parts = [start_page(f"Preview of {name}", style=style, media="'self' file:" if video else "")]
-    if video:
-        parts.append(f'<video src="{quote(os.fsencode(video))}" controls loop muted autoplay playsinline></video>\n')
-    if times:
-        rows = "".join(f"<tr><td>{escape(label)}<td>{one}<td>{whole}\n" for label, (one, whole) in times.items())
-        head = "<thead><tr><th>weights<th>one frame<th>whole video</thead>"
-        parts.append(f'<div class="wide"><table>{head}\n{rows}</table></div>\n')
-    parts += [f'<p class="faint">Left of each slider: the input, enlarged with {PLAIN}.</p>\n', HINT]
-    for shot in shots:
-        parts.append(f"<h2>{escape(shot.name)}</h2>\n")
-        plain = Layer("input", PLAIN, shot.panels[PLAIN])
-        restored = {label: picture for label, picture in shot.panels.items() if label != PLAIN}
-        parts += [
-            figure("", label, shot.text, [Layer("restored", label, restored[label]), plain]) for label in restored
-        ]
-    return "".join([*parts, END_OF_PAGE]).encode(errors="replace")
+    return render("preview.html", name=name, shots=shots, video=quote(os.fsencode(video)), times=times, plain=PLAIN)
 
 
 def spread(count: int, most: int = MOST) -> list[int]:
@@ -99,14 +89,7 @@ def spread(count: int, most: int = MOST) -> list[int]:
     return sorted({round(number) for number in np.linspace(0, count - 1, min(count, most))})
 
 
-def _page(figures: Iterable[str], count: int, kind: str) -> bytes:
-    shown = f"{MOST} of {count} {kind}. " if count > MOST else ""
-    hint = f'<p class="faint">{shown}Left of the slider: the input, enlarged bicubically.</p>\n{HINT}'
-    text = "".join([start_page("Restored and bicubic"), hint, *figures, END_OF_PAGE])
-    return text.encode(errors="replace")  # the name of a file may be in another encoding
-
-
-def _figure(name: str, before: Photo, after: Photo) -> str:
+def _figure(name: str, before: Photo, after: Photo) -> Figure:
     small, large = _colours(before), _colours(after)
     text = " \N{RIGHTWARDS ARROW} ".join(f"{pixels.shape[1]}x{pixels.shape[0]}" for pixels in (small, large))
     part = detailed_part(small, large.shape[0] / small.shape[0])
@@ -115,11 +98,9 @@ def _figure(name: str, before: Photo, after: Photo) -> str:
         scales = [large.shape[axis] / small.shape[axis] for axis in range(2)]
         large = large[tuple(slice(round(s.start * k), round(s.stop * k)) for s, k in zip(part, scales, strict=True))]
         small = small[part]
-    return figure(
-        "", name, text,
-        [Layer("restored", "restored", large, after.icc_profile),
-         Layer("input", "bicubic", enlarge(small, *large.shape[:2]), before.icc_profile)],
-    )  # fmt: skip
+    restored = Layer("restored", "restored", large, after.icc_profile)
+    bicubic = Layer("input", "bicubic", enlarge(small, *large.shape[:2]), before.icc_profile)
+    return Figure(name, text, [restored, bicubic])
 
 
 def _colours(photo: Photo) -> Frame:

@@ -2,12 +2,12 @@
 
 import math
 from collections.abc import Mapping, Sequence
-from html import escape
 from pathlib import Path
+from typing import NamedTuple
 
-from vsr.reports.pages.chart import Chart, Line, chart_html, clip_starts, with_fewer_points
-from vsr.reports.pages.report_page import END_OF_PAGE, start_page, wide_table
-from vsr.reports.pages.slider import HINT, Layer, figure
+from vsr.reports.pages.chart import Chart, Line, clip_starts, with_fewer_points
+from vsr.reports.pages.report_page import write_html
+from vsr.reports.pages.slider import Figure, Layer
 from vsr.reports.results import (
     BESIDE,
     Row,
@@ -22,10 +22,25 @@ from vsr.reports.results import (
     rows_ahead,
 )
 from vsr.reports.summary import Example, Results
-from vsr.utils.files import atomic_write
 from vsr.utils.records import Record
 
 MOST_OPEN_ROWS = 25  # clips that are listed at once; longer lists are folded
+
+
+class _Table(NamedTuple):
+    kind: str  # what a row stands for
+    rows: Sequence[Row]
+    decimals: dict[str, int]  # by metric
+    beside: str | None  # the name of the baseline
+    notes: list[str]
+
+
+class _Section(NamedTuple):
+    name: str
+    caption: str
+    table: _Table | None  # its last row is the total
+    charts: list[Chart]
+    examples: list[Figure]
 
 
 def pick_examples(records: Sequence[Record], metric: str, higher_is_better: bool = True) -> list[tuple[str, str]]:
@@ -55,15 +70,16 @@ def write_report(path: str | Path, *, title: str, facts: Mapping[str, str], sets
         path: The path of the HTML file. It is written atomically.
         facts: Checkpoint, device, date and so on: value by name.
     """
-    fact_lines = "".join(f"<dt>{escape(name)}</dt><dd>{escape(str(value))}</dd>" for name, value in facts.items())
-    with atomic_write(Path(path), "w") as file:
-        file.write(f'{start_page(title)}<dl class="facts">{fact_lines}</dl>\n')
-        if len(sets) > 1:
-            file.write(_all_sets(sets))
-        for part in sets:
-            for piece in _set(part):
-                file.write(piece)
-        file.write(END_OF_PAGE)
+    write_html(
+        Path(path),
+        "results.html",
+        title=title,
+        facts=facts,
+        all_sets=_all_sets(sets) if len(sets) > 1 else None,
+        sections=map(_section, sets),
+        most_open_rows=MOST_OPEN_ROWS,
+        number=_number,
+    )
 
 
 def common_baseline(sets: Sequence[Results]) -> str | None:
@@ -72,71 +88,35 @@ def common_baseline(sets: Sequence[Results]) -> str | None:
     return kinds.pop() if len(kinds) == 1 else None
 
 
-def _all_sets(sets: Sequence[Results]) -> str:
+def _all_sets(sets: Sequence[Results]) -> _Table | None:
     """Return one table with a row per set."""
     lines = [part.row for part in sets]
     names = measured_in(lines, sets[0].definitions)
     if not names:
-        return ""
-    head, body = _lines("set", lines, names, common_baseline(sets))
-    return f"<h2>All sets</h2>\n{wide_table(head, ''.join(body))}{_definitions(sets[0], names)}"
+        return None
+    decimals = {name: _decimals(lines, name) for name in names}
+    return _Table("set", lines, decimals, common_baseline(sets), _definitions(sets[0], names))
 
 
-def _set(part: Results) -> list[str]:
+def _section(part: Results) -> _Section:
     names = metric_names(part.records, part.definitions)
     columns = dict.fromkeys([*names, *part.definitions])
     caption = how(part.records, columns) + how_beside(part.baseline, columns, part.beside)
-    pieces = [f"<h2>{escape(part.name)}</h2>\n", f'<p class="faint">{escape(caption)}.</p>\n']
-    if names:
-        pieces += [
-            _tables(part, names),
-            _definitions(part, names),
-            _curve(part, names[0]),
-            _other_curves(part, names[1:]),
-        ]
-    if part.examples:
-        pieces.append(f"<h3>Examples</h3>\n{HINT}")
+    table = _table(part, names) if names else None
+    drawn = names if is_video(part.records) else names[:1]
     beside = {record.key: record.metrics for record in part.baseline or ()}
-    return pieces + [_example(example, part.beside, beside.get(example.key, {})) for example in part.examples]
+    examples = [_example(example, part.beside, beside.get(example.key, {})) for example in part.examples]
+    return _Section(part.name, caption, table, [_curve(part, name) for name in drawn], examples)
 
 
-def _tables(part: Results, names: Sequence[str]) -> str:
+def _table(part: Results, names: Sequence[str]) -> _Table:
     shown = rows(part.records, names, part.baseline, part.lower)
     kind = "clip" if is_video(part.records) else "image"
     if steps := rows_ahead(part.records, names, part.baseline, part.lower):  # instead of the sequences
         shown, kind = [*steps, shown[-1]], "step"
+    decimals = {name: _decimals(shown, name) for name in names}
     compared = part.beside if part.baseline is not None else None
-    head, body = _lines(kind, shown, names, compared)
-    total = body.pop().replace("<tr>", '<tr class="total">', 1)
-    each = "".join(body)
-    if len(body) <= MOST_OPEN_ROWS:
-        return wide_table(head, each + total)
-    return (
-        wide_table(head, total)
-        + f"<details><summary>all {len(body)} {kind}s</summary>{wide_table(head, each)}</details>\n"
-    )
-
-
-def _lines(kind: str, shown: Sequence[Row], names: Sequence[str], beside: str | None) -> tuple[str, list[str]]:
-    """Return the head and the rows of a table: per metric the value and, if compared, the baseline's and the gain."""
-    places = {name: _decimals(shown, name) for name in names}
-    span = ' colspan="3" class="group"' if beside else ' class="first"'
-    head = f"<tr><th>{kind}</th>" + "".join(f"<th{span}>{escape(n)}</th>" for n in names) + "</tr>"
-    if beside:
-        each = f'<th class="first">restored</th><th>{beside}</th><th>gain</th>'
-        head += f"<tr><th></th>{each * len(names)}</tr>"
-    body = []
-    for row in shown:
-        cells = [f"<td>{escape(row.label)}</td>"]
-        for name in names:
-            cells.append(f'<td class="first">{_number(row.restored.get(name), places[name])}</td>')
-            if beside:
-                cells.append(f"<td>{_number(row.baseline.get(name), places[name])}</td>")
-                gain = row.gain(name)
-                mark = _gain_class(gain)
-                cells.append(f"<td{mark}>{_number(gain, places[name], sign=True)}</td>")
-        body.append(f"<tr>{''.join(cells)}</tr>\n")
-    return head, body
+    return _Table(kind, shown, decimals, compared, _definitions(part, names))
 
 
 def _decimals(shown: Sequence[Row], metric: str) -> int:
@@ -144,14 +124,7 @@ def _decimals(shown: Sequence[Row], metric: str) -> int:
     return decimals_of(value for value in values if value is not None)
 
 
-def _gain_class(gain: float | None) -> str:
-    """Return the attribute that colours a gain green or red."""
-    if not gain:
-        return ""
-    return ' class="good"' if gain > 0 else ' class="bad"'
-
-
-def _definitions(part: Results, names: Sequence[str]) -> str:
+def _definitions(part: Results, names: Sequence[str]) -> list[str]:
     texts = [f"{name}: {part.definitions[name]}" for name in names if name in part.definitions]
     texts += [f"{name}: lower is better" for name in names if not part.higher_is_better.get(name, True)]
     if part.baseline is not None:
@@ -160,17 +133,11 @@ def _definitions(part: Results, names: Sequence[str]) -> str:
         means = part.baselines[baseline]
         if values := ", ".join(f"{name} {value:.{decimals_of([value])}f}" for name, value in means.items()):
             texts.append(f"baseline {baseline}: {values}")
-    return f'<p class="faint">{"<br>".join(escape(text) for text in texts)}</p>\n' if texts else ""
+    return texts
 
 
-def _other_curves(part: Results, names: Sequence[str]) -> str:
-    """Draw the other metrics of a video over its frames, folded."""
-    curves = "".join(_curve(part, name) for name in names) if is_video(part.records) else ""
-    return f"<details><summary>{escape(', '.join(names))} of each frame</summary>{curves}</details>\n" if curves else ""
-
-
-def _curve(part: Results, name: str) -> str:
-    """Draw a metric over the frames: restored, and the baseline if it was measured."""
+def _curve(part: Results, name: str) -> Chart:
+    """Return a metric over the frames: restored, and the baseline if it was measured."""
     if steps := rows_ahead(part.records, [name], part.baseline):
         return _curve_ahead(steps, name, part.beside)
     keys = [record.key for record in part.records]
@@ -182,19 +149,19 @@ def _curve(part: Results, name: str) -> str:
     unit = "frame" if is_video(part.records) else "image"
     clips = clip_starts([record.clip for record in part.records])
     chart = Chart(f"{name} of each {unit}", lines, unit=unit, labels=keys, clips=clips)
-    return chart_html(with_fewer_points(chart), legend=True)
+    return with_fewer_points(chart)
 
 
-def _curve_ahead(steps: Sequence[Row], name: str, beside: str) -> str:
-    """Draw a metric over the steps ahead of a prediction."""
+def _curve_ahead(steps: Sequence[Row], name: str, beside: str) -> Chart:
+    """Return a metric over the steps ahead of a prediction."""
     ahead = range(1, len(steps) + 1)
     lines = [Line("restored", ahead, [step.restored.get(name) for step in steps])]
     if steps[0].baseline:
         lines.append(Line(beside, ahead, [step.baseline.get(name) for step in steps], colour=1, dashed=True))
-    return chart_html(Chart(f"{name} of each step ahead", lines, unit="step"), legend=True)
+    return Chart(f"{name} of each step ahead", lines, unit="step")
 
 
-def _example(example: Example, beside: str, baseline: Mapping[str, float]) -> str:
+def _example(example: Example, beside: str, baseline: Mapping[str, float]) -> Figure:
     values = []
     for name, value in example.metrics.items():
         places = decimals_of([value, baseline.get(name, value)])
@@ -204,7 +171,7 @@ def _example(example: Example, beside: str, baseline: Mapping[str, float]) -> st
     if example.target is not None:
         layers.append(Layer("truth", "ground truth", example.target))
     layers.append(Layer("input", "input", example.before))
-    return figure(example.label, example.key, ", ".join(values), layers)
+    return Figure(example.key, ", ".join(values), layers, example.label)
 
 
 def _number(value: float | None, places: int, *, sign: bool = False) -> str:

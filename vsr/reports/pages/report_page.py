@@ -1,50 +1,59 @@
-"""The frame of self-contained HTML pages, with the style and the script for their charts and sliders."""
+"""Render the HTML pages in ``templates/``. Every value is escaped, so users' names stay text."""
 
 import base64
+import functools
 import hashlib
-from html import escape
+from collections.abc import Iterator
 from pathlib import Path
+from typing import TYPE_CHECKING
 
-END_OF_PAGE = "</body>\n</html>\n"
+from vsr.utils.files import atomic_write
 
+if TYPE_CHECKING:
+    import jinja2
 
-def asset(name: str) -> str:
-    """Return the text of a script or style sheet of this package."""
-    return Path(__file__).with_name(name).read_text(encoding="utf-8")
-
-
-STYLE = asset("base.css") + asset("chart.css") + asset("slider.css")
-SCRIPT = asset("base.js") + asset("chart.js") + asset("slider.js")
+FOLDER = Path(__file__).parent
 
 
-def start_page(
-    title: str, *, script: str = "", style: str = "", images: str = "data:", media: str = "", refresh: int = 0
-) -> str:
-    """Return the beginning of a page that loads nothing from elsewhere; its content security policy forbids it.
+def render(template: str, /, **values: object) -> bytes:
+    """Return a page in UTF-8."""
+    return b"".join(_pieces(template, values))
 
-    Without JavaScript, the pictures of a slider stand below each other, and charts are missing.
 
-    Args:
-        title: Also the heading.
-        script: JavaScript in addition to that of all pages; the policy allows no other.
-        style: CSS in addition to that of all pages.
-        images: Allowed sources of pictures, in the syntax of the policy.
-        media: Allowed sources of videos; '': no videos.
-        refresh: Seconds between reloads by the browser; 0: never.
-    """
-    script = SCRIPT + script
-    script_hash = base64.b64encode(hashlib.sha256(script.encode()).digest()).decode()
-    policy = f"default-src 'none'; img-src {images}; style-src 'unsafe-inline'; script-src 'sha256-{script_hash}'"
-    policy += f"; media-src {media}" if media else ""
-    again = f'<meta http-equiv="refresh" content="{refresh}">\n' if refresh else ""
-    return (
-        f'<!DOCTYPE html>\n<html lang="en">\n<head>\n<meta charset="utf-8">\n'
-        f'<meta http-equiv="Content-Security-Policy" content="{policy}">\n'
-        f'<meta name="viewport" content="width=device-width, initial-scale=1">\n{again}<title>{escape(title)}</title>\n'
-        f"<style>{STYLE}{style}</style>\n<script>{script}</script>\n</head>\n<body>\n<h1>{escape(title)}</h1>\n"
+def write_html(path: Path, template: str, /, **values: object) -> None:
+    """Write a page atomically. Values may be generators, so that not all pictures are in memory at once."""
+    with atomic_write(path) as file:
+        file.writelines(_pieces(template, values))
+
+
+def _pieces(template: str, values: dict[str, object]) -> Iterator[bytes]:
+    for piece in _environment().get_template(template).generate(values):
+        yield piece.encode(errors="replace")  # the name of a file may be in another encoding
+
+
+@functools.cache
+def _environment() -> "jinja2.Environment":
+    import jinja2  # slow to import
+
+    environment = jinja2.Environment(
+        loader=jinja2.FileSystemLoader(FOLDER / "templates"),
+        autoescape=True,
+        undefined=jinja2.StrictUndefined,
+        trim_blocks=True,
+        lstrip_blocks=True,
+        keep_trailing_newline=True,
     )
+    environment.policies["json.dumps_kwargs"] = {"separators": (",", ":")}
+    environment.globals["assets"] = _assets
+    environment.filters["base64"] = _base64
+    environment.filters["sha256"] = lambda text: _base64(hashlib.sha256(text.encode()).digest())
+    return environment
 
 
-def wide_table(head: str, body: str) -> str:
-    """Return a table that scrolls sideways if the page is too narrow."""
-    return f'<div class="wide"><table><thead>{head}</thead><tbody>\n{body}</tbody></table></div>\n'
+def _assets(*names: str) -> str:
+    """Return scripts or style sheets of this package as one text."""
+    return "".join((FOLDER / name).read_text(encoding="utf-8") for name in names)
+
+
+def _base64(data: bytes) -> str:
+    return base64.b64encode(data).decode()
