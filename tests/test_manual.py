@@ -124,9 +124,3 @@ def test_a_file_with_a_base_may_leave_out_everything(options: dict[str, Any], va
 def test_the_schema_names_the_mistake_itself(change: dict[str, Any], message: str, validator: Any) -> None:
     found = validator.iter_errors({"name": "x", "model_type": "VideoModel", "network_g": {"type": "EDVR"}, **change})
     assert any(message in error.message for error in found)
-
-
-def test_the_schema_has_a_plain_option_on_one_line() -> None:
-    text = manual()["options.schema.json"]
-    description = "Upscaling factor, GT size / LQ size. Range: 1 or more."
-    assert f'\n  "scale": {{"type": "integer", "minimum": 1, "default": 1, "description": "{description}"}},\n' in text

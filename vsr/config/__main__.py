@@ -1,8 +1,9 @@
 """``python -m vsr.config``: write docs/options.md and docs/options.schema.json of a checkout."""
 
+import json
 import sys
 
-from vsr.config.editor_schema import dump, json_schema
+from vsr.config.editor_schema import json_schema
 from vsr.config.manual import options_page
 from vsr.config.packaged import docs_page
 from vsr.utils.files import atomic_write
@@ -10,7 +11,7 @@ from vsr.utils.files import atomic_write
 
 def manual() -> dict[str, str]:
     """Return the content of each generated file by its name."""
-    return {"options.md": options_page(), "options.schema.json": dump(json_schema()) + "\n"}
+    return {"options.md": options_page(), "options.schema.json": json.dumps(json_schema(), indent=1) + "\n"}
 
 
 def main() -> int:

@@ -26,32 +26,11 @@ Schema = dict[str, Any]
 _SCALARS = {int: "integer", float: "number", bool: "boolean", str: "string", type(None): "null"}
 _NULL: Schema = {"type": "null"}
 _OBJECT: Schema = {"type": "object"}
-_WIDTH = 160
 
 
 def json_schema() -> Schema:
     """Return a JSON schema (draft 2020-12) of the option file."""
     return _Writer().file()
-
-
-def dump(value: Any, indent: int = 0) -> str:
-    """Return JSON in which values that are short or not nested are on one line."""
-    line = json.dumps(value)
-    if isinstance(value, dict):
-        keys = [f"{json.dumps(key)}: " for key in value]
-        entries = list(value.values())
-    elif isinstance(value, list):
-        keys = [""] * len(value)
-        entries = value
-    else:
-        return line
-    if len(line) + indent <= _WIDTH or not any(isinstance(entry, dict | list) for entry in entries):
-        return line
-    margin = " " * indent
-    inner = ",\n".join(f"{margin} {key}{dump(entry, indent + 1)}" for key, entry in zip(keys, entries, strict=True))
-    opening = line[0]
-    closing = line[-1]
-    return f"{opening}\n{inner}\n{margin}{closing}"
 
 
 class _Writer:
