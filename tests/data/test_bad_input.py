@@ -336,7 +336,7 @@ def test_read_only_data_are_read(roots: Path) -> None:
 @pytest.mark.fault
 def test_images_on_a_disk_without_room_are_whole_or_absent(tmp_path: Path) -> None:
     with tmpfs(tmp_path / "small", "64k") as small:
-        with pytest.raises(OSError, match=r"big\.bmp: no space left on the disk: need .* MB at .*small"):
+        with pytest.raises(OSError, match=r"big\.bmp: no space left on the disk: need .*B at .*small"):
             write_image(small / "big.bmp", noise(3, np.uint8).repeat(30, 0))
         assert list(small.iterdir()) == []
         make_read_only(small)

@@ -164,7 +164,7 @@ def test_a_full_disk_keeps_the_old_file_and_reports_the_free_space(tmp_path: Pat
 
     with pytest.raises(OSError, match="no space left on the disk") as error:
         write_to_a_full_disk()
-    assert re.search(r"need [\d.]+ MB or more, free [\d.]+ MB at .*", str(error.value))
+    assert re.search(r"need [\d.]+ \w?B or more, free [\d.]+ \w?B at .*", str(error.value))
     assert [p.name for p in tmp_path.iterdir()] == ["file"]
     assert path.read_bytes() == b"old"
 

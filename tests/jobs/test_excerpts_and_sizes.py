@@ -17,7 +17,7 @@ from videos import card, counting, numbers, write_video
 from vsr.cli.restore import DEINTERLACE, seconds
 from vsr.interfaces import Network
 from vsr.jobs import chain, clips, forecast, photo_channels, photos
-from vsr.jobs.job_hash import fingerprint
+from vsr.jobs.job import RestoreJob
 from vsr.jobs.run import restore_files
 from vsr.jobs.sizes import Size
 from vsr.media.interlacing import DEINTERLACE_MODES
@@ -80,15 +80,14 @@ def test_the_command_takes_times_and_modes_as_they_are_known():
     assert tuple(DEINTERLACE_MODES) == DEINTERLACE
 
 
-def test_new_options_change_the_fingerprint_only_if_they_are_set():
-    unset = {"then": [], "height": None, "width": None, "start": None, "duration": None, "deinterlace": "auto"}
-    old = fingerprint(Doubled(), {"crf": 20})
-    assert (
-        fingerprint(Doubled(), {"crf": 20, "compile": True, **unset}) == old == "86744d7d73f55298822a03f21875b299"
-    )  # from commit 84fe5cc
+def test_options_change_the_hash_only_if_they_are_set():
+    def hash_with(**options):
+        return RestoreJob.of(Doubled(), crf=20, **options).clip_hash.value
+
+    assert hash_with(compile=True, then=[], height=None, start=None, deinterlace="auto") == hash_with()
     changes = [{"then": [Doubled()]}, {"then": [Doubled(weight=0.5)]}, {"deinterlace": "off"}]
     changes += [{name: 8} for name in ("height", "width", "start", "duration")]
-    assert len({fingerprint(Doubled(), {"crf": 20, **change}) for change in [{}, *changes]}) == 8
+    assert len({hash_with(**change) for change in [{}, *changes]}) == 8
 
 
 @given(st.integers(50, 4000), st.integers(50, 4000), st.integers(500, 4000), st.integers(500, 4000))
@@ -157,15 +156,15 @@ def test_the_forecast_has_the_size_the_time_of_all_networks_and_the_disk_space(t
     noise = np.random.default_rng(0).integers(0, 256, (12, 48, 64, 3), np.uint8)
     restore_files(taking(1), [write_video(tmp_path / "in.mp4", list(noise))], "out/%d.bmp", then=[taking(2)])
     size = sum(path.stat().st_size for path in tmp_path.glob("out/*.bmp")) / 1e6
-    assert f"256x192, 12 frames; will take about 36 s and {size:.1f} MB of disk" in caplog.text
-    assert "but only 1.0 MB are free" in caplog.text
+    assert f"256x192, 12 frames; will take about 36 s and {size:.2f} MB of disk" in caplog.text
+    assert "but only 1.00 MB are free" in caplog.text
 
 
 def test_the_forecast_of_a_video_is_near_its_size(tmp_path, caplog):
     noise = np.random.default_rng(0).integers(0, 256, (12, 96, 128, 3), np.uint8)
     restore_files(Doubled(), [write_video(tmp_path / "in.mp4", list(noise))], "out.mkv", lossless=True)
-    size, peak = map(float, re.search(r"and (\S+) MB of disk \((\S+) MB while joining", caplog.text).groups())
-    assert (size, peak / 2) == pytest.approx(((tmp_path / "out.mkv").stat().st_size / 1e6,) * 2, rel=0.2)
+    size, peak = map(float, re.search(r"and (\S+) kB of disk \((\S+) MB while joining", caplog.text).groups())
+    assert (size / 1000, peak / 2) == pytest.approx(((tmp_path / "out.mkv").stat().st_size / 1e6,) * 2, rel=0.2)
 
 
 def test_the_forecast_of_a_large_photo_comes_before_its_work(tmp_path, monkeypatch, caplog):
@@ -182,7 +181,7 @@ def test_a_photo_that_cannot_fit_is_refused_before_all_work(tmp_path, monkeypatc
     logged = []
     outcome = restore_files(Doubled(events={1: lambda: logged.append(caplog.text)}), ["in"], "out")
     assert ([source for source, _ in outcome.finished], list(outcome.failed)) == ([small], [large])
-    assert "about 0.7 MB, got 0.1 MB. Cut the photo into parts, or use --weights with a smaller scale" in logged[0]
+    assert "about 720 kB, got 100 kB. Cut the photo into parts, or use --weights with a smaller scale" in logged[0]
 
 
 def test_a_comparison_reads_results_above_the_limit_for_inputs(tmp_path, monkeypatch):

@@ -111,5 +111,5 @@ def test_a_disk_that_is_too_small_is_reported_before_anything_is_fetched(
 ) -> None:
     with pytest.raises(InterruptedTransferError):
         fetch_archives([archive(handler, "a", 10**18)], tmp_path, server="here", page="")
-    assert "no space left: 1000000000.00 GB are missing" in caplog.text
+    assert "no space left: 1.00 EB are missing" in caplog.text
     assert handler.asked == []

@@ -211,7 +211,7 @@ def test_a_flow_that_is_not_finite_is_refused_and_its_file_named(
 def test_a_full_disk_is_foreseen(reds: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     usage = type("Usage", (), {"free": 1000})
     monkeypatch.setattr("shutil.disk_usage", lambda _: usage)
-    with pytest.raises(OSError, match=r"expected room for about 0\.1 MB"):
+    with pytest.raises(OSError, match=r"expected room for about 144 kB"):
         generate_flow(str(reds), tmp_path / "flow")
     assert flows(tmp_path) == []
 

@@ -390,7 +390,7 @@ def test_roots_without_images_are_refused(clips: Path, tmp_path: Path) -> None:
 @pytest.mark.fault
 def test_a_full_disk_is_foreseen(clips: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(shutil, "disk_usage", lambda path: shutil._ntuple_diskusage(10**6, 10**6 - 1000, 1000))
-    with pytest.raises(OSError, match=r"gt.lmdb: expected room for about 0.1 MB, but 0.0 MB are free") as error:
+    with pytest.raises(OSError, match=r"gt.lmdb: expected room for about 73.7 kB, but 1.00 kB are free") as error:
         make_lmdb(recipe(clips))
     assert error.value.errno == errno.ENOSPC
 

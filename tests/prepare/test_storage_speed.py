@@ -85,7 +85,7 @@ def comparison(milliseconds: list[float], gigabytes: list[float], **more: Any) -
 
 def test_raw_is_advised_where_it_fits_into_memory() -> None:
     text = "\n".join(advice(comparison([20, 20, 4, 0.5], [30, 30, 30, 66]), free_memory=int(200e9), cores=16))
-    assert "fits into memory even as raw pixels (66.0 GB of 200.0 GB)" in text
+    assert "fits into memory even as raw pixels (66.0 GB of 200 GB)" in text
     assert "lmdb raw is 40.0 times faster than files" in text
     assert "vsr data lmdb GT LQ --encoding raw raw" in text
     assert "4 workers on 16 cores prepare a batch of 8 in about 1 ms" in text

@@ -57,7 +57,7 @@ def test_several_roots_and_their_folders_go_through_one_command(tmp_path: Path, 
     assert sorted(path.name for path in tmp_path.iterdir()) == ["train_sharp_bicubic", "val_sharp_bicubic"]
     status, output, _ = main(*roots, "--workers", "0")
     assert status == 0
-    assert f"{roots[1]}: 1 clips -> {tmp_path}/val_flow_bicubic/X4: 2 flows, 0.1 MB" in output
+    assert f"{roots[1]}: 1 clips -> {tmp_path}/val_flow_bicubic/X4: 2 flows, 123 kB" in output
     for folder in ("train_flow_bicubic", "val_flow_bicubic"):
         assert len(list((tmp_path / folder / "X4/a").glob("*.npy"))) == 2
     status, _, _ = main(*roots, "--workers", "0", "--output", "x", "y", "--preset", "fast", "--distance", "1")

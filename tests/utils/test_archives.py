@@ -132,7 +132,7 @@ HOSTILE = {
     "zip mark": (zip_with((".unpacked.json", b"[]")), "'.unpacked.json' occurs twice"),
     "zip long name": (zip_with(("n" * 300 + ".png", b"")), "is not a valid file name"),
     "zip claims 4 GB": (zip_claims(0xFFFFFFF0), "it claims 4.29 GB or more"),
-    "zip bomb": (zip_bomb, "expected at most 67.1 MB of content in 0.2 MB"),
+    "zip bomb": (zip_bomb, "expected at most 67.1 MB of content in 205 kB"),
     "tar ..": (tar_with("../up.png"), "leads outside"),
     "tar absolute": (tar_with("/abs.png"), "is an absolute path"),
     "tar symlink": (tar_with("l", tarfile.SYMTYPE, "/etc"), "'l' is a link, a device"),
@@ -160,7 +160,7 @@ def test_a_hostile_archive_is_refused_before_anything_is_written(tmp_path: Path,
 
 def test_limits_of_bytes_and_of_entries_hold(tmp_path: Path) -> None:
     archive = made(tmp_path / "a.zip", FILES)
-    with pytest.raises(ValueError, match=r"expected at most 0\.1 MB of content .* it claims 0\.1 MB or more"):
+    with pytest.raises(ValueError, match=r"expected at most 60\.0 kB of content .* it claims 70\.5 kB or more"):
         safe_unpack(archive, tmp_path / "out", max_bytes=60_000)
     with pytest.raises(ValueError, match="expected at most 3 entries, got more"):
         safe_unpack(archive, tmp_path / "out", max_members=3)
@@ -210,7 +210,7 @@ def test_a_disk_that_is_too_small_is_found_before_anything_is_written(
 ) -> None:
     archive = made(tmp_path / "a.zip", FILES)
     monkeypatch.setattr(archives, "free_bytes", lambda _: 1000)
-    with pytest.raises(OSError, match=r"no space left: unpacking a\.zip needs 0\.1 MB, 0\.0 MB are free"):
+    with pytest.raises(OSError, match=r"no space left: unpacking a\.zip needs 70\.5 kB, 1\.00 kB are free"):
         safe_unpack(archive, tmp_path / "out")
     assert not (tmp_path / "out").exists()
 

@@ -28,12 +28,13 @@ def test_text_is_read_with_and_without_a_byte_order_mark(tmp_path: Path) -> None
 @pytest.mark.parametrize(
     ("data", "message"),
     [
-        ("a\n".encode("utf-16"), r"got UTF-16\. Save it as UTF-8.*iconv -f UTF-16 "),  # PowerShell's >
-        ("a\nb\n".encode("utf-16-be"), "got UTF-16"),  # no mark: NUL is valid UTF-8
-        ("clip 1\n".encode("utf-16-le"), "got UTF-16"),
-        ("a\n".encode("utf-32"), "got UTF-32"),
+        ("a\n".encode("utf-16"), r"got zero bytes, as in UTF-16 or a binary file\. Save it as UTF-8"),  # PowerShell's >
+        ("a\nb\n".encode("utf-16-be"), "got zero bytes"),  # no mark: NUL is valid UTF-8
+        ("clip 1\n".encode("utf-16-le"), "got zero bytes"),
+        ("a\n".encode("utf-32"), "got zero bytes"),
         ("a\nStraße\n".encode("cp1252"), "got the byte 0xdf in line 2. Save it as UTF-8"),
-        (b"\x1f\x8b\x08\0\0\0\0\0\0\x03abcdefghi\0", "got a binary file"),
+        (b"\xef\xbb\xbfa\n\xdf\n", "got the byte 0xdf in line 2"),
+        (b"\x1f\x8b\x08\0\0\0\0\0\0\x03abcdefghi\0", "got zero bytes"),
     ],
 )
 def test_text_in_another_encoding_is_refused_by_name(tmp_path: Path, data: bytes, message: str) -> None:

@@ -39,7 +39,9 @@ def test_format_of_durations(seconds: float, text: str) -> None:
     assert duration_text(seconds) == text
 
 
-@pytest.mark.parametrize(("count", "text"), [(0, "0.0 MB"), (2_340_000, "2.3 MB"), (82_000_000_000, "82.00 GB")])
+@pytest.mark.parametrize(
+    ("count", "text"), [(900, "900 B"), (2_340_000, "2.34 MB"), (82e9, "82.0 GB"), (2e12, "2.00 TB")]
+)
 def test_sizes_are_printed_in_readable_units(count: int, text: str) -> None:
     assert size_text(count) == text
 

@@ -23,6 +23,7 @@ from vsr.data.loading.worker_count import worker_count
 from vsr.media.images import write_image
 from vsr.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.utils.files import link_or_copy
+from vsr.utils.progress import size_text
 
 ROUNDS = 4  # the storages take turns; the fastest round of each counts
 MOST_MEMORY = 0.6  # share of the free memory up to which a set is assumed to fit
@@ -121,21 +122,22 @@ def advice(found: Comparison, *, free_memory: int, cores: int) -> list[str]:
     """Return recommendations from a result of ``compare``, as sentences; ``free_memory`` is in bytes."""
     by_name = {speed.storage: speed for speed in found.speeds}
     disk = by_name["disk"]
-    raw = by_name["lmdb raw"]
+    raw = size_text(by_name["lmdb raw"].set_bytes)
+    free = size_text(free_memory)
     fitting = {name: speed for name, speed in by_name.items() if speed.set_bytes < MOST_MEMORY * free_memory}
     usable = fitting or {name: speed for name, speed in by_name.items() if name != "lmdb raw"}
     best = min(usable.values(), key=lambda speed: speed.seconds)
     lines = []
     if "lmdb raw" in fitting:
-        lines.append(f"The whole set fits into memory even as raw pixels ({_gb(raw)} of {free_memory / 1e9:.1f} GB).")
+        lines.append(f"The whole set fits into memory even as raw pixels ({raw} of {free}).")
     elif fitting:
         lines.append(
-            f"As raw pixels the set ({_gb(raw)}) does not fit into the memory ({free_memory / 1e9:.1f} GB free): every "
+            f"As raw pixels the set ({raw}) does not fit into the memory ({free} free): every "
             "sample would wait for the disk, slower than measured above."
         )
     else:
         lines.append(
-            f"No form of the set fits into the memory ({free_memory / 1e9:.1f} GB free): the disk is the limit; "
+            f"No form of the set fits into the memory ({free} free): the disk is the limit; "
             "the speeds above, measured from memory, are upper bounds. Choose the smallest form."
         )
     if disk.seconds / best.seconds < WORTH:
@@ -228,10 +230,6 @@ def _timed(sets: Mapping[str, Any], seconds: float) -> dict[str, float]:
 
 def _bytes(roots: list[str]) -> int:
     return sum(file.stat().st_size for root in roots for file in Path(root).rglob("*") if file.is_file())
-
-
-def _gb(speed: Speed) -> str:
-    return f"{speed.set_bytes / 1e9:.1f} GB"
 
 
 def _command(section: DatasetOptions, gt: str, lq: str) -> str:

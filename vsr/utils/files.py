@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import IO, Any, TypeVar
 
+from vsr.utils.progress import size_text
 from vsr.utils.trash import remove, vacated
 
 DISK_FULL = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)  # numbers of errors: no space, or a limit of the user
@@ -127,8 +128,8 @@ def _explained(path: Path, fault: OSError, need: int) -> str:
     if fault.errno in DISK_FULL:
         limit = "" if fault.errno == errno.ENOSPC else f" ({reason})"
         return (
-            f"{path}: no space left on the disk{limit}: need {need / 1e6:.1f} MB or more, "
-            f"free {shutil.disk_usage(path.parent).free / 1e6:.1f} MB at {path.parent}. "
+            f"{path}: no space left on the disk{limit}: need {size_text(need)} or more, "
+            f"free {size_text(shutil.disk_usage(path.parent).free)} at {path.parent}. "
             "Earlier files are complete. Free some space and start the same command again"
         )
     if not path.parent.is_dir():
@@ -270,14 +271,6 @@ def sha256(path: Path) -> str:
         return hashlib.file_digest(file, "sha256").hexdigest()
 
 
-_BYTE_ORDER_MARKS = (  # UTF-32 first, because its little-endian mark starts with that of UTF-16
-    (b"\xff\xfe\0\0", "UTF-32"),
-    (b"\0\0\xfe\xff", "UTF-32"),
-    (b"\xff\xfe", "UTF-16"),
-    (b"\xfe\xff", "UTF-16"),
-)
-
-
 def read_text(path: str | Path) -> str:
     """Return the content of a text file in UTF-8, with or without a byte-order mark; every line ends with \\n.
 
@@ -300,35 +293,15 @@ def read_json(path: Path, kind: type[Json]) -> Json:
 def decode_text(data: bytes, name: str | Path) -> str:
     """Decode all bytes of a text file as ``read_text`` does; ``name`` starts the messages."""
     expected = f"{name}: expected a text file in UTF-8, got"
-    if encoding := _wide_encoding(data):
-        raise ValueError(f"{expected} {encoding}. {_save_as_utf8(encoding)}")
-    if b"\0" in data:
-        raise ValueError(f"{expected} a binary file. Name a text file.")
+    advice = "Save it as UTF-8: in an editor by 'Save as', in PowerShell by 'Set-Content -Encoding utf8'."
+    if b"\0" in data:  # valid in UTF-8, so UTF-16 without a byte-order mark would pass
+        raise ValueError(f"{expected} zero bytes, as in UTF-16 or a binary file. {advice}")
     try:
         text = data.decode("utf-8-sig")
     except UnicodeDecodeError as error:
-        line = data.count(b"\n", 0, error.start) + 1
-        raise ValueError(
-            f"{expected} the byte 0x{data[error.start]:02x} in line {line}. {_save_as_utf8('WINDOWS-1252')}"
-        ) from error
+        line = error.object.count(b"\n", 0, error.start) + 1
+        raise ValueError(f"{expected} the byte 0x{error.object[error.start]:02x} in line {line}. {advice}") from error
     return text.replace("\r\n", "\n").replace("\r", "\n")
-
-
-def _wide_encoding(data: bytes) -> str:
-    """Return UTF-16 or UTF-32 if a file is in it, else ''."""
-    for mark, encoding in _BYTE_ORDER_MARKS:
-        if data.startswith(mark):
-            return encoding
-    start = data[:1024]  # without a mark: in UTF-16, every second byte of Latin letters is 0
-    zeros = sorted((start[::2].count(0), start[1::2].count(0)))
-    return "UTF-16" if zeros[0] == 0 and zeros[1] > len(start) // 4 else ""
-
-
-def _save_as_utf8(encoding: str) -> str:
-    return (
-        "Save it as UTF-8: in an editor by 'Save as', in PowerShell by 'Set-Content -Encoding utf8', "
-        f"elsewhere by 'iconv -f {encoding} -t UTF-8 OLD > NEW'."
-    )
 
 
 def file_version(path: Path) -> tuple[int, ...]:

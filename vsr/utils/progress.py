@@ -1,6 +1,7 @@
 """Log the progress of long work: steps done, speed and remaining time."""
 
 import logging
+import re
 import time
 
 log = logging.getLogger(__name__)
@@ -75,9 +76,12 @@ def _rate(rate: float) -> str:
     return f"{rate:.2g}" if 0 < rate < 0.95 else f"{rate:.1f}"
 
 
-def size_text(count: int) -> str:
-    """Format a number of bytes."""
-    return f"{count / 1e9:.2f} GB" if count >= 1e9 else f"{count / 1e6:.1f} MB"
+def size_text(count: float) -> str:
+    """Format a number of bytes with three digits: '900 B', '2.34 MB', '2.00 TB'."""
+    from tqdm import tqdm  # slow to import
+
+    text = tqdm.format_sizeof(count, suffix="B")
+    return re.sub("[A-Za-z]+", r" \g<0>", text)
 
 
 def duration_text(seconds: float) -> str:

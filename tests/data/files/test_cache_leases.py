@@ -74,7 +74,8 @@ def test_a_set_larger_than_the_limit_is_named_and_stays_whole(
     monkeypatch.setenv("VSR_CACHE_GB", "0.00001")  # 10 kB
     videos = [write_video(tmp_path / name, counting(count)) for name, count in (("x.mp4", 5), ("y.mp4", 6))]
     reserve_videos(videos)
-    assert "the frames of 2 videos take about 0.1 MB, more than the limit of 0.0 MB ($VSR_CACHE_GB)" in caplog.text
+    assert "the frames of 2 videos take about " in caplog.text
+    assert " kB, more than the limit of 10.0 kB ($VSR_CACHE_GB)" in caplog.text
     folders = [frames_of_video(video)[0] for video in videos]
     assert [len(list(folder.glob("*.png"))) for folder in folders] == [5, 6]
     assert not set(kept(root)) & set("abc") - set("".join(folder.name for folder in folders))

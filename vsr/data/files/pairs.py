@@ -23,6 +23,7 @@ from vsr.media.images import Frame
 from vsr.processes import dist
 from vsr.utils import memory
 from vsr.utils.parallel_map import map_files
+from vsr.utils.progress import size_text
 from vsr.utils.resize import Placement, imresize, output_length, taps
 from vsr.utils.text import amount
 
@@ -485,6 +486,6 @@ def require_memory(size: int, frames: str) -> None:
     free, copies = free_memory(), dist.local_world_size()
     if size * copies > free:
         raise ValueError(
-            f"cache_data: expected room for {frames} in memory, {size * copies / 1e9:.1f} GB for {copies} processes, "
-            f"but {free / 1e9:.1f} GB are free. Set cache_data: false."
+            f"cache_data: expected room for {frames} in memory, {size_text(size * copies)} for {copies} processes, "
+            f"but {size_text(free)} are free. Set cache_data: false."
         )

@@ -37,6 +37,7 @@ from vsr.utils.disk_space import lack_of_files
 from vsr.utils.drives import read_again
 from vsr.utils.files import cache_root
 from vsr.utils.memory import free_memory
+from vsr.utils.progress import size_text
 
 log = logging.getLogger(__name__)
 
@@ -210,8 +211,8 @@ def reserve_videos(
     if needed > limit:
         log.warning(
             "%s: the frames of %d videos take about %s, more than the limit of %s ($VSR_CACHE_GB). They are "
-            "kept while in use, then replaced by other sets. %s", root, len(paths), _readable(needed),
-            _readable(limit), _FEWER_FRAMES,
+            "kept while in use, then replaced by other sets. %s", root, len(paths), size_text(needed),
+            size_text(limit), _FEWER_FRAMES,
         )  # fmt: skip
 
 
@@ -223,8 +224,8 @@ def _check_disk(root: Path, needed: float) -> None:
     cached = sum(_stored(folder) for folder in root.iterdir() if folder.is_dir())
     if needed > OVERESTIMATE * (free + cached):
         raise ValueError(
-            f"{root}: expected room for the frames of these videos, about {_readable(needed)}, but "
-            f"{_readable(free + cached)} are free. {_FEWER_FRAMES} Or set $VSR_CACHE to a folder on a larger disk."
+            f"{root}: expected room for the frames of these videos, about {size_text(needed)}, but "
+            f"{size_text(free + cached)} are free. {_FEWER_FRAMES} Or set $VSR_CACHE to a folder on a larger disk."
         )
 
 
@@ -238,10 +239,6 @@ def _is_small(sizes: Iterator[float], root: Path) -> bool:
     room = min(size_limit(root), shutil.disk_usage(root).free, free_memory(torch.device("cpu"))) / 4
     totals = itertools.accumulate(size or room for size in sizes)  # 0: unknown
     return all(UNCOMPRESSED * total <= room for total in totals)
-
-
-def _readable(size: float) -> str:
-    return f"{size / 1e9:.1f} GB" if size >= 1e9 else f"{size / 1e6:.1f} MB"
 
 
 def read_cached(read: Callable[[], Result], path: str | Path) -> Result:

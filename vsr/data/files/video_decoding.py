@@ -27,6 +27,7 @@ from vsr.media.reader import (
 from vsr.media.source import VideoSource
 from vsr.utils.cores import processors
 from vsr.utils.files import flush_file, temporary_beside
+from vsr.utils.progress import size_text
 
 log = logging.getLogger(__name__)
 
@@ -140,7 +141,7 @@ def check_count(path: Path, count: int, expected: int) -> None:
 def _write(path: Path, frame: Frame, parameters: list[int]) -> None:
     if not cv2.imwrite(str(path), frame, parameters):
         free = shutil.disk_usage(path.parent).free
-        raise OSError(errno.EIO, f"{path.name} could not be written, {free / 1e6:.0f} MB are free")
+        raise OSError(errno.EIO, f"{path.name} could not be written, {size_text(free)} are free")
 
 
 def _write_for_crops(path: Path, frame: Frame, factor: int, compress: bool) -> None:
