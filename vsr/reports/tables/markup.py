@@ -1,10 +1,6 @@
-"""Escape names, so that they stay text in LaTeX and Markdown."""
+"""Escape names, so that they stay text in Markdown."""
 
 import re
-
-from vsr.reports.tables.latex_text import latex
-
-__all__ = ["latex", "markdown", "markdown_code"]
 
 # An underscore between letters or digits means nothing in Markdown.
 _MARKDOWN = re.compile(r"[\\`*\[\]<>|~$&#]|(?<![^\W_])_|_(?![^\W_])|^[-+=]")
