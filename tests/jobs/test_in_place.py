@@ -1,6 +1,5 @@
 """No job reads a file that it has replaced: work in place is right, or is refused before a file changes."""
 
-import json
 import shutil
 from pathlib import Path
 
@@ -10,7 +9,6 @@ from doubling import Doubled, DoubledClip, level_of, photo
 from videos import counting, write_video
 
 from vsr.jobs.run import restore_files
-from vsr.utils.own_files import RECORD
 
 
 class Masked(Doubled):
@@ -96,12 +94,6 @@ def test_photos_in_place_are_restored_once_whichever_folder_is_named(first, seco
     refused(Doubled(weight=0.25), [second], second, "restored in place with other weights")
     assert not restore_files(Doubled(weight=0.5), [second], second, overwrite=True).failed
     assert levels() == [100] * 4
-
-
-def test_a_record_without_sources_protects_photos_that_were_restored_in_place():
-    line = {"file": "1.png", "bytes": Path("tree/a/1.png").stat().st_size, "made_by": "other", "sources": [[1, 2]]}
-    Path("tree/a", RECORD).write_text(json.dumps(line) + "\n")  # as commit 84fe5cc wrote it
-    refused(Doubled(), ["tree/a/1.png"], "tree/a", "restored in place with other weights")
 
 
 def test_a_photo_that_a_second_process_has_replaced_is_not_restored_again(monkeypatch):

@@ -1,36 +1,18 @@
-"""A job knows its results by the whole network, also those of earlier versions; a fall-back replaces none."""
-
-import json
+"""A job knows its results by the whole network; a fall-back replaces none."""
 
 import pytest
 import torch
-from doubling import Doubled, frames_of, level_of, photo
-from videos import counting, numbers, write_video
+from doubling import Doubled, level_of, photo
+from videos import counting, write_video
 
 import vsr
 from vsr.cli import restore as command
 from vsr.cli.main import main
-from vsr.inference import Settings
 from vsr.interfaces import Network
 from vsr.jobs import clip_files, clips, forecast, inputs, photos
-from vsr.jobs.job import RestoreJob
-from vsr.jobs.origins import short_hash
-from vsr.jobs.output_folder import RECORD
 from vsr.jobs.run import restore_files
-from vsr.media.encoding.writer import plan_output
-from vsr.media.source import VideoSource
 from vsr.utils import nvidia
-from vsr.utils.files import sha256
 from vsr.weights import find
-
-# What commit 963a941 recorded for Doubled(): by `vsr restore`, and by vsr.restore(..., precision="float32", crf=20)
-CLIP_BY_COMMAND = "f7258d859e747fc8ef65d7f921f47298"
-PHOTO_BY_COMMAND = "497b85b103c13bf2173cc984f8ab7752"
-CLIP_BY_PROGRAM = "7199885d79c8857ee134bb1176d8dc8f"
-OF_COMMAND = {
-    "settings": Settings(precision="auto"), "outscale": None, "hdr": "bt709", "codec": None, "crf": None,
-    "pix_fmt": None, "lossless": False, "fps": None, "alpha": "network", "quality": 95,
-}  # fmt: skip
 
 
 @pytest.fixture(autouse=True)
@@ -79,29 +61,6 @@ def test_finding_the_scale_of_a_network_leaves_its_statistics(tmp_path):
     network = torch.nn.Sequential(torch.nn.BatchNorm2d(3))
     vsr.restore(network, write_video(tmp_path / "in.mp4", counting(1)), "out.mp4")
     assert (network.training, network[0].num_batches_tracked) == (True, 0)
-
-
-def test_the_hashes_of_earlier_versions_are_known():
-    job = RestoreJob.of(Doubled(), **OF_COMMAND)
-    assert job.clip_hash.matches(CLIP_BY_COMMAND)
-    assert job.photo_hash.matches(PHOTO_BY_COMMAND)
-    assert RestoreJob.of(Doubled(), crf=20).clip_hash.matches(CLIP_BY_PROGRAM)
-    assert not RestoreJob.of(Doubled(), crf=20, self_ensemble=True).clip_hash.matches(CLIP_BY_PROGRAM)
-
-
-def test_a_stopped_job_and_a_result_of_an_earlier_version_are_recognised(tmp_path):
-    video = write_video(tmp_path / "in.mp4", counting(6))
-    with pytest.raises(KeyboardInterrupt):
-        restore_files(Doubled(breaks_at=6), [video], "out.mp4", crf=20)
-    [folder] = (tmp_path / "out.mp4.parts").iterdir()
-    plan = plan_output(VideoSource(video), "out.mp4", scale=2, crf=20)
-    folder.rename(folder.with_name(short_hash((plan.identity, CLIP_BY_PROGRAM, sha256(video)))))
-    restore_files(network := Doubled(), [video], "out.mp4", crf=20)
-    assert (network.calls, numbers(frames_of("out.mp4"))) == (2, list(range(6)))
-    line = json.loads((tmp_path / RECORD).read_text())
-    (tmp_path / RECORD).write_text(json.dumps({**line, "made_by": CLIP_BY_PROGRAM}) + "\n")
-    restore_files(network, [video], "out.mp4", crf=20)
-    assert network.calls == 2
 
 
 @pytest.fixture

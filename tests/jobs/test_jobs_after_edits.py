@@ -16,14 +16,12 @@ from torch import nn
 from videos import counting, write_video
 
 import vsr
-from vsr._legacy.released_networks import computes_as_released, released_digests
 from vsr.archs import edvr, local, nafnet
 from vsr.archs.blocks import ResidualBlockNoBN
 from vsr.inference import RunMode, describe_network
 from vsr.inference.identity import identity_of
-from vsr.jobs import array_clips, clips, job, video
+from vsr.jobs import array_clips, clips, video
 from vsr.jobs.job import RestoreJob
-from vsr.jobs.job_hash import JobHash
 from vsr.jobs.job_probe import JobProbe
 from vsr.jobs.output_folder import RECORD
 from vsr.jobs.run import restore_files
@@ -41,8 +39,6 @@ HARMLESS = {
     "a renamed attribute": ("self.with_predeblur", "self.deblurs"),
 }
 HARMFUL = ("F.leaky_relu(x, 0.1)", "F.leaky_relu(x, 0.5)")
-# What 0.3.0 recorded for the clips of ``built(EDVR)``, with Python 3.11
-CLIP_IN_0_3 = "12c894e9b1b3b7fdaec8c9025ce6da5b"
 
 
 @pytest.fixture(autouse=True)
@@ -104,14 +100,13 @@ class Blocks(nn.Module):
 
 
 @pytest.mark.parametrize("edit", HARMLESS.values(), ids=HARMLESS)
-def test_a_harmless_edit_keeps_the_identity_the_probe_and_the_hash_of_0_3(edited, edit):
+def test_a_harmless_edit_keeps_the_identity_and_the_probe(edited, edit):
     before = RestoreJob.of(built(edvr.EDVR)).clip_hash
     identity_of_subclass = identity_of(built(subclass(edvr.EDVR, 1)))
     kind = edited(*edit)
     after = RestoreJob.of(built(kind)).clip_hash
     assert after.probe.code != before.probe.code
     assert after.matches(before.value, before.probe.stored())
-    assert after.matches(CLIP_IN_0_3)
     assert identity_of(built(subclass(kind, 1))) == identity_of_subclass
 
 
@@ -119,7 +114,6 @@ def test_an_edit_that_changes_the_output_matches_no_record(edited):
     before = RestoreJob.of(built(edvr.EDVR)).clip_hash
     after = RestoreJob.of(built(edited(*HARMFUL))).clip_hash
     assert not after.matches(before.value, before.probe.stored())
-    assert not after.matches(CLIP_IN_0_3)
 
 
 def test_only_an_edit_that_changes_the_output_restores_a_video_again(edited, tmp_path, caplog):
@@ -132,8 +126,7 @@ def test_only_an_edit_that_changes_the_output_restores_a_video_again(edited, tmp
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("sink", "output"), [(video.Segments, "out.mp4"), (array_clips.ArraySegments, "out.npy")])
-@pytest.mark.parametrize("is_of_0_3", [False, True])
-def test_a_stopped_job_continues_only_with_the_same_output(edited, monkeypatch, tmp_path, sink, output, is_of_0_3):
+def test_a_stopped_job_continues_only_with_the_same_output(edited, monkeypatch, tmp_path, sink, output):
     source = write_video(tmp_path / "in.mp4", counting(4))
     write = sink.write
 
@@ -151,10 +144,7 @@ def test_a_stopped_job_continues_only_with_the_same_output(edited, monkeypatch, 
         gc.collect()  # the traceback holds the lock of the segment
         return written[0]
 
-    with monkeypatch.context() as patch:
-        if is_of_0_3:
-            patch.setattr(job, "JobHash", lambda *_: JobHash(CLIP_IN_0_3))
-        assert first_frame_written_by(built(edvr.EDVR)) == 0
+    assert first_frame_written_by(built(edvr.EDVR)) == 0
     assert first_frame_written_by(built(edited(*HARMFUL))) == 0
     assert first_frame_written_by(built(edited(*HARMLESS["a split line"]))) == 2
 
@@ -170,26 +160,6 @@ def test_a_hook_or_a_function_of_the_user_changes_the_identity():
     hooked.conv_last.register_forward_hook(lambda _, __, out: 2 * out)
     patched.conv_last.forward = lambda x: x[:, :3]
     assert len({identity_of(network) for network in (built(edvr.EDVR), hooked, patched)}) == 3
-
-
-@pytest.mark.skipif(sys.version_info[:2] != (3, 11), reason="0.3.0 computed these digests of a user's code with 3.11")
-def test_the_digests_of_a_users_networks_in_0_3_are_known(edited):
-    kind = edited(*HARMLESS["a new attribute"])
-    assert ("0d735f0b81ee6f3b31f115204ba3400c",) in released_digests([built(subclass(kind, 1))])
-    assert ("0d735f0b81ee6f3b31f115204ba3400c",) not in released_digests([built(subclass(kind, 2))])
-    assert ("be2f5937072ae374ccbefd07347dfa80",) in released_digests([filled(Blocks())])
-
-
-def test_the_digest_of_0_2_does_not_serve_a_network_with_a_later_argument():
-    def digests(**arguments):
-        network = NETWORKS.build({"type": "GatedLKVSR", "num_feat": 16, **arguments})
-        for parameter in network.parameters():
-            parameter.data.zero_()
-        return released_digests([network])
-
-    in_0_2 = ("4ec09cad890a7815c6602bdae6c40a82",)
-    assert in_0_2 in digests()
-    assert in_0_2 not in digests(stable=True)
 
 
 def test_the_identity_does_not_depend_on_other_networks():
@@ -272,7 +242,6 @@ def test_a_print_in_forward_runs_for_every_window(edited, capsys):
 def test_an_edit_that_a_small_square_does_not_show_matches_no_record(monkeypatch, module, name, old, new):
     network = filled(nafnet.NAFNetLocal(width=4, enc_blk_nums=[1], dec_blk_nums=[1], train_size=[1, 3, 64, 64]))
     stored = JobProbe.of([network]).stored()
-    assert computes_as_released([network])
 
     kind = getattr(module, name)
     source = textwrap.dedent(inspect.getsource(kind.forward))
@@ -281,7 +250,6 @@ def test_an_edit_that_a_small_square_does_not_show_matches_no_record(monkeypatch
     exec(source.replace(old, new), vars(module), defined)
     monkeypatch.setattr(kind, "forward", defined["forward"])
     assert not JobProbe.of([network]).agrees_with(stored)
-    assert not computes_as_released([network])
 
 
 def test_a_network_that_refuses_odd_sides_has_a_probe():

@@ -12,7 +12,7 @@ from videos import write_video
 
 from vsr.interfaces import RecurrentNetwork
 from vsr.jobs import clips, mixing
-from vsr.jobs.job_hash import fingerprint
+from vsr.jobs.mixing import fingerprint
 from vsr.jobs.preview import preview
 from vsr.jobs.run import restore_files
 from vsr.weights.load import load_network
@@ -38,7 +38,7 @@ class Black(RecurrentNetwork):
 
 @pytest.fixture(autouse=True)
 def _known(monkeypatch, tmp_path):
-    monkeypatch.setitem(mixing.FOR_CLEAN_FRAMES, fingerprint(Black(), {}), "black")
+    monkeypatch.setitem(mixing.FOR_CLEAN_FRAMES, fingerprint(Black()), "black")
     monkeypatch.setattr(clips, "SEGMENT", 2)
     monkeypatch.chdir(tmp_path)
 
@@ -117,4 +117,4 @@ def test_the_fingerprints_are_those_of_the_published_files(known, name):
     assert TABLE[name].purpose == "clean video"
     if not (weights := ROOT / FOLDER / TABLE[name].file).is_file():
         pytest.skip(f"needs published weights: vsr weights get {name}")
-    assert fingerprint(load_network(weights), {}) == known
+    assert fingerprint(load_network(weights)) == known

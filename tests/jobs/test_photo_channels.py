@@ -5,7 +5,7 @@ import pytest
 import torch
 from torch import Tensor, nn
 
-from vsr.jobs.photo_channels import resize, restore_pair, restore_photo
+from vsr.jobs.photo_channels import _restore_alone, resize, restore_photo
 from vsr.media.photo_files import Photo
 from vsr.utils.resize import imresize
 
@@ -87,13 +87,13 @@ def test_a_pair_passes_a_stereo_network_together_and_others_one_by_one() -> None
     left, right = (np.random.default_rng(i).integers(0, 256, (4, 6, 3), np.uint8) for i in range(2))
     for network in (Repeating(kind="stereo"), Repeating()):
         for together in (False, True):
-            results = restore_pair(network, Photo(left), Photo(right), self_ensemble=together)
+            results = _restore_alone(network, (Photo(left), Photo(right)), {"self_ensemble": together})
             np.testing.assert_array_equal(results[0].pixels, doubled(left))
             np.testing.assert_array_equal(results[1].pixels, doubled(right))
     with pytest.raises(ValueError, match="takes pairs"):
         restore_photo(Repeating(kind="stereo"), Photo(left))
     with pytest.raises(ValueError, match="4x6x3 and 4x5x3"):
-        restore_pair(Repeating(kind="stereo"), Photo(left), Photo(right[:, 1:]))
+        _restore_alone(Repeating(kind="stereo"), (Photo(left), Photo(right[:, 1:])), {})
 
 
 def test_values_that_are_not_finite_and_wrong_options_are_refused() -> None:

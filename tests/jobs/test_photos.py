@@ -10,7 +10,7 @@ import torch
 from torch import Tensor, nn
 
 from vsr.jobs import photos
-from vsr.jobs.job_hash import fingerprint
+from vsr.jobs.job import RestoreJob
 from vsr.jobs.photos import restore_photos, result_names
 from vsr.media.photo_files import Photo, read_photo, write_photo
 
@@ -148,7 +148,10 @@ def test_a_pair_is_written_under_the_names_of_its_views(folder: Path, tmp_path: 
     assert levels(tmp_path / "out") == {"0.png": 10, "1.png": 11}
 
 
-def test_the_fingerprint_follows_weights_and_options_but_not_the_device() -> None:
-    known = fingerprint(Brighter(10), {"outscale": 2})
-    assert known == fingerprint(Brighter(10), {"outscale": 2, "device": "cpu"})
-    assert known not in (fingerprint(Brighter(11), {"outscale": 2}), fingerprint(Brighter(10), {"outscale": 3}))
+def test_the_hash_follows_weights_and_options_but_not_the_device() -> None:
+    def hash_of(level, **options):
+        return RestoreJob.of(Brighter(level), **options).photo_hash.value
+
+    known = hash_of(10, outscale=2)
+    assert known == hash_of(10, outscale=2, device="cpu")
+    assert known not in (hash_of(11, outscale=2), hash_of(10, outscale=3))

@@ -14,10 +14,14 @@ from films import write_film
 from videos import counting, numbers, write_video
 
 import vsr
-from vsr._legacy.jobs import VideoJob
 from vsr.jobs import chain, clips
+from vsr.jobs.chain import Chain
+from vsr.jobs.clips import restore_segments
 from vsr.jobs.inputs import Inputs
+from vsr.jobs.job import RestoreJob
 from vsr.jobs.run import restore_files
+from vsr.jobs.video import Segments
+from vsr.media.encoding.writer import plan_output
 from vsr.media.photo_files import Photo, read_photo, write_photo
 from vsr.media.source import VideoSource
 
@@ -57,6 +61,20 @@ def test_a_stopped_job_leaves_playable_parts_and_continues_to_the_same_video(tmp
     assert network.calls == 12  # not those of the first part
     assert_identical(frames_of(target), frames_of(tmp_path / "whole.mp4"))
     assert not (tmp_path / "out.mp4.parts").exists()
+
+
+class VideoJob:
+    """A job that is set up first, and runs later."""
+
+    def __init__(self, network, source, target, *, made_by, scale):
+        self.network = network
+        self.plan = plan_output(source, target, scale=scale)
+        self.segments = Segments(self.plan, made_by)
+
+    def run(self):
+        job = RestoreJob.of(self.network)
+        size = self.plan.height, self.plan.width
+        restore_segments(Chain(job.networks, job.settings), self.plan.source, self.segments, size)
 
 
 def test_a_slower_process_does_not_restart_the_work_of_another(tmp_path):
@@ -248,7 +266,7 @@ def test_frames_are_resized_and_rounded_on_the_device_of_the_network(tmp_path, m
 
     monkeypatch.setattr(chain, "to_levels", to_levels)
     source = VideoSource(write_video(tmp_path / "in.mp4", counting(2, 16, 16)))
-    VideoJob(Doubled().to("meta"), source, tmp_path / "out.mp4", made_by="", scale=3).run()
+    VideoJob(Doubled().to("meta"), source, tmp_path / "out.mp4", made_by="any", scale=3).run()
     assert seen == [("meta", 3, 48, 48)] * 2
 
 

@@ -1,6 +1,5 @@
 """A job replaces only what it wrote itself from the same source, and reports only results that are there."""
 
-import json
 import os
 import shutil
 from unittest import mock
@@ -13,13 +12,8 @@ from videos import counting, numbers, write_video
 import vsr
 from vsr.cli.main import main
 from vsr.jobs import clips
-from vsr.jobs.job_hash import fingerprint
-from vsr.jobs.origins import clip_identity, short_hash
-from vsr.jobs.output_folder import RECORD
 from vsr.jobs.preview import preview
 from vsr.jobs.run import restore_files
-from vsr.media.encoding.writer import plan_output
-from vsr.media.source import VideoSource
 
 KINDS = {  # input, output
     "photo": ("a.bmp", "out.bmp"),
@@ -138,40 +132,6 @@ def test_copies_of_sources_and_results_are_recognised(finished, tmp_path):
     network = DoubledClip()
     assert restore_files(network, [tmp_path / "copy" / given.name], output).finished
     assert network.calls == 0
-
-
-def test_records_without_digests_are_recognised(finished, tmp_path):
-    given, output, content = finished
-    record, status, lines = result(output).with_name(RECORD), given.stat(), []
-    for entry in map(json.loads, record.read_text().splitlines()):  # as commit 84fe5cc wrote them
-        words, frames = entry["made_by"].split(), result(output) != output
-        words[1:1] = [clip_identity(given)] if frames or given.is_dir() else []
-        sources = [] if frames else [[status.st_size, status.st_mtime_ns]]
-        lines.append({"file": entry["file"], "bytes": entry["bytes"], "made_by": " ".join(words), "sources": sources})
-    record.write_text("".join(json.dumps(line) + "\n" for line in lines))
-    network, other = DoubledClip(), source(tmp_path / "oslo" / given.name, 90)
-    assert restore_files(network, [given], output).finished
-    assert network.calls == 0
-    for file in (other, *other.glob("*")):
-        os.utime(file, (7, 7))
-    with pytest.raises(ValueError, match="the result of another source"):
-        restore_files(network, [other], output)
-    with pytest.raises(ValueError, match="other weights"):
-        restore_files(DoubledClip(weight=0.5), [given], output)
-    assert result(output).read_bytes() == content
-
-
-def test_segments_that_are_named_by_dates_are_continued(tmp_path):
-    video = write_video(tmp_path / "in.mp4", counting(6))
-    stop(Doubled(breaks_at=6), [video], "out.mp4")
-    [folder], status = (tmp_path / "out.mp4.parts").iterdir(), video.stat()
-    plan = plan_output(VideoSource(video), "out.mp4", scale=2)
-    (folder / "source.json").unlink()
-    folder.rename(
-        folder.with_name(short_hash((plan.identity, fingerprint(Doubled(), {}), status.st_size, status.st_mtime_ns)))
-    )
-    restore_files(network := Doubled(), [video], "out.mp4")
-    assert (network.calls, numbers(frames_of("out.mp4"))) == (2, list(range(6)))
 
 
 def test_an_old_result_may_be_moved_during_the_job(tmp_path):

@@ -100,14 +100,9 @@ class ArraySegments:
         results.create()
         self._origin = results.origin(clip.path)
         job_hash = results.job_hash
-        name = self._folder_name(job_hash.value)
+        name = short_hash((job_hash.value, self._origin.stored()["sha256"]))
         self.work = WorkFolder(folder_beside(target), name, self._origin, job_hash, overwrite=results.overwrite)
-        if self.work.others():
-            self.work.take_over(set(map(self._folder_name, job_hash.earlier)))
         self.features: Path | None = self.work.path / "features"
-
-    def _folder_name(self, job_hash: str) -> str:
-        return short_hash((job_hash, self._origin.stored()["sha256"]))
 
     @contextlib.contextmanager
     def running(self) -> Iterator[None]:

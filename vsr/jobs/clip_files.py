@@ -23,7 +23,6 @@ from vsr.jobs.frame_files import FrameFolder, FrameSequence, sequence_names
 from vsr.jobs.frame_video import FrameVideo
 from vsr.jobs.inputs import COMPARED, Found, is_array_result
 from vsr.jobs.job import RestoreJob
-from vsr.jobs.job_hash import JobHash
 from vsr.jobs.mixing import bicubic_share
 from vsr.jobs.names import is_pattern, is_pipe
 from vsr.jobs.options import FileOptions
@@ -90,8 +89,7 @@ def restore_source(
             if to_array:
                 sink = ArraySegments(clip, target, job.files, results, wait=wait, grey=stays_grey)
             elif not has_rate:
-                job_hash = _picture_hash(job, whole)
-                sink = _picture_sink(job, clip, target, job_hash, results.inputs, size, wait, grey=stays_grey)
+                sink = _picture_sink(job, clip, target, results.inputs, size, wait, grey=stays_grey)
             elif to_video:
                 sink = _video_sink(job, clip, target, results, size, wait, grey_network=chain.takes_grey)
             else:
@@ -248,9 +246,6 @@ def _video_sink(
     for note in plan.notes:
         log.info("%s: %s", target, note)
     segments = Segments(plan, results.job_hash, results=results, wait=wait)
-    # Clip networks and deinterlacing gave other frames in the versions that named the folder by dates.
-    same_frames = job.networks[0].spec.temporal != "clip" and not (clip.interlaced or clip.treatment)
-    segments.take_over(named_by_dates=same_frames)
     segments.report_others()
     return segments
 
@@ -266,17 +261,10 @@ def _pipe_sink(
     return PipeSink(target, writer, exact=job.settings.exact)
 
 
-def _picture_hash(job: RestoreJob, whole: Clip) -> JobHash:
-    if find_excerpt(whole, job.options).begin is None:
-        return job.clip_hash
-    return dataclasses.replace(job.clip_hash, find_earlier=frozenset)  # earlier versions began one frame later
-
-
 def _picture_sink(
     job: RestoreJob,
     clip: Clip,
     target: Path,
-    job_hash: JobHash,
     inputs: Container[object],
     size: tuple[int, int],
     wait: bool,
@@ -286,7 +274,7 @@ def _picture_sink(
     pictures = FrameSequence(
         target,
         clip,
-        job_hash,
+        job.clip_hash,
         quality=job.options.quality,
         overwrite=job.options.overwrite,
         inputs=inputs,

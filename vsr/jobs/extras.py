@@ -15,8 +15,6 @@ from vsr.jobs.output_folder import ResultFolder
 from vsr.media.encoding.pipes import write_stream
 from vsr.media.pictures import Picture
 from vsr.media.source import VideoSource
-from vsr.reports.pages.comparison import Frames
-from vsr.reports.pages.side_by_side import compare_frames
 from vsr.utils.files import way_to
 
 log = logging.getLogger(__name__)
@@ -85,10 +83,3 @@ def _without_tags(source: VideoSource) -> VideoSource:
         if track.kind == "audio"
     ]
     return source.but(tracks=tuple(sound), chapters=[], metadata={}, track_metadata={})
-
-
-def compare_videos(source: VideoSource, restored: Frames, target: Path) -> None:
-    """Write a video with the enlarged source on the left and the restored frames on the right."""
-    frames = compare_frames(source.read(), restored.read(0, source.frames))
-    first = next(frames)
-    write_stream(_without_tags(source), itertools.chain([first], frames), target, size=(first.shape[1], first.shape[0]))

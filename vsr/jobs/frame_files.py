@@ -15,7 +15,7 @@ from vsr.jobs.chain import FLOAT_BITS
 from vsr.jobs.forecast import Space
 from vsr.jobs.job_hash import JobHash
 from vsr.jobs.names import NumberedNames, folded, frame_names, is_pattern, is_pipe, listed
-from vsr.jobs.origins import clip_identity, short_hash
+from vsr.jobs.origins import short_hash
 from vsr.jobs.output_folder import ResultFolder
 from vsr.jobs.picture_files import PictureFiles
 from vsr.jobs.work_folder import WorkFolder
@@ -91,11 +91,6 @@ class FrameFolder:
 
     def __len__(self) -> int:
         return self.frames
-
-    @property
-    def identity(self) -> str:
-        """A hash that changes when the frames change."""
-        return clip_identity(self.path)
 
     def marks(self, number: int) -> TiffMarks | None:
         """Return the place and the calibration of a frame; each may lie elsewhere."""

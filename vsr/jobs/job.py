@@ -7,13 +7,12 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Self
 
-from vsr._legacy.released_networks import computes_as_released, released_digests
 from vsr.inference import AnyNetwork, NetworkDescriptor, Settings, describe_network
 from vsr.interfaces import NetworkSpec, name_of
 from vsr.jobs.default_weights import WeightsChoice
 from vsr.jobs.extra_inputs import ExtraInputs
 from vsr.jobs.feed import Feed, Trial
-from vsr.jobs.job_hash import JobHash, earlier_hashes, hash_job
+from vsr.jobs.job_hash import JobHash, hash_job
 from vsr.jobs.job_probe import JobProbe
 from vsr.jobs.options import FileOptions, stated_bands
 from vsr.jobs.picture_files import NPY, PictureFiles, holds_bands
@@ -41,7 +40,6 @@ class RestoreJob:
 
     Args:
         networks: Each restores the result of the one before.
-        named: The options that the caller has named, also at their default: earlier hashes depend on that.
         choice: How the weights were chosen, if they are default ones or their fall-back.
 
     Attributes:
@@ -55,7 +53,6 @@ class RestoreJob:
     networks: Sequence[NetworkDescriptor]
     settings: Settings
     options: FileOptions
-    named: Sequence[str] = ()
     choice: WeightsChoice | None = None
     files: PictureFiles = dataclasses.field(init=False)
     extras: ExtraInputs = dataclasses.field(init=False)
@@ -78,7 +75,7 @@ class RestoreJob:
         changes = {name: value for name, value in keywords.items() if name in SETTINGS}
         options = {name: value for name, value in keywords.items() if name not in SETTINGS}
         settings = dataclasses.replace(settings or Settings(), **changes)
-        return cls(networks, settings, FileOptions(**options), tuple(options), choice)
+        return cls(networks, settings, FileOptions(**options), choice)
 
     def __post_init__(self) -> None:
         networks = [each.network for each in self.networks]
@@ -147,42 +144,22 @@ class RestoreJob:
     @functools.cached_property
     def clip_hash(self) -> JobHash:
         """The hash of restored videos and frames."""
-        settings = _changed(self.settings, _CLIP_SETTINGS)
-        return self._hash(
-            changed=settings | _changed(self.options, _CLIP_OPTIONS),
-            named=settings | _values(self.options, self.named),
-            perhaps_named=_values(self.settings, _CLIP_SETTINGS),
-        )
+        return self._hash(_changed(self.settings, _CLIP_SETTINGS) | _changed(self.options, _CLIP_OPTIONS))
 
     @functools.cached_property
     def photo_hash(self) -> JobHash:
         """The hash of restored photos."""
-        changed = _changed(self.settings, _PHOTO_SETTINGS) | _changed(self.options, _PHOTO_OPTIONS)
-        return self._hash(
-            changed=changed,
-            named=changed | {"quality": self.options.quality},
-            perhaps_named=_values(self.settings, _PHOTO_SETTINGS) | _values(self.options, ("alpha", "outscale")),
-        )
+        return self._hash(_changed(self.settings, _PHOTO_SETTINGS) | _changed(self.options, _PHOTO_OPTIONS))
 
-    def _hash(self, changed: dict[str, Any], named: dict[str, Any], perhaps_named: dict[str, Any]) -> JobHash:
+    def _hash(self, changed: dict[str, Any]) -> JobHash:
         of_inputs = _changed(self.files.arrays, _ARRAY_SETTINGS)
         if predictor := self.predictor:
             counts = predictor.frames_ahead, predictor.interval
             of_inputs["prediction"] = [predictor.trained.test_type, predictor.trained.size, *counts]
         if self.options.extra:
             of_inputs["extra"] = self.extras.identity
-        changed, named = changed | of_inputs, named | of_inputs
-        networks = [each.network for each in self.networks]
-
-        def find_earlier() -> frozenset[str]:
-            hashes = {hash_job(digests, changed) for digests in released_digests(networks)}
-            # Earlier versions recorded no probe.
-            if not computes_as_released(networks):
-                return frozenset()
-            return earlier_hashes(networks, named, perhaps_named) | hashes
-
-        value = hash_job([each.identity.digest for each in self.networks], changed)
-        return JobHash(value, find_earlier, self._probe)
+        digests = [each.identity.digest for each in self.networks]
+        return JobHash(hash_job(digests, changed | of_inputs), self._probe)
 
     @functools.cached_property
     def _probe(self) -> JobProbe | None:
@@ -194,11 +171,7 @@ def leading_spec(specs: Iterable[NetworkSpec]) -> NetworkSpec:
     return max(specs, key=lambda spec: (spec.is_stereo, spec.temporal != "image"))
 
 
-def _values(record: Settings | FileOptions | ArraySettings, names: Iterable[str]) -> dict[str, Any]:
-    return {name: getattr(record, name) for name in names}
-
-
 def _changed(record: Settings | FileOptions | ArraySettings, names: Iterable[str]) -> dict[str, Any]:
     """Return the fields that are not at their default."""
     defaults = type(record)()
-    return {name: value for name, value in _values(record, names).items() if value != getattr(defaults, name)}
+    return {name: getattr(record, name) for name in names if getattr(record, name) != getattr(defaults, name)}

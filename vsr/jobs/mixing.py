@@ -3,16 +3,17 @@
 Such weights sharpen the artefacts with the picture, and may end below plain enlargement. See benchmarks/footage.py.
 """
 
+import hashlib
 import logging
 from pathlib import Path
 
 import torch
-from torch import Tensor
+from torch import Tensor, nn
 from torch.nn import functional as F
 
 from vsr.inference import AnyNetwork
 from vsr.interfaces import RecurrentNetwork
-from vsr.jobs.job_hash import fingerprint
+from vsr.utils.tensor_bytes import tensor_bytes
 from vsr.weights.suggestion import compression_of
 
 log = logging.getLogger(__name__)
@@ -22,8 +23,8 @@ STRONG_SHARE = 0.5  # for a strongly compressed one
 # The published weights that are known to gain, by their ``fingerprint``: whatever their file is called, and only until
 # they are trained further. So the share follows from weights and source, which identify a job.
 FOR_CLEAN_FRAMES = {
-    "24a03048740428f0fa97b2ae3a37d141": "basicvsr_reds4",
-    "28d41466ce93b21dd9974b051daf873e": "basicvsr_vimeo90k_bi",
+    "53d77c459a6d26c51395185504e1840e": "basicvsr_reds4",
+    "c1dea8ded6bf8613689bb771fc65b840": "basicvsr_vimeo90k_bi",
 }
 
 
@@ -31,7 +32,7 @@ def bicubic_share(source: Path, network: AnyNetwork) -> float:
     """Return the share of bicubic enlargement in the result of a source; 0 unless it is a compressed video file."""
     if not isinstance(network, RecurrentNetwork) or not source.is_file():
         return 0
-    name = FOR_CLEAN_FRAMES.get(fingerprint(network, {}))
+    name = FOR_CLEAN_FRAMES.get(fingerprint(network))
     if name is None:
         return 0
     compression = compression_of(source)
@@ -43,6 +44,15 @@ def bicubic_share(source: Path, network: AnyNetwork) -> float:
         "sharpen the artefacts; --exact does not mix", source, 100 * share, compression.sign, name,
     )  # fmt: skip
     return share
+
+
+def fingerprint(network: nn.Module) -> str:
+    """Return a hash of a network's name and tensors."""
+    digest = hashlib.blake2b(type(network).__name__.encode(), digest_size=16)
+    for heading, _, content in tensor_bytes(network.state_dict()):
+        digest.update(heading.encode())
+        digest.update(content)
+    return digest.hexdigest()
 
 
 def mix_with_bicubic(restored: Tensor, frame: Tensor, share: float) -> Tensor:

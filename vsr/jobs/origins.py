@@ -68,11 +68,6 @@ class Origin:
             )
 
     @functools.cached_property
-    def dates(self) -> str:
-        """See ``clip_identity``."""
-        return clip_identity(self.path)
-
-    @functools.cached_property
     def _sha256(self) -> str:
         if sum(file.stat().st_size for file in self._files) > LARGE:
             log.info("%s: computing its SHA-256", self.path)
@@ -112,12 +107,6 @@ class InputFiles:
 
 def file_ids(paths: Iterable[Path]) -> frozenset[FileId]:
     return frozenset(map(file_id, paths))
-
-
-def clip_identity(path: Path) -> str:
-    """Return a hash of the names, sizes and dates of a video or of frames, by which records without digests know it."""
-    states = {file.name: file.stat() for file in _files_of(path)}
-    return short_hash([(name, status.st_size, status.st_mtime_ns) for name, status in states.items()])
 
 
 def short_hash(facts: object) -> str:

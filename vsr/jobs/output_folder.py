@@ -2,7 +2,6 @@
 
 import contextlib
 import hashlib
-import json
 import logging
 import os
 import tempfile
@@ -17,7 +16,7 @@ from vsr.jobs.job_hash import EXCERPT, JobHash
 from vsr.jobs.job_probe import StoredProbe
 from vsr.jobs.origins import PIPE, Origin, StoredOrigin
 from vsr.utils.files import atomic_write, file_id, same_file, sha256, temporary_beside
-from vsr.utils.own_files import RECORD, parse_line
+from vsr.utils.own_files import RECORD, UNKNOWN_JOB, append_line, parse_line
 from vsr.utils.provenance import current_sha256
 from vsr.utils.trash import remove
 
@@ -25,40 +24,35 @@ log = logging.getLogger(__name__)
 
 _TEMPORARY = f".*.{'[0-9a-f]' * 8}.tmp"  # the names that ``atomic_write`` gives
 OF_OTHER_JOB = "a result of other weights or options, or of an edited network"  # and of the same source
-LATE = 10  # seconds; a file without a digest has been changed if it is this much newer than the record
 
 
 @dataclass(frozen=True)
 class Entry:
     """The line of the record for one written file.
 
-    Lines of the first version have neither digests nor ``origins``. They know sources by ``dates``, or, for frames, by
-    the ``clip_identity`` that is a word of their ``job_hash``.
-
     Args:
         size: The size of the file, in bytes.
+        job_hash: That of the job that has written it, or ``UNKNOWN_JOB``.
         modified: The time of the last change, in nanoseconds.
-        dates: The size and the date of each source.
+        origins: The sources; None: unknown.
         probe: The 'code' of the job's probe, which has a line of its own.
     """
 
     size: int
     job_hash: str
-    modified: int | None = None
-    sha256: str | None = None
-    origins: list[StoredOrigin] | None = None
-    dates: list[list[int]] | None = None
-    probe: str | None = None
+    modified: int | None
+    sha256: str | None
+    origins: list[StoredOrigin] | None
+    probe: str | None
 
     @classmethod
     def of_line(cls, line: dict[str, Any]) -> "Entry":
         return cls(
             size=line["bytes"],
             job_hash=line["made_by"],
-            modified=line.get("modified"),
-            sha256=line.get("sha256"),
-            origins=line.get("from"),
-            dates=line.get("sources"),
+            modified=line["modified"],
+            sha256=line["sha256"],
+            origins=line["from"],
             probe=line.get("probe"),
         )
 
@@ -81,22 +75,10 @@ class Entry:
         """Return whether the file was made from these sources, which may have been edited since."""
         return self._all_match(Origin.is_source, origins)
 
-    def job_hash_for(self, origins: Sequence[Origin]) -> str:
-        """Return the hash of the job, without the words that identify these sources."""
-        if self.origins is not None:
-            return self.job_hash
-        of_sources = [origin.dates for origin in origins]
-        return " ".join(word for word in self.job_hash.split(" ") if word not in of_sources)
-
     def _all_match(self, test: Callable[[Origin, StoredOrigin], bool], origins: Sequence[Origin]) -> bool:
-        if self.origins is not None:
-            return len(origins) == len(self.origins) and all(map(test, origins, self.origins))
-        if any(origin.is_pipe for origin in origins):
+        if self.origins is None:
             return False
-        if len(origins) == 1 and (origins[0].path.is_dir() or not self.dates):
-            return origins[0].dates in self.job_hash.split(" ")
-        states = (origin.path.stat() for origin in origins)
-        return self.dates == [[status.st_size, status.st_mtime_ns] for status in states]
+        return len(origins) == len(self.origins) and all(map(test, origins, self.origins))
 
 
 class OccupiedError(ValueError):
@@ -161,16 +143,16 @@ class ResultFolder:
         if entry is None:
             return False
         origins = list(map(self.origin, sources))
-        if not self._is_of_this_job(entry, origins):
-            return False
-        return _is_among(self.folder / name, origins) or entry.has_content_of(origins)
+        if _is_among(self.folder / name, origins):  # the original is gone, and a result must not be restored again
+            return entry.job_hash == UNKNOWN_JOB or self._is_of_this_job(entry)
+        return self._is_of_this_job(entry) and entry.has_content_of(origins)
 
     def has_replaced_its_source(self, name: str) -> bool:
         """Return whether a file is the untouched result of any job that worked in place."""
         entry = self._entry(name, trust_date=True)
         if entry is None:
             return False
-        if entry.origins is None:  # the first version did not record the paths
+        if entry.origins is None:  # so it may have
             return True
         path = self.folder / name
         sources = [self.folder / stored["path"] for stored in entry.origins if stored["path"] != PIPE]
@@ -242,8 +224,8 @@ class ResultFolder:
             self.check([name], sources)  # again, since days may have passed
             self._admit(name, sources, os.fstat(file.fileno()), hashlib.sha256(data).hexdigest())
 
-    def record(self, name: str, sources: Sequence[Path], *, size: int | None = None) -> None:
-        """Record a complete file; ``size`` is ignored.
+    def record(self, name: str, sources: Sequence[Path]) -> None:
+        """Record a complete file.
 
         If it still has the name ``temporary_beside``, raise ValueError as ``check`` does: days may have passed.
         """
@@ -260,14 +242,14 @@ class ResultFolder:
 
     def record_default_weights(self, command: str, name: str) -> None:
         self.create()
-        self._append({"file": "", "job": command, "weights": name})
+        append_line(self.folder, {"file": "", "job": command, "weights": name})
 
     def _admit(self, name: str, sources: Sequence[Path], status: os.stat_result, digest: str) -> None:
         """Record a file: without a record it is the user's."""
         origins = [self.origin(source).stored() for source in sources]
         probe = self._record_probe()
-        entry = Entry(status.st_size, self.job_hash.value, status.st_mtime_ns, digest, origins, probe=probe)
-        self._append(entry.line(name))
+        entry = Entry(status.st_size, self.job_hash.value, status.st_mtime_ns, digest, origins, probe)
+        append_line(self.folder, entry.line(name))
 
     def _record_probe(self) -> str | None:
         """Record the job's probe, once for all its files; return its 'code', or None if the job has no probe."""
@@ -276,12 +258,8 @@ class ResultFolder:
             return None
         self._read_records()
         if probe.code not in self._probes:
-            self._append({"file": "", "probe": probe.stored()})
+            append_line(self.folder, {"file": "", "probe": probe.stored()})
         return probe.code
-
-    def _append(self, line: dict[str, Any]) -> None:
-        with (self.folder / RECORD).open("a", encoding="utf-8") as file:
-            file.write(json.dumps(line) + "\n")
 
     def _foreign(self, name: str, origins: Sequence[Origin], *, of_any_job: bool = False) -> str:
         """Describe an existing file if it is not an untouched result that this job replaces; else return ''."""
@@ -292,21 +270,21 @@ class ResultFolder:
             return "one that vsr restore did not write like this: it was changed"
         if entry is None:
             return "one that vsr restore did not write"
+        if entry.job_hash == UNKNOWN_JOB and not of_any_job:
+            return "a result whose record does not show its network and options"
         if not entry.has_sources(origins):
             return f"the result of {self._sources_text(entry)}"
         if self.job_hash.is_excerpt and EXCERPT not in entry.job_hash:
             return "the result of a whole input, not of an excerpt"
-        if not of_any_job and not self._is_of_this_job(entry, origins):
+        if not of_any_job and not self._is_of_this_job(entry):
             return OF_OTHER_JOB
         return ""
 
-    def _is_of_this_job(self, entry: Entry, origins: Sequence[Origin]) -> bool:
-        return self.job_hash.matches(entry.job_hash_for(origins), self._probes.get(entry.probe))
+    def _is_of_this_job(self, entry: Entry) -> bool:
+        return self.job_hash.matches(entry.job_hash, self._probes.get(entry.probe))
 
     def _sources_text(self, entry: Entry) -> str:
-        if entry.origins is None:
-            return "another source, or of its earlier content"
-        ways = [stored["path"] for stored in entry.origins]
+        ways = [stored["path"] for stored in entry.origins or ()]
         if PIPE in ways:
             return "an earlier pipe"
         return " and ".join(os.path.normpath(self.folder.resolve() / way) for way in ways) or "another input"
@@ -334,10 +312,7 @@ class ResultFolder:
             if not entries:
                 return None
             newest = entries[0]
-            if newest.sha256 is None:
-                untouched = trust_date or status.st_mtime <= (self.folder / RECORD).stat().st_mtime + LATE
-                return newest if untouched else None
-            if trust_date and newest.modified == status.st_mtime_ns:
+            if newest.sha256 is None or (trust_date and newest.modified == status.st_mtime_ns):
                 return newest
             digest = current_sha256(path)
             return next((entry for entry in entries if entry.sha256 == digest), None)

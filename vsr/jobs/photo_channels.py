@@ -62,21 +62,6 @@ def restore_photo(network: AnyNetwork, photo: Photo, **options: Unpack[PhotoOpti
     return _restore_alone(network, (photo,), options)[0]
 
 
-def restore_pair(
-    network: AnyNetwork, left: Photo, right: Photo, **options: Unpack[PhotoOptions]
-) -> tuple[Photo, Photo]:
-    """Restore the two views of a stereo pair: jointly with a stereo network, separately with any other.
-
-    Args:
-        left, right: The two views, of one size.
-
-    Raises:
-        ValueError: As in ``restore_photo``, or the views do not match.
-    """
-    first, second = _restore_alone(network, (left, right), options)
-    return first, second
-
-
 def _restore_alone(network: AnyNetwork, photos: tuple[Photo, ...], options: PhotoOptions) -> list[Photo]:
     job = RestoreJob.of(network, **options)
     if job.extras.paths:

@@ -50,29 +50,15 @@ class Segments:
         self.bits = plan.bits
         self._job_hash = JobHash.of(job_hash)
         self._wait = wait
-        self._plan_hash = plan.identity
         self._results = results or ResultFolder(
-            plan.target.parent, self._job_hash.extended(self._plan_hash), overwrite=True
+            plan.target.parent, self._job_hash.extended(plan.identity), overwrite=True
         )
         self._origin = self._results.origin(plan.source.path)
-        name = self._folder_name(self._job_hash.value)
+        name = short_hash((plan.identity, self._job_hash.value, self._origin.stored()["sha256"]))
         root = folder_beside(plan.target)
         self.work = WorkFolder(root, name, self._origin, self._job_hash, overwrite=self._results.overwrite)
         self.folder = self.work.path
         self.features: Path | None = self.folder / "features"
-
-    def take_over(self, *, named_by_dates: bool = True) -> None:
-        """Continue the stopped job of an earlier version.
-
-        Args:
-            named_by_dates: Also one whose folder is named by the size and date of the source.
-        """
-        if not self.work.others() or self._origin.is_pipe:
-            return
-        names = set(map(self._folder_name, self._job_hash.earlier))
-        if named_by_dates:
-            names.update(map(self._folder_name_by_dates, (self._job_hash.value, *self._job_hash.earlier)))
-        self.work.take_over(names)
 
     def report_others(self) -> None:
         """Log why the segments of other jobs are not used."""
@@ -173,16 +159,6 @@ class Segments:
             path = Path(folder, f"sample{self.plan.target.suffix}")
             write_segment(self.plan, pictures, 0, path)
             return path.stat().st_size
-
-    def _folder_name(self, job_hash: str) -> str:
-        return short_hash((self._plan_hash, job_hash, self._origin.stored()["sha256"]))
-
-    def _folder_name_by_dates(self, job_hash: str) -> str:
-        source = self.plan.source.path
-        if source.is_dir():
-            job_hash = f"{job_hash} {self._origin.dates}"
-        status = source.stat()
-        return short_hash((self._plan_hash, job_hash, status.st_size, status.st_mtime_ns))
 
     def _path(self, segment: range) -> Path:
         return self.folder / f"{segment.start:08d}{self.plan.target.suffix}"

@@ -5,7 +5,7 @@ import json
 import logging
 import re
 import uuid
-from collections.abc import Collection, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 from typing import cast
 
@@ -60,13 +60,6 @@ class WorkFolder:
         while self._is_of_other_code(self.path):
             self.path = root / short_hash(self.path.name)
 
-    def take_over(self, names: Collection[str]) -> None:
-        """Continue a stopped job whose folder has one of these names, as an earlier version gave them."""
-        for other in self.others():
-            if other.name in names:
-                with contextlib.suppress(OSError):  # this job has begun, or another process has taken it
-                    other.rename(self.path)
-
     @contextlib.contextmanager
     def running(self, result: Path) -> Iterator[None]:
         """Mark the job as running within this block; raise ValueError if another job is writing this result."""
@@ -118,8 +111,6 @@ class WorkFolder:
                 if not later and self.replaces(folder) and not _is_running(folder):
                     remove_tree(folder)
         with contextlib.suppress(OSError):  # not empty
-            for lock in self.root.glob(f"{'[0-9]' * 8}.lock"):  # earlier versions kept those of frames there
-                lock.unlink()
             self.root.rmdir()
 
     def _is_of_other_code(self, folder: Path) -> bool:

@@ -20,6 +20,8 @@ from vsr.utils.hub import WEIGHTS
 from vsr.utils.provenance import FOLDER_RECORD, FolderRecord, current_sha256
 
 RECORD = ".vsr-results.jsonl"  # a line for each file that vsr has written into the folder or below it
+FORMAT = 3  # of its lines
+UNKNOWN_JOB = ""  # 'made_by' of a result that cannot be compared with any job
 PAGE_PICTURES = "_pictures"  # appended to the name of a page, for the folder of its pictures
 LARGE = 1 << 26  # bytes from which a file with the recorded size is not read: no other video has the very same size
 
@@ -63,15 +65,31 @@ def record_own(file: Path) -> None:
     """Record a picture that vsr has drawn, such as a contact sheet, so that no search takes it for data."""
     status = file.stat()
     line = {"file": file.name, "bytes": status.st_size, "modified": status.st_mtime_ns, "sha256": sha256(file)}
-    with file.with_name(RECORD).open("a", encoding="utf-8") as record:
-        record.write(json.dumps(line | {"made_by": "drawing", "from": []}) + "\n")
+    append_line(file.parent, line | {"made_by": "drawing", "from": []})
+
+
+def append_line(folder: Path, line: Line) -> None:
+    """Add a line to the RECORD of a folder."""
+    with (folder / RECORD).open("a", encoding="utf-8") as record:
+        record.write(json.dumps(line | {"format": FORMAT}) + "\n")
 
 
 def parse_line(text: bytes) -> Line:
     """Parse a line of RECORD; raise ValueError if it is damaged."""
     start = max(0, text.rfind(b'{"file": '))  # a line that a power failure has cut is followed by the next record
-    line: Line = json.loads(text[start:])
-    return line
+    return _upgraded(json.loads(text[start:]))
+
+
+def _upgraded(line: Line) -> Line:
+    """Return a line in today's format.
+
+    Format 3 is that of 0.4.0, which did not write its number. Format 2 has no 'probe', and hashed networks in another
+    way. Format 1 has no date, digest or sources, either.
+    """
+    number = line.get("format", 3 if "probe" in line else 2)
+    if number == FORMAT or not line["file"]:
+        return line
+    return {"modified": None, "sha256": None, "from": None, **line, "made_by": UNKNOWN_JOB}
 
 
 class OwnFiles:
@@ -139,7 +157,7 @@ class OwnFiles:
     def _sources(self, folder: str, name: str) -> list[str] | None:
         """Return the real paths of the sources of a recorded file; None if it was restored in place."""
         line = self._lines[folder][name][-1]
-        if line.get("from") is None:  # the first version recorded no sources
+        if line["from"] is None:  # unknown
             return [os.path.join(os.devnull, folder, name)]
         ways = [origin["path"] or os.devnull for origin in line["from"]]  # a pipe has no path
         is_frame_of_source = (os.path.dirname(line["file"]) or ".") in ways and self._kind_of(name) != "video"

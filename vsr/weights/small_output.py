@@ -1,11 +1,7 @@
 """Read the output of a network for two small inputs, to detect an edit that changes what it computes."""
 
 import contextlib
-import math
-import zlib
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import replace
-from typing import Any
+from collections.abc import Sequence
 
 import torch
 from torch import Tensor, nn
@@ -24,8 +20,6 @@ SIDE = 16  # pixels of the square input, unless the network needs more
 # The other input is so much higher and wider. Its sides are odd and differ, so that a network pads it.
 LARGER_BY = (3, 19)
 FRAMES = 3  # of a clip
-# With the weights of examples, these networks amplify rounding: other processors and libraries differ by up to 4e-4.
-EXAMPLE_TOLERANCES = {"RealViformer": 3e-3, "SPAN": 3e-3}
 
 
 def small_output(network: nn.Module) -> Reading:
@@ -68,28 +62,6 @@ def _local_means() -> list[Tensor]:
     """Return what local pooling gives with a small window. A network's own windows cover all of a small input."""
     features = torch.from_numpy(noise((1, 2, 20, 24)))
     return [LocalAvgPool2d(window=(6, 9), max_stride=stride)(features) for stride in (None, (2, 3))]
-
-
-def example_output(kind: Callable[..., nn.Module], arguments: Mapping[str, Any]) -> Reading:
-    """Return the ``small_output`` of a new network, with weights that depend only on their names and shapes."""
-    with unnoticed(), torch.inference_mode(False), torch.no_grad():
-        network = kind(**arguments)
-        for name, weight in network.named_parameters():
-            weight.copy_(_example_weight(name, weight.shape))
-        for name, buffer in network.named_buffers():
-            if name.endswith(("_u", "_v")):  # the random vectors of spectral normalisation
-                buffer.copy_(_example_weight(name, buffer.shape))
-    tolerance = EXAMPLE_TOLERANCES.get(type(network).__name__, FORWARD)
-    return replace(small_output(network), tolerance=tolerance)
-
-
-def _example_weight(name: str, shape: torch.Size) -> Tensor:
-    """Return noise that keeps the size of the features, so that every layer has an effect on the output."""
-    values = torch.from_numpy(noise(shape, zlib.crc32(name.encode())))
-    if len(shape) > 1:
-        return values * math.sqrt(4 / shape[1:].numel())  # with more, deep networks amplify rounding errors
-    is_factor = name.endswith("weight")  # of a normalisation or a PReLU
-    return values / 5 + (0.7 if is_factor else 0)
 
 
 def _plain_copy(network: nn.Module) -> nn.Module:
