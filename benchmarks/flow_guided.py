@@ -27,7 +27,7 @@ from vsr.archs.lkvsr import LKVSR
 from vsr.archs.matching_flow import matching_flow
 from vsr.data import degrade
 from vsr.engine.train import train
-from vsr.reports.tracking.log import read_log
+from vsr.runs.folder import read_log
 
 STUDIES = Path(__file__).parents[1] / "examples" / "studies"
 sys.path.insert(0, str(STUDIES))

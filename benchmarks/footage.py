@@ -22,7 +22,7 @@ import torch
 from PIL import Image
 
 import vsr
-from vsr.inference import restore_part
+from vsr.inference import restore_segment
 from vsr.jobs.mixing import bicubic_share, mix_with_bicubic
 from vsr.weights.find import find_weights
 
@@ -137,7 +137,7 @@ def main() -> None:
             clip, results = torch.from_numpy(small).permute(0, 3, 1, 2) / 255, []
             for weights, network in networks.items():
                 begun = time.process_time()
-                restored = restore_part(network, InMemory(clip), 0, len(clip))
+                restored = restore_segment(network, InMemory(clip), 0, len(clip))
                 mixed = [mix_with_bicubic(*pair, shares.get(weights, 0)) for pair in zip(restored, clip, strict=True)]
                 results.append(as_bytes(torch.stack(mixed)))
                 seconds[weights] += time.process_time() - begun

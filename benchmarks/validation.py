@@ -1,7 +1,7 @@
 """Whether the network waits during a validation: time, launches and memory, beside another version of vsr.
 
-    git worktree add ../vsr-0.2.0 v0.2.0
-    python benchmarks/validation.py --other ../vsr-0.2.0 [time] [launches] [memory]
+    git worktree add ../vsr-0.4.0 v0.4.0
+    python benchmarks/validation.py --other ../vsr-0.4.0 [time] [launches] [memory]
 
 time: a stand-in network sleeps as long as PSNR and SSIM of its 720p frame take, as a CPU does while a GPU works.
 launches: the HumanEva recipe of MemoryPrediction on the simulated device. A count is no time.
@@ -17,7 +17,6 @@ import subprocess
 import sys
 import tempfile
 import time
-import warnings
 from pathlib import Path
 from typing import Any
 
@@ -42,18 +41,19 @@ def write_frames(folder: Path, count: int, width: int, height: int) -> None:
 
 
 def validation_of(options: Any, device: str = "cpu") -> Any:
-    """Return a function that validates once. It uses the names that both versions have."""
+    """Return a function that validates once."""
     import torch
 
     import vsr
-
-    with warnings.catch_warnings(category=DeprecationWarning, action="ignore"):
-        from vsr.engine.validating.evaluate import Evaluator, evaluate, frame_writer
+    from vsr.engine.evaluation.evaluate import evaluate
+    from vsr.engine.evaluation.frame_pictures import frame_writer
+    from vsr.engine.evaluation.methods import network_of
+    from vsr.engine.evaluation.sets import LoadedSet
 
     model = vsr.build_model(options, torch.device(device), train=False)
-    part = Evaluator("val", options)
+    part = LoadedSet("val", options)
     save = frame_writer(Path("saved"), None, part) if options.val.save_img else None
-    return lambda: list(evaluate(model, [part], lambda _: save))
+    return lambda: evaluate(network_of(model), part, save)
 
 
 def of_720p(count: int, seconds: float, *, save: bool) -> Any:

@@ -7,7 +7,6 @@ from typing import Any
 
 import vsr
 from vsr.config.signatures import comments
-from vsr.registry import DATASETS, LOSSES, MODELS, NETWORKS, OPTIMIZERS, SCHEDULERS
 
 DOCS = Path(__file__).resolve().parent
 ROOT = DOCS.parent
@@ -33,11 +32,6 @@ autodoc_default_options = {"members": True}
 autodoc_member_order = "bysource"
 autodoc_typehints = "description"
 napoleon_use_ivar = True
-vsr.archs.__all__ = sorted(NETWORKS.table)  # they are imported at first use
-vsr.losses.__all__ = ["build", *sorted(LOSSES.table)]
-vsr.data.__all__ += sorted(DATASETS.table)
-vsr.models.__all__ = ["build_model", "RestorationModel", *sorted(MODELS.table)]
-vsr.optim.__all__ += [*sorted(OPTIMIZERS.table), *sorted(SCHEDULERS.table)]
 
 
 def with_site_links(text: str, source: Path, page: Path) -> str:

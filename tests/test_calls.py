@@ -13,10 +13,10 @@ import numpy as np
 import pytest
 import torch
 import yaml
+from commands import train_main
 from kit import ROOT, start
 
 import vsr
-from vsr.cli.launch import train_main
 from vsr.models.video import VideoModel
 from vsr.utils.precision import tf32_allowed
 

@@ -10,10 +10,10 @@ import numpy as np
 import pytest
 import torch
 import yaml
+from commands import run_test_main as run_test
+from commands import train_main
 from videos import write_video
 
-from vsr.cli.launch import test_main as run_test
-from vsr.cli.launch import train_main
 from vsr.config import OptionError, load_options
 from vsr.data.degradations.pipeline import Degradations
 from vsr.data.files.lmdb_reader import LmdbStorage

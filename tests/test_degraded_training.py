@@ -7,9 +7,9 @@ from pathlib import Path
 import jsonschema
 import pytest
 import yaml
+from commands import train_main
 from kit import assert_same_run, write_frames
 
-from vsr.cli.launch import train_main
 from vsr.config import Component, OptionError, load_options
 from vsr.config.editor_schema import json_schema
 from vsr.config.schema import DatasetOptions

@@ -1,4 +1,4 @@
-"""python -m vsr.doctor: it reports what runs and why; its exit status is 1 if there is a problem."""
+"""vsr doctor: it reports what runs and why; its exit status is 1 if there is a problem."""
 
 import json
 import re
@@ -15,6 +15,7 @@ from torch import Tensor
 from torch._subclasses.fake_tensor import FakeTensorMode
 
 from vsr import doctor
+from vsr.cli.main import run_command
 from vsr.ops import library
 from vsr.processes import network_interface as interfaces
 from vsr.utils import nvidia
@@ -39,7 +40,7 @@ def tiny_case(monkeypatch: pytest.MonkeyPatch) -> Iterator[torch.library.Library
 
 def run(capsys: pytest.CaptureFixture[str]) -> tuple[int, dict[str, Any], dict[str, Any]]:
     """Return the exit status, the report, and its first row."""
-    status = doctor.main(["--json"])
+    status = run_command("doctor", ["--json"])
     report = json.loads(capsys.readouterr().out)
     return status, report, report["ops"][0]
 
@@ -73,7 +74,7 @@ def test_a_compiled_kernel_that_agrees_is_timed_beside_its_definition(
     assert row["ms"] > 0
     assert row["definition_ms"] > 0
     assert row["difference"] == pytest.approx(1e-5, rel=0.1)
-    assert doctor.main([]) == 0
+    assert run_command("doctor", []) == 0
     output = capsys.readouterr().out
     assert " times  1.0e-05" in output
     assert f"cpu: compiled, cache: {library.find('cpu').library}" in output
@@ -97,7 +98,7 @@ def test_a_kernel_that_differs_is_a_problem(
     status, report, _ = run(capsys)
     assert status == 1
     assert message in report["problems"][0]
-    assert doctor.main([]) == 1
+    assert run_command("doctor", []) == 1
     assert "PROBLEM: doubled on cpu: differs" in capsys.readouterr().out
 
 
@@ -152,13 +153,13 @@ def test_a_gpu_kernel_with_a_fallback_is_only_a_warning(monkeypatch, capsys, fai
     monkeypatch.setattr(doctor, "installed", dict)
     monkeypatch.setattr(doctor, "gpu_problem", lambda device: "")
     monkeypatch.setattr(doctor.deform_choice, "verdict", lambda device, again: verdict)
-    assert doctor.main([]) == status
+    assert run_command("doctor", []) == status
     assert f"{'PROBLEM' if status else 'WARNING'}: cuda: the trial of '{failed}' failed" in capsys.readouterr().out
 
 
 def test_an_invalid_setting_is_reported(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
     monkeypatch.setenv("VSR_OPS", "on")
-    assert doctor.main([]) == 1
+    assert run_command("doctor", []) == 1
     assert "VSR_OPS: expected auto, require or off, got 'on'" in capsys.readouterr().err
 
 

@@ -14,7 +14,7 @@ from runs_in_parts import interrupted, options_of
 
 from vsr.config import load_options
 from vsr.data.loading.sampler import TrainSampler
-from vsr.engine.checkpoint import newest_valid
+from vsr.engine.states import newest_valid
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
 

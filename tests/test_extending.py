@@ -18,7 +18,7 @@ from vsr.config import OptionError, load_options
 from vsr.config.steps import scale_steps
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
-from vsr.inference import restore_part
+from vsr.inference import restore_segment
 from vsr.media.images import read_image, write_image
 from vsr.optim import build_schedule
 
@@ -115,7 +115,7 @@ def test_the_recurrent_example_runs_exactly_in_chunks(my_lab: Path) -> None:
             return iter(self[first:stop])
 
     network, clip = importlib.import_module("my_lab.recurrent").TwoWaySR(), torch.rand(20, 3, 4, 6)
-    parts = [restore_part(network, Frames(clip), i, i + 10, chunk=3, exact=my_lab / "states") for i in (10, 0)]
+    parts = [restore_segment(network, Frames(clip), i, i + 10, chunk=3, exact=my_lab / "states") for i in (10, 0)]
     later, earlier = (torch.stack(list(part)) for part in parts)
     torch.testing.assert_close(torch.cat((earlier, later)), network(clip[None])[0])
 

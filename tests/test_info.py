@@ -1,4 +1,4 @@
-"""``python -m vsr.info``: what it prints, and what it refuses."""
+"""``vsr info``: what it prints, and what it refuses."""
 
 from typing import Any
 
@@ -6,11 +6,12 @@ import pytest
 from kit import ROOT
 
 from vsr import info
+from vsr.cli.main import run_command
 from vsr.registry import NETWORKS
 
 
 def test_a_network_is_described_at_the_size_asked_for(capsys: pytest.CaptureFixture[str]) -> None:
-    assert info.main(["SRVGGNetCompact", "--size", "10", "20", "--memory"]) == 0
+    assert run_command("info", ["SRVGGNetCompact", "--size", "10", "20", "--memory"]) == 0
     lines = dict(line.strip().split(maxsplit=1) for line in capsys.readouterr().out.splitlines()[1:])
     assert lines["input"] == "(1, 3, 10, 20)"
     assert lines["output"] == "(1, 3, 40, 80)"
@@ -21,19 +22,19 @@ def test_a_network_is_described_at_the_size_asked_for(capsys: pytest.CaptureFixt
 
 
 def test_nafssr_is_also_counted_as_its_authors_count(capsys: pytest.CaptureFixture[str]) -> None:
-    assert info.main(["-opt", "train/NAFSSR/nafssr_t_x4", "--size", "180", "320"]) == 0
+    assert run_command("info", ["-opt", "train/NAFSSR/nafssr_t_x4", "--size", "180", "320"]) == 0
     out = capsys.readouterr().out
     assert "multiply-adds  98.9" in out
     assert "authors' code  84.819 G" in out  # PyTorch's FlopCounterMode on the authors' network, halved
 
 
 def test_a_network_without_attention_between_views_has_one_count(capsys: pytest.CaptureFixture[str]) -> None:
-    assert info.main(["NAFNetSR", "--size", "16", "16"]) == 0
+    assert run_command("info", ["NAFNetSR", "--size", "16", "16"]) == 0
     assert "authors' code" not in capsys.readouterr().out
 
 
 def test_the_network_of_an_option_file_is_described(capsys: pytest.CaptureFixture[str]) -> None:
-    assert info.main(["-opt", str(ROOT / "options/demo/edvr_bunny_x4.yml"), "--size", "16", "16"]) == 0
+    assert run_command("info", ["-opt", str(ROOT / "options/demo/edvr_bunny_x4.yml"), "--size", "16", "16"]) == 0
     out = capsys.readouterr().out
     assert out.startswith("EDVR\n")
     assert "takes          5 frames" in out
@@ -50,7 +51,7 @@ def test_the_network_of_an_option_file_is_described(capsys: pytest.CaptureFixtur
 def test_a_mistake_is_one_line_without_a_traceback(
     arguments: list[str], message: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    assert info.main(arguments) == 1
+    assert run_command("info", arguments) == 1
     captured = capsys.readouterr()
     assert message in captured.err
     assert captured.out == ""
@@ -59,7 +60,7 @@ def test_a_mistake_is_one_line_without_a_traceback(
 @pytest.mark.parametrize("arguments", [["EDVR", "-opt", "x.yml"], ["--size", "64", "64"], ["--memory"]])
 def test_arguments_that_do_not_go_together_are_refused(arguments: list[str]) -> None:
     with pytest.raises(SystemExit) as error:
-        info.main(arguments)
+        run_command("info", arguments)
     assert error.value.code == 2
 
 

@@ -17,7 +17,7 @@ from vsr.config import load_options
 from vsr.data.plain import completed
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
-from vsr.interfaces import Metric, Network, as_loss, as_metric, temporal_of, with_defaults
+from vsr.interfaces import Metric, Network, as_loss, as_metric, spec_of, with_defaults
 from vsr.jobs.chain import scale_of
 from vsr.registry import METRICS
 
@@ -48,8 +48,8 @@ def test_declared_attributes_of_a_network_take_precedence() -> None:
             self.num_frame = 5
 
     assert with_defaults(Window(), Network, size_multiple=2).size_multiple == 4
-    assert temporal_of(Window()) == "window"
-    assert temporal_of(nn.Identity()) == "image"
+    assert spec_of(Window()).temporal == "window"
+    assert spec_of(nn.Identity()).temporal == "image"
 
 
 # Those that compute on a device need weights or packages: tests/metrics has them.
@@ -142,7 +142,7 @@ def test_classes_without_declared_attributes_train_and_test(tmp_path: Path) -> N
 def test_a_video_network_need_not_state_what_it_takes(option: dict[str, object], temporal: str) -> None:
     network = vsr.build_network(option)
     assert network.training
-    assert temporal_of(network) == temporal
+    assert spec_of(network).temporal == temporal
     assert scale_of(network) == 2
     assert vsr.restore(network, torch.rand(9, 3, 8, 8)).shape == (9, 3, 16, 16)
 

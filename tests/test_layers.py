@@ -1,6 +1,5 @@
 """Allowed imports between modules, and forbidden calls: read from the source, nothing is run.
 
-vsr._legacy
 vsr.cli
 vsr.jobs        vsr.calls
 vsr.engine      vsr.prepare   vsr.compat
@@ -37,8 +36,6 @@ LAYERS = {
     "runs.names": 0,  # the names of a run's files; it imports nothing of vsr
     "guesses": 1,
     "utils": 1,
-    "_legacy.chunk_methods": 1,  # vsr.inference runs users' old networks with it
-    "_legacy.stored_definitions": 1,  # lists on which stored digests depend
     "processes": 2,
     "ops": 3,
     "config": 3,
@@ -50,7 +47,6 @@ LAYERS = {
     "optim": 4,
     "inference": 4,
     "runs": 4,  # low enough for vsr.weights, which finds checkpoints in run folders
-    "_legacy.code_digests": 4.5,  # judges the runs from before 0.2.0
     "weights": 5,
     "models": 6,
     "reports": 7,
@@ -58,7 +54,6 @@ LAYERS = {
     "engine": 8,
     "prepare": 8,
     "results": 8.5,
-    "_legacy.released_networks": 8.5,  # continues the restore jobs of versions up to 0.3.0
     "calls": 9,
     "jobs": 9,
     "recipes": 9,
@@ -66,9 +61,7 @@ LAYERS = {
     "info": 10,
     "cli": 11,
     "__main__": 12,
-    "_legacy": 13,  # old names lead to today's code, which does not use them
 }
-COMMANDS = ("doctor", "info")  # whose main() starts the command of this name: python -m vsr.info is vsr info
 DATA = {  # floors within vsr.data; modules that are not here lie below
     "build": 6, "sources": 6,
     "fingerprint": 5, "inventory": 5, "overlap": 5, "known_files": 5, "pairing": 5,
@@ -106,8 +99,6 @@ def layer_name(module: str) -> str:
     """Return the key of LAYERS for a name below vsr: 'ops' for 'ops.warp.warp'."""
     parts = module.split(".")
     with_own_layer = ".".join(parts[:2])
-    if with_own_layer == "_legacy.first_frame":  # it validates with the engine, for the engine's sweeps and tests
-        return "engine"
     return with_own_layer if with_own_layer in LAYERS else parts[0]
 
 
@@ -122,7 +113,7 @@ def broken_rule(name: str, path: str) -> str | None:
         return None
 
     other = layer_name(name.removeprefix("vsr."))
-    if other == "__version__" or (name.startswith("vsr.cli.main") and own in COMMANDS):
+    if other == "__version__":
         return None
     if other != own and LAYERS.get(other, 99) >= LAYERS[own]:
         return f"vsr.{other} does not lie below vsr.{own}"
@@ -262,8 +253,6 @@ def test_the_one_import_of_pickle_only_derives_an_unpickler() -> None:
         ("media/reader.py", "from vsr.data.files.images import stem"),
         ("models/video.py", "from vsr.reports.results import Record"),
         ("runs/folder.py", "from vsr.reports.results import Record"),
-        ("inference/tiles.py", "from vsr._legacy.functions import tiled"),
-        ("_legacy/chunk_methods.py", "from vsr.inference.chunks import separately"),
     ],
 )
 def test_an_import_upwards_or_sideways_is_found(path: str, line: str) -> None:

@@ -182,7 +182,6 @@ def test_recipes_use_only_vsrs_keys() -> None:
 def test_a_base_is_complete_and_in_the_same_folder() -> None:
     """Readers have to open at most two files, and a folder of recipes can be copied."""
     texts = {file: (ROOT / file).read_text(encoding="utf-8") for file in FILES}
-    texts = {file: text for file, text in texts.items() if "# Renamed: " not in text}  # former names only point on
     bases = {file: re.findall(r"^base: (.+)$", text, re.MULTILINE) for file, text in texts.items()}
     named = {(Path(file).parent / base).as_posix() for file, found in bases.items() for base in found}
     assert len(named) > 10

@@ -14,13 +14,11 @@ from offenders import assert_no_offenders
 import vsr
 
 PACKAGE = Path(vsr.__file__).parent
-EVERY_TOOL = "every tool"
 EXCEPTIONS = {  # (a file or folder, the tool that it may import): why
     ("__init__.py", "jobs/"): "offers vsr.restore, and imports it at its first use",
     ("registry.py", "compat/"): "imports it only for an option file that names a fork of BasicSR",
     ("engine/test_report.py", "reports/pages/"): "a test ends by writing its page, report.html",
     ("engine/evaluation/frame_pictures.py", "reports/pages/"): "keeps the frames that this page will show",
-    ("_legacy/", EVERY_TOOL): "leads old names to today's modules, also to those of the tools",
 }
 
 
@@ -31,7 +29,7 @@ class ToolImport(NamedTuple):
 
     def falls_under(self, exception):
         place, tool = exception
-        return self.file.startswith(place) and tool in (self.tool, EVERY_TOOL)
+        return self.file.startswith(place) and tool == self.tool
 
 
 def entries_by_part():

@@ -1,7 +1,6 @@
 """docs/recipes.md, and the comments of the option files compared with their values."""
 
 import argparse
-import dataclasses
 import re
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -274,29 +273,3 @@ def test_run_names_are_unique() -> None:
     assert len(set(names)) == len(names)
     names = [recipes.load(path).name for path in TEST]
     assert len(set(names)) == len(names)
-
-
-@pytest.mark.parametrize(
-    ("former", "run", "steps", "rate"),  # as released
-    [
-        ("EDVR/edvr_m_x4_reds_fast", "EDVR_M_x4_REDS_fast", 450_000, 4e-4),
-        ("BasicVSR/basicvsr_reds_fast", "BasicVSR_x4_REDS_fast", 150_000, 2e-4),
-        ("NAFNet/nafnet_w32_gopro_fast", "NAFNet_w32_GoPro_fast", 140_000, 1e-3),
-        ("MemoryEDVR/recommended", "EDVR_PixPatch_x4_REDS", 300_000, 4e-4),
-    ],
-)
-def test_a_former_name_keeps_its_values_and_its_run_folder(former: str, run: str, steps: int, rate: float) -> None:
-    path = ROOT / "options" / "train" / f"{former}.yml"
-    renamed = path.with_name(recipes.header(path)[1]["Renamed"])
-    options = recipes.load(path)
-
-    assert (options.name, options.train.total_iter, options.train.optim_g.args["lr"]) == (run, steps, rate)
-    assert options == dataclasses.replace(recipes.load(renamed), name=run)
-    assert renamed in TRAIN
-    assert path not in TRAIN
-
-
-def test_the_former_name_of_the_test_on_vid4_gives_the_same_options() -> None:
-    tests = ROOT / "options" / "test"
-    former = recipes.load(tests / "GatedLKVSR" / "builtin_vid4.yml")
-    assert former == recipes.load(tests / "RelayLKVSR" / "builtin_clean_x4_vid4.yml")

@@ -82,22 +82,21 @@ def test_a_reloaded_module_replaces_its_classes(tmp_path: Path, monkeypatch: pyt
     assert NETWORKS.get("Renewed").version == 22
 
 
-def test_a_name_of_the_table_cannot_be_taken_by_another_module() -> None:
-    things = Registry("thing", {"Thing": "elsewhere"})  # not imported yet
-    with pytest.raises(ValueError, match="registered twice: in elsewhere and in test_registry"):
-        things.register(Thing)
-    assert Registry("thing", {"Thing": __name__}).register(Thing) is Thing
+@pytest.mark.parametrize("is_imported", [False, True])
+def test_a_users_class_replaces_a_built_in_one_of_its_name(is_imported, monkeypatch, caplog) -> None:
+    def define(module):
+        return networks.register(type("EDVR", (), {"__module__": module}))
 
-
-@pytest.mark.parametrize("modules", [("built_in", "lab"), ("lab", "built_in")])
-def test_a_users_class_keeps_a_later_built_in_name_in_either_order_of_imports(modules) -> None:
-    networks = Registry("network", {"GatedLKVSR": "built_in"})
-    for module in modules:
-        defined = type("GatedLKVSR", (), {"__module__": module})
-        assert networks.register(defined) is defined
-    assert networks.get("GatedLKVSR").__module__ == "lab"
+    caplog.set_level("INFO", logger="vsr")
+    networks = Registry("network", {"EDVR": "built_in"})
+    monkeypatch.setattr(importlib, "import_module", define)
+    if is_imported:
+        networks.get("EDVR")
+    mine = define("lab")
+    assert (networks.get("EDVR"), networks.replaced["EDVR"].__module__) == (mine, "built_in")
+    assert caplog.messages == ["network 'EDVR' of lab replaces the built-in one"]
     with pytest.raises(ValueError, match="registered twice: in lab and in other_lab"):
-        networks.register(type("GatedLKVSR", (), {"__module__": "other_lab"}))
+        define("other_lab")
 
 
 def test_build_passes_the_context_that_is_accepted_and_not_set() -> None:

@@ -16,7 +16,8 @@ if __name__ == "__main__":
     import numpy as np
     import vsr
     import vsr.media.source
-    from vsr.cli.launch import test_main, train_main
+    from commands import run_test_main
+    from commands import train_main
     from vsr.cli.main import main
     from vsr.utils import files
 
@@ -27,7 +28,7 @@ if __name__ == "__main__":
     assert train_main([*short, "train.total_iter=2"]) == 0
     assert train_main([*short, "train.total_iter=1", "--fresh"]) == 0
     for _ in range(2):  # the second archives the results of the first
-        assert test_main(["-opt", options]) == 0
+        assert run_test_main(["-opt", options]) == 0
     network = vsr.load_network(f"{folder}/experiments/tiny/models/net_g_1.pth")
     frames = np.zeros((3, 16, 16, 3), np.uint8)
     assert vsr.restore(network, frames).shape == (3, 32, 32, 3)

@@ -25,7 +25,6 @@ The package has three parts. To learn how a network is trained and tested, read 
 - ``utils/``: files, locks, devices and text.
 - ``torch_private.py``, ``plain_trees.py``: the private names of PyTorch that vsr uses, and their substitutes.
 - ``guesses.py``, ``py.typed``: hints for a wrong name in Python; the mark for type checkers.
-- ``_legacy/``: the names and stored records of earlier versions.
 
 **The tools** build on the framework. The framework and its support do not import them, with a few exceptions.
 
@@ -45,8 +44,6 @@ import importlib
 import os
 import sys
 from typing import TYPE_CHECKING, Any
-
-from vsr._legacy import finder as _finder
 
 __version__ = "0.5.0.dev0"
 
@@ -68,7 +65,6 @@ if TYPE_CHECKING:
 
 if sys.platform == "darwin":  # read when torch is imported: operators that Apple's GPUs lack then run on the CPU
     os.environ.setdefault("PYTORCH_ENABLE_MPS_FALLBACK", "1")
-_finder.install()
 # Imported at first use, so that `import vsr` is fast.
 _LAZY = {
     "train": "vsr.calls",

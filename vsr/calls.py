@@ -17,6 +17,7 @@ from vsr.config import Options, load_options
 from vsr.config.dump import to_data
 from vsr.config.from_python import DICT, Overrides, budget_overrides, override_texts
 from vsr.config.load import Source
+from vsr.config.received import refuse_imports
 from vsr.config.sections.datasets import validation_keys
 from vsr.config.stored import unchecked_options
 from vsr.engine import test as testing
@@ -38,7 +39,6 @@ from vsr.utils.memory import leaving_no_memory
 from vsr.utils.precision import keeping_tf32
 from vsr.utils.seeds import keeping_random_state
 from vsr.weights.find import Named, not_found
-from vsr.weights.hub import refuse_imports
 from vsr.weights.of_run import run_weights
 from vsr.weights.tested import names_weights, options_for_weights, options_in
 

@@ -1,7 +1,4 @@
-"""Reports what is installed, which code each operator runs here and why, its speed and its accuracy.
-
-``python -m vsr.doctor`` is ``vsr doctor``.
-"""
+"""Reports what is installed, which code each operator runs here and why, its speed and its accuracy."""
 
 import ctypes
 import importlib
@@ -24,7 +21,6 @@ from torch import Tensor
 
 import vsr
 from vsr import torch_private
-from vsr.cli.main import run_command
 from vsr.ops import build, deform_choice, deform_conv, gate, library, naf_block, window_attention, winograd
 from vsr.ops.build import BuildError
 from vsr.ops.deform_trial import PRECISIONS, Result
@@ -394,12 +390,3 @@ def measure_gpu() -> int:
     if not script.is_file():
         raise FileNotFoundError(f"--gpu: expected {script}, which only a checkout has. Clone vsr's repository.")
     return subprocess.run([sys.executable, str(script)], check=False).returncode
-
-
-def main(arguments: list[str] | None = None) -> int:
-    """Run ``vsr doctor``; return the exit status."""
-    return run_command("doctor", arguments, prog="python -m vsr.doctor")
-
-
-if __name__ == "__main__":
-    raise SystemExit(main())

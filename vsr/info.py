@@ -1,7 +1,6 @@
 """Parameters, GMACs and input sizes of networks: ``vsr info``, and the tables in docs/networks.md."""
 
 import re
-import sys
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -10,7 +9,6 @@ import torch
 from torch import nn
 
 import vsr
-from vsr.cli.main import run_command
 from vsr.config import StageOptions
 from vsr.config.packaged import RECIPES, docs_page
 from vsr.config.published import in_words
@@ -262,12 +260,3 @@ def _repeated_macs(network: nn.Module, cost: Complexity) -> int:
     """Return the multiply-adds that the network states to spend beyond its authors' code."""
     count = getattr(network, "repeated_macs", None)
     return count(*cost.inputs[0][-2:]) if count else 0
-
-
-def main(arguments: Sequence[str] | None = None) -> int:
-    """Run ``vsr info``; return the exit status."""
-    return run_command("info", arguments, prog="python -m vsr.info")
-
-
-if __name__ == "__main__":
-    sys.exit(main())

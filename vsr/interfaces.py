@@ -37,7 +37,7 @@ from vsr.propagation import Features as Features
 log = logging.getLogger(__name__)
 
 T = TypeVar("T")
-Extract = TypeVar("Extract", bound=Callable[..., list[Tensor]])
+
 Forward = TypeVar("Forward", bound=Callable[..., Tensor])
 Array = npt.NDArray[Any]
 
@@ -188,22 +188,6 @@ class AdjustableLevels:
     def adjust_level(self, level: Tensor, index: int) -> Tensor:
         """Return the features (n, c, h, w) of one level of the pyramid, in the same shape; level 0 is the finest."""
         return level
-
-
-def frames_if_guided(extract: Extract) -> Extract:
-    """Decorate ``extract``: its levels pass ``adjust_level``, and in a ``flow_guided`` network the frames follow them.
-
-    No network of vsr uses it. Users' copies of edvr.py from earlier versions do.
-    """
-
-    @functools.wraps(extract)
-    def with_frames(self: WindowNetwork, frames: Tensor) -> list[Tensor]:
-        features = extract(self, frames)
-        if isinstance(self, AdjustableLevels):
-            features = [self.adjust_level(level, index) for index, level in enumerate(features)]
-        return [*features, frames] if self.flow_guided else features
-
-    return cast(Extract, with_frames)
 
 
 def _for_each_frame(entry: Any, x: Tensor) -> Any:
@@ -511,11 +495,6 @@ def viewed(view: object) -> object:
     while isinstance(view, _View):
         view = view._thing
     return view
-
-
-def temporal_of(network: object) -> Temporal:
-    """Return ``temporal`` of a video network; without this attribute 'window' if it has a ``num_frame``."""
-    return spec_of(network).temporal
 
 
 def streams(network: object) -> bool:

@@ -23,7 +23,6 @@ from vsr.utils.text import markdown_table
 LABELS = {
     "train": ("Batch", "Before", "Expected", "Loss", "GPU-hours", "Data"),
     "test": ("Weights",),
-    "former name": ("Renamed",),  # a file that only keeps a released name working
 }
 TRAIN_COLUMNS = ("recipe", "data", "training", "expected")
 TEST_COLUMNS = ("recipe", "data", "published", "weights")
@@ -83,8 +82,8 @@ def header(path: Path) -> tuple[str, dict[str, str]]:
 
 
 def files(kind: str) -> list[Path]:
-    """Return the option files below options/train or options/test, without the former names of recipes."""
-    return sorted(path for path in (RECIPES / kind).rglob("*.yml") if "Renamed" not in header(path)[1])
+    """Return the option files below options/train or options/test."""
+    return sorted((RECIPES / kind).rglob("*.yml"))
 
 
 def recipe_name(path: Path) -> str:

@@ -4,41 +4,12 @@ import difflib
 import functools
 import importlib
 import inspect
+import logging
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from typing import Any, Protocol, TypeVar, overload
 
 C = TypeVar("C", bound=Callable[..., Any])
-# Built-in names that came after the first release. Users may have classes of these names, which then replace ours.
-_YIELDING = (
-    "DnCNN",
-    "FastDVDnet",
-    "ESPCN",
-    "FSRCNN",
-    "NanoVSR",
-    "TSPANv2",
-    "RecurrentLKVSR",
-    "RelayLKVSR",
-    "GatedLKVSR",
-    "GuidedNAFSSR",
-    "PhotoStereoDataset",
-    "SOAP",
-    "Muon",
-    "WarmupStableDecayLR",
-    "calculate_vmaf",
-    "none",
-    "pixpatch",
-    "ConvLSTM",
-    "SimVP",
-    "MovingMNISTDataset",
-    "OneCycleLR",
-    "calculate_frame_mae",
-    "calculate_frame_mse",
-    "MotionBlur",
-    "QuickDeblur",
-    "calculate_aligned_psnr",
-    "calculate_aligned_ssim",
-    "NoisyVideoModel",
-)
+log = logging.getLogger(__name__)
 
 
 class Section(Protocol):
@@ -122,7 +93,6 @@ class Registry:
     def __init__(self, kind: str, table: Mapping[str, str]) -> None:
         self.kind = kind
         self.table = dict(table)
-        self._built_in = dict(table)  # unlike ``table``, it keeps the names that a user takes
         self._entries: dict[str, Callable[..., Any]] = {}
         self.replaced: dict[str, Callable[..., Any]] = {}  # vsr's own entries whose names ``override`` has given away
 
@@ -134,6 +104,7 @@ class Registry:
         """Register a class or function under its ``__name__``; use it as a decorator, with or without brackets.
 
         If the same module defines it again (a notebook cell, ``importlib.reload``), the new one replaces the old one.
+        A user's class also replaces a built-in one of its name.
 
         Raises:
             ValueError: the name is already registered by another module or for another definition.
@@ -142,17 +113,13 @@ class Registry:
             return self.register
         name = entry.__name__
         module = entry.__module__
-        if name in _YIELDING and self.table.get(name, module) != module:
-            del self.table[name]
-            self._entries.pop(name, None)
-        if name in _YIELDING and name not in self.table and self._built_in.get(name) == module:
-            return entry  # vsr still imports this module for its other classes, but the name stays the user's
-        first = self._entries.get(name)
-        # names in the table belong to their module, even before it is imported
-        other = first.__module__ if first is not None else self.table.get(name, module)
-        if other != module or (first is not None and first.__qualname__ != entry.__qualname__):
+        if self.table.get(name, module) != module:
+            log.info("%s '%s' of %s replaces the built-in one", self.kind, name, module)
+            self.override(name, entry)
+        first = self._entries.get(name, entry)
+        if (first.__module__, first.__qualname__) != (module, entry.__qualname__):
             raise ValueError(
-                f"{self.kind} '{name}' is registered twice: in {other} and in {module}. Rename one of them."
+                f"{self.kind} '{name}' is registered twice: in {first.__module__} and in {module}. Rename one of them."
             )
         self._entries[name] = entry
         return entry
@@ -166,15 +133,7 @@ class Registry:
         known = next((name for name, each in self._entries.items() if each is entry), None)
         if known is not None:
             return known
-        name = entry.__name__
-        if name in self.table and name not in _YIELDING:
-            raise ValueError(
-                f"expected a {self.kind} with a name of its own, got {entry.__module__}.{name}, and vsr has a {name}, "
-                f"too. Write '{name}' as text to take that of vsr, or give yours another name, as in "
-                f"`class My{name}({name}): pass`."
-            )
-        self.register(entry)
-        return name
+        return self.register(entry).__name__
 
     def override(self, name: str, entry: Callable[..., Any]) -> None:
         """Register ``entry`` instead of whatever has this name, which then no longer counts as one of ``table``."""
@@ -280,6 +239,8 @@ def importable(
         for registry in registries:
             if name in registry.table:
                 return registry.get(name)
+            if name in registry.replaced:
+                return registry.replaced[name]
         if name in modules:
             return getattr(importlib.import_module(modules[name]), name)
         raise AttributeError(f"module '{package['__name__']}' has no attribute '{name}'")

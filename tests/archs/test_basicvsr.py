@@ -11,8 +11,8 @@ from golden.verify import check_official
 from torch import Tensor, nn
 
 from vsr.archs.basicvsr import BasicVSR, IconVSR, window_frames
-from vsr.archs.blocks import checkpoint_activations
 from vsr.ops import warp
+from vsr.ops.recompute import checkpoint_activations
 from vsr.registry import NETWORKS
 
 ROOT = Path(__file__).parents[2]

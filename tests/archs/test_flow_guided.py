@@ -15,7 +15,6 @@ from vsr.archs.memory_edvr import MemoryEDVR
 from vsr.config import OffsetWatchOptions
 from vsr.inference.export import export_onnx
 from vsr.inference.features import FeatureCache
-from vsr.interfaces import AdjustableLevels, WindowNetwork, frames_if_guided
 from vsr.models.support.offset_watch import OffsetWatch
 from vsr.ops import accelerated
 from vsr.ops.deform_conv import ModulatedDeformConv2dPack
@@ -214,17 +213,3 @@ def test_a_guided_network_becomes_an_onnx_model_in_half_precision(tmp_path):
     pytest.importorskip("onnxruntime")
     report = export_onnx(guided().eval(), tmp_path / "a.onnx", (16, 16), precision="float16")
     assert report.checked_by.startswith("onnxruntime")
-
-
-def test_the_decorator_of_earlier_copies_of_edvr_still_adjusts_the_levels_and_adds_the_frames():
-    class Copied(AdjustableLevels, WindowNetwork):
-        flow_guided = True
-
-        @frames_if_guided
-        def extract(self, frames):
-            return [frames + 1]
-
-        def adjust_level(self, level, index):
-            return 3 * level
-
-    assert [float(level) for level in Copied().extract(torch.ones(1))] == [6, 1]

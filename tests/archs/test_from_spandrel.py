@@ -7,12 +7,12 @@ from typing import Any
 
 import pytest
 import torch
+from commands import train_main
 from torch import nn
 
 import vsr
 from vsr.archs import from_spandrel
 from vsr.archs.from_spandrel import EXTRA, PUBLISHED, Spandrel, recognise
-from vsr.cli.launch import train_main
 from vsr.config import load_options
 from vsr.config.dialects.hints import OF_SPANDREL_EXTRA
 from vsr.inference.export import export_program

@@ -9,6 +9,7 @@ from golden.verify import check_official, manifest
 
 from vsr.archs.realbasicvsr import RealBasicVSRNet
 from vsr.archs.spynet import SpyNet
+from vsr.propagation import Chunk, is_backward
 
 
 def small(**arguments: Any) -> RealBasicVSRNet:
@@ -57,9 +58,11 @@ def test_frames_cleaned_one_by_one_are_the_same_and_the_input_stays() -> None:
 def test_chunks_that_see_all_frames_behind_them_give_the_whole_clip() -> None:
     network, clip = small(dynamic_refine_thres=0), torch.rand(1, 5, 3, 8, 8)
     with torch.no_grad():
-        first, state = network.carry(clip, None, 2)
-        second, _ = network.carry(clip[:, 2:], state, 3)
-        torch.testing.assert_close(torch.cat((first, second), 1), network(clip), rtol=1e-4, atol=1e-5)
+        first = Chunk(range(5), range(2))
+        frames = list(network.propagate(clip, first))
+        states = {name: state for name, state in first.final_states.items() if not is_backward(name)}
+        frames += network.propagate(clip[:, 2:], Chunk(range(3), range(3), states, start=2))
+        torch.testing.assert_close(torch.stack(frames, 1), network(clip), rtol=1e-4, atol=1e-5)
 
 
 def test_the_cleaned_frames_are_returned_for_the_loss() -> None:

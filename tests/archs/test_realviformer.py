@@ -7,6 +7,7 @@ import torch
 from golden.verify import check_official
 
 from vsr.archs.realviformer import RealViformer
+from vsr.propagation import Chunk
 
 
 def small(**arguments: Any) -> RealViformer:
@@ -29,9 +30,10 @@ def test_the_published_network_has_the_published_number_of_parameters() -> None:
 def test_chunks_give_the_whole_clip_without_looking_ahead() -> None:
     network, clip = small(), torch.rand(1, 5, 3, 16, 12)
     with torch.no_grad():
-        first, state = network.carry(clip[:, :2], None, 2)
-        second, _ = network.carry(clip[:, 2:], state, 3)
-        torch.testing.assert_close(torch.cat((first, second), 1), network(clip))
+        first = Chunk.whole(clip[:, :2])
+        frames = list(network.propagate(clip[:, :2], first))
+        frames += network.propagate(clip[:, 2:], Chunk(range(3), range(3), first.final_states, start=2))
+        torch.testing.assert_close(torch.stack(frames, 1), network(clip))
 
 
 def test_frames_do_not_depend_on_later_ones() -> None:

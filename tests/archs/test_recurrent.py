@@ -9,7 +9,6 @@ import torch
 from torch import Tensor, nn
 
 from vsr import propagation
-from vsr.archs.basicvsr import BasicVSR
 from vsr.archs.spynet import SpyNet
 from vsr.inference import describe_network
 from vsr.inference.shortcuts import streams
@@ -159,34 +158,4 @@ def test_the_loop_does_not_stand_in_for_a_changed_forward(name: str, change: str
         monkeypatch.setattr(owner, "forward", lambda self, x: written(self, x).clamp(0, 1))
     else:
         network = nn.Sequential(network)
-    assert not streams(network)
-
-
-@pytest.mark.parametrize("name", SMALL)
-def test_carry_continues_a_clip(name: str) -> None:
-    network, clip = build(name), torch.rand(1, 5, 3, 4, 4)
-    first, state = network.carry(clip, None, 3)
-    assert_same(torch.cat((first, network.carry(clip[:, 3:], state, 2)[0]), 1), network(clip))
-    assert list(network.trunks()) == list(network.branches)
-
-
-def test_stream_look_back_and_between_continue_a_clip() -> None:
-    network, clip = build("BasicVSR"), torch.rand(1, 5, 3, 4, 4)
-    whole = network(clip)
-    frames, states = zip(*network.stream(clip, None, 4, skip=1), strict=True)
-    assert_same(torch.stack(frames, 1), whole[:, 1:4])
-    assert_same(network.carry(clip[:, 2:3], states[0], 1, network.look_back(clip[:, 3:], None))[0], whole[:, 2:3])
-    _, later = network.between(clip[:, 2:], [None], 2, 5, 5)
-    first, earlier = network.between(clip[:, :2], [later, None], 0, 2, 5)
-    assert_same(torch.cat((first, network.between(clip[:, 2:], [None, earlier], 2, 5, 5)[0]), 1), whole)
-
-
-def test_forward_of_a_subclass_runs_its_carry() -> None:
-    class Black(BasicVSR):
-        def carry(self, x, state, keep):
-            out, state = super().carry(x, state, keep)
-            return 0 * out, state
-
-    network = Black(num_feat=4, num_block=0)
-    assert not network(torch.rand(1, 2, 3, 4, 4)).any()
     assert not streams(network)

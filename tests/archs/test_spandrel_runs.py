@@ -7,13 +7,13 @@ from typing import Any
 
 import pytest
 import torch
+from commands import run_test_main as run_test
+from commands import train_main
 from differences import assert_identical
 from kit import write_frames
 
 import vsr
 from vsr.archs import from_spandrel
-from vsr.cli.launch import test_main as run_test
-from vsr.cli.launch import train_main
 from vsr.inference.export import export_program
 
 # Tiny ones that double the sides of an image; the other arguments are the published ones.

@@ -7,7 +7,7 @@ from golden.verify import build, check_official, check_outputs, model_ids
 import vsr
 from vsr.archs.span import Conv3XC
 from vsr.archs.tspan import TSPANv2
-from vsr.inference.features import extracts_once
+from vsr.inference.shortcuts import extracts_once
 from vsr.ops.folding import folded
 
 

@@ -10,7 +10,7 @@ import torch
 from kit import ROOT
 
 import vsr
-from vsr import doctor
+from vsr.cli.main import run_command
 
 TRAININGS = ["edvr", "basicvsrpp", "nafnet", "nafssr", "fmanet"]
 PART_NAMES = ["kernels", "tests", "deform", *TRAININGS, "syncs", "restore", "resume", "ranks", "compile"]
@@ -75,7 +75,7 @@ def test_doctor_asks_for_a_checkout(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setattr(vsr, "__path__", [str(tmp_path / "vsr")])
-    assert doctor.main(["--gpu"]) == 1
+    assert run_command("doctor", ["--gpu"]) == 1
     assert "which only a checkout has" in capsys.readouterr().err
 
 

@@ -4,10 +4,11 @@ import json
 from pathlib import Path
 
 import pytest
+from commands import run_test_main, train_main
 from kit import kill, launch, run, still_running, wait_for_steps
 
-from vsr.cli.launch import _own_place, leave, train_main
-from vsr.cli.launch import test_main as run_test_main
+from vsr.cli.launch import _own_place
+from vsr.cli.main import leave
 from vsr.config import load_options
 from vsr.models.restoration import RestorationModel
 from vsr.processes import dist

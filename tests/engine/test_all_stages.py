@@ -3,9 +3,9 @@
 import signal
 
 import pytest
+from commands import train_main
 from kit import ROOT, history
 
-from vsr.cli.launch import train_main
 from vsr.config import load_options
 from vsr.config.packaged import recipe_names
 from vsr.engine.all_stages import RecipeStage, read_stages

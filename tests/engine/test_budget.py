@@ -5,9 +5,9 @@ from dataclasses import replace
 
 import pytest
 import torch
+from commands import train_main
 from kit import ROOT, assert_same_run, history, run, validations
 
-from vsr.cli.launch import train_main
 from vsr.config import load_options
 from vsr.engine.planning import speed_trial as timing
 from vsr.engine.planning.hours_to_steps import fit_steps

@@ -1,9 +1,9 @@
 """WarmupStableDecayLR, and ``vsr train --finish``."""
 
 import pytest
+from commands import train_main
 from kit import assert_same_run, history
 
-from vsr.cli.launch import train_main
 from vsr.config import load_options
 from vsr.engine.planning.early_finish import request_finish
 from vsr.engine.train import train

@@ -20,10 +20,10 @@ from vsr.engine.evaluation import progress
 from vsr.engine.evaluation.frame_pictures import pictures_of
 from vsr.engine.evaluation.methods import network_of
 from vsr.engine.evaluation.sets import LoadedSet
-from vsr.inference import restore_part
+from vsr.inference import restore_segment
 from vsr.inference.complexity import allocated_by
 from vsr.inference.runaway import RunawayWatch
-from vsr.jobs.clips import parts_of
+from vsr.jobs.clips import segments_of
 from vsr.models.video import VideoModel
 from vsr.weights.load import build_network
 
@@ -140,8 +140,8 @@ def test_400_frames_take_as_much_memory_as_40(network: dict[str, Any]) -> None:
     built = build_network(network)
 
     def restore(frames: int) -> None:
-        for part in parts_of(frames):
-            for _ in restore_part(built, Noise(frames), part.start, part.stop):
+        for part in segments_of(frames):
+            for _ in restore_segment(built, Noise(frames), part.start, part.stop):
                 pass
 
     short, long = (allocated_by(lambda frames=frames: restore(frames), torch.device("cpu")) for frames in (40, 400))

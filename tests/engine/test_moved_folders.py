@@ -4,8 +4,8 @@ import shutil
 from pathlib import Path
 
 import pytest
+from commands import run_test_main
 
-from vsr.cli import launch
 from vsr.config import load_options
 from vsr.engine.train import train
 from vsr.runs.folder import run_root
@@ -68,10 +68,10 @@ def test_a_run_resumes_after_each_move(run):
 @pytest.mark.slow
 def test_an_archived_test_does_not_replace_the_newer_one(run, capsys):
     for _ in range(2):
-        assert launch.test_main(["-opt", str(run / "options.yml")]) == 0
+        assert run_test_main(["-opt", str(run / "options.yml")]) == 0
     (archived,) = Path("results").glob("tiny_archived_*")
     assert folders(archived / "options.yml")[1] == archived.resolve()
 
     train(load_options(run / "options.yml", ["network_g.width=4"]), fresh=True)
-    assert launch.test_main(["-opt", "results/tiny/options.yml"]) == 1
+    assert run_test_main(["-opt", "results/tiny/options.yml"]) == 1
     assert "network_g.width was 8 and is 4 now" in "".join(capsys.readouterr())

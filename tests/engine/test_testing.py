@@ -9,9 +9,9 @@ from pathlib import Path
 import cv2
 import pytest
 import torch
+from commands import run_test_main
 from kit import write_frames
 
-from vsr.cli.launch import test_main as run_test_main
 from vsr.config import dump_options, load_options
 from vsr.engine.run_folder import ResultsFolder
 from vsr.engine.test import test as run_test

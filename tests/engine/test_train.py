@@ -10,10 +10,10 @@ from typing import Any
 import numpy as np
 import pytest
 import torch
+from commands import train_main
 from kit import ROOT, write_frames
 from offenders import assert_no_offenders, numbered_lines
 
-from vsr.cli.launch import train_main
 from vsr.config import load_options
 from vsr.data.sets.video import VideoTrainDataset
 from vsr.engine.train import _train, train

@@ -9,14 +9,14 @@ from pathlib import Path
 
 import pytest
 import torch
+from commands import train_main
 from differences import assert_identical
 from faultkit import faulty_writes, fill_up, in_child, run_ranks, tmpfs, truncate
 from kit import assert_same_run, final_state, history
 
-from vsr.cli.launch import train_main
 from vsr.config import Options, load_options
 from vsr.engine import checkpoint
-from vsr.engine.checkpoint import newest_valid
+from vsr.engine.states import newest_valid
 from vsr.engine.train import train
 from vsr.engine.validating import validation
 

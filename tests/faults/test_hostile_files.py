@@ -13,9 +13,9 @@ import cv2
 import numpy as np
 import pytest
 import torch
+from commands import train_main
 from faultkit import bomb_png, stub_program
 
-from vsr.cli.launch import train_main
 from vsr.config.reader import MAX_BYTES
 from vsr.data.sets.paired_image import PairedImageDataset
 from vsr.data.sets.paired_stereo_image import PairedStereoImageDataset

@@ -13,11 +13,11 @@ from typing import Any
 
 import pytest
 import torch
+from commands import train_main
 from differences import assert_identical
 from faultkit import faulty_writes, in_child
 from kit import assert_same_run, final_state, history, kill, launch, run, wait_for_steps
 
-from vsr.cli.launch import train_main
 from vsr.config import load_options
 from vsr.engine import checkpoint
 from vsr.engine.train import train

@@ -12,10 +12,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from commands import train_main
 from faultkit import fill_up, in_child, tmpfs
 from kit import ROOT, history
 
-from vsr.cli.launch import train_main
 from vsr.config import load_options
 from vsr.engine.train import train
 from vsr.models.restoration import RestorationModel

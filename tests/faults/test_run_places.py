@@ -9,16 +9,15 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from commands import run_test_main, train_main
 from faultkit import fill_up, make_read_only, tmpfs
 from killing import tree
 from kit import history
 
-from vsr.cli.launch import test_main as run_test_main
-from vsr.cli.launch import train_main
 from vsr.config import load_options
 from vsr.engine import run_folder
-from vsr.engine.checkpoint import newest_valid
 from vsr.engine.run_folder import RunFolder
+from vsr.engine.states import newest_valid
 from vsr.engine.train import train
 from vsr.models.restoration import RestorationModel
 from vsr.processes import logs

@@ -9,15 +9,15 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from commands import train_main
 from faultkit import in_child
 from kit import assert_same_run, history, launch, logged_steps, members, wait_for_steps
 from kit import kill as kill_all
 
-from vsr.cli.launch import train_main
 from vsr.config import load_options
 from vsr.engine import checkpoint
-from vsr.engine.checkpoint import newest_valid
 from vsr.engine.guards.stopping import StopRequest
+from vsr.engine.states import newest_valid
 from vsr.engine.train import train
 
 pytestmark = pytest.mark.fault

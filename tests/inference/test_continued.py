@@ -3,7 +3,6 @@
 import pytest
 import torch
 
-from vsr.archs.basicvsr import BasicVSR
 from vsr.archs.spynet import SpyNet
 from vsr.inference import Tiling, describe_network, restore, restore_segment
 from vsr.weights.load import build_network
@@ -76,15 +75,6 @@ def test_a_chunk_continues_after_memory_has_run_out():
 
     network.conv_last.register_forward_hook(fail)
     assert torch.equal(restore(network, x, chunk=5, chunk_overlap=2, tiling=Tiling(shrink=True)), expected)
-
-
-def test_carry_of_a_subclass_is_used():
-    class Black(BasicVSR):
-        def carry(self, x, state, keep):
-            out, state = super().carry(x, state, keep)
-            return 0 * out, state
-
-    assert not restore(Black(num_feat=4, num_block=0), torch.rand(5, 3, 8, 8), chunk=3, chunk_overlap=1).any()
 
 
 @pytest.mark.parametrize(

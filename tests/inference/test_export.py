@@ -8,7 +8,6 @@ from typing import Any
 import pytest
 import torch
 from killing import run_script
-from kit import ROOT
 from test_contracts import NAMES, build, sides
 from torch import Tensor, nn
 
@@ -306,7 +305,7 @@ def test_the_script_exports_a_checkpoint(tmp_path: Path, monkeypatch: pytest.Mon
     )
 
     def script(*arguments: str) -> subprocess.CompletedProcess[str]:
-        command = [sys.executable, str(ROOT / "scripts" / "export.py"), *arguments, "--size", "8", "12"]
+        command = [sys.executable, "-m", "vsr", "export", *arguments, "--size", "8", "12"]
         return run_script(command)
 
     done = script("-opt", str(options), "a.onnx")

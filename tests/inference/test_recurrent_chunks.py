@@ -10,14 +10,14 @@ from torch import Tensor, nn
 from vsr.archs.basicvsr import BasicVSR
 from vsr.inference import restore
 from vsr.inference.recurrent import States
-from vsr.inference.shortcuts import has_loop
+from vsr.interfaces import Chunk, RecurrentNetwork
 from vsr.weights.load import build_network
 
 
-class Recurrent(nn.Module):
-    """Each frame gets a decaying sum of blurred frames before, and ``reach`` later frames; by the older methods."""
+class Recurrent(RecurrentNetwork):
+    """Each frame gets a decaying sum of blurred frames before, and ``reach`` later frames."""
 
-    temporal, scale = "clip", 2
+    scale, branches = 2, ("forward",)
 
     def __init__(self, reach: int = 0) -> None:
         super().__init__()
@@ -25,18 +25,16 @@ class Recurrent(nn.Module):
         self.seen: list[tuple[int, int]] = []
 
     def forward(self, x: Tensor) -> Tensor:
-        return self.carry(x, None, x.shape[1])[0]
+        return torch.stack(list(self.propagate(x, Chunk.whole(x))), 1)
 
-    def carry(self, x: Tensor, state: Tensor | None, keep: int) -> tuple[Tensor, Tensor]:
+    def propagate(self, x, chunk):
         if x.shape[1:] != (3, 3, 16, 16):  # not the comparison with forward
-            self.seen.append((x.shape[1], keep))
-        out: list[Tensor] = []
-        state = torch.zeros_like(x[:, 0]) if state is None else state
-        for i in range(keep):
-            state = x[:, i] + F.avg_pool2d(state, 3, 1, 1) / 2
+            self.seen.append((x.shape[1], len(chunk.keep)))
+        state = chunk.states.get("forward", torch.zeros_like(x[:, 0]))
+        for i in chunk.keep:
+            state = chunk.final_states["forward"] = x[:, i] + F.avg_pool2d(state, 3, 1, 1) / 2
             behind = x[:, i + 1 : i + 1 + self.reach].sum(1)
-            out.append(F.interpolate(state + behind, scale_factor=2))
-        return torch.stack(out, 1), state
+            yield F.interpolate(state + behind, scale_factor=2)
 
 
 @pytest.mark.parametrize("options", [{}, {"tile": 8, "tile_overlap": 4}, {"self_ensemble": True}])
@@ -75,46 +73,6 @@ def test_a_state_of_another_cut_into_tiles_is_not_used() -> None:
     states.start_chunk(offload=False)  # the same chunk once more, as if memory had run out
     assert states.load(0, x) == {"forward": 1}
     assert states.load(0, x[..., :2]) == {}
-
-
-class InPasses(nn.Module):
-    """Sums the frames backward, then those sums forward; by ``between``."""
-
-    temporal, passes, context = "clip", ("backward", "forward"), 0
-
-    def forward(self, x: Tensor) -> Tensor:
-        return self.between(x, (None, None), 0, x.shape[1], x.shape[1])[0]
-
-    def between(self, x: Tensor, states: Any, first: int, stop: int, total: int) -> Any:
-        later = x.flip(1).cumsum(1).flip(1) + (0 if stop == total else states[0])
-        if len(states) == 1:
-            return None, later[:, :1]
-        sums = later.cumsum(1) + (0 if first == 0 else states[1])
-        return sums, sums[:, -1:]
-
-
-def test_a_network_in_passes_continues_its_forward_pass() -> None:
-    clip = torch.rand(9, 3, 4, 4)
-    clip[6:] = 0  # the first chunk, of 6 frames, sees all that follows it
-    torch.testing.assert_close(restore(InPasses(), clip, chunk=6, chunk_overlap=3), restore(InPasses(), clip))
-
-
-def test_older_methods_run_only_if_they_compute_what_forward_says() -> None:
-    class Clamped(Recurrent):
-        def forward(self, x: Tensor) -> Tensor:
-            return super().forward(x).clamp(max=100)
-
-    class Edited(Recurrent):
-        carry = Recurrent.carry
-
-        def forward(self, x: Tensor) -> Tensor:
-            return self.carry(x, None, x.shape[1])[0] / 2
-
-    hooked, replaced = Recurrent(), Recurrent()
-    hooked.register_forward_hook(lambda *_: None)
-    replaced.forward = lambda x: x
-    assert has_loop(Recurrent())
-    assert not any(has_loop(network) for network in (Clamped(), Edited(), hooked, replaced))
 
 
 @pytest.fixture

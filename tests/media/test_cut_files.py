@@ -4,8 +4,8 @@ import av
 import numpy as np
 import pytest
 from PIL import Image
+from videos import write_video
 
-from tests.support.videos import write_video
 from vsr.media.photo_files import read_photo
 from vsr.media.reader import count_frames, read_pictures
 from vsr.media.source import VideoSource

@@ -10,11 +10,11 @@ from kit import run_in_processes
 from torch import Tensor, nn
 from torch.utils._python_dispatch import TorchDispatchMode
 
-from vsr.archs.blocks import checkpoint_activations
 from vsr.config import OffsetWatchOptions, load_options
 from vsr.models.restoration import RestorationModel
 from vsr.models.support.offset_watch import OffsetWatch
 from vsr.ops.deform_conv import ModulatedDeformConv2dPack
+from vsr.ops.recompute import checkpoint_activations
 from vsr.registry import MODELS
 
 EDVR = "{type: EDVR, num_feat: 8, num_frame: 3, deformable_groups: 2, num_extract_block: 0, num_reconstruct_block: 0}"

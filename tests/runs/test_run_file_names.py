@@ -14,7 +14,6 @@ NAMES = {value for key, value in vars(names).items() if key.isupper()} - {names.
 # A whole name or part of a path, not a word in a message. 'net_g_' and '.state' also begin or end names.
 SPELLED = re.compile(rf"(\S*/)?({'|'.join(map(re.escape, NAMES))}|net_[gd*]_(\S*\.pth)?|\*\.state)(/\S*)?")
 OTHER_MEANINGS = {  # by file or folder: the same text, which names no file of a run
-    "_legacy/": {"validation", "models"},  # modules
     "__init__.py": {"models"},
     "weights/hub.py": {"models"},  # a kind of repository
     "utils/hub.py": {"options.yml", "models"},  # in a published folder

@@ -9,7 +9,6 @@ from killing import run_script
 
 from vsr.media.images import write_image
 
-SCRIPT = Path(__file__).parents[2] / "scripts" / "check_data.py"
 OPTIONS = """
 name: check
 model_type: ImageModel
@@ -34,7 +33,7 @@ def option_file(tmp_path: Path) -> Path:
 
 
 def run(*arguments: str) -> subprocess.CompletedProcess[str]:
-    return run_script([sys.executable, str(SCRIPT), *arguments])
+    return run_script([sys.executable, "-m", "vsr", "data", "check", *arguments])
 
 
 @pytest.mark.slow

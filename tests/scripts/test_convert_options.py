@@ -4,7 +4,9 @@ from typing import Any
 import pytest
 from kit import ROOT
 
+from vsr.cli.main import run_command
 from vsr.config import load_options
+from vsr.processes import logs
 
 OLD = """\
 name: MSRResNet_x4
@@ -27,40 +29,54 @@ val:
 """
 
 
-def test_a_file_is_printed_or_written_but_never_over_another(tmp_path: Path, run_script: Any) -> None:
+@pytest.fixture
+def convert(monkeypatch, capsys):
+    monkeypatch.setattr(logs, "setup", lambda: None)  # leaves the handlers of the tests alone
+
+    def run(*arguments):
+        try:
+            status = run_command("recipes convert", arguments)
+        except SystemExit as end:
+            status = end.code
+        return status, *capsys.readouterr()
+
+    return run
+
+
+def test_a_file_is_printed_or_written_but_never_over_another(tmp_path: Path, convert: Any) -> None:
     old, new = tmp_path / "old.yml", tmp_path / "made" / "new.yml"
     old.write_text(OLD, encoding="utf-8")
-    status, printed, errors = run_script("convert_options.py", str(old))
+    status, printed, errors = convert(str(old))
     assert status == 0
     assert printed.startswith("name: MSRResNet_x4\nmodel_type: ImageModel\n")
     assert "dropped the comments of keys without effect: lines 4" in errors
-    assert run_script("convert_options.py", str(old), "-o", str(new))[0] == 0
+    assert convert(str(old), "-o", str(new))[0] == 0
     assert new.read_text(encoding="utf-8") == printed
     assert load_options(new) == load_options(old)
     new.write_text("mine", encoding="utf-8")
-    status, _, errors = run_script("convert_options.py", str(old), "-o", str(new))
+    status, _, errors = convert(str(old), "-o", str(new))
     assert (status, new.read_text(encoding="utf-8")) == (1, "mine")
     assert "expected no such file, found one" in errors
-    assert run_script("convert_options.py", str(old), "-o", str(new), "--force")[0] == 0
+    assert convert(str(old), "-o", str(new), "--force")[0] == 0
     assert new.read_text(encoding="utf-8") == printed
 
 
-def test_of_a_folder_every_file_is_converted_that_can_be(tmp_path: Path, run_script: Any) -> None:
+def test_of_a_folder_every_file_is_converted_that_can_be(tmp_path: Path, convert: Any) -> None:
     (tmp_path / "old" / "test").mkdir(parents=True)
     (tmp_path / "old" / "test" / "good.yml").write_text(OLD, encoding="utf-8")
     (tmp_path / "old" / "faces.yaml").write_text(OLD.replace("MSRResNet,", "DFDNet,"), encoding="utf-8")
-    status, _, errors = run_script("convert_options.py", str(tmp_path / "old"), "-o", str(tmp_path / "new"))
+    status, _, errors = convert(str(tmp_path / "old"), "-o", str(tmp_path / "new"))
     assert status == 1
     assert "expected a network of vsr, got 'DFDNet'" in errors
     assert f"converted 1 of 2 files to {tmp_path / 'new'}" in errors
     assert [path.name for path in (tmp_path / "new").rglob("*.yml")] == ["good.yml"]
-    assert "expected -o FOLDER" in run_script("convert_options.py", str(tmp_path / "old"))[2]
+    assert "expected -o FOLDER" in convert(str(tmp_path / "old"))[2]
 
 
 @pytest.mark.slow
-def test_our_own_files_come_out_with_the_same_meaning(tmp_path: Path, run_script: Any) -> None:
+def test_our_own_files_come_out_with_the_same_meaning(tmp_path: Path, convert: Any) -> None:
     ours = ROOT / "options" / "train" / "EDVR"
-    status, _, errors = run_script("convert_options.py", str(ours), "-o", str(tmp_path))
+    status, _, errors = convert(str(ours), "-o", str(tmp_path))
     assert status == 0, errors
     for file in ours.rglob("*.yml"):
         assert load_options(tmp_path / file.relative_to(ours)) == load_options(file)

@@ -184,7 +184,7 @@ def test_where_prints_only_the_folder_to_stdout(tiny: Path, tmp_path: Path) -> N
 
 
 def test_where_prints_the_folder_of_a_run(tiny: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    from vsr.cli.launch import train_main
+    from commands import train_main
 
     assert train_main(["-opt", str(tiny), "--where", "--set", "name=a b"]) == 0
     assert capsys.readouterr().out == f"{tmp_path}/experiments/a b\n"

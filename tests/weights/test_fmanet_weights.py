@@ -1,7 +1,5 @@
 """FMA-Net's official pairs of checkpoints, and networks of red-first frames made of them."""
 
-import runpy
-import sys
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
@@ -12,6 +10,7 @@ from differences import assert_identical
 from torch import Tensor, nn
 
 import vsr
+from vsr.cli.main import run_command
 from vsr.processes import logs
 from vsr.weights.load import read_weights
 
@@ -105,10 +104,8 @@ def test_the_colours_stay_if_bgr_is_false(tmp_path: Path) -> None:
 def test_two_files_become_one_that_needs_no_turning(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     save_as_official(network(), tmp_path)
     monkeypatch.setattr(logs, "setup", lambda: None)  # it would take the log from the tests that follow
-    monkeypatch.setattr(sys, "argv", ["convert_weights.py", str(tmp_path), str(tmp_path / "new" / "fmanet.pth")])
-    with pytest.raises(SystemExit) as end:
-        runpy.run_path(str(ROOT / "scripts" / "convert_weights.py"), run_name="__main__")
-    assert end.value.code == 0
+    status = run_command("weights convert", [str(tmp_path), str(tmp_path / "new" / "fmanet.pth")])
+    assert status == 0
     converted, loaded = vsr.load_network(tmp_path / "new" / "fmanet.pth"), vsr.load_network(tmp_path)
     x, y = torch.rand(1, 3, 3, 5, 6), torch.rand(1, 3, 3, 20, 24)
     found, wanted = results(converted, x, y), results(loaded, x, y)

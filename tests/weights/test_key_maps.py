@@ -2,18 +2,16 @@
 
 import json
 import logging
-import runpy
-import sys
 from pathlib import Path
 from typing import Any
 
 import pytest
 import torch
 from differences import assert_identical
-from kit import ROOT
 from torch import Tensor, nn
 
 import vsr
+from vsr.cli.main import run_command
 from vsr.processes import logs
 from vsr.weights.key_maps import translate, unwrap
 from vsr.weights.load import fill, read_weights
@@ -151,10 +149,8 @@ def test_a_converted_checkpoint_holds_our_names_under_params(tmp_path: Path, mon
     option, theirs, ours = foreign("openmmlab_edvr")
     torch.save({"state_dict": {f"generator.{key}": value for key, value in theirs.items()}}, tmp_path / "net.pth")
     monkeypatch.setattr(logs, "setup", lambda: None)  # it would take the log from the tests that follow
-    monkeypatch.setattr(sys, "argv", ["convert_weights.py", str(tmp_path / "net.pth"), str(tmp_path / "new.pth")])
-    with pytest.raises(SystemExit) as end:
-        runpy.run_path(str(ROOT / "scripts" / "convert_weights.py"), run_name="__main__")
-    assert end.value.code == 0
+    status = run_command("weights convert", [str(tmp_path / "net.pth"), str(tmp_path / "new.pth")])
+    assert status == 0
     content = torch.load(tmp_path / "new.pth", weights_only=True)
     assert content.keys() == {"params"}
     assert content["params"].keys() == ours.keys()

@@ -5,9 +5,9 @@ import shutil
 import pytest
 import torch
 import yaml
+from commands import run_test_main
 
 import vsr
-from vsr.cli.launch import test_main as run_test_main
 from vsr.weights.tested import options_for_weights
 
 SHORT = {"train.total_iter": 2, "train.scheduler": None}

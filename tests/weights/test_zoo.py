@@ -4,7 +4,6 @@ import hashlib
 import logging
 import os
 import re
-import runpy
 import shutil
 import subprocess
 import sys
@@ -15,9 +14,9 @@ from pathlib import Path
 import pytest
 import torch
 from differences import assert_identical
-from kit import ROOT
 
 import vsr
+from vsr.cli.main import run_command
 from vsr.processes import logs
 from vsr.registry import NETWORKS
 from vsr.utils.download import InterruptedTransferError
@@ -228,11 +227,9 @@ def test_the_script_lists_and_says_what_is_wrong(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setattr(logs, "setup", lambda: None)  # it would take the log from the tests that follow
-    monkeypatch.setattr(sys, "argv", ["download_weights.py", "--list", "basicvsr_reds5", "--folder", str(tmp_path)])
-    with pytest.raises(SystemExit) as end:
-        runpy.run_path(str(ROOT / "scripts" / "download_weights.py"), run_name="__main__")
+    status = run_command("weights get", ["--list", "basicvsr_reds5", "--folder", str(tmp_path)])
     printed = capsys.readouterr()
-    assert end.value.code == 1
+    assert status == 1
     assert printed.out.strip() == listing()
     assert "error: basicvsr_reds5: expected the name" in printed.err
     assert everything(tmp_path) == []

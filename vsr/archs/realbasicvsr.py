@@ -15,9 +15,8 @@ from vsr.archs.edvr import chosen_scale, conv
 from vsr.archs.head import last_step
 from vsr.archs.parts import load_part
 from vsr.archs.recurrent import FlowGuidedNetwork, check_clip, has_values
-from vsr.archs.recurrent_compat import WithChunkMethods
 from vsr.archs.spynet import LEVELS, BasicModule, SpyNet
-from vsr.interfaces import Chunk
+from vsr.interfaces import Chunk, RecurrentNetwork
 from vsr.registry import NETWORKS
 
 MAX_PASSES = 3  # of the cleaning
@@ -108,7 +107,7 @@ class Cleaning(nn.Sequential):
 
 
 @NETWORKS.register
-class RealBasicVSRNet(WithChunkMethods):
+class RealBasicVSRNet(RecurrentNetwork):
     """Real-world video super-resolution: cleans each frame, then enlarges the clip.
 
     The cleaning repeats up to three times, until it changes a clip by less than ``dynamic_refine_thres`` on average.

@@ -12,26 +12,15 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from traceback import walk_tb
 
-from vsr.cli.main import START_AGAIN, leave, run_command
+from vsr.cli.main import START_AGAIN
 from vsr.config import Options, load_options
 from vsr.processes import dist, failures, hangs, logs, machines, slurm
 from vsr.processes.rendezvous import SharedError
 
-__all__ = ["debugging", "leave", "load", "print_folder", "reporting", "test_main", "train_main"]
 log = logging.getLogger(__name__)
 
 DEBUG_EVERY = 8  # steps between validations and checkpoints of --debug
 HEAD_START = 1.0  # seconds for the process that reports an error: the launcher kills all as soon as one has exited
-
-
-def train_main(arguments: Sequence[str] | None = None) -> int:
-    """Run train.py; return its exit status."""
-    return run_command("train", arguments)
-
-
-def test_main(arguments: Sequence[str] | None = None) -> int:
-    """Run test.py; return its exit status."""
-    return run_command("test", arguments)
 
 
 @dataclass

@@ -27,7 +27,6 @@ from vsr.config.schema import (
 )
 
 __all__ = [
-    "FMANET_LOSSES",
     "ClipGradOptions",
     "Component",
     "DatasetOptions",

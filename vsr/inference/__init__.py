@@ -5,13 +5,12 @@ from vsr.inference.identity import NetworkIdentity
 from vsr.inference.inputs import check_restores, device_of, frames_first, stated_channels
 from vsr.inference.restore import Keywords, infer, restore, restore_segment
 from vsr.inference.runner import FrameSource, Runner
-from vsr.inference.runner import FrameSource as Clip
 from vsr.inference.settings import AHEAD, BEHIND, AnyNetwork, Precision, Settings, Tiling, computing
 
-restore_part = restore_segment  # its earlier name
+restore_part = restore_segment
 
 __all__ = [
-    "AHEAD", "BEHIND", "AnyNetwork", "Clip", "FrameSource", "Keywords", "NetworkDescriptor", "NetworkIdentity",
+    "AHEAD", "BEHIND", "AnyNetwork", "FrameSource", "Keywords", "NetworkDescriptor", "NetworkIdentity",
     "Precision", "RunMode", "Runner", "Settings", "Tiling", "check_restores", "computing", "describe_network",
     "device_of", "frames_first", "infer", "restore", "restore_part", "restore_segment", "stated_channels",
 ]  # fmt: skip

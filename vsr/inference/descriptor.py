@@ -49,7 +49,7 @@ class NetworkDescriptor:
         network = frames_first(self.network)
         if self.spec.temporal == "window" and shortcuts.extracts_once(network):
             return RunMode.CACHED_WINDOWS
-        if self.spec.temporal == "clip" and shortcuts.has_loop(network):
+        if self.spec.temporal == "clip" and shortcuts.streams(network):
             return RunMode.LOOP
         return RunMode.CALLED
 

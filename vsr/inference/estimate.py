@@ -30,7 +30,7 @@ class Workload:
     Attributes:
         inputs: (b, c, h, w) or (b, t, c, h, w), on the network's device.
         context: The frames of a chunk that are not restored.
-        loops: The network runs as a ``Loop``.
+        loops: The network runs by its ``propagate``.
         exact: Whether the network's states are stored on disk, so that tiles are the last resort.
     """
 

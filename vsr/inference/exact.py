@@ -17,7 +17,6 @@ from typing import Any
 import torch
 from torch import Tensor
 
-from vsr._legacy.chunk_methods import OldMethods
 from vsr.inference.extras import Inputs
 from vsr.inference.inputs import trial_frames
 from vsr.inference.recurrent import ChunkProgress, LoopRunner, OnFrames, bytes_of
@@ -35,7 +34,7 @@ SIDE = 32  # pixels; side of the small frames that measure the size of a state
 
 def exact_runner(runner: LoopRunner | None, network: object) -> LoopRunner:
     """Return the runner of a network's loop; raise ValueError if it cannot run exactly."""
-    if runner is None or (isinstance(runner.loop, OldMethods) and not runner.loop.runs_exactly):
+    if runner is None:
         raise ValueError(
             "exact: expected a recurrent network that can continue in both directions, such as BasicVSR, without "
             f"hooks or a custom forward, got {type(network).__name__}. Remove the option: chunks differ little "
@@ -110,7 +109,6 @@ class Borders:
         skipped = max(0, wanted - first) if number == self.last_pass else 0
         keep = range(min(frames.start + skipped, frames.stop), frames.stop)
         chunk = Chunk(frames, keep, start=start, depth=number + 1, exact=True)
-        self._announce_length(self.total)
         restored = self.runner.restore(inputs.as_batch(), chunk, _StoredStates(self, number, index), progress)
         if self.watch and number == self.last_pass:
             restored = self.watch.frames(restored, inputs, keep.start, start)
@@ -130,7 +128,6 @@ class Borders:
         extras = self.like.as_batch().as_batch().fitted_to(small).extras
         pixels = len(self.partition) * math.prod(self.partition.grid.tile_size)
         needed = 0
-        self._announce_length(small.shape[1])
         for number, count in enumerate(missing):
             chunk = Chunk(range(3), range(3), depth=number + 1, exact=True, extras=extras)
             deque(self.runner.propagate(small, chunk), 0)
@@ -143,10 +140,6 @@ class Borders:
                 f"exact: expected {needed / 1e9:.2f} GB for features in {self.folder}, but {free / 1e9:.2f} GB are "
                 "free. Free some space, use longer chunks, or remove the option: that usually changes little."
             )
-
-    def _announce_length(self, frames: int) -> None:
-        if isinstance(self.runner.loop, OldMethods):  # its ``between`` takes the length of the clip
-            self.runner.loop.total = frames
 
     def entered(self, number: int) -> range:
         """Return the chunks that a pass enters with a state: all except its first one."""

@@ -4,13 +4,12 @@ import dataclasses
 import itertools
 import logging
 from collections import deque
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from typing import Any, Protocol
 
 import torch
 from torch import Tensor, nn
 
-from vsr._legacy.chunk_methods import OldMethods
 from vsr.inference.extras import Inputs
 from vsr.inference.plan import Planner
 from vsr.inference.prepared import PreparedNetwork
@@ -25,21 +24,6 @@ log = logging.getLogger(__name__)
 STRONGER_FADES = (0.4, 0.7, 1.0)  # with the last one no feature reaches the next frame
 
 OnFrames = Callable[[int], object]  # called with the number of new frames
-
-
-class Loop(Protocol):
-    """What inference uses of a ``RecurrentNetwork``."""
-
-    branches: Sequence[str]
-    context: int
-    coupled: bool
-
-    def propagate(self, x: Tensor, chunk: Chunk) -> Iterator[Tensor]: ...
-
-
-def loop_for(network: AnyNetwork) -> Loop:
-    """Return the loop of a network whose descriptor says that it has one."""
-    return network if isinstance(network, RecurrentNetwork) else OldMethods(network)
 
 
 def stabilized(network: AnyNetwork, fade: float | None = None) -> AnyNetwork:
@@ -95,7 +79,8 @@ class LoopRunner:
     """Restores chunks with the loop of a recurrent network, in the parts and with the offloading of a plan."""
 
     def __init__(self, network: PreparedNetwork, planner: Planner) -> None:
-        self.loop = loop_for(network.twin)
+        assert isinstance(network.twin, RecurrentNetwork)
+        self.loop = network.twin
         self.planner = planner
         self._network = network
 

@@ -12,10 +12,8 @@ from typing import Any, TypeGuard
 import torch
 from torch import Tensor, nn
 
-from vsr._legacy.chunk_methods import OldMethods
 from vsr.inference.features import FeatureCache
 from vsr.inference.inputs import evaluating, trial_frames
-from vsr.inference.recurrent import loop_for
 from vsr.interfaces import (
     RECURRENT_STEPS,
     WINDOW_STEPS,
@@ -68,26 +66,11 @@ def streams(network: object) -> TypeGuard[RecurrentNetwork]:
     return _compare(network, _by_forward, _by_loop, CLIP) is not False
 
 
-def has_loop(network: object) -> bool:
-    """Return whether a clip network ``streams``, or has the chunk methods of earlier versions to the same effect."""
-    if isinstance(network, RecurrentNetwork):
-        return streams(network)
-    if not isinstance(network, nn.Module) or not is_called_plainly(network) or spec_of(network).extra_inputs:
-        return False
-    owner = next((kind for kind in type(network).__mro__ if vars(kind).keys() & {"carry", "between"}), None)
-    if owner is None:
-        return False
-    if getattr(owner, "forward", nn.Module.forward) not in (type(network).forward, nn.Module.forward):
-        return False  # a subclass has changed it
-    return _compare(network, _by_forward, _by_loop, CLIP) is not False
-
-
 def warms_up_forward_only(network: Any) -> bool:
     """Return whether the forward states of a network with a loop need no backward branch, as ``coupled`` says."""
-    loop = loop_for(network)
-    if loop.coupled:
+    if network.coupled:
         return False
-    if isinstance(loop, OldMethods) or not any(is_backward(branch) for branch in loop.branches):
+    if not any(is_backward(branch) for branch in network.branches):
         return True  # then nothing is skipped
     return _compare(network, _after_full_warm_up, _after_forward_warm_up, CLIP) is True
 
@@ -108,7 +91,7 @@ def _by_cached_features(network: Any, x: Tensor, extras: Extras) -> Any:
 
 
 def _by_loop(network: Any, x: Tensor, extras: Extras) -> Any:
-    return stacked(loop_for(network).propagate(x, Chunk.whole(x, extras)), on_cpu=False)
+    return stacked(network.propagate(x, Chunk.whole(x, extras)), on_cpu=False)
 
 
 def _after_warm_up(network: Any, x: Tensor, extras: Extras, *, forward_only: bool) -> Any:

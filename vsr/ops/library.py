@@ -200,7 +200,7 @@ def _report(device_type: str, state: State, refused: list[str]) -> None:
     if state.library is None and mode() == "auto":
         log.warning(
             "the compiled %s kernels cannot be used, slower PyTorch code runs instead. Cause: %s. "
-            "To compile: python -m vsr.ops build. To see more: python -m vsr.doctor. To hide this: VSR_OPS=off",
+            "To compile: python -m vsr.ops build. To see more: vsr doctor. To hide this: VSR_OPS=off",
             name, state.cause,
         )  # fmt: skip
     elif state.origin == "temporary":

@@ -336,7 +336,3 @@ def gather_json(value: Any) -> list[Any]:
 def broadcast_json(value: Any) -> Any:
     """Return rank 0's ``value`` on every process."""
     return gather_json(value if is_main() else None)[0]
-
-
-# Names of version 0.1.0.
-let_the_first_cause_be_told, tell_launcher = wait_for_root_cause, report_to_launcher

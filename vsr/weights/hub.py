@@ -4,7 +4,6 @@ import re
 import shlex
 from pathlib import Path
 
-from vsr.config.received import refuse_imports as refuse_imports
 from vsr.utils.hub import REPOSITORY, hub_library, short_reason
 
 _IS_PUBLIC = "--push: expected a private repository, but {} is public. Name another one, or add --public."

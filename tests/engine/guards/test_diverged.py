@@ -9,11 +9,11 @@ from typing import Any
 
 import broken_sets
 import pytest
+from commands import train_main
 from faultkit import run_ranks
 from kit import assert_same_run, final_state, history, logged_steps
 from torch import nn
 
-from vsr.cli.launch import train_main
 from vsr.config import OptionError, load_options
 from vsr.engine.guards.diverged import FaultWatch
 from vsr.engine.train import train

@@ -8,12 +8,12 @@ from typing import Any
 
 import pytest
 import torch
+from commands import train_main
 from faultkit import in_child
 from kit import write_frames
 from tiny_networks import WindowNet
 
 import vsr
-from vsr.cli.launch import test_main, train_main
 from vsr.config import load_options
 from vsr.engine.guards.memory import memory_advice
 from vsr.engine.train import train
@@ -22,7 +22,6 @@ from vsr.models.restoration import RestorationModel
 from vsr.registry import MODELS
 from vsr.utils.memory import out_of_memory
 
-test_main.__test__ = False
 pytestmark = pytest.mark.fault
 CPU = (
     "[enforce fail at alloc_cpu.cpp:127] err == 0. DefaultCPUAllocator: can't allocate memory: you tried to allocate 9"

@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 import torch
+from commands import train_main
 from kit import assert_same_run, history
 from torch import nn
 
-from vsr.cli.launch import train_main
 from vsr.config import Options, load_options
 from vsr.engine.train import train
 from vsr.models.restoration import RestorationModel

@@ -13,8 +13,8 @@ import torch
 from kit import assert_same_run, history, kill, launch, run, wait_for_steps
 
 from vsr.config import load_options
-from vsr.engine.checkpoint import newest_valid
 from vsr.engine.guards.stopping import StopRequest
+from vsr.engine.states import newest_valid
 from vsr.engine.train import train
 from vsr.models.restoration import RestorationModel
 

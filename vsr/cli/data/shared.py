@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from vsr.utils.cores import processors
 
 if TYPE_CHECKING:
-    from vsr.prepare.subimages import Grid
+    pass
 
 ENCODINGS = ("png", "tiles", "raw")  # of images in an LMDB
 FLOW_METHODS = ("dis", "raft")
@@ -45,11 +45,6 @@ def add_grid(parser: argparse.ArgumentParser, crop_size: int, step: int, thresh_
         "--thresh_size", type=int, default=thresh_size,
         help="skip the last crop of a row or column if it adds at most this many pixels (%(default)s)",
     )  # fmt: skip
-
-
-def grid_arguments(parser: argparse.ArgumentParser, grid: "Grid") -> None:
-    """Like ``add_grid``, with the values of ``grid`` as defaults; for scripts of version 0.1.0."""
-    add_grid(parser, grid.crop_size, grid.step, grid.thresh_size)
 
 
 def check_outputs(outputs: Sequence[str] | None, roots: Sequence[str], noun: str = "roots") -> None:

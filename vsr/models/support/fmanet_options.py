@@ -26,9 +26,6 @@ def FMANet() -> dict[str, Any]:  # noqa: N802 (the name in option files)
     }
 
 
-PROTOCOLS = {"FMANet": FMANet()}  # as in vsr.config.fmanet of version 0.1.0
-
-
 def check_fmanet(facts: Facts, checker: Checker) -> None:
     """Report option errors that are specific to FMANetModel."""
     network, stage = facts.get("network_g"), facts.get("network_g", "stage")

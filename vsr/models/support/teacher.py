@@ -93,8 +93,6 @@ class Teacher:
             output = self._restore_images(lq, extras)
         return self._with_output(batch, output)
 
-    taught = add_teacher_targets  # its name in earlier versions
-
     def _with_output(self, batch: Mapping[str, Any], output: Tensor) -> dict[str, Any]:
         output = output.to(batch["lq"]).clamp(0, 1)
         if self.losses:

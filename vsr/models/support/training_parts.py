@@ -122,15 +122,6 @@ class TrainingParts(Restorer, Showing):
         return self.options.find_unused_parameters or (self.options.basicsr is not None and dist.world_size() == 1)
 
     @property
-    def learns(self) -> bool:
-        """The name of ``gradients_checked`` in earlier versions."""
-        return self.gradients_checked
-
-    @learns.setter
-    def learns(self, value: bool) -> None:
-        self.gradients_checked = value
-
-    @property
     def _train_options(self) -> TrainOptions:
         return self.options.training
 
