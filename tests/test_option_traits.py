@@ -7,7 +7,6 @@ from types import SimpleNamespace
 
 import pytest
 
-from vsr._legacy import stored_definitions
 from vsr.config import Trait, load_options
 from vsr.config.check import table_named
 from vsr.config.editor_schema import json_schema
@@ -105,7 +104,7 @@ def test_a_new_argument_of_a_built_in_set_changes_the_definition_of_results_only
         options = load_options(tiny, overrides)
         return definitions._content(SimpleNamespace(options=options, key="val", section=options.datasets["val"]))
 
-    counted = stored_definitions.COUNTED
+    counted = definitions.COUNTED
     assert "allow_gaps" in content()
     monkeypatch.setitem(counted, "VideoTestDataset", counted["VideoTestDataset"] - {"allow_gaps"})
     assert "allow_gaps" not in content()

@@ -37,7 +37,7 @@ class FollowedWeights(FollowedPath):
 
     def __get__(self, result: object, _: type | None = None) -> Path:
         path = super().__get__(result)
-        content: Content | None = vars(result).get("_content")  # earlier versions have pickled results without it
+        content: Content | None = vars(result).get("_content")
         return content.find(path) if content else path
 
     def __set__(self, result: object, path: Path) -> None:
@@ -159,7 +159,7 @@ def _is_present_value(key: str, entry: dict[str, Any], newest: dict[str, Any]) -
         return False
     then = read_origin(entry.get("origin"))
     now = read_origin(newest.get("origin"))
-    if then is None or now is None:  # earlier versions stored none
+    if then is None or now is None:
         return then is now
     metric = IN_LOG.stated(key)
     return then.definition(metric) == now.definition(metric)

@@ -12,8 +12,8 @@ from vsr.config.dump import stored_options, to_data
 from vsr.config.effects import differences
 from vsr.data.build import dataset_of
 from vsr.data.files.scenes import doubtful_times, scene_ranges
+from vsr.engine.planning.plan import _as_begun
 from vsr.engine.sweeps.sweep import read_sweep
-from vsr.models.support.corrected_recipes import keep_as_begun
 
 
 def named(pattern, scenes, frames):
@@ -101,7 +101,7 @@ def test_runs_and_sweeps_keep_the_clips_that_they_began_with(tmp_path, monkeypat
     now = load_options("walk.yml")
     state = {"options": as_stored_by(version, now)}
     for force in (False, True):  # the next state keeps them, too
-        resumed = keep_as_begun(now, state, force=force)
+        resumed = _as_begun(now, ("2.state", state), force=force)
         assert dataset_of(resumed, "train").clip_names == clips
         assert differences(stored_options(state), resumed) == []
         state = {"options": dump_options(resumed)}

@@ -1,6 +1,7 @@
-"""Runs and sweeps of 0.3.0 keep the border of 4 pixels in FMA-Net's stage 1, and NAFSSR's drop path per sample."""
+"""A run of 0.3.0 or earlier keeps its options, or its refusal prints the --set that keeps them."""
 
 import re
+import shlex
 import shutil
 from pathlib import Path
 
@@ -12,17 +13,19 @@ from vsr.archs.nafssr import NAFSSR
 from vsr.config import dump_options, load_options
 from vsr.config.dump import stored_options, to_data
 from vsr.config.effects import differences
+from vsr.engine.planning.plan import _as_begun
 from vsr.engine.sweeps.flags import Flags
 from vsr.engine.sweeps.sweep import jobs_of, read_sweep
+from vsr.engine.sweeps.sweep_file import override
 from vsr.engine.train import train
 from vsr.media.images import write_image
-from vsr.models.support.corrected_recipes import BORDER, border_of_stage_1, keep_as_begun
 from vsr.registry import NETWORKS
 from vsr.runs.differences import differences as of_runs
-from vsr.runs.folder import read_options
 from vsr.runs.identity import Identity
 
 STAGE_1, STAGE_2 = (f"options/train/FMANet/stage{number}_reds_x4.yml" for number in (1, 2))
+BORDER = "val.metrics.psnr.crop_border"
+REAL = "options/train/RealBasicVSR/realbasicvsr_reds.yml"
 BLUR = "[{type: FrameAverage, num_frame: 3}]"
 SMALL = (
     "network_g.dim=6", "network_g.ds_kernel_size=6", "network_g.us_kernel_size=3", "network_g.num_RDB=1",
@@ -37,36 +40,61 @@ SMALL = (
 )  # fmt: skip
 
 
-def test_only_a_run_of_stage_1_that_began_with_the_border_keeps_it():
-    now = load_options(ROOT / STAGE_1)
-    before = load_options(ROOT / STAGE_1, [f"{BORDER}=4"])
-    state = {"options": dump_options(before)}
-    assert keep_as_begun(now, state) == before != now
-    assert keep_as_begun(now, state, force=True) == now
-    assert keep_as_begun(now, {"options": dump_options(now)}) == now
-
-    other_border = load_options(ROOT / STAGE_1, [f"{BORDER}=2"])
-    assert keep_as_begun(other_border, state) == other_border
-    stage_2 = load_options(ROOT / STAGE_2, [f"{BORDER}=0"])
-    assert keep_as_begun(stage_2, {"options": dump_options(load_options(ROOT / STAGE_2))}) == stage_2
+def keep_as_begun(options, state, *, force=False):
+    return _as_begun(options, ("2.state", state), force=force)
 
 
 def as_of_0_3_0(text):
-    return re.sub(r" *drop_path_per_sample: false\n", "", text)
+    return re.sub(r" *(drop_path_per_sample: false|split_scenes: auto)\n", "", text)
+
+
+def sharpening_gt():
+    first, *others = to_data(load_options(ROOT / REAL).datasets["train"].degradations)
+    return override("datasets.train.degradations", [{**first, "gt": True}, *others])
+
+
+def printed_overrides(refusal):
+    return shlex.split(str(refusal.value).rpartition("--set ")[2])
+
+
+@pytest.mark.parametrize(
+    ("recipe", "former"),
+    [
+        (STAGE_1, [f"{BORDER}=4"]),
+        (STAGE_2, ["train.lr_mul.degradation_learning_network=1.0"]),
+        (
+            REAL,
+            ["train.batch_augment=[]", sharpening_gt()],
+        ),
+    ],
+)
+def test_a_run_of_a_corrected_recipe_continues_with_the_printed_overrides(recipe, former):
+    now = load_options(ROOT / recipe)
+    before = load_options(ROOT / recipe, [*former, "split_scenes=always"])
+    state = {"options": dump_options(before)}
+    with pytest.raises(ValueError, match="expected the options that the run has begun with") as refusal:
+        keep_as_begun(now, state)
+    assert keep_as_begun(load_options(ROOT / recipe, printed_overrides(refusal)), state) == before
+    assert keep_as_begun(now, state, force=True) == load_options(now, ["split_scenes=always"])
+
+    edited_by_the_user = {"options": dump_options(load_options(ROOT / recipe, former))}
+    assert keep_as_begun(now, edited_by_the_user) == now
 
 
 def test_a_run_of_nafssr_keeps_its_drop_path_per_sample(caplog):
     now = load_options("train/NAFSSR/nafssr_s_x4")
-    before = load_options("train/NAFSSR/nafssr_s_x4", ["network_g.drop_path_per_sample=true"])
+    before = load_options("train/NAFSSR/nafssr_s_x4", ["network_g.drop_path_per_sample=true", "split_scenes=always"])
     state = {"options": as_of_0_3_0(dump_options(now))}
     assert keep_as_begun(now, state) == before != now
     assert "network_g.drop_path_per_sample: stays true, as when the run began" in caplog.text
-    assert [each.key for each in differences(stored_options(state), now)] == ["network_g.drop_path_per_sample"]
-    assert keep_as_begun(now, state, force=True) == now
+    assert [each.key for each in differences(stored_options(state), now, ["result"])] == [
+        "network_g.drop_path_per_sample"
+    ]
+    assert keep_as_begun(now, state, force=True).network_g == now.network_g
     assert keep_as_begun(now, {"options": dump_options(now)}) == now
 
     without = load_options("train/NAFSSR/nafssr_t_x4")
-    assert differences(stored_options({"options": as_of_0_3_0(dump_options(without))}), without) == []
+    assert differences(stored_options({"options": as_of_0_3_0(dump_options(without))}), without, ["result"]) == []
 
 
 def test_the_draws_are_no_difference_from_a_run_without_drop_path():
@@ -112,31 +140,32 @@ def sweep(file, seeds, *overrides):
 
 
 @pytest.mark.slow
-def test_a_finished_run_and_its_sweep_stay_finished(former_recipe):
-    (run,) = sweep(STAGE_1, [0])
+def test_a_finished_run_stays_finished_with_the_printed_overrides(former_recipe):
+    (run,) = sweep(STAGE_1, [0], "split_scenes=always")
     train(run.options)
     validated = (run.root / "validation.json").read_text()
     former_recipe()
 
-    train(load_options(STAGE_1, run.arguments[3:]))
+    for overrides in ([], ["train.optim_g.lr=0.5"]):
+        with pytest.raises((ValueError, RuntimeError), match="To keep the run's options") as refusal:
+            train(load_options(STAGE_1, [*run.arguments[3:], *overrides]))
+        assert len(printed_overrides(refusal)) == 1
+    train(load_options(STAGE_1, [*run.arguments[3:], f"{BORDER}=4"]))
     assert (run.root / "validation.json").read_text() == validated
-
-    old, new = sweep(STAGE_1, [0, 1])
-    assert jobs_of(old) == []
-    assert border_of_stage_1(load_options(STAGE_1, new.arguments[3:])) == 4  # its table compares like with like
-
-    (stated,) = sweep(STAGE_1, [0], f"{BORDER}=0")
-    assert stated.has_work()
-    train(stated.options, of_sweep=True)
-    assert border_of_stage_1(read_options(run.root)) == 0
-    assert not stated.has_work()
+    (run,) = sweep(STAGE_1, [0], f"{BORDER}=4")
+    assert jobs_of(run) == []
 
 
 @pytest.mark.slow
-def test_the_earlier_stage_of_a_sweep_stays_finished(former_recipe):
-    (run,) = sweep(STAGE_2, [0])
-    train(run.earlier.options)
+def test_a_sweep_measures_its_runs_again_by_the_corrected_border_and_keeps_their_weights(former_recipe):
+    (run,) = sweep(STAGE_1, [0], "split_scenes=always")
+    train(run.options)
+    weights = (run.root / "models/net_g_1.pth").read_bytes()
     former_recipe()
 
-    (run,) = sweep(STAGE_2, [0])
-    assert [job.run for job in jobs_of(run)] == [run]
+    (run,) = sweep(STAGE_1, [0])
+    assert run.conflicts() == []
+    assert run.outdated_measurement() == [f"{BORDER} was 4 and is 0 now"]
+    train(run.options, of_sweep=True)
+    assert not run.has_work()
+    assert (run.root / "models/net_g_1.pth").read_bytes() == weights

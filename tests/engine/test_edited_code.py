@@ -18,12 +18,12 @@ import torch
 from researcher import HARMFUL, HARMLESS, MEASURED, add_variant, edit
 from researcher_lab import lab, one_run  # noqa: F401  (fixtures)
 
-import vsr
-from vsr._legacy.code_digests import code_of
 from vsr.config import load_options
 from vsr.engine.probing import child, prober, recording
 from vsr.engine.sweeps import sweep
 from vsr.engine.train import train
+from vsr.reports.checks import caveats
+from vsr.reports.runs import read_run
 from vsr.runs import code
 from vsr.runs.identity import read_identity
 
@@ -412,30 +412,22 @@ def test_a_data_set_with_random_numbers_of_its_own_is_called_unchecked(one_run):
     assert "draws random numbers that no seed fixes" in one_run.refusal()
 
 
-def test_a_run_of_an_earlier_version_is_checked_by_one_frame(one_run):
-    def as_earlier_version():
-        network = vsr.build_network(load_options("x.yml").network_g)
-        identity = json.loads((ROOT / "identity.json").read_text())
-        identity = {key: value for key, value in identity.items() if key not in ("definitions", "probe", "network")}
-        (ROOT / "identity.json").write_text(json.dumps({**identity, "code": code_of(network)}))
-        for name in ("checks.json", "validation/probe.json"):
-            (ROOT / name).unlink(missing_ok=True)
-        shutil.rmtree(ROOT / "source_code", ignore_errors=True)
-
+def test_a_run_without_a_record_of_its_code_counts_as_unchecked(one_run):
     one_run.sweep()
-    as_earlier_version()
+    identity = json.loads((ROOT / "identity.json").read_text())
+    identity = {
+        key: value for key, value in identity.items() if key not in ("format", "definitions", "probe", "network")
+    }
+    (ROOT / "identity.json").write_text(json.dumps({**identity, "code": {"own_net.OwnNet": "a4553d588302901a"}}))
+    for name in ("checks.json", "validation/probe.json"):
+        (ROOT / name).unlink(missing_ok=True)
+    shutil.rmtree(ROOT / "source_code")
+
     HARMLESS["new switch"]()
     assert one_run.sweep() == []
+    assert "plain_seed=0: code unchecked" in "".join(caveats([read_run(ROOT)], []))
     HARMFUL["loss"][0]()  # the sweep has given it a probe
     assert "code of train.losses.pixel" in one_run.refusal()
-    as_earlier_version()
-    MEASURED["metric"]()
-    assert [one_run.sweep(), one_run.sweep()] == [["plain_seed=0"], []]
-    as_earlier_version()
-    HARMFUL["helper"][0]()
-    assert "the first validation frame gets another" in one_run.refusal()
-    assert one_run.run("test", "-opt", f"{ROOT}/options.yml") == 0
-    assert "was trained with other code" in one_run.text
 
 
 @pytest.mark.long

@@ -130,7 +130,7 @@ def test_a_state_of_an_earlier_version_without_an_inventory_resumes(
     save = torch.save
 
     def without_data(content: dict[str, Any], file: Any) -> None:
-        save({key: value for key, value in content.items() if key not in ("data", "resumed_from")}, file)
+        save({key: value for key, value in content.items() if key not in ("format", "data", "resumed_from")}, file)
 
     with monkeypatch.context() as patch:
         patch.setattr(torch, "save", without_data)

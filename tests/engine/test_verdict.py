@@ -10,9 +10,8 @@ from idea_lab import OPTIONS
 from kit import validations
 from runs_in_parts import interrupted
 
-from vsr.config import dump_options, load_options
+from vsr.config import load_options
 from vsr.engine.train import train
-from vsr.models.support.corrected_recipes import keep_as_begun
 from vsr.weights.of_run import run_weights
 
 RECIPES = Path(__file__).parents[2] / "options" / "train"
@@ -45,13 +44,12 @@ def test_the_gain_is_that_over_a_validation_before_the_first_step(tmp_path, capl
     )
 
 
-@pytest.mark.parametrize("lost", ["start.pth", "run/starting_weights.pth"])  # earlier versions made no copy
-def test_a_resumed_run_has_the_same_verdict(tmp_path, caplog, monkeypatch, lost) -> None:
+def test_a_resumed_run_has_the_same_verdict(tmp_path, caplog, monkeypatch) -> None:
     train(tuning(tmp_path, 0.5, "name=whole"))
     expected = verdict(caplog).getMessage()
     options = tuning(tmp_path, 0.5)
     interrupted(monkeypatch, options, before=3)
-    (tmp_path / lost).unlink()
+    (tmp_path / "start.pth").unlink()
     for _ in ("resumed", "finished"):
         caplog.clear()
         train(options)
@@ -72,23 +70,3 @@ def test_sharpened_gt_is_no_failure_and_gives_the_last_weights(tmp_path, caplog)
     assert verdict(caplog).levelname == "INFO"
     assert "SharpenGT trades such metrics for texture" in verdict(caplog).getMessage()
     assert run_weights(tmp_path / "run/models").name == "net_g_3.pth"
-
-
-def test_a_run_of_fmanet_keeps_the_rate_that_it_began_with() -> None:
-    recipe = RECIPES / "FMANet" / "stage2_reds_x4.yml"
-    now = load_options(recipe)
-    before = load_options(recipe, ["train.lr_mul.degradation_learning_network=1.0"])
-    assert now.train.lr_mul["degradation_learning_network"] == 1 / 16
-    assert keep_as_begun(now, {"options": dump_options(before)}) == before
-    assert keep_as_begun(now, {"options": dump_options(before)}, force=True) == now
-    assert keep_as_begun(now, {"options": dump_options(now)}) == now
-
-
-def test_a_gan_keeps_the_real_images_that_it_began_with(tmp_path) -> None:
-    recipe = RECIPES / "RealBasicVSR" / "realbasicvsr_reds.yml"
-    now = load_options(recipe)
-    old = recipe.read_text().replace("gt: false", "gt: true").replace("[{type: SharpenGT}]", "[]")
-    (tmp_path / "old.yml").write_text(old.replace("base: ", f"base: {recipe.parent}/"))
-    before = load_options(tmp_path / "old.yml")
-    assert keep_as_begun(now, {"options": dump_options(before)}) == before != now
-    assert keep_as_begun(now, {"options": dump_options(now)}) == now

@@ -11,7 +11,6 @@ import yaml
 from killing import tree
 
 from vsr.data.files.lmdb_reader import LmdbStorage
-from vsr.data.sets import vimeo90k_lr
 from vsr.data.sets.vimeo90k_lr import reduced
 from vsr.media.images import read_image
 from vsr.prepare.vimeo90k import VimeoOptions, option_lines, prepare_vimeo90k
@@ -90,7 +89,7 @@ def test_frames_of_an_earlier_version_are_not_mixed_with_bd(root: Path) -> None:
     old = prepare_vimeo90k(VimeoOptions(root=str(root), lr=["duf"], lmdb="png"), workers=0)
     folder = old.folder / "vimeo_septuplet_BDLRx4"
     old.lr["duf"].parent.rename(folder)
-    lmdb = old.lmdbs["duf"].rename(old.folder / "vimeo90k_train_BDLR7frames_x4.lmdb")
+    lmdb = old.lmdbs["duf"].rename(old.folder / "vimeo90k_train_BDLR7frames.lmdb")
     (folder / "sequences" / "00001" / "0001" / "im1.png").unlink()
     shutil.rmtree(folder / "sequences" / "00002")  # it was interrupted
     before = tree(root)
@@ -101,7 +100,7 @@ def test_frames_of_an_earlier_version_are_not_mixed_with_bd(root: Path) -> None:
         prepare_vimeo90k(bd, workers=0)
     assert tree(root) == before
     folder.rename(old.lr["duf"].parent)
-    with pytest.raises(ValueError, match=r"_x4\.lmdb: expected .* got 'duf', .*Give it another name"):
+    with pytest.raises(ValueError, match=r"frames\.lmdb: expected .* got 'duf'.*Give it another name"):
         prepare_vimeo90k(bd, workers=0)
     lmdb.rename(old.folder / "earlier.lmdb")
     made = prepare_vimeo90k(VimeoOptions(root=str(root), lr=["bd", "duf"], lmdb="png"), workers=0)
@@ -130,22 +129,13 @@ def test_a_data_set_warns_of_bd_frames_of_an_earlier_version(
         assert ("the frames are in DUF's form" in caplog.text) is warned
 
 
-def test_the_lmdb_of_bicubic_frames_has_basicsrs_name_at_x4_and_an_earlier_one_is_found(
-    root: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """Release 0.1.0 named it ..._x4.lmdb."""
+def test_the_lmdb_of_bicubic_frames_has_basicsrs_name_at_x4(root: Path) -> None:
     options = [
         VimeoOptions(root=str(root), output=str(root / name), lr=["bicubic"], lmdb="png", scale=scale)
-        for name, scale in (("new", 4), ("two", 2), ("old", 4))
+        for name, scale in (("new", 4), ("two", 2))
     ]
-    names = [prepare_vimeo90k(each, workers=0).lmdbs["bicubic"].name for each in options[:2]]
+    names = [prepare_vimeo90k(each, workers=0).lmdbs["bicubic"].name for each in options]
     assert names == ["vimeo90k_train_LR7frames.lmdb", "vimeo90k_train_LR7frames_x2.lmdb"]
-    with monkeypatch.context() as earlier:
-        earlier.setattr(vimeo90k_lr, "lmdb_name", lambda kind, scale: "vimeo90k_train_LR7frames_x4.lmdb")
-        old = prepare_vimeo90k(options[2], workers=0).lmdbs["bicubic"]
-    before = tree(root)
-    assert prepare_vimeo90k(options[2], workers=0).lmdbs["bicubic"] == old
-    assert tree(root) == before
 
 
 @pytest.mark.parametrize("gt", ["im4", "all"])

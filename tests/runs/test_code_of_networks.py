@@ -6,7 +6,6 @@ import sys
 
 import pytest
 
-from vsr._legacy.code_digests import code_of, edited_since
 from vsr.config import load_options
 from vsr.registry import LOSSES
 from vsr.runs import code
@@ -140,13 +139,6 @@ def test_other_layers_are_an_edit_only_if_the_options_have_not_selected_them():
     assert edited_definitions(before, {"net.Net": "1", "new.Block": "3"}, same_options=False) == []
     assert edited_definitions(before, {"net.Net": "1", "renamed.Block": "2"}, same_options=True) == []
     assert edited_definitions({}, before, same_options=True) == []
-
-
-def test_the_digests_of_earlier_runs_are_understood_without_those_of_vsr(load):
-    stored = code_of(load()())
-    assert stored["lab_net.Net"] == "a4553d588302901a"  # as runs have stored it, with Python 3.11 and 3.14
-    assert edited_since({**stored, "interfaces.Network": "of an earlier vsr"}, load()()) == []
-    assert edited_since(stored, load("x + 0.5", "x + 0.25")()) == ["lab_blocks.shifted"]
 
 
 def test_an_edit_after_the_start_does_not_count_for_the_loaded_code(options, tmp_path):

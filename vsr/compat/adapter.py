@@ -236,10 +236,7 @@ class PortedModel(BuiltModel):
 
     def load_state_dict(self, state: Mapping[str, Any], source: str | Path) -> None:
         super().load_state_dict(state, source)
-        attributes = dict(state.get("attributes", {}))
-        if "joint_optimizer" in attributes:  # its name in the states of earlier versions
-            attributes["optimizer_g"] = attributes.pop("joint_optimizer")
-        self._attributes.load_state_dict(attributes, self.device)
+        self._attributes.load_state_dict(state.get("attributes", {}), self.device)
         self._step = state.get("step", 0)
 
     @property

@@ -63,8 +63,6 @@ class SavedAttributes:
 
     def load_state_dict(self, state: Mapping[str, Any], device: torch.device) -> None:
         for name, content in state.items():
-            if name in _NOT_SAVED:  # earlier versions saved some of them
-                continue
             value = getattr(self._model, name, None)
             if _has_state(value):
                 _load(value, content)

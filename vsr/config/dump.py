@@ -7,9 +7,9 @@ from typing import Any
 
 import yaml
 
-from vsr.config.former_defaults import with_former_defaults
 from vsr.config.reader import TUPLE_TAG, OptionError, TaggedTuple, parse, plain, resolvers
 from vsr.config.schema import Component, Options, key_of
+from vsr.config.upgrade import upgraded
 from vsr.utils.logins import without_logins
 
 
@@ -47,7 +47,7 @@ def stored_options(state: Mapping[str, Any]) -> dict[str, Any]:
         stored = plain(parse(str(state.get("options", "")), "the options of the training state"))
     except OptionError:
         return {}
-    return with_former_defaults(without_logins(stored)) if isinstance(stored, dict) else {}
+    return upgraded(without_logins(stored)) if isinstance(stored, dict) else {}
 
 
 def flatten(options: Any, path: str = "") -> Iterator[tuple[str, str]]:

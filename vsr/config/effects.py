@@ -1,4 +1,4 @@
-"""Compare options by what their differences affect. Stored options of any version serve as well as ``Options``."""
+"""Compare options by what their differences affect. Stored options serve as well as ``Options``."""
 
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
@@ -31,7 +31,7 @@ def effect_of(key: str, options: AnyOptions | None = None) -> Effect:
 def differences(before: AnyOptions, now: AnyOptions, effects: Collection[Effect] = EFFECTS) -> list[Difference]:
     """Return the options that differ and have one of these effects.
 
-    A key that one side lacks, because an earlier version wrote it, has its default there. Empty options are unknown,
+    A key that one side lacks has its default there. Empty options are unknown,
     and differ from none.
     """
     if not before or not now:

@@ -81,7 +81,7 @@ def results_root_of(folder: Path, name: str, experiments_root: str, results_root
 
 
 def _logged_name(folder: Path) -> str | None:
-    """Return the name with which a run of an earlier version, without identity.json, was last started."""
+    """Return the name with which a run was last started by its log, for a folder without identity.json."""
     try:
         text = (folder / names.TRAIN_LOG).read_text(encoding="utf-8", errors="replace")
     except OSError:

@@ -105,7 +105,7 @@ def _is_own(module: str, folder: Path) -> bool:
     if _record_of(file).exists():
         return True
 
-    # Runs of earlier versions and of other machines have left no record.
+    # A run may have left no record, as one of another machine.
     parts = module.split(".")
     came_along = Path(file).parent.resolve().is_relative_to(folder.resolve()) or working_folder.is_set_aside(module)
     is_program = parts[0] in sys.stdlib_module_names or "__main__" in parts  # some act when they are imported

@@ -1,6 +1,6 @@
 """Walk options, and give each key its trait: from its field in the schema, or from the annotation of an argument.
 
-The walk takes ``Options``, or plain data such as the options that an earlier version has stored. A key that nothing
+The walk takes ``Options``, or plain data such as the options that a run has stored. A key that nothing
 declares, because it is unknown or its class is not imported, has the effect of the key around it.
 ``steps.py`` scales options by their traits, and ``effects.py`` compares them.
 """

@@ -15,9 +15,10 @@ from vsr.data.file_list import FileList, file_list, marks_of
 from vsr.data.files.listing import facts_of, without_garbage_collection
 from vsr.data.files.roots import holds_lmdb
 from vsr.data.named_files import named_files
+from vsr.utils.formats import format_of
 from vsr.utils.progress import Progress
 
-FORMAT = 2  # the first had no number, and the name of every file
+FORMAT = 2
 UNKNOWN = -1
 SHOWN = 3  # names in a message
 MOST_CLIPS = 20_000  # of a large set, to keep a checksum for each
@@ -91,16 +92,16 @@ def inventory(dataset: Any) -> Inventory:
 
 
 def content_of(found: Inventory) -> Content:
-    """Return what an inventory of this or an earlier version knows."""
-    stored = json.loads(zlib.decompress(base64.b64decode(found)))
-    if "format" not in stored:
-        names = hashlib.sha256(json.dumps(list(stored["files"])).encode()).hexdigest()
-        return Content(format=1, count=len(stored["files"]), names=names, **stored)
-    if stored["format"] > FORMAT:
-        raise ValueError(
-            f"the record of the run's data: expected the format {FORMAT} or lower, got {stored['format']}. Update vsr."
-        )
-    return Content(**stored)
+    """Return what an inventory knows."""
+    return Content(**_upgraded(json.loads(zlib.decompress(base64.b64decode(found)))))
+
+
+def _upgraded(stored: dict[str, Any]) -> dict[str, Any]:
+    """Return a stored inventory with today's entries. The first format had the name of every file."""
+    if format_of(stored, FORMAT, "the record of the run's data") == FORMAT:
+        return stored
+    names = hashlib.sha256(json.dumps(list(stored["files"])).encode()).hexdigest()
+    return {"format": 1, "count": len(stored["files"]), "names": names, **stored}
 
 
 def unpacked(found: Inventory) -> tuple[int, Mapping[str, int]]:
@@ -138,7 +139,7 @@ def _other_names(old: Content, new: Content) -> list[str]:
 
 
 def _other_marks(old: Content, new: Content) -> list[str]:
-    if not old.named or not new.named:  # earlier versions did not look at these files
+    if not old.named or not new.named:  # 0: no files are recorded
         return []
     parts = []
     if (old.named, new.named) == (len(old.marks), len(new.marks)):

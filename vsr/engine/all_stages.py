@@ -244,7 +244,7 @@ def _compare_skipped(stages: Sequence[RecipeStage], first: int, *, force: bool) 
         trained = read_identity(run_root(stages[first - 1].options))
 
     for stage in reversed(stages[:first]):
-        if trained is None:  # earlier versions did not record it
+        if trained is None:  # it is not recorded
             break
         changes = stage_changes(trained, stage.options)
         text = f"{stage.file} was trained in another way than this command asks for: {described(changes)}"

@@ -17,7 +17,7 @@ from vsr.config.dump import stored_options
 from vsr.engine.basicsr_runs import last_step_of_basicsr
 from vsr.engine.planning.reference_batch import samples_a_step
 from vsr.engine.run_folder import RunFolder
-from vsr.engine.states import has_description
+from vsr.engine.states import FORMAT, has_description, upgraded
 from vsr.models.restoration import RestorationModel
 from vsr.processes import dist
 from vsr.reports.file_names import archived_name
@@ -58,6 +58,7 @@ def save(folder: RunFolder, model: RestorationModel, options: Options, *, step: 
         return
     identity = folder.identity_at(step)
     content = {
+        "format": FORMAT,
         "step": step,
         "draw": draw,
         "options": dump_options(options),
@@ -89,7 +90,7 @@ def save(folder: RunFolder, model: RestorationModel, options: Options, *, step: 
 def _describe(path: Path, about: dict[str, Any]) -> None:
     """Write the .json beside a state, which marks it as complete."""
     with atomic_write(names.description_of(path), "w") as file:
-        json.dump({**about, "size": path.stat().st_size, "sha256": sha256(path)}, file)
+        json.dump({"format": FORMAT, **about, "size": path.stat().st_size, "sha256": sha256(path)}, file)
 
 
 def finish_save(folder: RunFolder) -> Path | None:
@@ -113,6 +114,7 @@ def finish_save(folder: RunFolder) -> Path | None:
     except Exception as error:  # torch.load raises many kinds
         log.debug("%s: cannot be completed: %s", path, error)
         return None
+    content = upgraded(content, path)
     weights = {"params": model["network_g"], "params_ema": model["network_ema"]}
     weights = {name: dict(value) for name, value in weights.items() if value is not None}  # as ``model.weights`` gives
     _write(
@@ -121,8 +123,7 @@ def finish_save(folder: RunFolder) -> Path | None:
     )
     if adversary is not None:
         _write(folder.models / names.weights_name(step, "d"), {"params": adversary["network"]})
-    origins = {"resumed_from": content["resumed_from"]} if "resumed_from" in content else {}  # not in early versions
-    _describe(path, {"step": step, **origins})
+    _describe(path, {"step": step, "resumed_from": content["resumed_from"]})
     log.warning("%s: the process was killed while it saved this state; it is intact, and the save was completed", path)
     return path
 
@@ -185,8 +186,8 @@ class Saver:
 def course(options: Options) -> dict[str, Any]:
     """Return what determines the learning rates of a run, and the number of samples per step.
 
-    The states store it, so that a resumed run can compute the rates that it began with. Earlier versions wrote the same
-    keys. Which options lead to these values is not listed here: their traits say it.
+    The states store it, so that a resumed run can compute the rates that it began with. Which options lead to these
+    values is not listed here: their traits say it.
 
     Args:
         options: The options, with the numbers of steps scaled for this run (``scale_iterations``).

@@ -15,10 +15,10 @@ from vsr.config.received import refuse_code
 from vsr.data.build import dataset_of
 from vsr.data.inventory import inventories
 from vsr.engine.identities import data_record
+from vsr.engine.planning.kept_options import how_to_keep, kept_values, with_kept
 from vsr.engine.planning.plan import Launch, as_planned
 from vsr.engine.planning.stage_changes import BUDGET_KEYS, is_the_same
 from vsr.engine.stages import starting_weights
-from vsr.models.support.corrected_recipes import keep_as_begun
 from vsr.processes import dist, logs
 from vsr.processes.rendezvous import SharedError
 from vsr.runs.checks import last_good_sources, read_checks
@@ -81,8 +81,8 @@ def _judge(asked: Options, launch: Launch) -> str | None:
     status = status_of(root, asked, last_step=as_planned(asked).training.total_iter)
     if not trained.options or not _has_no_step_left(status, trained, asked, force=launch.force):
         return None
+    begun = with_kept(asked, kept_values(asked, trained.options))
     with logs.muted(logging.WARNING):  # the start logs the same
-        begun = keep_as_begun(asked, {"options": _text(trained.options)})
         # A sweep may have found that the run also counts for later options or code.
         found = [list(_changes(each, begun, status, launch)) for each in read_checks(root).versions(trained)]
     changes = [*min(found, key=len), *_of_code(root, trained, begun)]
@@ -100,6 +100,7 @@ def _judge(asked: Options, launch: Launch) -> str | None:
             f"{root}: expected the experiment that this finished run was trained as, but {described}. Give the new "
             f"experiment another name (--set name=NAME), or start over with --fresh, which archives this run. If the "
             f"change does not matter, --force takes the run as it is.{lines}"
+            f"{how_to_keep(changes, trained.options)}"
         )
     log.warning(
         "--force: no step is left, so the run stays as it was trained, although %s. To train that, choose another "
@@ -226,7 +227,7 @@ def _digest_of_start(asked: Options, launch: Launch) -> str | None:
 
 def _of_code(root: Path, trained: Identity, asked: Options) -> list[Difference]:
     """Return the edits of the code that the training has used. Where no text shows one, the network's output may."""
-    edited = unseen_edits(root, trained, asked, build_network, same_options=True)
+    edited = unseen_edits(root, trained, asked, same_options=True)
     if edited and trained.code is not None and not asked.basicsr:  # a fork also runs code that no option names
         used = reached_code(asked, list(chosen_values(asked, TRAINING).values()))
         edited = [label for label in edited if label in used]

@@ -67,7 +67,7 @@ def code_changes(root: Path, trained: Identity, options: Options) -> list[Differ
     """Return how the code differs from that of the run in a folder, as far as its network and the text show it."""
     if network_agrees(root, trained, options, build_network) is False and not is_kept_for(root, options):
         return [changed_code(NETWORK)]
-    edited = unseen_edits(root, trained, options, build_network, same_options=True)
+    edited = unseen_edits(root, trained, options, same_options=True)
     return [unchecked_edit(edited, "vsr cannot check whether that matters")] if edited else []
 
 
@@ -85,7 +85,7 @@ def continued(before: Identity, now: Identity, step: int, of_code: Sequence[Diff
         changes += [change for change in differences(before, now, ["length"]) if change.part == "steps"]
     edits = [Edit(step, str(change)) for change in changes if not _is_ignored_by_resume(change)]
     if not edits:
-        return replace(now, edits=before.edits)  # they stay unknown in a run of an earlier version
+        return replace(now, edits=before.edits)  # unknown ones stay unknown
     return replace(now, edits=(*(before.edits or ()), *edits))
 
 

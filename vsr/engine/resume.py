@@ -7,8 +7,6 @@ from pathlib import Path
 from typing import Any
 
 from vsr.config import Options
-from vsr.config.dump import to_data
-from vsr.data.degradations.blur import note_on_earlier_bd
 from vsr.data.inventory import compare_inventories
 from vsr.engine import basicsr_runs, checkpoint
 from vsr.engine.identities import continued, training_identity, training_start
@@ -94,17 +92,15 @@ def start_from(
         return
 
     changes = differences(before, identity)
-    if "course" in state:  # missing in states of earlier versions
+    if state["course"]:
         _compare_course(state["course"], model.options, step, changes, path, force=force)
     _load(model, state["model"], path, folder.models / names.weights_name(step))
     _warn_of(changes)
     if options.path.pretrain_network_g:
         log.info("ignored: path.pretrain_network_g, as the run continues from a state")
-    if "data" not in state and (note := note_on_earlier_bd(to_data(options))):
-        log.warning("%s", note)
     if dist.is_main():
         has_steps = step < model.options.training.total_iter
-        _compare_data(state.get("data", {}), folder.data, int(state["draw"]), has_steps=has_steps)
+        _compare_data(state["data"], folder.data, int(state["draw"]), has_steps=has_steps)
     log.info("continuing after step %d: %s", step, path)
 
 
@@ -154,7 +150,7 @@ def _alike(now: Mapping[str, Any], before: Mapping[str, Any]) -> bool:
 
 
 def _compare_data(before: Mapping[str, Any], now: Mapping[str, Any], draw: int, *, has_steps: bool) -> None:
-    """Warn if data sets have changed since the state; ``before`` is empty in states of earlier versions."""
+    """Warn if data sets have changed since the state."""
     for key in now.keys() & before.keys():
         change = compare_inventories(before[key], now[key])
         if change is None:

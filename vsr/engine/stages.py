@@ -194,10 +194,7 @@ def with_weights(options: Options, weights: str) -> Options:
 
 
 def run_options(root: Path) -> dict[str, str]:
-    """Return the options with which a run was last started, as text by key path; empty if they cannot be read.
-
-    They are not checked: the run may be from another version.
-    """
+    """Return the options with which a run was last started, as text by key path; empty if they cannot be read."""
     return dict(flatten(read_options(root)))
 
 

@@ -13,9 +13,10 @@ import torch
 from vsr.engine.run_folder import RunFolder
 from vsr.media.images import natural_key
 from vsr.runs import names
-from vsr.runs.folder import by_step, numbered_weights
+from vsr.runs.folder import by_step, numbered_weights, root_of
 from vsr.utils.drives import read_again
 from vsr.utils.files import atomic_write, sha256
+from vsr.utils.formats import format_of
 from vsr.utils.text import amount, and_more
 from vsr.weights.describe import describe_file
 
@@ -23,6 +24,7 @@ log = logging.getLogger(__name__)
 
 Result = TypeVar("Result")
 
+FORMAT = 2  # of a state, and of the description beside it
 PAUSES = (1.0, 2.0, 4.0)  # seconds between attempts to read a state, for example while a network drive reconnects
 
 
@@ -82,7 +84,7 @@ def has_description(path: Path) -> bool:
     """Return whether the .json beside a state, which is written last, exists and can be parsed."""
     try:
         return "sha256" in read_about(path)
-    except (ValueError, TypeError):
+    except (ValueError, TypeError, AttributeError):
         return False
 
 
@@ -103,7 +105,28 @@ def read_about(path: Path) -> dict[str, Any]:
     """Return the description beside a valid state: step, size, sha256, resumed_from ..."""
     description = names.description_of(path)
     about: dict[str, Any] = json.loads(_patiently(description.read_bytes, description) if description.exists() else b"")
-    return about
+    return upgraded(about, path)
+
+
+def upgraded(record: dict[str, Any], path: Path) -> dict[str, Any]:
+    """Return the state at ``path``, or its description, in today's format."""
+    if format_of(record, FORMAT, path) == FORMAT:
+        return record
+    note = root_of(path) / "resumed_from.txt"
+    if "resumed_from" not in record and note.is_file():
+        record["resumed_from"] = [{"path": note.read_text(encoding="utf-8", errors="replace"), "sha256": None}]
+    record.setdefault("resumed_from", [])
+    if "model" not in record:  # a description
+        return record
+
+    if attributes := record["model"].get("attributes"):  # of a model class for BasicSR
+        if "joint_optimizer" in attributes:
+            attributes["optimizer_g"] = attributes.pop("joint_optimizer")
+        of_constructor = ("opt", "is_train", "device", "schedulers")
+        of_validation = ("metric_results", "collected_metrics", "best_metric_results")
+        for name in (*of_constructor, *of_validation):  # restoring them would undo changes of the options
+            attributes.pop(name, None)
+    return {"course": {}, "data": {}, **record}
 
 
 def traces(folder: RunFolder) -> list[str]:
@@ -128,7 +151,7 @@ def choose_state(folder: RunFolder, named: str | None, finish_save: Callable[[Ru
         OSError: The newest state cannot be read.
     """
     own = newest_valid(folder.states, strict=True) or finish_save(folder)
-    origins = _origins(own, folder)
+    origins = _origins(own)
     left = traces(folder)
     if named is not None:
         digest = _digest(Path(named))
@@ -143,7 +166,7 @@ def choose_state(folder: RunFolder, named: str | None, finish_save: Callable[[Ru
                 f"({and_more(left, 6)}), got {named}. Remove the option to continue the run, or start over from that "
                 "state: with --fresh, which archives the folder, or under another name."
             )
-        folder.resumed_from = [*_origins(Path(named), folder), {"path": named, "sha256": digest}]
+        folder.resumed_from = [*_origins(Path(named)), {"path": named, "sha256": digest}]
         return Path(named)
     if own is None and left:
         raise ValueError(
@@ -180,15 +203,11 @@ def _instead(path: Path) -> str:
     return f"{got}. Check the path."
 
 
-def _origins(state: Path | None, folder: RunFolder) -> list[dict[str, Any]]:
+def _origins(state: Path | None) -> list[dict[str, Any]]:
     """Return the states from path.resume_state from which a state originates: their paths and SHA-256."""
     if state is None or not has_description(state):
         return []
-    about = read_about(state)
-    note = folder.root / names.RESUMED_FROM  # written by earlier versions
-    if "resumed_from" not in about and state.parent == folder.states and note.is_file():
-        return [{"path": note.read_text(encoding="utf-8", errors="replace"), "sha256": None}]
-    return list(about.get("resumed_from", []))
+    return list(read_about(state)["resumed_from"])
 
 
 def _digest(state: Path) -> str | None:
@@ -225,7 +244,7 @@ def load(path: Path) -> dict[str, Any]:
     about = read_about(path)
     if "roll_backs" in about:  # the run was rolled back to this state
         state["model"]["roll_backs"] = about["roll_backs"]
-    return state
+    return upgraded(state, path)
 
 
 def set_aside(folder: RunFolder, step: int) -> None:

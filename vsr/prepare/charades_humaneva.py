@@ -147,7 +147,7 @@ def _check_size(size: int | None) -> None:
 
 
 def _size_entry(size: int | None) -> dict[str, int]:
-    return {} if size is None else {"size": size}  # folders of earlier versions have no such entry
+    return {} if size is None else {"size": size}
 
 
 def _mean_need(jobs: Mapping[str, ClipJob], source: Path) -> Need:

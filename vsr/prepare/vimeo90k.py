@@ -18,7 +18,7 @@ from pathlib import Path
 
 from vsr.data.files.roots import absolute, existing
 from vsr.data.sets.vimeo90k import FRAMES
-from vsr.data.sets.vimeo90k_lr import LR, check_kind, lmdb_of_lr, reduced
+from vsr.data.sets.vimeo90k_lr import LR, check_kind, lmdb_name, reduced
 from vsr.media.images import image_size, read_image
 from vsr.prepare.downloads import Archive, announce_downloads, fetch_archives, refuse_file_as_root
 from vsr.prepare.estimates import announce_images
@@ -134,7 +134,7 @@ def prepare_vimeo90k(options: VimeoOptions, *, workers: int, dry_run: bool = Fal
             for kind in dict.fromkeys(options.lr)
         }
         for kind, target in lr.items():
-            check_kind(sequences, target, lmdb_of_lr(folder, kind, options.scale), kind, options.scale, sizes)
+            check_kind(sequences, target, folder / lmdb_name(kind, options.scale), kind, options.scale, sizes)
             pixels = FRAMES * sum(height * width for height, width in sizes.values()) // options.scale**2
             firsts = [sequences / name / "im1.png" for name in sizes]
             announce_images(target, firsts, images=FRAMES * len(sizes), pixels=pixels)
@@ -268,7 +268,7 @@ def _lmdbs(made: Vimeo, options: VimeoOptions, workers: int) -> dict[str, Path]:
     of_gt = made.folder / f"vimeo90k_train_GT_{'only4th' if alone else 'all'}.lmdb"
     wanted = {"gt": (made.sequences, of_gt, fourth if alone else every)}
     for kind, root in made.lr.items():
-        wanted[kind] = (root, lmdb_of_lr(made.folder, kind, made.scale), every)
+        wanted[kind] = (root, made.folder / lmdb_name(kind, made.scale), every)
     lmdbs = {}
     for kind, (root, target, only) in wanted.items():
         recipe = Recipe(str(root), str(target), options.lmdb, only=str(only))

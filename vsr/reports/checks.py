@@ -6,7 +6,6 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 from pathlib import Path, PureWindowsPath
 
-from vsr._legacy.code_digests import remark_on
 from vsr.reports.comparable import all_pairs, of_measurement, of_training
 from vsr.reports.measured import Measured
 from vsr.reports.runs import Run, bests_of, read_run, test_folder
@@ -80,7 +79,8 @@ def _of_code(runs: Sequence[Run]) -> list[str]:
         if checks.overruled:
             remarks.append(f"counted by --keep, although {and_more(checks.overruled, 3)}")
         elif trained.identity.code is None:
-            remarks.append(remark_on(trained.identity, is_checked=bool(checks.accepted)) if has_own_code else "")
+            if has_own_code and not run.restored_by:
+                remarks.append("code unchecked, as the run has no record of the code that trained it")
         elif accepted:
             remarks.append(f"{and_more(accepted, 4)} changed after the training; a short trial {NO_PROOF}")
         if checks.retrained:
@@ -198,7 +198,7 @@ def _is_of_edited_network(test: Run) -> bool:
 
 
 def _is_of_weights(part: Measured, digest: str, step: int) -> bool:
-    if part.origin is None:  # earlier versions stored no digest
+    if part.origin is None:
         return part.step == step
     return part.origin.weights == digest
 

@@ -16,8 +16,11 @@ from vsr.runs.names import MEASURED, values_name
 from vsr.runs.origin import Origin, read_origin
 from vsr.utils.csv_names import from_cell
 from vsr.utils.files import atomic_write, read_json, sha256
+from vsr.utils.formats import format_of
 from vsr.utils.log_names import IN_TABLES
 from vsr.utils.records import Record, totals
+
+FORMAT = 1  # of measured.json; each entry is optional
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -31,8 +34,7 @@ class Measured:
         seconds: The time per frame, to restore, measure and save it; None: unknown.
         step: The step of the weights; None: unknown.
         data: Fingerprint of the set's files; '': unknown.
-        origin: The origin of the values. None: unchecked, because an earlier version stored the values, or their file
-            has changed since.
+        origin: The origin of the values. None: unchecked, because it is not recorded, or their file has changed.
         checkpoint: File name of the weights of a test.
         logged: The totals of a validation in log.jsonl, which has no records.
     """
@@ -75,6 +77,7 @@ def write_about(
         budget: How the run of the tested weights was shortened or stretched.
     """
     about = {
+        "format": FORMAT,
         "step": step,
         "device": device,
         "definitions": dict(sets[0].definitions),
@@ -105,7 +108,9 @@ def write_newest(folder: Path, sets: Sequence[Results], *, device: str, step: in
 
 def read_about(folder: Path) -> dict[str, Any]:
     """Return the data that ``write_about`` has written; empty if it is missing or damaged."""
-    return read_json(folder / MEASURED, dict)
+    about = read_json(folder / MEASURED, dict)
+    format_of(about, FORMAT, folder / MEASURED)
+    return about
 
 
 def read_measured(folder: Path, *, pooled: bool = False) -> dict[str, Measured]:

@@ -67,7 +67,7 @@ class Run:
         samples: The samples per step; None: unknown.
         validations: Set and totals of every logged validation.
         course: The validations by set, without the ones that a return to an earlier step has replaced.
-        cost: The cost of the measured network; None: an earlier version stored the results.
+        cost: The cost of the measured network; None: it is not recorded.
         restored_by: The place of the frames, for a test of another program's frames.
         budget_note: How the length of the training differs from its recipe's; '': it does not.
         identity: What the run is, as far as its folder has recorded it.

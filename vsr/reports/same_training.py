@@ -79,11 +79,11 @@ def training_obstacles(one: Run, other: Run, *, same_row: bool) -> list[Obstacle
 
 def _code_of(run: Run) -> Identity:
     options = {key: run.options.get(key) for key in NETWORK}
-    return Identity(options=options, code=run.identity.code, old_code=run.identity.old_code)
+    return Identity(options=options, code=run.identity.code)
 
 
 def _of_parameters(one: Run, other: Run) -> Iterator[Obstacle]:
-    """Yield an edit of the network that its size shows: runs of earlier versions have no other record of it."""
+    """Yield an edit of the network that its size shows, for runs whose code is unchecked."""
     if not (one.cost and other.cost and one.options) or one.cost.parameters == other.cost.parameters:
         return
     if _code_of(one).options == _code_of(other).options:

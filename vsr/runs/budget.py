@@ -7,8 +7,10 @@ from pathlib import Path
 from typing import Any
 
 from vsr.runs import names
-from vsr.utils.files import atomic_write
+from vsr.utils.files import atomic_write, read_json
+from vsr.utils.formats import format_of
 
+FORMAT = 1
 EMA_SHARE = 0.1  # of a shortened run: its average looks back further only if the recipe's does
 
 
@@ -93,14 +95,13 @@ def budget_from(stored: Any) -> Budget | None:
 
 
 def read_budget(root: Path) -> Budget | None:
-    """Return the budget with which a run was last started; None if its folder has none, as in earlier versions."""
-    try:
-        return budget_from(json.loads((root / names.BUDGET).read_text(encoding="utf-8")))
-    except (OSError, ValueError):
-        return None
+    """Return the budget with which a run was last started; None if it is missing or damaged."""
+    stored = read_json(root / names.BUDGET, dict)
+    format_of(stored, FORMAT, root / names.BUDGET)
+    return budget_from(stored)
 
 
 def write_budget(root: Path, budget: Budget) -> None:
     """Write the budget into a run folder; call on rank 0 alone."""
     with atomic_write(root / names.BUDGET, "w") as file:
-        json.dump(asdict(budget), file, indent=1)
+        json.dump({"format": FORMAT, **asdict(budget)}, file, indent=1)

@@ -39,7 +39,7 @@ def step_of(path: Path, state: ValidationState | None = None) -> int | None:
     digests = checkpoint_digests(path)
     with contextlib.suppress(ValueError, OSError):
         state = state or read_state(root)
-    if state and state.best and state.weights in (None, *digests):  # earlier versions stored no digest
+    if state and state.best and state.weights in (None, *digests):
         return state.best.step
     return validated_step(root, digests)
 

@@ -9,7 +9,9 @@ from vsr.runs import names
 from vsr.runs.code import Sources, read_sources, write_sources
 from vsr.runs.identity import Identity
 from vsr.utils.files import atomic_write, read_json
+from vsr.utils.formats import format_of
 
+FORMAT = 1
 MOST_ACCEPTED = 4  # the newest ones; after a sweep all its runs share the last
 
 
@@ -47,6 +49,7 @@ class Checks:
 def read_checks(root: Path) -> Checks:
     """Return the checks of a run; empty if it has none, or the file is damaged."""
     stored = read_json(root / names.CHECKS, dict)
+    format_of(stored, FORMAT, root / names.CHECKS)
     try:
         return Checks(
             accepted=tuple(filter(None, map(Identity.from_json, stored["accepted"]))),
@@ -65,7 +68,7 @@ def write_checks(root: Path, checks: Checks, sources: Sources | None = None) -> 
     Raises:
         OSError: The folder cannot be written.
     """
-    content = {**vars(checks), "accepted": [version.to_json() for version in checks.accepted]}
+    content = {"format": FORMAT, **vars(checks), "accepted": [version.to_json() for version in checks.accepted]}
     with atomic_write(root / names.CHECKS, "w") as file:
         json.dump(content, file)
     if sources is not None:

@@ -208,7 +208,7 @@ def read_sources(folder: Path) -> dict[str, str]:
     for path in sorted(folder.rglob("*.py")):
         with contextlib.suppress(OSError):
             text = path.read_text(encoding="utf-8", errors="replace")
-            sources[path.relative_to(folder).as_posix()] = _without_logins(text)  # earlier versions copied them
+            sources[path.relative_to(folder).as_posix()] = _without_logins(text)
     return sources
 
 

@@ -8,8 +8,8 @@ from typing import Any, Literal
 
 from vsr.config import effects as of_options
 from vsr.config.fields import EFFECTS, Effect
-from vsr.config.former_defaults import PER_SAMPLE
 from vsr.config.traits import trait_at
+from vsr.config.upgrade import PER_SAMPLE
 from vsr.runs import probe
 from vsr.runs.code import edited_definitions
 from vsr.runs.identity import TRAINING, Identity
@@ -219,7 +219,6 @@ def _of_code(before: Identity, now: Identity, others: Sequence[Difference]) -> I
     elif now.probe:
         unchecked = "cannot be checked, as no sweep had probed the run before the edit"
     edited = edited_definitions(before.code or {}, now.code or {}, same_options=not keys)
-    edited += edited_definitions(before.old_code, now.old_code, same_options=not keys)
     if edited:
         yield unchecked_edit(edited, unchecked)
 

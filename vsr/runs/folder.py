@@ -9,6 +9,7 @@ from typing import Any
 
 from vsr.config import OptionError, Options
 from vsr.config.reader import plain, read_file
+from vsr.config.upgrade import upgraded
 from vsr.runs import names
 
 log = logging.getLogger(__name__)
@@ -42,7 +43,7 @@ def is_test(root: Path) -> bool:
 def read_options(root: Path, *, level: int = logging.DEBUG) -> dict[str, Any]:
     """Return the options with which a run was last started, as plain data; empty if they are missing or damaged.
 
-    They are not checked: the run may be from another version. ``level`` is that of the log line about a damaged file.
+    They are not checked. ``level`` is that of the log line about a damaged file.
     """
     path = root / names.OPTIONS
     if not path.is_file():
@@ -52,7 +53,7 @@ def read_options(root: Path, *, level: int = logging.DEBUG) -> dict[str, Any]:
     except (OptionError, OSError) as error:
         log.log(level, "%s: ignored, as it cannot be read: %s", path, error)
         return {}
-    return options
+    return upgraded(options)
 
 
 def read_log(path: Path) -> Iterator[dict[str, Any]]:

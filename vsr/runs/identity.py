@@ -20,10 +20,12 @@ from vsr.runs.origin import DIGITS, Origin, digest_of, read_origin
 from vsr.runs.probe import Probe
 from vsr.runs.status import status_of
 from vsr.utils.files import atomic_write, read_json, sha256
+from vsr.utils.formats import format_of
 from vsr.utils.logins import without_logins
 
 log = logging.getLogger(__name__)
 
+FORMAT = 2
 TRAINING: tuple[Effect, ...] = ("rates", "result", "length", "seed")  # the effects that change the weights
 NO_WEIGHTS = "none"  # in place of a digest
 
@@ -55,15 +57,14 @@ class Edit:
 
 @dataclass(frozen=True, kw_only=True)
 class Identity:
-    """What a run or a test is. A part that is None or empty is unknown, as in earlier versions, and differs from none.
+    """What a run or a test is. A part that is None or empty is unknown, and differs from none.
 
     Args:
         options: The options with which the newest steps were trained, and its results measured, as plain data.
         steps: The last step, after every scaling.
         samples: The samples per step, over all processes.
         data: The record of each data set, by its key.
-        code: The user's definitions, see ``present_code``; None: an earlier version has trained it.
-        old_code: What such a version has recorded instead, see ``vsr._legacy.code_digests``.
+        code: The user's definitions, see ``present_code``; None: they are unchecked.
         probe: What the code has computed. A run has it if a sweep has started it.
         network: What the network alone has computed, also with the trained weights. A run has it once it has finished.
         start: The weights in path.pretrain_network_g.
@@ -78,7 +79,6 @@ class Identity:
     samples: int | None = None
     data: Mapping[str, DataRecord] = field(default_factory=dict)
     code: Mapping[str, str] | None = None
-    old_code: Mapping[str, str] = field(default_factory=dict)
     probe: Probe | None = field(default=None, compare=False)
     network: Probe | None = field(default=None, compare=False)
     start: Start | None = None
@@ -94,11 +94,11 @@ class Identity:
             run = self.start.run.to_json() if self.start.run else None
             start = {"digest": self.start.digest, "run": run, "cut_at": self.start.cut_at, "fits": self.start.fits}
         return {
+            "format": FORMAT,
             "steps": self.steps,
             "samples": self.samples,
             "data": {key: asdict(record) for key, record in self.data.items()},
             "definitions": None if self.code is None else dict(self.code),
-            "code": dict(self.old_code),
             "probe": self.probe.to_json() if self.probe else None,
             "network": self.network.to_json() if self.network else None,
             "start": start,
@@ -114,19 +114,18 @@ class Identity:
         if not content:
             return None
         try:
+            content = _upgraded(content)
             start = content["start"]
             edits = content["edits"]
-            code = content.get("definitions")
-            probe = Probe.from_json(content.get("probe"))
+            code = content["definitions"]
             return cls(
                 options=stored_options(content),
                 steps=content["steps"],
                 samples=content["samples"],
                 data={key: DataRecord(**record) for key, record in content["data"].items()},
                 code=None if code is None else dict(code),
-                old_code=dict(content["code"]),
-                probe=probe,
-                network=Probe.from_json(content["network"]) if "network" in content else probe and probe.of_network(),
+                probe=Probe.from_json(content["probe"]),
+                network=Probe.from_json(content["network"]),
                 start=_read_start(start) if start else None,
                 teacher=content["teacher"],
                 edits=None if edits is None else tuple(Edit(**edit) for edit in edits),
@@ -136,9 +135,20 @@ class Identity:
             return None
 
 
+def _upgraded(content: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return a stored identity in today's format."""
+    if format_of(content, FORMAT, names.IDENTITY) == FORMAT:
+        return content
+    probe = Probe.from_json(content.get("probe"))
+    network = probe.of_network() if probe else None  # it was a part of the probe
+    added = {"definitions": None, "probe": None, "network": network.to_json() if network else None}
+    start = content["start"] and {"cut_at": None, "fits": None, **content["start"]}
+    return {**added, **content, "start": start}
+
+
 def _read_start(content: Mapping[str, Any]) -> Start:
     run = Identity.from_json(content["run"])
-    return Start(digest=content["digest"], run=run, cut_at=content.get("cut_at"), fits=content.get("fits"))
+    return Start(digest=content["digest"], run=run, cut_at=content["cut_at"], fits=content["fits"])
 
 
 def write_identity(root: Path, identity: Identity, name: str = names.IDENTITY) -> None:
@@ -148,7 +158,7 @@ def write_identity(root: Path, identity: Identity, name: str = names.IDENTITY) -
 
 
 def read_identity(root: Path, *, level: int = logging.DEBUG) -> Identity:
-    """Return all that the folder of a run or a test, of any version, says about its identity.
+    """Return all that the folder of a run or a test says about its identity.
 
     ``level`` is that of the log line about a damaged options.yml.
     """
@@ -208,7 +218,7 @@ def _as_trained(
 
 
 def identity_of_state(state: Mapping[str, Any]) -> Identity:
-    """Return the identity of a run up to one of its training states, of any version."""
+    """Return the identity of a run up to one of its training states."""
     if stored := Identity.from_json(state.get("identity")):
         return stored
     samples = state.get("course", {}).get("samples")

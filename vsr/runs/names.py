@@ -33,7 +33,6 @@ FINISH_REQUEST = "FINISH"
 PREEMPTED = "PREEMPTED"  # there from a scheduler's signal until the run continues
 DIVERGED = "DIVERGED"  # there from the end by values that are not finite until the run continues
 ELSEWHERE = "RUN_IS_ELSEWHERE"  # on a machine that does not share the run folder: where that is
-RESUMED_FROM = "resumed_from.txt"  # only earlier versions wrote it
 
 # In MODELS.
 BEST_WEIGHTS = "net_g_best.pth"  # by the metric in val.best

@@ -55,7 +55,7 @@ class Place:
     Args:
         root: That folder, as an absolute path; None: the path lies in no such folder.
         inside: The path from that folder on.
-        id: The ID of that folder; '' in folders of earlier versions.
+        id: The ID of that folder; '' if it has none.
     """
 
     path: Path

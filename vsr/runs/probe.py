@@ -13,8 +13,10 @@ import numpy as np
 from torch import Tensor
 
 from vsr.runs.data_record import DataRecord
+from vsr.utils.formats import format_of
 
-VERSION = 1  # raise it if the same code would give other readings: those of other versions are not compared
+FORMAT = 2
+VERSION = 1  # of the readings; raise it if the same code would give other ones, so that they are not compared
 
 # The topics of readings, in the words of messages. Each loss, validation set and metric is a topic, too.
 SAMPLES = "datasets.train"
@@ -120,12 +122,13 @@ class Probe:
 
     def to_json(self) -> dict[str, Any]:
         """Return the probe as plain data."""
-        return {"version": VERSION, **asdict(self)}
+        return {"format": FORMAT, "version": VERSION, **asdict(self)}
 
     @classmethod
     def from_json(cls, content: Any) -> "Probe | None":
-        """Read what ``to_json`` has returned; None if it is missing, damaged, or of another version."""
+        """Read what ``to_json`` has returned; None if it is missing, damaged, or of another VERSION."""
         try:
+            content = _upgraded(content)
             if content["version"] != VERSION:
                 return None
             readings = {
@@ -133,16 +136,25 @@ class Probe:
                 for topic, of in content["readings"].items()
             }
             return cls(
-                basis=Basis(**{"device": "cpu", "frames": 5, **content["basis"]}),  # as 0.2.0 took every probe
+                basis=Basis(**content["basis"]),
                 readings=readings,
                 unchecked=dict(content["unchecked"]),
                 data={key: DataRecord(**record) for key, record in content["data"].items()},
                 inputs=dict(content["inputs"]),
-                code=content.get("code"),
-                edits=CodeEdits(**content.get("edits", {"changed": content.get("edited_network", False)})),
+                code=content["code"],
+                edits=CodeEdits(**content["edits"]),
             )
         except (AttributeError, KeyError, TypeError, ValueError):
             return None
+
+
+def _upgraded(content: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return a stored probe in today's format."""
+    if format_of(content, FORMAT, "the probe of a run") == FORMAT:
+        return content
+    basis = {"device": "cpu", "frames": 5, **content["basis"]}  # as 0.2.0 took every probe
+    edits = {"changed": content.get("edited_network", False)}
+    return {"code": None, "edits": edits, **content, "basis": basis}
 
 
 def changed_topics(before: Readings, now: Readings) -> list[str]:

@@ -126,7 +126,7 @@ def _validation_state(root: Path) -> ValidationState:
 def _progress_without_records(root: Path, validation: ValidationState) -> tuple[int | None, int | None]:
     """Return the newest saved and the newest validated step by the weights and the log.
 
-    For runs of BasicSR and of earlier versions, for runs whose states were deleted, and for copies of the logs.
+    For runs of BasicSR, for runs without a budget or without states, and for copies of the logs.
     """
     logged = validated = None
     for entry in read_log(root / names.LOG):
@@ -142,7 +142,7 @@ def _progress_without_records(root: Path, validation: ValidationState) -> tuple[
 def _last_step(root: Path, options: Mapping[str, Any], step: int | None) -> int | None:
     if budget := read_budget(root):
         return budget.last_step
-    # Earlier versions wrote no budget. The number of steps that they had scaled stands only beside their states.
+    # Without a budget, the scaled number of steps stands only beside the states.
     train = options.get("train") or {}
     total = train.get("total_iter")
     if train.get("scale_iterations"):

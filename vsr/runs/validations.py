@@ -10,6 +10,9 @@ from typing import Any
 
 from vsr.runs import names
 from vsr.utils.files import atomic_write
+from vsr.utils.formats import format_of
+
+FORMAT = 2
 
 
 @dataclass(frozen=True)
@@ -22,7 +25,7 @@ class BestValue:
 
 @dataclass(frozen=True)
 class BestCheckpoint:
-    """The result that selected net_g_best.pth. The earliest versions stored no ``set``."""
+    """The result that selected net_g_best.pth. A ``set`` of None is unknown."""
 
     step: int
     set: str | None
@@ -47,7 +50,7 @@ class ValidationState:
         bests: The best value of each metric.
         definitions: A digest of all that must stay the same for these values to remain valid.
         best: The result of net_g_best.pth.
-        weights: The digest of the measured weights in that file.
+        weights: The digest of the measured weights in that file; None: unknown.
         uncounted: Keys of the frames that do not count for a metric, since their value was infinite.
         files: The inventory of each set.
         revisions: How often the files of each set have changed.
@@ -74,7 +77,7 @@ class ValidationState:
 
     def to_json(self) -> dict[str, Any]:
         """Return the content of validation.json, in which the history is called 'course'."""
-        content = asdict(self)
+        content = {"format": FORMAT, **asdict(self)}
         content["course"] = [list(entry) for entry in content.pop("history")]
         content["course_of"] = content.pop("history_of")
         if not self.uncounted:
@@ -85,9 +88,9 @@ class ValidationState:
 
     @classmethod
     def from_json(cls, content: Any) -> "ValidationState":
-        """Read the content of validation.json, of this or an earlier version; raise ValueError if it is damaged."""
+        """Read the content of validation.json; raise ValueError if it is damaged."""
         try:
-            return cls._parse(content)
+            return cls._parse(_upgraded(content))
         except (AttributeError, KeyError, TypeError, ValueError) as error:
             raise ValueError("expected stored validation results, got something else") from error
 
@@ -113,10 +116,17 @@ class ValidationState:
             state.history.append((_typed(step, int), _typed(value, int, float, NoneType)))
         if best := _typed(content.get("best", {}), dict):
             result = _best_value(best)
-            state.best = BestCheckpoint(result.step, best.get("set"), _typed(best["metric"], str), result.value)
+            state.best = BestCheckpoint(result.step, best["set"], _typed(best["metric"], str), result.value)
         if start := content.get("start"):
             state.start = StartValue(start["definition"], _typed(start["value"], int, float))
         return state
+
+
+def _upgraded(content: Any) -> Any:
+    """Return the content of validation.json in today's format."""
+    if format_of(content, FORMAT, names.VALIDATION_STATE) == FORMAT or not content.get("best"):
+        return content
+    return {**content, "best": {"set": None, **content["best"]}}
 
 
 def _best_value(entry: Any) -> BestValue:

@@ -151,7 +151,7 @@ def read_entries(path: Path) -> Mapping[str, Any]:
         if is_safetensors(path):
             with importlib.import_module("safetensors").safe_open(path, "pt") as file:
                 return dict(file.metadata() or {})
-        if not zipfile.is_zipfile(path):  # older than any version of vsr
+        if not zipfile.is_zipfile(path):  # vsr writes only archives
             return {}
         content = read_file(path, device="meta")
     except Exception:  # many kinds; reading the weights reports them
@@ -192,7 +192,7 @@ def write_file(path: Path, weights: Mapping[str, Tensor], entries: Mapping[str, 
 
 
 def is_written_by_vsr(path: Path, content: Mapping[Any, Any]) -> bool:
-    """Return whether any version of vsr has written a checkpoint, whatever its name is now.
+    """Return whether vsr has written a checkpoint, whatever its name is now.
 
     A .pth file has no mark, since other programs read all its entries as networks; its form shows it. vsr saves plain
     dicts into an open file, which torch 2.1 and later store as archive/byteorder and so on. BasicSR, NAFNet and
@@ -202,7 +202,7 @@ def is_written_by_vsr(path: Path, content: Mapping[Any, Any]) -> bool:
         return True
     if is_safetensors(path):
         with importlib.import_module("safetensors").safe_open(path, "pt") as file:
-            # Earlier versions wrote no mark. Their published folders have the options beside the weights.
+            # A published folder has the options beside the weights, whether these have the mark or not.
             return _METADATA.items() <= (file.metadata() or {}).items() or path.with_name(OPTIONS).is_file()
     if type(content.get("params")) is not dict or not zipfile.is_zipfile(path):
         return False

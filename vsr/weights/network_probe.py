@@ -12,7 +12,6 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from vsr._legacy.code_digests import old_edits
 from vsr.config import Options
 from vsr.interfaces import outputs_of
 from vsr.processes import dist, logs
@@ -157,14 +156,11 @@ def _agree(stored: Mapping[str, Reading], now: Mapping[str, Reading], *, is_same
     return None if is_near and not is_same_device else False
 
 
-def unseen_edits(root: Path, trained: Identity, options: Options, build: Build, *, same_options: bool) -> list[str]:
+def unseen_edits(root: Path, trained: Identity, options: Options, *, same_options: bool) -> list[str]:
     """Return the user's definitions that were edited since a run's training, unless a sweep has accepted them."""
     versions = read_checks(root).versions(trained)
     code = present_code(options)
-    if versions[0].code is None:
-        with unnoticed():
-            return old_edits(trained, options, build)
-    if any(version.code == code for version in (*versions, trained)):
+    if versions[0].code is None or any(version.code == code for version in (*versions, trained)):
         return []
     return edited_definitions(versions[0].code, code, same_options=same_options)
 
@@ -183,7 +179,7 @@ def warn_of_edited_network(weights: Path, options: Options, build: Build) -> Cod
     trained = read_identity(root)
     sources = all_sources(options)
     last_good = last_good_sources(root)
-    unseen = unseen_edits(root, trained, options, build, same_options=False)
+    unseen = unseen_edits(root, trained, options, same_options=False)
     files = edited_files(read_sources(root / names.SOURCE), sources)
     if files:  # the definitions leave out vsr's own networks
         unseen += [name for name in edited_files(last_good, sources) if name.startswith("vsr/")]

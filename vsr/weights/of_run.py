@@ -55,7 +55,7 @@ def trades_metric_for_texture(options: Mapping[str, Any], metric: str | None) ->
     """Return whether a run's losses or targets are meant to worsen the metric that selects its best weights by default.
 
     Args:
-        options: The options of the run, as plain data. They may be from another version.
+        options: The options of the run, as plain data.
         metric: The name of the metric in val.metrics; None: the first one.
     """
     if not source_of_texture(options) or _section(options, "val", "best").get("metric"):

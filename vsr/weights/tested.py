@@ -227,7 +227,7 @@ def _options_of_weights(checkpoint: Path) -> Options | None:
     """Return the options beside a checkpoint; for a run, those with which it was trained."""
     options = options_beside(checkpoint)
     if options and is_of_run(checkpoint) and changes_since_run(checkpoint, options, _OF_THE_RESULT):
-        with contextlib.suppress(OptionError):  # earlier versions wrote options that trained no step
+        with contextlib.suppress(OptionError):  # the trained options may no longer load
             return load_options(_trained_options(root_of(checkpoint)))
     return options
 

@@ -18,11 +18,13 @@ from vsr.media.array_settings import ArraySettings, range_text
 from vsr.registry import NETWORKS
 from vsr.runs.folder import is_of_run, read_options, root_of
 from vsr.runs.names import weights_name
+from vsr.utils.formats import format_of
 from vsr.weights.files import ENTRY, read_entries
 from vsr.weights.model_class import base_of_vsr
 
 log = logging.getLogger(__name__)
 
+FORMAT = 1  # not written: the text is compared to recognise a converted or published file
 # Arguments with checkpoints for parts of a network: not needed when the whole network is loaded.
 PARTS_FROM = frozenset({"spynet_path", "spynet_pretrained", "edvr_path", "load_path"})
 RETURNS = {  # by prediction.test_type
@@ -68,7 +70,7 @@ class TrainedWith:
 
     @classmethod
     def of(cls, options: Options | Mapping[str, Any]) -> Self:
-        """Return the record for options, or for their plain data, which may be from an earlier version."""
+        """Return the record for options, or for their plain data."""
         data = to_data(options)
         prediction = _prediction(data)
         arrays = {**(data.get("arrays") or {}), "bands": data.get("color") == "bands"}
@@ -84,6 +86,7 @@ class TrainedWith:
     @classmethod
     def from_text(cls, text: str) -> Self:
         data = json.loads(text)
+        format_of(data, FORMAT, f"the record '{ENTRY}' of a checkpoint")
         network = data.get("network")
         return cls(
             arrays=_record(ArraySettings, data["arrays"]),
@@ -162,7 +165,7 @@ def stored_with(path: Path) -> TrainedWith | None:
 
 
 def trained_with(path: Path) -> TrainedWith:
-    """Return the record of a checkpoint. Earlier versions stored none: then the run folder's options count."""
+    """Return the record of a checkpoint; without one, that of the options in its run folder."""
     stored = stored_with(path)
     if stored is None and is_of_run(path) and path.match(weights_name("*")):  # not those of a discriminator
         return TrainedWith.of(read_options(root_of(path)))

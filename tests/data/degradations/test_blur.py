@@ -88,16 +88,6 @@ def test_complete_options_of_earlier_runs_keep_their_data_with_a_warning(
     ]
 
 
-def test_a_run_started_on_dufs_blur_is_warned_that_bd_has_changed() -> None:
-    def note(*stages: dict[str, Any]) -> str:
-        return blur_stages.note_on_earlier_bd({"datasets": {"train": {"degradations": list(stages), "scale": 4}}})
-
-    assert "type: DUFDown" in note({"type": "JPEG"}, {"type": "BlurDown", "sigma": None, "kernel_size": None})
-    assert "type: DUFDown" in blur_stages.note_on_earlier_bd({"batch_augment": [{"stages": [{"type": "BlurDown"}]}]})
-    assert note({"type": "DUFDown", "kernel_size": 13}) == ""
-    assert note({"type": "BlurDown", "kernel_size": 13}) == ""  # keeps that form, and says so itself
-
-
 def test_bd_refuses_an_image_that_is_no_multiple_of_lq(image: np.ndarray) -> None:
     with pytest.raises(ValueError, match=r"BlurDown: expected .* a multiple of LQ's 15x24, got 64x96"):
         BlurDown().apply(image, None, RNG, (15, 24))

@@ -1,1 +1,1 @@
-"""Option files of other projects and of earlier versions, translated into vsr's vocabulary."""
+"""Option files of other projects, translated into vsr's vocabulary."""

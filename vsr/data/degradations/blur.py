@@ -3,7 +3,7 @@
 import functools
 import logging
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from typing import Any
 
 import numpy as np
@@ -87,7 +87,7 @@ class BlurDown(Stage):
         """Return the blur of each block."""
         sigma = 0.4 * scale if self.sigma is None else self.sigma
         size = self.size or 2 * math.ceil(3 * sigma) + 2 - scale % 2
-        if size % 2 and scale % 2 == 0:  # saved options of earlier runs contain the former default, 13
+        if size % 2 and scale % 2 == 0:
             _warn_of_duf(size, scale)
             return _duf_blur(sigma, size)
         if size % 2 != scale % 2:
@@ -310,23 +310,6 @@ class USM(Stage):
 def _linear(white: int, gamma: float) -> npt.NDArray[np.float32]:
     """Return the linear light of each value from 0 to ``white``."""
     return ((np.arange(white + 1) / white) ** gamma).astype(np.float32)
-
-
-def note_on_earlier_bd(options: Any) -> str:
-    """Explain what changes for a run of release 0.1.0, whose ``BlurDown`` was ``DUFDown``; '' for nothing."""
-    if (
-        isinstance(options, Mapping)
-        and options.get("type") == "BlurDown"
-        and (options.get("kernel_size") or 0) % 2 == 0
-    ):
-        return (
-            "BlurDown: this run was trained on LQ in DUF's form, but continues with the published BD. Set "
-            "type: DUFDown to keep the original data"
-        )
-    if isinstance(options, Mapping | list):
-        entries = options.values() if isinstance(options, Mapping) else options
-        return next(filter(None, map(note_on_earlier_bd, entries)), "")
-    return ""
 
 
 def _gaussian_size(sigma: float) -> int:

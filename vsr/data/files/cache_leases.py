@@ -215,7 +215,7 @@ def _is_of_a_video(path: Path) -> bool:
     """Return whether vsr has made a folder. $VSR_CACHE may name a place where the user has a folder frames, too."""
     if path.name.startswith(".") or not path.is_dir():
         return False
-    return is_cache_folder(path) or "bytes" in read_record(path)  # earlier versions wrote no record
+    return is_cache_folder(path) or "bytes" in read_record(path)  # the record may be lost
 
 
 def _has_only_frames(folder: Path) -> bool:
@@ -225,7 +225,7 @@ def _has_only_frames(folder: Path) -> bool:
 def _entry(folder: Path) -> tuple[float, float, Path]:
     """Return when a folder of frames was last used, its size, and its path."""
     size = read_record(folder).get("bytes")
-    if not isinstance(size, int | float):  # written by an earlier version
+    if not isinstance(size, int | float):  # the record is lost
         with os.scandir(folder) as entries:
             size = sum(entry.stat().st_size for entry in entries)
     return folder.stat().st_mtime, size, folder

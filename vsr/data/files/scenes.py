@@ -65,7 +65,7 @@ def note_on_rule(files: Sequence[str]) -> str:
     if _rule.get() == "auto" or scenes_of_clip(files) == scene_ranges(files):
         return ""
     kept = "splits names that may be times into scenes" if scenes_of_clip(files) else "keeps its scenes in one clip"
-    return f"split_scenes: {_rule.get()} {kept}. Runs and sweeps of earlier versions keep that rule; new ones use auto"
+    return f"split_scenes: {_rule.get()} {kept}. A run keeps the rule that it began with; the default is auto"
 
 
 def _by_names(files: Sequence[str]) -> list[range]:

@@ -274,7 +274,7 @@ def _septuplets(arguments: dict[str, Any], *, train: bool, single_gt: int | None
 
 
 def _warn_of_duf(septuplets: ClipSet) -> None:
-    """Warn about LQ made by ``prepare_vimeo90k --lr bd`` of release 0.1.0, which was DUF's form."""
+    """Warn about LQ in DUF's form under a name that does not say so: it is easily taken for BD."""
     reader, clips = septuplets.reader, septuplets.clips
     pairs = [clip.pair(CENTRE) for clip in clips[:: -(-len(clips) // COMPARED)]]
     with contextlib.suppress(ValueError, OSError):  # reported during training

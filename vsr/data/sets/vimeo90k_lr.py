@@ -39,14 +39,6 @@ def lmdb_name(kind: str, scale: int) -> str:
     return f"vimeo90k_train_{prefix}LR7frames{'' if scale == 4 else f'_x{scale}'}.lmdb"
 
 
-def lmdb_of_lr(folder: Path, kind: str, scale: int) -> Path:
-    """Return the LMDB to create or continue: for x4, earlier versions named it ..._x4."""
-    path = folder / lmdb_name(kind, scale)
-    earlier = path.with_name(f"{path.stem}_x4.lmdb")
-    begun = any(Path(f"{earlier}{suffix}").exists() for suffix in ("", ".partial"))
-    return earlier if begun and not path.exists() else path
-
-
 def check_kind(sequences: Path, frames: Path, lmdb: Path, kind: str, scale: int, names: Iterable[str]) -> None:
     """Raise ValueError if existing LR frames are of another ``kind``, as one folder must not mix two.
 
@@ -62,8 +54,8 @@ def check_kind(sequences: Path, frames: Path, lmdb: Path, kind: str, scale: int,
         if far[kind] > far[nearest]:
             way = f"Rename it to {place.name.replace(LR[kind], LR[nearest])}, which --lr {nearest} continues"
             raise ValueError(
-                f"{place}: expected LR frames of the kind '{kind}', got '{nearest}', which earlier versions made for "
-                f"bd. {'Give it another name' if place == lmdb else way}, or remove it; then run this command again."
+                f"{place}: expected LR frames of the kind '{kind}', got '{nearest}'. "
+                f"{'Give it another name' if place == lmdb else way}, or remove it; then run this command again."
             )
 
 

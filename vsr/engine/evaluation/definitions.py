@@ -5,12 +5,12 @@ from collections.abc import Mapping, Sequence
 from dataclasses import fields
 from typing import Any
 
-from vsr._legacy import stored_definitions as stored
 from vsr.config import Options
 from vsr.config.dump import to_data
 from vsr.config.fields import key_of, trait_of
 from vsr.config.sections.val import ValOptions
 from vsr.config.traits import top_level
+from vsr.engine.evaluation.counted_arguments import COUNTED
 from vsr.engine.evaluation.sets import LoadedSet
 from vsr.interfaces import Metric, spec_of, viewed
 from vsr.metrics.base import ImageMetric, OnHost
@@ -25,7 +25,9 @@ log = logging.getLogger(__name__)
 
 # The options of val that change how frames are restored; each may have an overlap.
 _APPLIED = [key_of(each) for each in fields(ValOptions) if trait_of(each).compared == "as_applied"]
-METHOD = [name for name in dict.fromkeys([*stored.METHOD, *_APPLIED]) if not name.endswith("_overlap")]
+_FIRST = ("self_ensemble", "flip_seq", "center_frame_only", "tile", "chunk")  # stored results have this order
+METHOD = [name for name in dict.fromkeys([*_FIRST, *_APPLIED]) if not name.endswith("_overlap")]
+_UNCOUNTED = {"extra": None, "color": None, "frames_ahead": 1}  # arguments of any data set, at these values
 
 
 def origin_of(eval_set: LoadedSet, model: RestorationModel, weights: str, revision: int = 0) -> Origin:
@@ -65,7 +67,7 @@ def origin_of(eval_set: LoadedSet, model: RestorationModel, weights: str, revisi
 def _content(eval_set: LoadedSet) -> dict[str, Any]:
     """Return the arguments of a data set that determine its samples, wherever its files are.
 
-    An argument that a built-in set gains later counts only if it is set, so that stored results stay valid.
+    Except for ``COUNTED``, an argument of a built-in set counts only if it is set: a new one changes no digest.
     """
     dataset = eval_set.section.dataset
     section = top_level(eval_set.options).child("datasets").child(eval_set.key)
@@ -74,8 +76,8 @@ def _content(eval_set: LoadedSet) -> dict[str, Any]:
     defaults = {name: to_data(each.default) for name, each in parameters_of(kind).items()} if is_built_in else {}
     content = {}
     for name, value in dataset.args.items():
-        is_newer = name in defaults and name not in stored.COUNTED.get(dataset.type, ())
-        is_unset = (is_newer and to_data(value) == defaults[name]) or (name, value) in stored.UNCOUNTED.items()
+        is_optional = name in defaults and name not in COUNTED.get(dataset.type, ())
+        is_unset = (is_optional and to_data(value) == defaults[name]) or (name, value) in _UNCOUNTED.items()
         if not (is_unset or section.child(name).trait.locates):
             content[name] = value
     if isinstance(content.get("extra"), Mapping):

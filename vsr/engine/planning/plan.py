@@ -12,13 +12,14 @@ import torch
 from vsr.config import Component, Options
 from vsr.config.dump import stored_options
 from vsr.config.effects import differences
+from vsr.config.upgrade import note_on_draws
 from vsr.engine.machines.run_files import starting_weights
 from vsr.engine.planning.early_finish import answer_request, ended_at
 from vsr.engine.planning.hours_to_steps import Unplanned, plan_hours, stored_budget
+from vsr.engine.planning.kept_options import DRAWS, check_corrected, kept_values, with_kept
 from vsr.engine.planning.reference_batch import batch_factor, report_batch, samples_a_step
 from vsr.engine.planning.scaling import budget_by_fraction, describe_scaling, scaled
 from vsr.engine.validating.callback import CallbackFunction
-from vsr.models.support.corrected_recipes import keep_as_begun
 from vsr.processes import dist, logs
 from vsr.registry import SCHEDULERS
 from vsr.runs.budget import Budget, budget_from, read_budget
@@ -93,8 +94,9 @@ def plan_run(stated: Options, root: Path, found: Found | None, launch: Launch) -
         _, state = found
         start = int(state["step"])
         draw = int(state["draw"])
+        if not launch.of_sweep:  # a sweep decides for all its runs
+            stated = _as_begun(stated, found, force=launch.force)
 
-    stated = keep_as_begun(stated, state, force=launch.force, of_sweep=launch.of_sweep)
     check_same_budget(stated, found, force=launch.force)
     report_batch(stated)
     budget = _choose_budget(stated, root, state, launch)
@@ -105,6 +107,23 @@ def plan_run(stated: Options, root: Path, found: Found | None, launch: Launch) -
     if state is not None and not launch.force:
         options = _with_stored_schedule(options, stated, state)
     return RunPlan(options=options, stated=stated, budget=budget, start=start, draw=draw)
+
+
+def _as_begun(stated: Options, found: Found, *, force: bool) -> Options:
+    """Return the options with the values that the run keeps. With ``force`` it keeps only its clips."""
+    path, state = found
+    stored = stored_options(state)
+    kept = kept_values(stated, stored)
+    if force:
+        kept.pop(DRAWS, None)
+        return with_kept(stated, kept)
+    if DRAWS in kept:
+        log.warning("%s: stays true, as when the run began. --force changes it", DRAWS)
+    if note := note_on_draws(stated.network_g, stored):
+        log.warning("%s", note)
+    stated = with_kept(stated, kept)
+    check_corrected(stated, stored, path)
+    return stated
 
 
 def as_planned(stated: Options) -> Options:
@@ -174,7 +193,7 @@ def _end_on_request(stated: Options, budget: Budget, root: Path, start: int) -> 
 
 
 def _with_stored_schedule(options: Options, stated: Options, state: State) -> Options:
-    """Keep the rates of a run that began when train.scale_iterations did not yet scale the schedules of users."""
+    """Keep the stored arguments of a user's schedule, if only their scaling by train.scale_iterations differs."""
     scheduler = options.training.scheduler
     if scheduler is None or scheduler.type in SCHEDULERS.table or batch_factor(stated) == 1:
         return options

@@ -11,12 +11,11 @@ import sys
 import tempfile
 import weakref
 from collections.abc import Mapping
-from dataclasses import asdict, replace
+from dataclasses import replace
 from functools import partial
 from subprocess import DEVNULL, PIPE, Popen
 from typing import Any
 
-from vsr._legacy.first_frame import check_run
 from vsr.config import Options, dump_options, load_options
 from vsr.config.reader import parse, plain
 from vsr.engine.probing.prober import Prober, attempt
@@ -90,11 +89,8 @@ def _answer(prober: Prober, request: Mapping[str, Any], folder: str) -> Any:
     options = replace(options, name=f"{root.name}_probe", path=path)
     (run_root(options) / names.MODELS).mkdir(parents=True, exist_ok=True)
 
-    question = request["question"]
-    if question == "network":
+    if request["question"] == "network":
         return network_agrees(root, read_identity(root), options, build_network)
-    if question == "first frame":
-        return asdict(check_run(options, root))
     wanted = Basis(**request["wanted"])
     known = list(filter(None, map(Probe.from_json, request["known"])))
     if "train" in request["keys"]:

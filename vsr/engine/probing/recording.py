@@ -10,7 +10,6 @@ from pathlib import Path
 
 import torch
 
-from vsr._legacy.first_frame import fails_first_frame
 from vsr.config import Options
 from vsr.config.sections.datasets import validation_keys
 from vsr.engine.identities import code_changes, continued
@@ -224,10 +223,10 @@ def edits_since_training(weights: Path, options: Options) -> CodeEdits:
     if not is_of_run(weights):
         return CodeEdits()
     edits = warn_of_edited_network(weights, options, build_network)
-    if edits.changed or fails_first_frame(weights, options):
-        return replace(edits, changed=True, unchecked=False)
+    if edits.changed:
+        return edits
     root = root_of(weights)
-    unseen = unseen_edits(root, read_identity(root), options, build_network, same_options=False)
+    unseen = unseen_edits(root, read_identity(root), options, same_options=False)
     if edits.unchecked or not restoring_code(options).keys() & unseen:
         return edits
     log.warning(

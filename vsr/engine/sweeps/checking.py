@@ -112,7 +112,6 @@ def record(run: SweepRun, comparison: Comparison, *, keep: bool = False) -> None
         elif checks.refused:
             write_checks(run.root, replace(checks, refused=(), refused_code=""))
         results = [folder for folder in (run.root / names.VALIDATION, run.results) if _has_results(folder)]
-        comparison.frame.expire_results(results, run.present.code(run.options))
         for folder in results:
             of_test = folder == run.results
             if not (run.outdated_test() if of_test else run.outdated_measurement()):

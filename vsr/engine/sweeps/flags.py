@@ -6,7 +6,10 @@ from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 
 from vsr.utils.files import atomic_write, read_json
+from vsr.utils.formats import format_of
 from vsr.utils.logins import without_logins
+
+FORMAT = 1
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -46,12 +49,13 @@ def store_flags(sweep_file: Path, flags: Flags) -> None:
         path.unlink(missing_ok=True)
         return
     with atomic_write(path, "w") as file:
-        json.dump(asdict(flags), file, indent=1)
+        json.dump({"format": FORMAT, **asdict(flags)}, file, indent=1)
 
 
 def stored_flags(sweep_file: Path) -> Flags:
     """Return the flags with which a sweep was last started."""
     stored = read_json(_flags_file(sweep_file), dict)
+    format_of(stored, FORMAT, _flags_file(sweep_file))
     overrides = stored.get("overrides")
     if not isinstance(overrides, list):
         return NO_FLAGS

@@ -10,7 +10,6 @@ from pathlib import Path
 
 from vsr.config import StageOptions
 from vsr.engine.planning.reference_batch import samples_a_step
-from vsr.engine.sweeps.as_begun import with_clips_as_begun
 from vsr.engine.sweeps.sweep_file import is_within, override
 from vsr.engine.sweeps.sweep_run import STAGE_FILE, SweepRun, trained_identity
 from vsr.runs.checks import read_checks
@@ -19,6 +18,7 @@ from vsr.runs.folder import has_started, is_test
 from vsr.runs.identity import Identity
 from vsr.runs.membership import read_membership
 from vsr.runs.names import OPTIONS
+from vsr.utils.formats import UnknownFormatError
 
 log = logging.getLogger(__name__)
 
@@ -66,7 +66,7 @@ def _stored_runs(parents: Collection[Path], without: Collection[Path]) -> list[_
             continue
         try:
             identity = trained_identity(root) if has_started(root) and not is_test(root) else None
-        except (OSError, ValueError) as error:  # a colleague's folder, or a damaged one
+        except (OSError, ValueError, UnknownFormatError) as error:  # a colleague's folder, or a damaged one
             log.debug("%s: skipped, as it cannot be read: %s", root, error)
             continue
         if identity and identity.options:
@@ -83,9 +83,9 @@ def _may_take(run: SweepRun, stored: _Stored, stated_names: Collection[str]) -> 
     owners = [name for name in stated_names if re.fullmatch(rf"{re.escape(name)}(_[^=]+=.*)?", stored.variant)]
     if owners and not _is_stage_folder(stored):  # named variants keep their own runs
         return max(owners, key=len) == run.stated_name
-    if stored.identity.code is not None or stored.identity.old_code or _is_same_variant(run, stored):
+    if stored.identity.code is not None or _is_same_variant(run, stored):
         return True
-    # Earlier versions recorded no code. There only a name shows an edit, unless the name followed from the overrides.
+    # Without a record of the code only a name shows an edit, unless the name followed from the overrides.
     return run.stated_name is None and "=" in stored.variant
 
 
@@ -94,11 +94,7 @@ def _is_stage_folder(stored: _Stored) -> bool:
 
 
 def _is_same_variant(run: SweepRun, stored: _Stored) -> bool:
-    if run.membership is None:
-        return False
-    name = run.membership.variant
-    is_decimal = re.fullmatch(r"\d+\.\d+", name)  # earlier versions stored the variant 1.10 as 1.1
-    return stored.variant == name or (is_decimal is not None and stored.variant == str(float(name)))
+    return run.membership is not None and run.membership.variant == stored.variant
 
 
 def _holds(stored: _Stored, run: SweepRun) -> bool:
@@ -123,7 +119,8 @@ def _holds(stored: _Stored, run: SweepRun) -> bool:
 
 
 def _fits_its_folder(run: SweepRun) -> bool:
-    return not with_clips_as_begun(run).conflicts()
+    trained = trained_identity(run.root)
+    return trained is None or not run.keeping(trained.options).conflicts()
 
 
 def _free_root(root: Path, taken: Collection[Path]) -> Path:

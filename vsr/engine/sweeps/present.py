@@ -130,12 +130,13 @@ class Present:
         answer = self._ask("probe", options, keys=list(keys), wanted=asdict(wanted), known=given)
         return Probe.from_json(answer) or Probe(basis=wanted, unchecked={STEP: "the process of the probe has failed"})
 
-    def of_run(self, question: str, options: Options) -> Any:
-        """Return the answer of the child to a question about the stored run of these options."""
-        what = f"{question} {run_root(options)} {digest_of(self.sources(options))}"
+    def network_agrees(self, options: Options) -> bool | None:
+        """Return whether network_g gives the outputs that the run of these options has stored; None: unknown."""
+        what = f"network {run_root(options)} {digest_of(self.sources(options))}"
         if what not in self._found:
-            self._found[what] = self._ask(question, options)
-        return self._found[what]
+            self._found[what] = self._ask("network", options)
+        agrees: bool | None = self._found[what]
+        return agrees
 
     def _ask(self, question: str, options: Options, **details: Any) -> Any:
         """Return the answer of the child; None if it has none."""

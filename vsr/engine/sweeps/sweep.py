@@ -11,7 +11,6 @@ from pathlib import Path
 
 from vsr.config import OptionError, Options, load_options
 from vsr.config.effects import differences
-from vsr.engine.sweeps.as_begun import as_begun
 from vsr.engine.sweeps.checking import WAYS_OUT, check_runs, probe_before, record, record_measuring, unchecked_files
 from vsr.engine.sweeps.earlier_stages import with_earlier_stages
 from vsr.engine.sweeps.equal_time import share_steps, with_seeds
@@ -77,7 +76,11 @@ def read_sweep(path: Path, flags: Flags = NO_FLAGS, *, probes: bool = True) -> l
         raise OptionError([f"{path}: expected distinct names of runs, got {twice[0]} twice. Rename or remove one."])
     present.roots = roots
     runs = in_their_folders(_with_comparison(runs, stated))
-    return with_seeds(as_begun(runs))
+    for run in numbered(runs):  # new runs get what a stored one keeps, so that all compare
+        trained = trained_identity(run.root)
+        if trained and run.keeping(trained.options).arguments != run.arguments:
+            runs = [each.keeping(trained.options) for each in runs]
+    return with_seeds(runs)
 
 
 def _with_comparison(runs: Sequence[SweepRun], stated: Sequence[Options]) -> list[SweepRun]:

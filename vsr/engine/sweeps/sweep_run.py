@@ -1,21 +1,23 @@
 """``SweepRun``: a run that a sweep asks for, and how the run in a folder differs from it."""
 
 import logging
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from pathlib import Path
+from typing import Any
 
-from vsr._legacy.first_frame import FrameCheck
 from vsr.config import Options
 from vsr.config.dump import to_data
 from vsr.config.fields import Effect
 from vsr.config.sections.datasets import validation_keys
 from vsr.data.inventory import compare_inventories
 from vsr.engine import states
+from vsr.engine.planning.kept_options import kept_values, with_kept
 from vsr.engine.planning.plan import as_planned
 from vsr.engine.probing.measuring import for_measuring, measuring_changes
 from vsr.engine.sweeps.present import Present
+from vsr.engine.sweeps.sweep_file import key_of, override
 from vsr.processes import logs
 from vsr.runs import names
 from vsr.runs.checks import last_good_sources, read_checks
@@ -41,13 +43,11 @@ class Comparison:
         version: The version of the stored run that comes closest.
         asked: The run that the sweep asks for, with its earlier stages.
         conflicts: Why the stored run cannot become that one; empty if it can.
-        frame: The check of a run from before 0.2.0.
     """
 
     version: Identity
     asked: Identity
     conflicts: Sequence[Difference]
-    frame: FrameCheck = field(default_factory=FrameCheck)
 
     @property
     def is_new(self) -> bool:
@@ -77,7 +77,6 @@ def _restated(version: Identity, asked: Identity, *, is_kept: bool) -> Identity:
         options=asked.options,
         data={**version.data, **asked.data},
         code=asked.code,
-        old_code={},
         probe=asked.probe,
         network=None if is_kept else version.network,
         start=start,
@@ -130,6 +129,16 @@ class SweepRun:
     def arguments_with(self, override: str) -> list[str]:
         """Return its arguments with one more override."""
         return [*self.arguments, override] if "--set" in self.arguments else [*self.arguments, "--set", override]
+
+    def keeping(self, stored: Mapping[str, Any]) -> "SweepRun":
+        """Return the run and its stages with the ``kept_values`` of stored options, unless the sweep sets them."""
+        stated = set(map(key_of, self.arguments))
+        kept = {key: value for key, value in kept_values(self.options, stored).items() if key not in stated}
+        earlier = self.earlier.keeping(stored) if self.earlier else None
+        run = replace(self, options=with_kept(self.options, kept), earlier=earlier)
+        for key, value in kept.items():
+            run = replace(run, arguments=run.arguments_with(override(key, value)))
+        return run
 
     def is_named(self, named: Collection[str]) -> bool:
         """Return whether one of these names is that of the run or of its variant."""
@@ -196,16 +205,13 @@ class SweepRun:
                 conflicts.insert(0, replace(shorter, words=words))
 
         comparison = Comparison(version=version, asked=asked, conflicts=conflicts)
-        if conflicts or not self.present.probes:
+        if conflicts or not self.present.probes or not comparison.is_new:
             return comparison
-        if version.old_code:
-            frame = FrameCheck(**self.present.of_run("first frame", self.options) or {})
-            return replace(comparison, conflicts=frame.conflicts(), frame=frame)
-        return replace(comparison, conflicts=self._of_network(version)) if comparison.is_new else comparison
+        return replace(comparison, conflicts=self._of_network(version))
 
     def _of_network(self, version: Identity) -> list[Difference]:
         """Return what the trained weights show of an edit; without a probe, the text of vsr's networks must agree."""
-        agrees = self.present.of_run("network", self.options) if version.network else None
+        agrees = self.present.network_agrees(self.options) if version.network else None
         if agrees is False:
             return [changed_code(NETWORK)]
         if agrees or version.probe:
@@ -309,7 +315,7 @@ class SweepRun:
 def trained_identity(root: Path) -> Identity | None:
     """Return the identity of the run in a folder; None if it has saved nothing, so that nothing can be lost."""
     if not (root / names.IDENTITY).is_file() and (path := states.newest_valid(root / names.STATES)):
-        return identity_of_state(states.load(path))  # earlier versions recorded only there what was trained
+        return identity_of_state(states.load(path))  # a state holds a copy
     has_states = any((root / names.STATES).glob(names.state_name("*")))
     if has_states or _has_weights(root) or status_of(root).finished:
         return read_identity(root)

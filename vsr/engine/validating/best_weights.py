@@ -133,7 +133,7 @@ class BestWeights:
 
     def is_redefined(self, state: ValidationState) -> bool:
         """Return whether the last validation had other definitions, or the best weights another selection."""
-        if not state.definitions or not self.sets:  # earlier versions stored none
+        if not state.definitions or not self.sets:
             return False
         if state.best and (state.best.set, state.best.metric) != self.selection:
             return True

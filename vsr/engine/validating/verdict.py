@@ -1,12 +1,10 @@
 """The verdict at the end of a fine-tuning: its gain over the weights that it started from."""
 
-import copy
 import logging
 import math
 from pathlib import Path
 
 import torch
-from torch import Tensor
 
 from vsr.config.dump import to_data
 from vsr.config.sections.datasets import validation_keys
@@ -19,7 +17,6 @@ from vsr.runs.names import STARTING_WEIGHTS
 from vsr.runs.validations import StartValue, ValidationState
 from vsr.utils.files import atomic_write
 from vsr.utils.trash import remove
-from vsr.weights.load import fill, read_weights
 from vsr.weights.of_run import SHARPEN_GT, source_of_texture, trades_metric_for_texture
 
 log = logging.getLogger(__name__)
@@ -53,9 +50,10 @@ def measure_start(best: BestWeights, state: ValidationState) -> bool:
     if state.start is not None and state.start.definition == definition:
         return True
     log.info("measuring the weights that the run started from, on %s", set_name)
-    results = best.evaluate_weights(state, _starting_weights(best.model, best.folder.root)).get(set_name)
+    weights = checkpoint_entries(weights_of_rank_0(best.folder.root / STARTING_WEIGHTS)).get("params", {})
+    results = best.evaluate_weights(state, weights).get(set_name)
     if results is None:
-        log.info("no verdict: the run has no %s, and path.pretrain_network_g cannot replace it", STARTING_WEIGHTS)
+        log.info("no verdict: the run has no %s", STARTING_WEIGHTS)
         return False
     value = results.totals.get(metric, math.nan)
     if not math.isfinite(value):
@@ -63,24 +61,6 @@ def measure_start(best: BestWeights, state: ValidationState) -> bool:
         return False
     state.start = StartValue(definition, value)
     return True
-
-
-def _starting_weights(model: RestorationModel, root: Path) -> dict[str, Tensor]:
-    """Return the run's copy; for a run that an earlier version began, the checkpoint if it has all tensors; or {}."""
-    kept = weights_of_rank_0(root / STARTING_WEIGHTS)
-    if kept.exists():
-        return checkpoint_entries(kept).get("params", {})
-    path = model.options.path
-    if not isinstance(path.pretrain_network_g, str):
-        return {}
-    network = copy.deepcopy(model.inference_network)
-    try:
-        weights = read_weights(path.pretrain_network_g, path.param_key_g, foreign_bgr=path.bgr_g)
-        fill(network, weights, source=path.pretrain_network_g)
-    except (OSError, ValueError) as error:
-        log.debug("%s", error)
-        return {}
-    return network.state_dict()
 
 
 def log_verdict(best: BestWeights, state: ValidationState) -> None:

@@ -60,7 +60,7 @@ def _check_output_channels(network: Any, options: Options, test_type: str) -> No
     elif options.color == "bands":  # only the samples know their channels: see ``_check_bands``
         return
     elif options.color == "gray":
-        if name not in NETWORKS.table:  # a user's network may state 3, as earlier versions required
+        if name not in NETWORKS.table:  # a user's network may state 3 and return one channel
             return
         channels = 1
     else:

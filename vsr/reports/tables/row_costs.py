@@ -73,7 +73,7 @@ def own_size(run: Run) -> tuple[int, int] | None:
 
 
 def _builds_measured_network(option: Mapping[str, Any], run: Run) -> bool:
-    """Compare today's network with the stored cost; for results of earlier versions with the run's checkpoint."""
+    """Compare today's network with the stored cost; without one, with the run's checkpoint."""
     if run.cost is not None:
         return count_cost(option, run.cost.size) == run.cost
     checkpoint = run.weights if run.is_test else newest_weights(run.root / MODELS)

@@ -84,7 +84,7 @@ class _Candidate:
             return ours.variant == theirs.variant and self.run.is_test == other.run.is_test
         if ours or theirs or not (self.run.options and other.run.options):
             return False
-        # In runs of earlier versions only the cost shows an edit of the code.
+        # In runs whose code is unchecked only the cost shows an edit of the code.
         if self.run.cost and other.run.cost and self.run.cost != other.run.cost:
             return False
         found = differences(self.identity, other.identity, OF_A_VARIANT)

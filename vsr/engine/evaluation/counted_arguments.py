@@ -1,13 +1,8 @@
-"""What 0.2.0 has put into the stored definition of results, which must keep its digest. Never add to these lists.
+"""The arguments of built-in data sets that are in the digest of results also at their defaults.
 
-Any later argument of a built-in data set counts only if it is not at its default.
+Never change this list: stored results would no longer count. Any other argument counts only if it is set.
 """
 
-METHOD = ("self_ensemble", "flip_seq", "center_frame_only", "tile", "chunk")  # in the order of the stored text
-PLACES = ("dataroot", "meta_info", "io_backend", "cache_")  # for old imports; Trait.locates says this now
-UNCOUNTED = {"extra": None, "color": None, "frames_ahead": 1}  # these values have never counted, in any class
-
-# The arguments that count also at their defaults, by the names of the data sets.
 _COUNTED = {
     "CharadesDataset HumanEvaDataset NextFrameDataset": (
         "partition input_size frame_interval random_interval W H with_flow frames samples_per_clip allow_gaps "

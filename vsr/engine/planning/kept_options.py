@@ -1,0 +1,60 @@
+"""Let a run continue with the options that it began with."""
+
+import functools
+import itertools
+import shlex
+from collections.abc import Iterable, Mapping
+from dataclasses import replace
+from typing import Any
+
+from vsr.config import Options
+from vsr.config.dump import to_data
+from vsr.config.traits import Setting, top_level
+from vsr.config.upgrade import PER_SAMPLE, SPLIT_SCENES, corrected_keys
+from vsr.engine.sweeps.sweep_file import override
+from vsr.runs.differences import Difference, differences
+from vsr.runs.identity import Identity
+
+DRAWS = f"network_g.{PER_SAMPLE}"
+
+
+def kept_values(options: Options, stored: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the stored values, by key path, that a run keeps while its options are at their defaults."""
+    kept = {}
+    if options.split_scenes == "auto" and stored.get(SPLIT_SCENES, "auto") != "auto":
+        kept[SPLIT_SCENES] = stored[SPLIT_SCENES]
+    arguments = options.network_g.args
+    draws_per_batch = arguments.get("drop_path_rate") and arguments.get(PER_SAMPLE) is False
+    if draws_per_batch and (stored.get("network_g") or {}).get(PER_SAMPLE):
+        kept[DRAWS] = True
+    return kept
+
+
+def with_kept(options: Options, kept: Mapping[str, Any]) -> Options:
+    """Return the options with some of their ``kept_values``."""
+    network = options.network_g
+    if DRAWS in kept:
+        network = replace(network, args={**network.args, PER_SAMPLE: kept[DRAWS]})
+    return replace(options, network_g=network, split_scenes=kept.get(SPLIT_SCENES, options.split_scenes))
+
+
+def check_corrected(options: Options, stored: Mapping[str, Any], source: str) -> None:
+    """Raise ValueError if a corrected recipe would change a run, although the user may have edited nothing."""
+    asked = Identity(options=to_data(options))
+    changes = differences(Identity(options=stored), asked, ("rates", "result", "measurement"))
+    if any(change.key in corrected_keys(stored) for change in changes):
+        raise ValueError(
+            f"{source}: expected the options that the run has begun with, but {'; '.join(map(str, changes))}. "
+            f"Continue with the new ones by --force.{how_to_keep(changes, stored)}"
+        )
+
+
+def how_to_keep(changes: Iterable[Difference], stored: Mapping[str, Any]) -> str:
+    """Return a line with the ``--set`` that gives the changed options their stored values; '' if there are none."""
+    overrides = {}
+    for change in changes:
+        if change.part == "options":
+            path = itertools.takewhile(lambda name: not name.isdecimal(), change.key.split("."))  # lists are set whole
+            setting = functools.reduce(Setting.child, path, top_level(stored))
+            overrides[setting.key] = override(setting.key, setting.value)
+    return f"\nTo keep the run's options, add: --set {shlex.join(overrides.values())}" if overrides else ""
