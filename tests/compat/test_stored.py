@@ -26,7 +26,7 @@ from vsr.registry import LOSSES
 @pytest.fixture
 def stored(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
     """A copy of what was stored, which is the current folder."""
-    folder = shutil.copytree(STORED, tmp_path / "stored")
+    folder = shutil.copytree(STORED, tmp_path / "stored", ignore=shutil.ignore_patterns("commits"))
     monkeypatch.chdir(folder)
     monkeypatch.syspath_prepend(folder)  # its option files import a loss from there
     yield folder
