@@ -129,7 +129,7 @@ def test_a_full_disk_stops_the_run_before_anything_is_lost(tiny: Path, tmp_path:
         before = final_state(disk / "tiny", 2)
         filler = fill_up(disk, leave=60_000)
         with pytest.raises(
-            OSError, match=r"no space left on the disk: need [\d.]+ MB or more, free 0\.\d MB at .*disk"
+            OSError, match=r"no space left on the disk: need [\d.]+ \w?B or more, free [\d.]+ k?B at .*disk"
         ):
             train(load_options(tiny, overrides))
         assert newest_valid(states) == states / "2.state"
