@@ -10,6 +10,7 @@ the report, all of its lines in FOLDER/PART.log. The report is FOLDER/gpu.json, 
 It downloads nothing. Install before, beside the PyTorch for the GPU:
 
 - what vsr needs: numpy opencv-python-headless av pillow PyYAML lmdb filelock tqdm psutil tensorboard scikit-image
+  imagecodecs
 - pytest, for the tests and for the parts that break runs on purpose
 - nvidia-ml-py, for the GPU's utilisation
 - the torchvision that fits PyTorch: the peer of the deformable convolution (else a grid_sample form is)
