@@ -170,6 +170,22 @@ def test_lzw_and_the_predictors_are_read_as_libtiff_writes_them(tmp_path):
         assert np.array_equal(read_array(tmp_path / "floats.tif", PLAIN), PICTURE[..., :1])
 
 
+@pytest.mark.parametrize("byteorder", "<>")
+def test_floats_with_the_predictor_of_integers_are_read_as_gdal_writes_them(tmp_path, byteorder):
+    path = save(tmp_path / "a.tif", PLANES[0].view(np.int32), compression="zstd", predictor=2, byteorder=byteorder)
+    with tifffile.TiffFile(path, mode="r+b") as file:
+        file.pages.first.tags["SampleFormat"].overwrite(tifffile.SAMPLEFORMAT.IEEEFP)
+    assert np.array_equal(read_array(path, PLAIN), PICTURE[..., :1])
+
+
+def test_integers_of_24_bits_are_refused(tmp_path):
+    path = save(tmp_path / "a.tif", np.zeros((4, 6), np.uint32), metadata=None)
+    with tifffile.TiffFile(path, mode="r+b") as file:
+        file.pages.first.tags["BitsPerSample"].overwrite(24)
+    with pytest.raises(ValueError, match=r"a\.tif: expected .* of 24 bits"):
+        array_header(path, PLAIN)
+
+
 @pytest.mark.parametrize("name", PICTURES)
 def test_a_truncated_file_is_refused_unless_its_values_are_complete(tmp_path, name):
     stored, arguments, rules = PICTURES[name]

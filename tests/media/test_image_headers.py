@@ -92,6 +92,11 @@ def test_every_orientation_is_applied_whatever_the_version_of_opencv(
     np.testing.assert_allclose(found.astype(int), upright, atol=0 if kind in EXACT else 4)
 
 
+def test_an_orientation_in_xmp_alone_is_ignored(tmp_path: Path, picture: Any) -> None:
+    path = written(tmp_path, "JPEG", picture, xmp=b'<rdf:Description tiff:Orientation="6"/>')
+    assert image_size(path) == read_image(path).shape[:2] == (21, 34)
+
+
 def test_an_orientation_behind_the_pixels_of_a_png_is_applied(tmp_path: Path, picture: Any) -> None:
     exif = Image.Exif()
     exif[274] = 6
@@ -170,6 +175,16 @@ def test_animations_and_several_pages_are_refused(tmp_path: Path, picture: Any, 
     for read in (read_image, image_size):
         with pytest.raises(ValueError, match=rf"a\{SUFFIXES[kind]}: expected .*, got {what}\."):
             read(path)
+
+
+def test_a_tiff_whose_page_follows_itself_is_refused(tmp_path: Path, picture: Any) -> None:
+    path = written(tmp_path, "TIFF", picture)
+    data = bytearray(path.read_bytes())
+    (entries,) = struct.unpack_from("<H", data, 8)
+    struct.pack_into("<I", data, 10 + 12 * entries, 8)
+    path.write_bytes(data)
+    with pytest.raises(ValueError, match="damaged"):
+        image_size(path)
 
 
 def test_a_reduced_copy_in_a_tiff_is_not_a_page(tmp_path: Path, picture: Any) -> None:

@@ -10,6 +10,7 @@ from typing import Any, Protocol
 import numpy as np
 
 from vsr.media.array_content import Array, Content
+from vsr.media.image_headers import TIFF
 from vsr.media.npy_header import read_npy_header
 from vsr.media.tiff_marks import TiffMarks
 
@@ -30,7 +31,6 @@ _SIGNATURES = (  # offset, bytes, format
 )  # fmt: skip
 _START_BYTES = 348  # enough for all signatures
 _NPY = b"\x93NUMPY"
-_TIFF = (b"II*\0", b"MM\0*", b"II+\0", b"MM\0+")
 
 
 class ArrayFile(Protocol):
@@ -61,7 +61,7 @@ def open_array(path: str | Path, data: bytes | None = None) -> Iterator[ArrayFil
         file.seek(0)
         if start.startswith(_NPY):
             yield NpyFile(Content(path, file))
-        elif start.startswith(_TIFF):
+        elif start.startswith(TIFF):
             from vsr.media.tiff_picture import open_tiff_array  # tifffile takes 0.1 s to import
 
             yield open_tiff_array(Content(path, file))

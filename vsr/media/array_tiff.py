@@ -9,7 +9,6 @@ from typing import Any
 import numpy as np
 
 from vsr.media.array_content import Array, Content
-from vsr.media.tiff_codecs import decode_piece, needs_own_decoder
 from vsr.media.tiff_index import MISSING, TiffIndex, library_errors, open_tiff
 
 
@@ -63,13 +62,11 @@ class TiffArray:
             range(planes.start, planes.stop), _overlaps(rows, piece_height), _overlaps(columns, piece_width)
         )
         for plane, (row, rows_from, rows_to), (column, columns_from, columns_to) in pieces:
-            stored_height = piece_height if form.is_tiled else min(piece_height, height - row * piece_height)
-            index = (plane * down + row) * across + column
-            piece = self._piece(page, index, (stored_height, piece_width, sample_count))
+            piece = self._piece(page, (plane * down + row) * across + column)
             values = form.nodata if piece is None else piece[rows_from, columns_from, samples]
             target[plane - planes.start, rows_to, columns_to] = values
 
-    def _piece(self, page: Array, index: int, shape: tuple[int, int, int]) -> Array | None:
+    def _piece(self, page: Array, index: int) -> Array | None:
         """Decode a strip or tile as (h, w, samples); None if a sparse file omits it."""
         with library_errors(self._content.name):
             offset, count = page[:, index].tolist()
@@ -77,10 +74,7 @@ class TiffArray:
             return None
         data = self._content.read(offset, count)
         with library_errors(self._content.name):
-            if needs_own_decoder(self.page):
-                return decode_piece(self.page, data, shape, self.dtype)
-            piece: Array = self.page.decode(data, index, jpegtables=self.page.jpegtables)[0][0]
-        return piece
+            return self.page.decode(data, index, jpegtables=self.page.jpegtables)[0][0]
 
 
 def _length(part: slice) -> int:

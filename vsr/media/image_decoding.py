@@ -8,7 +8,6 @@ import cv2
 import numpy as np
 import numpy.typing as npt
 
-from vsr.media.array_content import Content
 from vsr.media.image_headers import Header
 from vsr.media.pillow_formats import pillow_pixels
 
@@ -88,22 +87,9 @@ def _opencv(data: bytes) -> Array:
 def _tifffile(data: bytes) -> Array:
     import tifffile  # takes 0.1 s, and few files need it
 
-    from vsr.media.array_tiff import TiffArray
-    from vsr.media.tiff_codecs import can_decode, needs_own_decoder
-    from vsr.media.tiff_index import index_of
-
     with tifffile.TiffFile(io.BytesIO(data)) as file:
         page = file.pages.first
-        if not can_decode(page):
-            form = "in planes" if page.axes == "SYX" else f"with {page.samplesperpixel} channels"
-            compression = tifffile.COMPRESSION(page.compression).name
-            raise ValueError(f"a TIFF of {page.bitspersample} bits {form}, compressed with {compression}")
-        if needs_own_decoder(page):
-            content = Content("the file", io.BytesIO(data))
-            array = TiffArray(content, index_of(content))
-            pixels = array.read([slice(0, length) for length in array.shape]).reshape(page.shape)
-        else:
-            pixels = page.asarray()
+        pixels = page.asarray(maxworkers=1)
         return np.moveaxis(pixels, 0, -1) if page.axes == "SYX" else pixels
 
 

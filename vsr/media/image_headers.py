@@ -1,32 +1,40 @@
 """Read the headers of image files: format, size, orientation, and properties that vsr cannot keep.
 
-Sources: PNG, third edition (W3C 2025); ITU-T T.81 (JPEG), annex B; TIFF 6.0 and BigTIFF; Exif 2.32, orientation;
-WebP container (Google); Netpbm; BITMAPINFOHEADER (Microsoft); ITU-T T.800 (JPEG 2000), annexes A and I.
+Pillow reads those of JPEG, BMP and PNM, and tifffile those of TIFF. The others are read here: Pillow needs all of a
+WebP, decodes a PNG to find its Exif, and reports neither the bits nor the colours of a JPEG 2000.
+
+Sources: PNG, third edition (W3C 2025); WebP container (Google); ITU-T T.800 (JPEG 2000), annexes A and I.
 """
 
-# Pillow reads sizes and orientations, too, but is half as fast for 10,000 files. It does not detect truncated or
-# animated pictures, nor colours that OpenCV would convert wrongly.
+import io
+import math
 import os
 import re
 import struct
 import zlib
 from collections.abc import Iterator
-from typing import NamedTuple
+from typing import Any, BinaryIO, NamedTuple, cast
 
-from vsr.media.image_tags import directories, exif_orientation
-from vsr.media.tiff_forms import CMYK, PALETTE, RGB, WHITE_IS_ZERO, Tag, TiffForm, tiff_decoder, tiff_fault
+from PIL import ExifTags, Image
+from PIL.BmpImagePlugin import BmpImageFile  # unlike Image.open, these classes leave the limit of pixels to vsr
+from PIL.JpegImagePlugin import JpegImageFile
+from PIL.PpmImagePlugin import PpmImageFile
+
+from vsr.media.tiff_forms import CMYK, RGB, WHITE_IS_ZERO, TiffForm, tiff_decoder, tiff_fault
 
 KINDS = "PNG, JPEG, JPEG 2000, BMP, TIFF, WebP or PPM"
 HEADER_BYTES = 1 << 16  # usually enough to reach the pixels
 MAX_PIXELS = 2**28  # 16384 x 16384, 805 MB decoded: a header with more is assumed to be damaged
 
 PNG = b"\x89PNG\r\n\x1a\n"
+TIFF = (b"II*\0", b"MM\0*", b"II+\0", b"MM\0+")
 _JPEG = b"\xff\xd8"
 _JP2 = b"\0\0\0\x0cjP  \r\n\x87\n"
 _JPEG_2000 = b"\xff\x4f\xff\x51"  # start of a codestream: alone in a file, or in a box of a JP2
 _RAW_EXIF = b"Raw profile type exif\0"  # the keyword under which ImageMagick 6 stores Exif as a text of a PNG
-_START_OF_SCAN = 0xDA  # a marker of JPEG: entropy-coded data follow
+_END_MARK = b"\xff\xd9"  # of JPEG and JPEG 2000; it never occurs within their coded pixels
 _ZEROS = bytes(32)  # an unfinished download or copy has its full size, and ends in these
+_DAMAGED = (struct.error, SyntaxError, OSError, ValueError)  # raised by struct and Pillow
 _CONVERT = ". Convert it to PNG"
 _OTHER_KINDS = {  # by their first bytes: files of other formats that often have a picture's suffix
     rb"GIF8": "GIF" + _CONVERT,
@@ -102,7 +110,7 @@ def most_pixels() -> int:
 def read_header(data: bytes, *, whole: bool) -> Header | None:
     """Read the header from a whole file or its beginning; None if ``data`` is too short, damaged or of another format.
 
-    See ``has_late_exif`` for what the beginning may lack.
+    The beginning of a TIFF is too short: see ``tiff_header``. See ``has_late_exif`` for what that of a PNG may lack.
     """
     try:
         if data.startswith(PNG):
@@ -111,15 +119,15 @@ def read_header(data: bytes, *, whole: bool) -> Header | None:
             return _jpeg(data, whole)
         if data.startswith(b"BM"):
             return _bmp(data)
-        if data[:4] in (b"II*\0", b"MM\0*", b"II+\0", b"MM\0+"):
-            return _tiff(data, whole)
+        if data.startswith(TIFF) and whole:
+            return tiff_header(io.BytesIO(data))
         if data[:4] == b"RIFF" and data[8:12] == b"WEBP":
             return _webp(data, whole)
         if re.match(rb"P[1-6][\s#]", data):
             return _pnm(data)
         if data.startswith((_JP2, _JPEG_2000)):
             return _jpeg_2000(data)
-    except (struct.error, IndexError, OverflowError):  # read beyond the end of data
+    except _DAMAGED:
         pass
     return None
 
@@ -131,15 +139,6 @@ def other_kind(data: bytes) -> str:
 
 def is_truncated(data: bytes, header: Header) -> bool:
     """Return whether a complete file ends too early, or in zeros: decoders fill the missing part with grey."""
-    if data.startswith(_JPEG):
-        segments = _jpeg_segments(data)
-        # the embedded preview before the scan may contain an end mark, too
-        if not segments:
-            return True
-        marker, at = segments[-1]
-        return marker != _START_OF_SCAN or data.find(b"\xff\xd9", at) < 0
-    if data.startswith((_JP2, _JPEG_2000)):
-        return data.find(b"\xff\xd9", data.find(_JPEG_2000)) < 0  # the end mark never occurs within packets
     return len(data) < header.needed or (data.endswith(_ZEROS) and data.endswith(_ZEROS, 0, header.coded_end))
 
 
@@ -160,7 +159,29 @@ def _trouble(*, colours: str = "", frames: int = 1, what: str = "pages") -> str:
     return " and ".join(found)
 
 
-# --- one function per format; they raise struct.error if data ends too early ----------------------
+def _orientation(block: bytes) -> int:
+    """Return the orientation in an Exif block, or 1. ``getexif`` would also take that of XMP, which viewers ignore."""
+    if not block:
+        return 1
+    exif = Image.Exif()
+    try:
+        exif.load(block)
+        return _valid_orientation(exif.get(ExifTags.Base.Orientation))
+    except _DAMAGED:
+        return 1
+
+
+def _valid_orientation(value: Any) -> int:
+    return int(value) if value in range(1, 9) else 1
+
+
+def _size_with_end_mark(data: bytes, start: int) -> int:
+    """Return the bytes up to the first end mark behind ``start``; more than ``data`` has if it is missing."""
+    at = data.find(_END_MARK, start)
+    return (at if at >= 0 else len(data)) + len(_END_MARK)
+
+
+# --- one function per format; they raise if data ends too early -----------------------------------
 
 
 def png_chunks(data: bytes, last: bytes = b"IEND") -> Iterator[tuple[bytes, int, int]]:
@@ -211,68 +232,32 @@ def _png(data: bytes, whole: bool) -> Header | None:
         if kind == b"IEND":
             needed = end + 4
     return Header(
-        height, width, _trouble(frames=frames, what="frames"), exif_orientation(exif), needed,
+        height, width, _trouble(frames=frames, what="frames"), _orientation(exif), needed,
         alpha=alpha, bits=max(8, depth), grey=colour in (0, 4), transparent=transparent,
     )  # fmt: skip
 
 
-def _jpeg_segments(data: bytes) -> list[tuple[int, int]]:
-    """Return (marker, position of the content) of the segments up to the first scan."""
-    found = []
-    at = len(_JPEG)
-    while at + 4 <= len(data) and data[at] in (0, 0xFF):
-        marker = data[at + 1]
-        if data[at] == 0 or marker == 0xFF:  # padding of some cameras, or a fill byte
-            at += 1
-            continue
-        found.append((marker, at + 4))
-        if marker == _START_OF_SCAN:
-            break
-        at += 2 + struct.unpack_from(">H", data, at + 2)[0]
-    return found
-
-
-def _jpeg(data: bytes, whole: bool) -> Header | None:
-    orientation = None
-    header = None
-    marker = 0
-    for marker, at in _jpeg_segments(data):
-        if marker == 0xE1 and orientation is None and data[at : at + 6] == b"Exif\0\0":
-            orientation = exif_orientation(data[at : at - 2 + struct.unpack_from(">H", data, at - 2)[0]])
-        # SOF0 ... SOF15 contain the size, except for C4, C8 and CC, which are tables
-        if 0xC0 <= marker <= 0xCF and marker not in (0xC4, 0xC8, 0xCC):
-            bits, height, width, channels = struct.unpack_from(">BHHB", data, at)
-            colours = {1: "", 3: "", 4: CMYK}.get(channels, f"{channels} channels")
-            header = Header(height, width, colours, bits=max(8, bits), decoder="pillow" if colours else "opencv")
-    if header is None or not (whole or marker == _START_OF_SCAN):
-        return None
-    return header._replace(orientation=orientation or 1)
+def _jpeg(data: bytes, whole: bool) -> Header:
+    file = io.BytesIO(data)
+    image = JpegImageFile(file)
+    orientation = _orientation(image.info.get("exif", b""))
+    first_pixel = file.tell()  # a preview before it has an end mark, too
+    needed = _size_with_end_mark(data, first_pixel) if whole else 0
+    trouble = CMYK if image.mode == "CMYK" else ""
+    return Header(image.height, image.width, trouble, orientation, needed)
 
 
 def _bmp(data: bytes) -> Header:
-    first, head = struct.unpack_from("<II", data, 10)
-    if head == 12:
-        width, height, _, depth = struct.unpack_from("<HHHH", data, 18)
-        compression = 0
-    else:
-        width, height, _, depth, compression = struct.unpack_from("<iiHHI", data, 18)
-    width = abs(width)
-    height = abs(height)  # a negative height means rows from top to bottom
-    alpha = depth > 8 and compression == 3 and head >= 56 and struct.unpack_from("<I", data, 66)[0] != 0
-    row_bytes = (width * depth + 31) // 32 * 4
-    is_uncompressed = compression in (0, 3)
-    needed = first + row_bytes * height if is_uncompressed else 0
-    trouble = ""
-    if compression in (4, 5):
-        trouble = "a JPEG or PNG inside a BMP"
-    elif depth > 32:
-        trouble = f"{depth} bits per pixel"
-    elif alpha and depth == 16:
-        trouble = "16 bits per pixel with alpha"
+    image = BmpImageFile(io.BytesIO(data))
+    (tile,) = image.tile
+    raw_mode, row_bytes, _ = cast(tuple[str, int, int], tile.args)
+    needed = tile.offset + row_bytes * image.height if tile.codec_name == "raw" else 0
     # OpenCV shifts the rows of RLE8, does not scale 5 bits to 8, and returns the colours of OS/2's form as grey.
     # Pillow 11 drops pixels of RLE4.
-    decoder = "opencv" if compression in (0, 2) and depth != 16 and head != 12 else "pillow"
-    return Header(height, width, trouble, needed=needed, alpha=alpha, decoder=decoder)
+    is_of_os2 = data[14] == 12  # the size of its header
+    is_raw_or_rle4 = image.info["compression"] in (0, 2)
+    decoder = "opencv" if is_raw_or_rle4 and raw_mode != "BGR;15" and not is_of_os2 else "pillow"
+    return Header(image.height, image.width, needed=needed, alpha=image.mode == "RGBA", decoder=decoder)
 
 
 def _webp(data: bytes, whole: bool) -> Header | None:
@@ -298,7 +283,7 @@ def _webp(data: bytes, whole: bool) -> Header | None:
     while at + 8 <= len(data):
         name, length = struct.unpack_from("<4sI", data, at)
         if name == b"EXIF" and at + 8 + length <= len(data):
-            orientation = exif_orientation(data[at + 8 : at + 8 + length])
+            orientation = _orientation(data[at + 8 : at + 8 + length])
             lacks_exif = False
         if name in (b"VP8 ", b"VP8L"):
             coded_end = at + 8 + length
@@ -310,31 +295,17 @@ def _webp(data: bytes, whole: bool) -> Header | None:
     return Header(height, width, trouble, orientation, needed, alpha=bool(flags & 16), coded_end=coded_end)
 
 
-def _pnm(data: bytes) -> Header | None:
-    """Read the numbers at the start: P1 to P3 are text, P4 to P6 binary bits, grey and RGB."""
-    kind = data[1] - ord("0")
-    count = 2 if kind in (1, 4) else 3  # width, height, and except for bits the value of white
-    numbers = []
-    first = 0
-    for word in re.finditer(rb"#[^\n]*|[^\s#]+", data[:HEADER_BYTES][2:]):
-        if word[0].startswith(b"#"):
-            continue
-        if not word[0].isdigit() or len(word[0]) > 9:
-            return None
-        numbers.append(int(word[0]))
-        first = word.end() + 3
-        if len(numbers) == count:
-            break
-    else:
-        return None
-    width, height, most = [*numbers, 255][:3]
-    if most > 65535:
-        return Header(height, width, bits=32)
+def _pnm(data: bytes) -> Header:
+    image = PpmImageFile(io.BytesIO(data))
+    (tile,) = image.tile
+    largest_of_type = 65535 if image.mode == "I" else 255
+    most = int(tile.args[1]) if isinstance(tile.args, tuple) else largest_of_type  # the value of white
     bits = 16 if most > 255 else 8
-    values_in_row = {4: (width + 7) // 8, 5: width, 6: 3 * width}.get(kind, 0)  # 0: text has no fixed length
-    needed = first + values_in_row * bits // 8 * height if values_in_row else 0
-    is_scaled = most in (0, 255, 65535) or (kind < 4 and bits == 8)  # OpenCV only scales text of 8 bits
-    return Header(height, width, needed=needed, bits=bits, white=None if is_scaled else most)
+    is_text = tile.codec_name == "ppm_plain"
+    bits_in_row = image.width * len(image.getbands()) * (1 if image.mode == "1" else bits)
+    needed = 0 if is_text else tile.offset + math.ceil(bits_in_row / 8) * image.height
+    is_scaled = most in (255, 65535) or (is_text and bits == 8)  # OpenCV only scales text of 8 bits
+    return Header(image.height, image.width, needed=needed, bits=bits, white=None if is_scaled else most)
 
 
 def _jpeg_2000(data: bytes) -> Header | None:
@@ -361,34 +332,35 @@ def _jpeg_2000(data: bytes) -> Header | None:
     alpha = channels in (2, 4) and b"cdef" in boxes
     trouble = _trouble(colours="" if alpha and channels == 4 else colours)
     bits = max((sample[0] & 127) + 1 for sample in samples)
-    return Header(bottom - top, right - left, trouble, alpha=alpha, bits=bits)
+    return Header(bottom - top, right - left, trouble, needed=_size_with_end_mark(data, at), alpha=alpha, bits=bits)
 
 
-def _tiff(data: bytes, whole: bool) -> Header | None:
-    pages = directories(data)
-    if not pages or (pages[-1].next >= len(data) and not whole):  # further pages may follow
+def tiff_header(file: BinaryIO) -> Header | None:
+    """Read the header of a TIFF, whose directories may lie anywhere in the file; None if it is damaged."""
+    import tifffile  # takes 0.1 s, and few data sets need it
+
+    try:
+        with tifffile.TiffFile(file, offset=0) as tiff:
+            return _tiff(tiff)
+    except Exception:  # damaged files cause many kinds
         return None
-    page = pages[0]
+
+
+def _tiff(file: Any) -> Header:
+    page = file.pages.first
     form = TiffForm.of(page)
-    is_preview = [bool(each.number(Tag.SUBFILE_TYPE, 0) & 1) for each in pages]
-    starts_with_preview = is_preview[0] and (len(pages) > 1 or bool(page.numbers(Tag.SUB_DIRECTORIES)))
-    is_extra = [bool(each.number(Tag.SUBFILE_TYPE, 0) & 0b101) for each in pages]  # a preview, or GDAL's mask
-    frames = is_extra.count(False) * page.number(Tag.DEPTH, 1)
-    ends = [0]
-    for offsets, lengths in ((Tag.STRIP_OFFSETS, Tag.STRIP_BYTES), (Tag.TILE_OFFSETS, Tag.TILE_BYTES)):
-        ends += map(sum, zip(page.numbers(offsets), page.numbers(lengths), strict=False))
-    orientation = page.number(Tag.ORIENTATION, 1)
+    pages = [each.keyframe for each in file.pages[:]]  # without the slice, a circular chain would never end
+    frames = page.imagedepth * sum(not (each.is_reduced or each.is_mask) for each in pages)
+    pixels_end = max(offset + count for offset, count in zip(page.dataoffsets, page.databytecounts, strict=True))
+    directories_end = file.pages.next_page_offset + file.tiff.offsetsize
     decoder = tiff_decoder(page, form)
-    is_big_endian_bigtiff = data.startswith(b"MM\0+")
-    if decoder == "pillow" and is_big_endian_bigtiff and form.bits == 8 and form.kind < PALETTE:  # which it lacks
-        decoder = "tifffile"
     return Header(
-        page.number(Tag.HEIGHT, 0),
-        page.number(Tag.WIDTH, 0),
-        _trouble(colours=tiff_fault(page, form, starts_with_preview), frames=frames),
-        orientation=orientation if 1 <= orientation <= 8 else 1,
-        needed=max(ends),
-        coded_end=max(ends) if page.number(Tag.COMPRESSION, 1) != 1 else 0,
+        int(page.imagelength),
+        int(page.imagewidth),
+        _trouble(colours=tiff_fault(page, form), frames=frames),
+        orientation=_valid_orientation(page.tags.valueof("Orientation")),
+        needed=max(pixels_end, directories_end),
+        coded_end=pixels_end if page.compression != 1 else 0,
         turned=decoder != "tifffile",
         alpha=bool(form.extra),
         bits=max(8, form.bits),

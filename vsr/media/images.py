@@ -23,12 +23,14 @@ from vsr.media.image_headers import (
     HEADER_BYTES,
     KINDS,
     PNG,
+    TIFF,
     Header,
     has_late_exif,
     is_truncated,
     most_pixels,
     other_kind,
     read_header,
+    tiff_header,
 )
 from vsr.utils.files import atomic_write
 from vsr.utils.levels import to_levels
@@ -125,6 +127,8 @@ def quick_header(path: str | Path, *, any_size: bool = False) -> Header | None:
     """Return the header from the beginning of a file; None if that needs the whole file. See ``read_bytes``."""
     with _opened(path, any_size) as file:
         start = file.read(HEADER_BYTES)
+        if start.startswith(TIFF):
+            return tiff_header(file)
         if len(start) == HEADER_BYTES and start.startswith(PNG):
             file.seek(max(0, file.seek(0, os.SEEK_END) - END_BYTES))
             if has_late_exif(file.read(END_BYTES)):
@@ -255,7 +259,7 @@ def _whole_header(data: bytes, name: str | Path, most_bits: int, any_size: bool 
     if header is None:
         raise ValueError(
             f"{name}: expected an image ({KINDS}), but its {len(data)} bytes are of another format or damaged. "
-            "Copy it again"
+            "Copy it again, or convert it to PNG"
         )
     check_header(name, header, most_bits, any_size=any_size)
     return header

@@ -13,12 +13,11 @@ import numpy as np
 import tifffile
 
 from vsr.media.array_content import Array, Content
-from vsr.media.tiff_codecs import can_decode
 from vsr.media.tiff_forms import GREY, RGB
 from vsr.media.tiff_marks import TiffMarks, marks_of
 
 MISSING = -1  # the byte count of each piece of a page that the file lacks
-_UNSIGNED = 1  # a value of Tag.SAMPLE_FORMAT
+_UNSIGNED = 1  # a value of the tag SampleFormat
 _MANY_PAGES = 16  # a file with fewer is parsed each time that it is opened
 _MOST_KEPT = 4096  # indexes of one process
 
@@ -95,10 +94,9 @@ def library_errors(name: str | Path) -> Iterator[None]:
     except MemoryError:
         raise
     except Exception as error:  # damaged files cause many kinds
-        advice = "It is truncated or damaged; copy it again"
-        if "imagecodecs" in str(error):
-            advice = "Run `pip install imagecodecs`, or save the file with Deflate or LZW"
-        raise ValueError(f"{name}: expected a TIFF that tifffile can read, got: {error}. {advice}") from error
+        raise ValueError(
+            f"{name}: expected a TIFF that tifffile can read, got: {error}. It is truncated or damaged; copy it again"
+        ) from error
 
 
 def _stamp(content: Content) -> tuple[Any, ...]:
@@ -112,17 +110,15 @@ def _stamp(content: Content) -> tuple[Any, ...]:
 
 def _index(content: Content, file: Any, series: Any) -> TiffIndex:
     page = series.keyframe
-    if page.dtype is None:
-        bits = page.bitspersample
+    bits = page.bitspersample
+    if page.dtype is None or (bits == 24 and page.dtype.kind != "f"):  # imagecodecs unpacks these wrongly
         raise ValueError(f"{content.name}: expected integers or floats, got an unknown type of {bits} bits")
     content.check_reaches(max(map(sum, zip(page.dataoffsets, page.databytecounts, strict=False)), default=0))
     with library_errors(content.name):
         block = series.dataoffset
         marks = marks_of(file, page)
     _check_complete(content, file, series, block)
-    is_as_stored = (
-        page.photometric in (GREY, RGB) and page.bitspersample >= 8 and not marks.is_turned and can_decode(page)
-    )
+    is_as_stored = page.photometric in (GREY, RGB) and bits >= 8 and not marks.is_turned
     with library_errors(content.name):
         return TiffIndex(
             shape=tuple(series.shape),

@@ -14,14 +14,12 @@ from typing import Any, Literal
 import numpy as np
 
 from vsr.media.geo_tags import GeoTag, geo_tags, resized_geo_tags
-from vsr.media.tiff_forms import Tag
 
 log = logging.getLogger(__name__)
 
 TIFF_SUFFIXES = (".tif", ".tiff")
 TIME_STEPS = ("finterval", "TimeIncrement")  # the entries of a calibration for the time between frames
 _NO_DATA = 42113  # GDAL's tag
-_X_RESOLUTION, _Y_RESOLUTION, _RESOLUTION_UNIT = 282, 283, 296
 _INCH = 2
 _OF_IMAGEJ = ("unit", "yunit", "zunit", "tunit", "spacing", "finterval", "fps", "mode")
 _OF_OME = re.compile(r"\b((?:PhysicalSize[XYZ]|TimeIncrement)(?:Unit)?)=\"([^\"]*)\"")
@@ -94,9 +92,9 @@ def marks_of(file: Any, page: Any) -> TiffMarks:
         size=(page.imagelength, page.imagewidth),
         geo=geo_tags(page),
         resolution=_resolution(page),
-        resolution_unit=int(page.tags.valueof(_RESOLUTION_UNIT, _INCH)),
+        resolution_unit=int(page.resolutionunit),
         no_data=_number(page.tags.valueof(_NO_DATA, "")),
-        is_turned=page.tags.valueof(Tag.ORIENTATION, 1) != 1,
+        is_turned=page.tags.valueof("Orientation", 1) != 1,
     )
     if file.is_ome:
         texts = dict(_OF_OME.findall(file.ome_metadata))
@@ -136,10 +134,9 @@ def marks_of_picture(path: str | Path) -> TiffMarks | None:
 
 
 def _resolution(page: Any) -> tuple[float, float] | None:
-    try:
-        across, down = (a / b for a, b in map(page.tags.valueof, (_X_RESOLUTION, _Y_RESOLUTION)))
-    except (TypeError, ValueError, ZeroDivisionError):  # missing, or no fractions
+    if "XResolution" not in page.tags:
         return None
+    across, down = page.resolution
     is_stated = across > 0 and down > 0 and ((across, down) != (1, 1) or page.is_imagej)
     return (across, down) if is_stated else None
 

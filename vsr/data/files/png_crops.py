@@ -28,8 +28,8 @@ _LARGEST_SHARE = 0.85  # of the pixels; if a crop needs more of them, the usual 
 
 def decode_crop(data: bytes, name: str, region: Region) -> Frame:
     """Return a region (h, w, 3) of an image file; the pixels and errors are those of ``decode_image`` with 16 bits."""
-    header = checked_header(data, name, most_bits=16)
-    is_plain = data.startswith(PNG) and header.orientation == 1 and not header.alpha
+    header = checked_header(data, name, most_bits=16) if data.startswith(PNG) else None
+    is_plain = header is not None and header.orientation == 1 and not header.alpha
     crop = _png_crop(data, region) if is_plain else None
     if crop is not None:
         return crop
