@@ -8,9 +8,9 @@ import cv2
 import numpy as np
 import pytest
 import torch
+from commands import train_main
 from kit import history
 
-from vsr.cli.launch import train_main
 from vsr.config import load_options
 from vsr.data.sets.video import VideoTrainDataset
 from vsr.engine.resume import changed_rates
