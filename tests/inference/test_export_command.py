@@ -57,7 +57,7 @@ def test_only_the_same_unchanged_export_is_replaced(
     assert export("oslo", "a.pt2", "--overwrite") == 0
     assert export("oslo", "a.pt2") == 0
     assert refused("an export of other weights", "rome", "a.pt2")
-    assert refused("with other options", "oslo", "a.pt2", "--batch", "2")
+    assert refused("does not record these options", "oslo", "a.pt2", "--batch", "2")
     train("oslo")
     assert refused("an export of other weights", "oslo", "a.pt2")
     Path("a.pt2").write_bytes(b"?" + Path("a.pt2").read_bytes()[1:])

@@ -24,7 +24,7 @@ AXES = ("batch", "size")
 FOR_PLAYERS = ("center_frame", "state", "fade")
 OF_THE_FORM = ("layout", "size", "batch", "num_frame", "dynamic", "opset", "precision", "deform", *FOR_PLAYERS)
 # An exported file ends with digests: of its options and flags, of the checkpoint's content, and of all bytes before.
-STAMP = re.compile(rb"(?P<origin>[0-9a-f]{16} [0-9a-f]{16}) [0-9a-f]{16}")
+STAMP = re.compile(rb"(?P<settings>[0-9a-f]{16}) (?P<weights>[0-9a-f]{16}) [0-9a-f]{16}")
 STAMP_BYTES = 50
 
 
@@ -185,8 +185,10 @@ def _check_target(target: Path, origin: bytes, *, overwrite: bool) -> None:
     stamp = STAMP.fullmatch(content[-STAMP_BYTES:])
     if stamp is None or not Seal().is_intact(content):
         found = "one that vsr export did not write, or that was changed since"
-    elif stamp["origin"] != origin:
-        found = "an export of other weights, or with other options"
+    elif not origin.endswith(stamp["weights"]):
+        found = "an export of other weights"
+    elif not origin.startswith(stamp["settings"]):
+        found = "an export of these weights that does not record these options and flags"
     else:
         return
     raise ValueError(f"{target}: expected no such file, got {found}. Name another file, or allow it with --overwrite.")

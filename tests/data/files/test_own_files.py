@@ -20,6 +20,7 @@ from vsr.prepare.lmdb_sources import find_sources
 from vsr.prepare.recipe.left_out import LeftOut
 from vsr.prepare.recipe.material import find_material
 from vsr.prepare.recipe.option_file import write_all
+from vsr.prepare.recipe.taken import _entries
 from vsr.utils.own_files import without_own
 from vsr.utils.patterns import expand
 
@@ -159,3 +160,8 @@ def test_recipes_new_pairs_results_that_the_user_has_put_into_the_folder_gt():
         restore(f"pairs/lq/{name}", "pairs/lq_restored", name)
     [material] = find_material("pairs", None, LeftOut(), kind="photos")
     assert material.arguments == {"dataroot_gt": "pairs/gt", "dataroot_lq": "pairs/lq"}
+
+
+def test_the_tables_of_a_run_are_no_lists_of_a_split():
+    put("data/val.csv", "data/run/options.yml", "data/run/log.jsonl", "data/run/validation/val.csv")
+    assert [path for path in _entries(Path("data"), 10) if path.suffix == ".csv"] == [Path("data/val.csv")]

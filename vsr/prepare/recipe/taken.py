@@ -16,6 +16,7 @@ from vsr.data.pairing.roles import TEST, TRAIN, VAL, mentions_a_split
 from vsr.prepare.recipe.material import Item, Material
 from vsr.prepare.recipe.parts import shared_length
 from vsr.prepare.recipe.split import Split
+from vsr.utils.own_files import is_own_folder
 from vsr.utils.text import amount, and_more
 
 TITLES = {TRAIN: "training", VAL: "validation", TEST: "test"}
@@ -158,18 +159,20 @@ def _texts_without_pictures(folder: Path) -> list[Path]:
 
 
 def _entries(top: Path, folders: int) -> Iterator[Path]:
-    """Yield the visible entries of the upper ``folders`` of a tree."""
+    """Yield the visible entries of the upper ``folders`` of a tree, without those of runs and results."""
     pending = deque([top])
     for _ in range(folders):
         if not pending:
             return
-        with contextlib.suppress(OSError), os.scandir(pending.popleft()) as entries:
-            for entry in sorted(entries, key=lambda entry: entry.name):
-                if entry.name.startswith("."):
-                    continue
-                yield Path(entry.path)
+        folder = pending.popleft()
+        with contextlib.suppress(OSError):
+            entries = {entry.name: entry for entry in os.scandir(folder) if not entry.name.startswith(".")}
+            if folder != top and is_own_folder(str(folder), entries):
+                continue
+            for name, entry in sorted(entries.items()):
+                yield folder / name
                 if entry.is_dir():
-                    pending.append(Path(entry.path))
+                    pending.append(folder / name)
 
 
 def _is_text(path: Path) -> bool:
