@@ -182,10 +182,10 @@ def _last_frames(stream: VideoStream, packets: Sequence[bytes]) -> tuple[dict[in
     """Decode packets; return the frames of the last two by their numbers, and whether the last one failed."""
     context = stream.codec_context
     wanted = (len(packets) - 2, len(packets) - 1)
-    frames = {}
+    frames: dict[int | None, VideoFrame] = {}
     failed = False
     for number, data in enumerate([*packets, b""]):  # an empty packet brings out the remaining frames
-        packet: Packet[VideoStream] = Packet(data) if data else Packet()
+        packet: Packet[Any] = Packet(data) if data else Packet()
         packet.pts = packet.dts = number
         try:
             frames |= {frame.pts: frame for frame in context.decode(packet) if frame.pts in wanted}

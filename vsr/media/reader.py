@@ -342,7 +342,7 @@ def _until_flushed(path: Path, container: InputContainer, stream: VideoStream) -
     except av.error.FFmpegError:
         if extent(path).stated or next(packets_of(container, [stream]), None) is not None:
             raise
-        flush: Packet[VideoStream] = Packet()  # the cut end of a recording cannot be read
+        flush: Packet[Any] = Packet()  # the cut end of a recording cannot be read
         flush.stream = stream
         yield flush
 

@@ -38,7 +38,9 @@ def find_module(module: str) -> str | None:
     spec = _in_working_folder(top) or _on_path(top)
     for part in parts:
         spec = spec and PathFinder.find_spec(part, list(spec.submodule_search_locations or ()))
-    return spec and (spec.origin or next(iter(spec.submodule_search_locations or ()), None))
+    if spec is None:
+        return None
+    return spec.origin or next(iter(spec.submodule_search_locations or ()), None)
 
 
 def _in_working_folder(top: str) -> ModuleSpec | None:

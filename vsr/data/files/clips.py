@@ -3,7 +3,7 @@
 import logging
 import math
 import os
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, Literal
@@ -12,7 +12,7 @@ import numpy as np
 
 from vsr.data.augment import crop_fits
 from vsr.data.files.affixes import log_pairs
-from vsr.data.files.clip_selection import FoundClips, SelectedClip
+from vsr.data.files.clip_selection import FoundClips, Partition, SelectedClip
 from vsr.data.files.folders import note_change
 from vsr.data.files.images import Roots, open_storage, pair_roots
 from vsr.data.files.listing import even_if_own, is_quick_start, takes_own_files, without_garbage_collection
@@ -49,7 +49,7 @@ class ClipSet:
         depth: A clip is named after this many folders at the end of its path; None: after its path
             relative to the root.
         single_gt: Allow GT clips of one frame, which belongs to the LQ frame at this position; None: do not allow them.
-        partition: Returns whether a clip belongs to the set; other clips are ignored even if lists name them.
+        partition: The side of a split that the set takes; other clips are ignored even if lists name them.
         most: Use at most this many frames of each clip, from the first; None: all.
         for_crops: Store the frames of videos as a training reads them; see ``StoredVideo``.
 
@@ -81,7 +81,7 @@ class ClipSet:
         keep: int = 1,
         depth: int | None = None,
         single_gt: int | None = None,
-        partition: Callable[[str], bool] | None = None,
+        partition: Partition | None = None,
         allow_gaps: bool = False,
         most: int | None = None,
         deinterlace: Deinterlace | None = None,
@@ -143,7 +143,7 @@ class ClipSet:
         meta_info_file: str | None,
         clips: Sequence[str] | None,
         exclude_clips: Sequence[str] | None,
-        partition: Callable[[str], bool] | None,
+        partition: Partition | None,
     ) -> tuple[FoundClips, list[SelectedClip]]:
         is_chosen = meta_info_file is not None or clips is not None
 

@@ -179,7 +179,6 @@ class PairedStereoImageDataset(Dataset[Sample]):
             self._roots = self._find({"dataroot_gt": dataroot_gt, "dataroot_lq": dataroot_lq}, frame_packing)
             return self._chosen_keys(meta_info_file)
 
-        self._roots: dict[str, _Root]
         self.keys = even_if_own(find_keys, by_name=meta_info_file is not None)
         self._known_views: list[tuple[Pair, Pair]] | None = None  # with cache_data; else each sample reads headers
         self._disparities: dict[str, str] = {}
