@@ -20,7 +20,7 @@ import torch
 import vsr
 from vsr.inference import restore_segment
 from vsr.jobs.chain import to_frame
-from vsr.jobs.run import restore_files
+from vsr.jobs.run import restore as restore_file
 from vsr.media.source import VideoSource
 from vsr.ops import accelerate
 from vsr.weights.find import find_weights
@@ -83,7 +83,7 @@ def measure(
         for _ in restore_segment(network, clip, 0, len(clip)):
             pass
         middle = time.perf_counter()
-        restore_files(network, [source], folder / f"{number}.mp4")
+        restore_file(network, source, folder / f"{number}.mp4")
         loop.append(middle - began)
         restored.append(time.perf_counter() - middle)
     return count / min(loop), count / min(restored)
@@ -97,7 +97,7 @@ def processor_share(network: torch.nn.Module, source: Path) -> float:
     results = list(restore_segment(network, clip, 0, len(clip)))
     middle = time.process_time()
     scale = results[0].shape[-1] / clip.frames[0].shape[-1]
-    restore_files(lambda _: results.pop(0)[None], [source], source.with_name("stored.mp4"), outscale=scale)
+    restore_file(lambda _: results.pop(0)[None], source, source.with_name("stored.mp4"), outscale=scale)
     return (time.process_time() - middle) / (middle - began)
 
 

@@ -18,7 +18,7 @@ from vsr.data.plain import completed
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
 from vsr.interfaces import Metric, Network, as_loss, as_metric, spec_of, with_defaults
-from vsr.jobs.chain import scale_of
+from vsr.jobs.chain import _measured_scale
 from vsr.registry import METRICS
 
 RNG = np.random.default_rng(0)
@@ -143,7 +143,7 @@ def test_a_video_network_need_not_state_what_it_takes(option: dict[str, object],
     network = vsr.build_network(option)
     assert network.training
     assert spec_of(network).temporal == temporal
-    assert scale_of(network) == 2
+    assert (spec_of(network).scale or _measured_scale(network)) == 2
     assert vsr.restore(network, torch.rand(9, 3, 8, 8)).shape == (9, 3, 16, 16)
 
 

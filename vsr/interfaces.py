@@ -286,10 +286,6 @@ class RecurrentNetwork(Network):
 
     def compact_state(self, state: Any) -> Any:
         """Return the state to keep for the next chunk. Override it to drop caches that can be computed again."""
-        return self.light(state)
-
-    def light(self, state: Any) -> Any:
-        """The earlier name of ``compact_state``; a subclass may still override it."""
         return state
 
     def stabilized(self) -> Self:

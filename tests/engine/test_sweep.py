@@ -9,7 +9,7 @@ import pytest
 
 from vsr.cli.main import main
 from vsr.config import load_options
-from vsr.engine.sweeps import sweep
+from vsr.engine.sweeps import checking, sweep
 from vsr.engine.train import train
 
 
@@ -60,7 +60,7 @@ def test_a_run_is_finished_when_its_state_and_validation_say_so(
     capsys.readouterr()
     assert main(["sweep", str(file)]) == main(["sweep", str(file), "--only", "1"]) == 1
     assert "network_g.width was 8 and is 4 now" in capsys.readouterr().err
-    sweep.check_runs(sweep.read_sweep(file), fresh=True)
+    checking.check_runs(sweep.read_sweep(file), fresh=True)
     assert len(list(first.root.parent.glob("*_archived_*/models/net_g_1.pth"))) == 2
     assert not first.finished()
 

@@ -191,7 +191,7 @@ def test_slurm_submits_the_first_stages_before_the_second_ones(done, monkeypatch
     seen = []
     monkeypatch.setattr(slurm, "_sbatch", lambda *job: seen.append(job) or str(len(seen)))
     assert main(["sweep", "s.yml", "--all-stages", "--fraction", "0.5", "--test", "--slurm="]) == 0
-    assert [arguments[:-1] for arguments, _ in seen] == [
+    assert [arguments[:-1] for arguments, *_ in seen] == [
         ["--array=5-6"], ["--array=1-4", "--dependency=afterany:1"], ["--dependency=afterany:2"],
     ]  # fmt: skip
     assert "--all-stages --set train.hours=null train.fraction=0.5 --test --only" in seen[0][1]

@@ -37,13 +37,17 @@ def use(tmp_path, monkeypatch):
     return lambda *used: [(tmp_path / str(number)).write_text(str(each)) for number, each in enumerate(used)]
 
 
+def idle_gpus():
+    return [gpu.name for gpu in free_gpus.ask_gpus(free_gpus.gpu_names()) if gpu.is_idle]
+
+
 def outcomes(command, count, gpus=("0", "1", "2")):
     return sorted((ended.gpu, ended.status) for ended in run_on_gpus(dict.fromkeys("abcdef"[:count], command), gpus))
 
 
 def test_a_full_gpu_costs_no_run_and_hides_no_free_one(use):
     use(15900, 4, 4)
-    assert free_gpus.free_gpus() == ["1", "2"]
+    assert idle_gpus() == ["1", "2"]
     assert outcomes(WORKS, 2) == [("1", 0), ("2", 0)]
     use(15900, 4, 15900)
     assert outcomes(WORKS, 3) == [("1", 0)] * 3
@@ -77,10 +81,10 @@ def test_the_sweep_waits_while_all_gpus_are_full(use, monkeypatch):
 def test_gpus_are_named_as_cuda_finds_them(use, tmp_path, monkeypatch):
     use(4, 15900, 4)
     (tmp_path / "kind2").write_text("A100")  # CUDA would call it 0
-    assert free_gpus.free_gpus() == ["GPU-u0", "GPU-u2"]
+    assert idle_gpus() == ["GPU-u0", "GPU-u2"]
     monkeypatch.setenv("CUDA_DEVICE_ORDER", "PCI_BUS_ID")
     monkeypatch.setenv("CUDA_VISIBLE_DEVICES", "2,1")
-    assert free_gpus.free_gpus() == ["2"]
+    assert idle_gpus() == ["2"]
 
 
 def test_without_nvidia_smi_each_gpu_is_asked_alone(use, tmp_path, monkeypatch):

@@ -11,12 +11,12 @@ import numpy as np
 import pytest
 import torch
 from doubling import Doubled, frames_of, level_of, photo
+from file_jobs import restore_files
 from torch.distributed.run import get_args_parser
 from videos import counting, write_video
 
 from vsr.cli.main import COMMANDS, _below, make_parser
 from vsr.jobs import clip_files, clips
-from vsr.jobs.run import restore_files
 
 
 @pytest.fixture(autouse=True)

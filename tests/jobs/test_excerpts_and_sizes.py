@@ -9,6 +9,7 @@ import numpy as np
 import pytest
 import torch
 from doubling import Doubled, DoubledClip, frames_of, level_of, photo
+from file_jobs import restore_files
 from films import write_film
 from hypothesis import given
 from hypothesis import strategies as st
@@ -18,7 +19,6 @@ from vsr.cli.restore import DEINTERLACE, seconds
 from vsr.interfaces import Network
 from vsr.jobs import chain, clips, forecast, photo_channels, photos
 from vsr.jobs.job import RestoreJob
-from vsr.jobs.run import restore_files
 from vsr.jobs.sizes import Size
 from vsr.media.interlacing import DEINTERLACE_MODES
 from vsr.media.photo_files import Photo, read_photo, write_photo

@@ -5,11 +5,9 @@ from pathlib import Path
 import numpy as np
 import pytest
 from doubling import Doubled, DoubledClip, frames_of, photo
+from file_jobs import preview, restore_files
 from PIL import Image
 from videos import counting, write_video
-
-from vsr.jobs.preview import preview
-from vsr.jobs.run import restore_files
 
 
 @pytest.fixture(autouse=True)

@@ -5,13 +5,13 @@ import cv2
 import numpy as np
 import pytest
 import torch
+from file_jobs import restore_files
 from torch import nn
 from videos import write_video
 
 import vsr
 from vsr.jobs import clips
 from vsr.jobs.frame_files import FrameSequence
-from vsr.jobs.run import restore_files
 from vsr.media.source import VideoSource
 
 FRAMES, SIDE = 7, 16

@@ -6,9 +6,8 @@ from pathlib import Path
 import numpy as np
 import pytest
 from doubling import Doubled, DoubledClip, level_of, photo
+from file_jobs import restore_files
 from videos import counting, write_video
-
-from vsr.jobs.run import restore_files
 
 
 class Masked(Doubled):

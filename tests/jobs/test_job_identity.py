@@ -3,6 +3,7 @@
 import pytest
 import torch
 from doubling import Doubled, level_of, photo
+from file_jobs import restore_files
 from videos import counting, write_video
 
 import vsr
@@ -10,7 +11,6 @@ from vsr.cli import restore as command
 from vsr.cli.main import main
 from vsr.interfaces import Network
 from vsr.jobs import clip_files, clips, forecast, inputs, photos
-from vsr.jobs.run import restore_files
 from vsr.utils import nvidia
 from vsr.weights import find
 

@@ -12,6 +12,7 @@ import numpy as np
 import pytest
 import torch
 from doubling import photo
+from file_jobs import restore_files
 from torch import nn
 from videos import counting, write_video
 
@@ -24,7 +25,6 @@ from vsr.jobs import array_clips, clips, video
 from vsr.jobs.job import RestoreJob
 from vsr.jobs.job_probe import JobProbe
 from vsr.jobs.output_folder import RECORD
-from vsr.jobs.run import restore_files
 from vsr.registry import NETWORKS
 
 SMALL = {"num_feat": 8, "num_frame": 3, "deformable_groups": 1, "num_extract_block": 1, "num_reconstruct_block": 1}

@@ -6,6 +6,7 @@ import numpy as np
 import pytest
 import torch
 from doubling import frames_of, photo
+from file_jobs import preview, restore_files
 from kit import ROOT
 from torch.nn import functional as F
 from videos import write_video
@@ -13,8 +14,6 @@ from videos import write_video
 from vsr.interfaces import RecurrentNetwork
 from vsr.jobs import clips, mixing
 from vsr.jobs.mixing import fingerprint
-from vsr.jobs.preview import preview
-from vsr.jobs.run import restore_files
 from vsr.weights.load import load_network
 from vsr.weights.suggestion import compression_of
 from vsr.weights.zoo import FOLDER, TABLE
@@ -94,7 +93,7 @@ def test_interlaced_frames_with_an_added_row_of_blocks_are_measured(tmp_path):
 def test_exact_jobs_other_weights_and_folders_are_not_mixed(tmp_path):
     source, network = video(tmp_path, qp="36"), Black()
     restore_files(network, [source], "mixed.mkv")  # must not change the network
-    restore_files(network, [source], "exact.mkv", how={"exact": True})
+    restore_files(network, [source], "exact.mkv", exact=True)
     restore_files(Black(2.0), [source], "tuned.mkv")
     restore_files(network, [photo(tmp_path / "frames" / "1.png", 200).parent], "frames.mkv")
     assert max(*shares("exact.mkv"), *shares("tuned.mkv"), *shares("frames.mkv")) < 0.01

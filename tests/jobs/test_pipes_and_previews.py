@@ -9,6 +9,7 @@ import pytest
 import torch
 from browser import chromium_page, needs_chromium
 from doubling import Doubled, frames_of, photo
+from file_jobs import preview, restore_files
 from films import write_film
 from videos import counting, numbers, write_video
 
@@ -17,8 +18,6 @@ from vsr.cli.main import main
 from vsr.inference import Settings
 from vsr.interfaces import Network
 from vsr.jobs import clips
-from vsr.jobs.preview import preview
-from vsr.jobs.run import restore_files
 from vsr.media.source import VideoSource
 from vsr.reports.pages import side_by_side
 

@@ -4,13 +4,13 @@ import numpy as np
 import pytest
 import tifffile
 import torch
+from file_jobs import preview
 from PIL import Image
 
 import vsr
 from vsr.cli.main import main
 from vsr.interfaces import Network
 from vsr.jobs import clips
-from vsr.jobs.preview import preview
 from vsr.media.source import VideoSource
 from vsr.weights.load import build_network
 

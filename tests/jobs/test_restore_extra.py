@@ -3,13 +3,13 @@
 import numpy as np
 import pytest
 import torch
+from file_jobs import preview
 from PIL import Image
 from videos import write_video
 
 import vsr
 from vsr.interfaces import Network, RecurrentNetwork, WindowNetwork
 from vsr.jobs import clips
-from vsr.jobs.preview import preview
 from vsr.media.source import VideoSource
 
 RANDOM = np.random.default_rng(0)

@@ -10,6 +10,7 @@ import pytest
 import torch
 from differences import assert_identical
 from doubling import Doubled, DoubledClip, frames_of
+from file_jobs import restore_files
 from films import write_film
 from videos import counting, numbers, write_video
 
@@ -19,7 +20,7 @@ from vsr.jobs.chain import Chain
 from vsr.jobs.clips import restore_segments
 from vsr.jobs.inputs import Inputs
 from vsr.jobs.job import RestoreJob
-from vsr.jobs.run import restore_files
+from vsr.jobs.output_folder import ResultFolder
 from vsr.jobs.video import Segments
 from vsr.media.encoding.writer import plan_output
 from vsr.media.photo_files import Photo, read_photo, write_photo
@@ -69,7 +70,7 @@ class VideoJob:
     def __init__(self, network, source, target, *, made_by, scale):
         self.network = network
         self.plan = plan_output(source, target, scale=scale)
-        self.segments = Segments(self.plan, made_by)
+        self.segments = Segments(self.plan, ResultFolder(target.parent, made_by))
 
     def run(self):
         job = RestoreJob.of(self.network)
@@ -276,5 +277,5 @@ def test_a_gpu_restores_the_frames_that_the_cpu_restores(tmp_path):
     source = write_video(tmp_path / "in.mp4", counting(10))
     for device in ("cpu", "cuda"):
         target = tmp_path / f"{device}.mkv"
-        restore_files(DoubledClip(), [source], target, how={"device": device}, outscale=1.5, lossless=True)
+        restore_files(DoubledClip(), [source], target, device=device, outscale=1.5, lossless=True)
     np.testing.assert_allclose(*(np.int16(frames_of(tmp_path / f"{name}.mkv")) for name in ("cpu", "cuda")), atol=1)

@@ -8,6 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 import numpy as np
 import pytest
 import torch
+from file_jobs import restore_files
 from kit import run, write_frames
 from torch.nn import functional as F
 from videos import counting, numbers, write_video
@@ -17,7 +18,6 @@ from vsr.interfaces import Network
 from vsr.jobs import clips
 from vsr.jobs.frame_files import FrameFolder, FrameSequence
 from vsr.jobs.output_folder import ResultFolder
-from vsr.jobs.run import restore_files
 from vsr.media.source import VideoSource
 from vsr.processes import work_queue
 
@@ -50,7 +50,7 @@ def restore_by_two(source, target):
     networks = [Meeting(both_work), Meeting(both_work)]
     with ThreadPoolExecutor(2) as pool:
         how = {"ahead": 0, "behind": 0}
-        outcomes = list(pool.map(lambda network: restore_files(network, [source], target, how=how), networks))
+        outcomes = list(pool.map(lambda network: restore_files(network, [source], target, **how), networks))
     assert not any(outcome.failed for outcome in outcomes)
     return outcomes, sum(network.frames for network in networks)
 

@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 from doubling import Doubled, DoubledClip, frames_of, photo
+from file_jobs import restore_files
 from hypothesis import example, given
 from hypothesis import strategies as st
 from PIL import Image
@@ -15,7 +16,6 @@ from vsr.jobs.clips import SEGMENT, segments_of
 from vsr.jobs.inputs import Found, Inputs
 from vsr.jobs.names import folded, lengthened, numbered
 from vsr.jobs.photos import result_names
-from vsr.jobs.run import restore_files
 from vsr.media.encoding.encoders import CONTAINERS
 from vsr.media.photo_files import FORMATS
 

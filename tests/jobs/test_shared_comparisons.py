@@ -6,10 +6,8 @@ import re
 import av
 import numpy as np
 from doubling import Doubled
+from file_jobs import preview, restore_files
 from PIL import ExifTags, Image
-
-from vsr.jobs.preview import preview
-from vsr.jobs.run import restore_files
 
 PLACE = "+48.8584+002.2945/"
 

@@ -7,13 +7,12 @@ from unittest import mock
 import pytest
 import torch
 from doubling import Doubled, DoubledClip, frames_of, level_of, photo
+from file_jobs import preview, restore_files
 from videos import counting, numbers, write_video
 
 import vsr
 from vsr.cli.main import main
 from vsr.jobs import clips
-from vsr.jobs.preview import preview
-from vsr.jobs.run import restore_files
 
 KINDS = {  # input, output
     "photo": ("a.bmp", "out.bmp"),

@@ -109,7 +109,8 @@ def _sweep(given: argparse.Namespace, runs: "list[SweepRun]", flags: "Flags") ->
     """Check, list, submit or train the runs, as the flags say; return the exit status."""
     from vsr.engine.sweeps.checking import check_names, check_runs
     from vsr.engine.sweeps.flags import store_flags
-    from vsr.engine.sweeps.sweep import submit, train_all
+    from vsr.engine.sweeps.slurm import submit
+    from vsr.engine.sweeps.sweep import train_all
     from vsr.engine.sweeps.sweep_run import numbered
     from vsr.reports.pages.figure_files import figure_files
     from vsr.reports.pages.page import earlier_page

@@ -34,7 +34,7 @@ from vsr.inference.recurrent import (
 from vsr.inference.runaway import RunawayError, RunawayWatch, Warned
 from vsr.inference.settings import AnyNetwork, Settings
 from vsr.inference.tiles import select_output
-from vsr.interfaces import Chunk, NetworkSpec, WindowNetwork
+from vsr.interfaces import Chunk, WindowNetwork
 from vsr.network_io import Extras
 from vsr.network_spec import FLOW
 from vsr.utils.frame_indices import shortest_clip
@@ -90,11 +90,6 @@ class Runner:
     def network(self) -> AnyNetwork:
         """The twin that runs."""
         return self._prepared.twin
-
-    @property
-    def stated(self) -> NetworkSpec:
-        """The earlier name of ``spec``."""
-        return self.spec
 
     def run(
         self, x: Tensor, keys: Sequence[Hashable] | None = None, extras: Extras | None = None, *, watched: bool = True

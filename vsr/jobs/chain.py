@@ -18,7 +18,7 @@ from torch.nn import functional as F
 
 from vsr.inference import AnyNetwork, FrameSource, NetworkDescriptor, Runner, Settings, Tiling
 from vsr.inference.inputs import upload
-from vsr.interfaces import Array, spec_of
+from vsr.interfaces import Array
 from vsr.jobs.feed import Extra, Feed, Trial
 from vsr.jobs.grey_clips import CHANNELS, GreyRunner
 from vsr.jobs.mixing import mix_with_bicubic
@@ -352,11 +352,6 @@ def resize(images: Tensor, height: int, width: int) -> Tensor:
     if images.shape[-2:] == (height, width):
         return images
     return F.interpolate(images, (height, width), mode="bicubic", antialias=True)
-
-
-def scale_of(network: AnyNetwork) -> int:
-    """Return the network's output size / input size, by a test run if it does not state it."""
-    return spec_of(network).scale or _measured_scale(network)
 
 
 def _measured_scale(network: AnyNetwork | NetworkDescriptor) -> int:

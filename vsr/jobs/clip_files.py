@@ -245,7 +245,7 @@ def _video_sink(
     plan = plan_output(clip, target, **job.options.encoding(*size), keep_form=grey_network)
     for note in plan.notes:
         log.info("%s: %s", target, note)
-    segments = Segments(plan, results.job_hash, results=results, wait=wait)
+    segments = Segments(plan, results, wait=wait)
     segments.report_others()
     return segments
 

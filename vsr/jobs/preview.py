@@ -2,13 +2,11 @@
 
 import dataclasses
 import logging
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from fractions import Fraction
 from pathlib import Path
-from typing import Any
 
-from vsr.inference import AnyNetwork, Settings
 from vsr.jobs.chain import FLOAT_BITS, Chain, SomeFrames
 from vsr.jobs.clip_files import chain_for, feed_of, open_clip, result_size
 from vsr.jobs.excerpts import Clip, cut_excerpt, find_excerpt
@@ -34,33 +32,12 @@ SHOTS = 3  # frames or photos on the page
 MOST = 8  # networks
 
 
-def preview(
-    networks: Mapping[str, AnyNetwork],
-    inputs: Iterable[str | Path],
-    output: str | Path | None = None,
-    *,
-    settings: Settings | None = None,
-    how: Mapping[str, Any] | None = None,
-    **options: Any,
-) -> Path:
-    """Restore a few seconds of a video, or a few photos, with each network; return the page that shows them.
+def preview_jobs(jobs: Mapping[str, RestoreJob], inputs: Inputs) -> Path:
+    """Restore a few seconds of a video, or a few photos, with each labelled job; return the page that shows them.
 
     Large frames are cropped to the part with the finest detail before they are restored. The output is not written.
-
-    Args:
-        networks: The networks, by their labels.
-        inputs, output, settings, how, options: See ``restore_files``.
-            Without ``start`` the excerpt is in the middle of the video.
-
-    Raises:
-        ValueError: The input is a pipe or stereo pairs, or as in ``restore_files``.
+    Without ``start`` the excerpt is in the middle of the video.
     """
-    jobs = {label: RestoreJob.of(network, settings, **(how or {}), **options) for label, network in networks.items()}
-    return preview_jobs(jobs, Inputs(inputs, output))
-
-
-def preview_jobs(jobs: Mapping[str, RestoreJob], inputs: Inputs) -> Path:
-    """Write the preview of jobs that differ only in their first network; see ``preview``."""
     if not 0 < len(jobs) <= MOST:
         raise ValueError(f"--weights: expected 1 to {MOST} for a preview, got {len(jobs)}.")
     if inputs.has_pipe:

@@ -5,7 +5,7 @@ import functools
 import logging
 import os
 from collections import deque
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any, cast, overload
 
@@ -83,7 +83,8 @@ def restore(
             `vsr restore --weights`.
         frames: A tensor (t, 3, h, w) or an iterable of (3, h, w): RGB, floating point in [0, 1] or uint8. Or numpy
             arrays: (t, h, w, 3), an image (h, w, 3), or an iterable of images. Or a file, a folder or a pattern.
-        output: The destination, if the source is a file; see ``restore_files``.
+        output: For files: a folder, the file of a single result, or a pattern such as 'out/%06d.png' for the frames of
+            a video. '-': y4m to the standard output. None: beside the input, with '_restored' in its name.
         padding: How to fill windows beyond the clip's ends, see ``generate_frame_indices``.
         chunk: Frames that a clip network gets at a time. 0: all frames in memory; of a file, as many as fit.
         chunk_overlap: Frames in memory that neighbouring chunks share.
@@ -96,7 +97,7 @@ def restore(
             0.01 dB.
         more: Further arguments. For frames in memory, the network's ``extra_inputs``, such as ``mask=...``; a number
             fills a map if the run got one from the ``extra`` of a degradation. For files, the options of
-            ``restore_files``, and extra inputs as paths or numbers; the networks in ``then`` may be names, too. NumPy
+            `vsr restore`, and extra inputs as paths or numbers; the networks in ``then`` may be names, too. NumPy
             arrays hold the values of files: ``range``, ``lq_range``, ``axes`` and ``clip`` replace those of the run.
 
     Returns:
@@ -158,40 +159,12 @@ def _load_if_name(network: NetworkOrName, device: torch.device | str | None) -> 
     return network
 
 
-def restore_files(
-    network: AnyNetwork,
-    inputs: Iterable[str | Path],
-    output: str | Path | None = None,
-    *,
-    settings: Settings | None = None,
-    how: Mapping[str, Any] | None = None,
-    **options: Any,
-) -> Outcome:
-    """Restore videos, folders of frames, photos or stereo pairs.
-
-    A job that was stopped is continued by the same call, and several processes share the work.
-
-    Args:
-        network: See ``vsr.restore``.
-        inputs: See ``Inputs``; '-': a video from the standard input.
-        output: A folder, or the file of a single result; a pattern such as 'out/%06d.png' for the frames of a video.
-            '-': y4m to the standard output. None: beside the input, with '_restored' in its name.
-        settings: How the networks run.
-        how: The earlier form of ``settings``: its fields by name.
-        options: The fields of ``FileOptions``, and ``then``: networks that restore the result further, in this order.
-
-    Returns:
-        The restored sources, and the failed ones with their errors. The error of a single source is raised.
-
-    Raises:
-        FileNotFoundError, ValueError: there is nothing to restore, a file would be overwritten, or options are wrong.
-    """
-    return run_job(RestoreJob.of(network, settings, **(how or {}), **options), Inputs(inputs, output))
-
-
 @counting_clipped()
 def run_job(job: RestoreJob, inputs: Inputs) -> Outcome:
-    """Restore all inputs; see ``restore_files``."""
+    """Restore all inputs. The same job continues after a stop, and several processes share the work.
+
+    Return the restored sources, and the failed ones with their errors. The error of a single source is raised.
+    """
     if inputs.has_pipe:
         _check_for_pipe(job, inputs)
     if job.predictor:

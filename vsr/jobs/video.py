@@ -11,7 +11,6 @@ import av.error
 
 from vsr.jobs.clips import segments_of
 from vsr.jobs.forecast import Space
-from vsr.jobs.job_hash import JobHash
 from vsr.jobs.origins import short_hash
 from vsr.jobs.output_folder import OccupiedError, ResultFolder
 from vsr.jobs.work_folder import WorkFolder, folder_beside, has_segments
@@ -37,22 +36,17 @@ class Segments:
     and one joins them.
 
     Args:
-        job_hash: Segments of other jobs are not used.
-        results: The target's folder, in which the joined file is recorded; None: an existing target is replaced.
+        results: The target's folder, in which the joined file is recorded. Segments of other jobs are not used.
         wait: See ``claim_segments``.
     """
 
-    def __init__(
-        self, plan: Plan, job_hash: JobHash | str, *, results: ResultFolder | None = None, wait: bool = True
-    ) -> None:
+    def __init__(self, plan: Plan, results: ResultFolder, *, wait: bool = True) -> None:
         self.plan = plan
         self.name = str(plan.target)
         self.bits = plan.bits
-        self._job_hash = JobHash.of(job_hash)
+        self._job_hash = results.job_hash
         self._wait = wait
-        self._results = results or ResultFolder(
-            plan.target.parent, self._job_hash.extended(plan.identity), overwrite=True
-        )
+        self._results = results
         self._origin = self._results.origin(plan.source.path)
         name = short_hash((plan.identity, self._job_hash.value, self._origin.stored()["sha256"]))
         root = folder_beside(plan.target)

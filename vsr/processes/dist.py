@@ -27,7 +27,6 @@ from vsr.processes import hangs
 from vsr.processes import network_interface as interfaces
 from vsr.processes.connections import Connections
 from vsr.processes.heartbeat import Heartbeat, LostProcessError
-from vsr.processes.launcher import is_one_of_several as is_one_of_several
 from vsr.processes.launcher import report_to_launcher as report_to_launcher
 from vsr.processes.orphans import by_torchrun, die_with_torchrun
 from vsr.processes.rendezvous import meet

@@ -42,12 +42,6 @@ class Gpu:
         return self.total - self.free < IDLE_BYTES and not self.is_full
 
 
-def free_gpus() -> list[str]:
-    """Return a value of CUDA_VISIBLE_DEVICES for each free GPU; empty unless there are several GPUs to choose from."""
-    names = gpu_names()
-    return [gpu.name for gpu in ask_gpus(names) if gpu.is_idle] if len(names) > 1 else []
-
-
 def gpu_names() -> list[str]:
     """Return a value of CUDA_VISIBLE_DEVICES for each GPU that runs may use; empty if VSR_DEVICE chooses for them."""
     count = torch.cuda.device_count() if os.environ.get(VARIABLE, "cuda") in ("", "cuda") else 0

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from vsr.config import OptionError, Options, load_options
 from vsr.config.effects import differences
-from vsr.engine.sweeps.checking import WAYS_OUT, check_runs, probe_before, record, record_measuring, unchecked_files
+from vsr.engine.sweeps.checking import WAYS_OUT, probe_before, record, record_measuring, unchecked_files
 from vsr.engine.sweeps.earlier_stages import with_earlier_stages
 from vsr.engine.sweeps.equal_time import share_steps, with_seeds
 from vsr.engine.sweeps.flags import NO_FLAGS, Flags, stored_flags
@@ -19,7 +19,6 @@ from vsr.engine.sweeps.folders import in_their_folders
 from vsr.engine.sweeps.free_gpus import gpu_names
 from vsr.engine.sweeps.present import Present
 from vsr.engine.sweeps.processes import RunProcesses, run_on_gpus
-from vsr.engine.sweeps.slurm import submit
 from vsr.engine.sweeps.sweep_file import override, read_sweep_file
 from vsr.engine.sweeps.sweep_run import SweepRun, numbered, trained_identity
 from vsr.processes import logs
@@ -27,7 +26,6 @@ from vsr.runs import names
 from vsr.runs.folder import has_started
 from vsr.utils.text import and_more
 
-__all__ = ["SweepRun", "check_runs", "counted_runs", "read_sweep", "submit", "train_all"]
 log = logging.getLogger(__name__)
 
 TRAIN = (sys.executable, "-m", "vsr", "train")
