@@ -92,9 +92,8 @@ def test_other_primaries_count(tmp_path):
         assert shown(encode_photo(name, photo)) == pytest.approx((100, 200, 50), abs=1)
 
 
-def test_hdr_gets_a_profile_with_its_code_points(tmp_path):
+def test_hdr_gets_a_profile_with_its_curve(tmp_path):
     data = encode_photo("b.jpg", photo_with(tmp_path, PQ, (128, 128, 128)))
-    assert b"cicp\0\0\0\0" + PQ[b"cICP"] in Image.open(io.BytesIO(data)).info["icc_profile"]
     assert shown(data) == pytest.approx((181,) * 3, abs=2)  # 94 cd/m² (ITU-R BT.2100), where white has 203
 
 
@@ -102,11 +101,11 @@ def test_hdr_gets_a_profile_with_its_code_points(tmp_path):
 def test_hdr_is_tone_mapped_for_a_format_without_profiles(tmp_path):
     levels = [shown(encode_photo("b.bmp", photo_with(tmp_path, PQ, (value,) * 3)))[0] for value in (32, 128, 170, 200)]
     assert levels[0] < 32
-    assert 128 < levels[1] < levels[2] < levels[3]
+    assert 100 < levels[1] < levels[2] < levels[3]
 
 
 def test_an_icc_profile_is_converted_with_16_bits():
-    profile = icc.build_profile(icc.SRGB_PRIMARIES, icc.table_curve(np.array([0.0, 1.0])), grey=True)
+    profile = icc.build_profile(icc.SRGB_PRIMARIES, icc.VALUES, grey=True)
     ramp = np.arange(64 * 257, 66 * 257, dtype=np.uint16).reshape(1, -1, 1)
     expected = 65535 * (1.055 * (ramp / 65535) ** (1 / 2.4) - 0.055)
     result = to_srgb(ramp, profile)

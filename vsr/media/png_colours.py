@@ -3,8 +3,6 @@
 Sources: PNG, third edition (W3C 2025), sections 4.3 and 11.3.2; ITU-T H.273, tables 2 and 3; ITU-R BT.2100.
 """
 
-import contextlib
-import functools
 import struct
 from collections.abc import Mapping
 from typing import NamedTuple
@@ -46,7 +44,6 @@ _CURVES: dict[int, float | str] = {
     **HDR,
 }
 _HDR_WHITE = 203  # cd/m² of a white page (ITU-R BT.2408)
-_TABLE = 1024  # values of a profile's curve
 
 
 class _Space(NamedTuple):
@@ -84,12 +81,10 @@ class PngProfile(bytes):
     Attributes:
         chunks: Their contents by name, without iCCP.
         embedded: The profile in iCCP.
-        space: What the chunks state; None: ``embedded`` takes precedence.
     """
 
     chunks: Mapping[bytes, bytes]
     embedded: bytes | None
-    space: _Space | None
 
 
 def png_profile(data: bytes, embedded: bytes | None, *, grey: bool) -> bytes | None:
@@ -99,7 +94,6 @@ def png_profile(data: bytes, embedded: bytes | None, *, grey: bool) -> bytes | N
     if not chunks:
         return embedded
     space = _coded_space(chunks)
-    cicp = chunks[b"cICP"] if space else b""
     if space is None and not embedded:
         space = _Space() if b"sRGB" in chunks else _measured_space(chunks)
     if space is None:
@@ -107,9 +101,8 @@ def png_profile(data: bytes, embedded: bytes | None, *, grey: bool) -> bytes | N
     elif space == _Space():
         profile = PngProfile()
     else:
-        curve = icc.table_curve(space.light(np.linspace(0, 1, _TABLE)))
-        profile = PngProfile(icc.build_profile(space.primaries, curve, grey=grey, cicp=cicp))
-    profile.chunks, profile.embedded, profile.space = chunks, embedded, space
+        profile = PngProfile(icc.build_profile(space.primaries, space.light(icc.VALUES), grey=grey))
+    profile.chunks, profile.embedded = chunks, embedded
     return profile
 
 
@@ -128,27 +121,12 @@ def _measured_space(chunks: Mapping[bytes, bytes]) -> _Space:
     if gamma and abs(gamma - 1 / 2.2) > 0.01:
         space = space._replace(curve=1 / gamma)
     primaries = tuple(value / _UNIT for value in struct.unpack(">8I", chunks.get(b"cHRM", bytes(32))))
-    is_valid = primaries[1] > 0 and max(primaries) <= 1
+    red, green, blue = np.reshape(primaries[2:], (3, 2))
+    is_triangle = abs(np.linalg.det([green - red, blue - red])) > 0.001
+    is_valid = is_triangle and primaries[1] > 0 and max(primaries) <= 1
     if is_valid and not np.allclose(primaries, SRGB_PRIMARIES, atol=0.002):
-        with contextlib.suppress(np.linalg.LinAlgError):  # three colours on one line
-            icc.to_srgb_matrix(primaries)
-            space = space._replace(primaries=primaries)
+        space = space._replace(primaries=primaries)
     return space
-
-
-def video_colour(profile: bytes | None) -> Colour | None:
-    """Return the tags of a video whose frames have the values of such photos; None if they need ``to_srgb`` first."""
-    if isinstance(profile, PngProfile) and (space := _coded_space(profile.chunks)) and not space.narrow:
-        primaries, transfer = profile.chunks[b"cICP"][:2]
-        if space.curve in ("sRGB", *HDR.values()):  # players ignore the other curves
-            return Colour(RGB, FULL_RANGE, transfer, primaries)
-    return None
-
-
-def is_srgb(profile: bytes | None) -> bool:
-    """Return whether ``to_srgb`` leaves the pictures of a profile as they are."""
-    is_of_chunks = isinstance(profile, PngProfile) and profile.space is not None
-    return not profile or (not is_of_chunks and icc.srgb_transform(profile) is None)
 
 
 def to_srgb(pixels: Array, profile: bytes | None) -> Array:
@@ -157,25 +135,11 @@ def to_srgb(pixels: Array, profile: bytes | None) -> Array:
         return pixels
     if pixels.shape[2] == 1:
         return to_srgb(pixels.repeat(3, 2), profile)[..., 1:2]
-    colour = video_colour(profile)
-    if colour and colour.hdr:
-        return _tone_mapped(pixels, colour)
-    if isinstance(profile, PngProfile) and profile.space:
-        return _converted(pixels, profile.space)
-    transform = icc.srgb_transform(profile)
-    return icc.transformed(pixels, transform) if transform else pixels
-
-
-def _converted(rgb: Array, space: _Space) -> Array:
-    most = np.iinfo(rgb.dtype).max
-    light = (_lights(space, most)[rgb] @ icc.to_srgb_matrix(space.primaries).T.astype(np.float32)).clip(0, 1)
-    values = np.where(light <= 0.0031308, 12.92 * light, 1.055 * light ** (1 / 2.4) - 0.055)
-    return np.rint(values * most).astype(rgb.dtype)
-
-
-@functools.lru_cache(4)
-def _lights(space: _Space, most: int) -> Array:
-    return space.light(np.arange(most + 1) / most).astype(np.float32)
+    if isinstance(profile, PngProfile) and (space := _coded_space(profile.chunks)):
+        primaries, transfer = profile.chunks[b"cICP"][:2]
+        if transfer in HDR and not space.narrow:
+            return _tone_mapped(pixels, Colour(RGB, FULL_RANGE, transfer, primaries))
+    return icc.in_srgb(pixels, bytes(profile))
 
 
 def _tone_mapped(rgb: Array, colour: Colour) -> Array:
