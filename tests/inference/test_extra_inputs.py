@@ -6,10 +6,11 @@ import numpy as np
 import pytest
 import torch
 import torch.nn.functional as F
+from inferring import infer
 from torch import Tensor, nn
 
 import vsr
-from vsr.inference import RunMode, Runner, Settings, Tiling, describe_network, infer, restore
+from vsr.inference import RunMode, Runner, Settings, Tiling, describe_network, restore
 from vsr.inference.complexity import complexity
 from vsr.inference.restore import stacked
 from vsr.interfaces import Network, RecurrentNetwork, WindowNetwork, outputs_of

@@ -5,10 +5,11 @@ from collections.abc import Iterator, Sequence
 
 import pytest
 import torch
+from inferring import infer
 from torch import Tensor, nn
 
 from vsr.archs.edvr import EDVR
-from vsr.inference import infer, restore
+from vsr.inference import restore
 from vsr.inference.features import FeatureCache
 from vsr.inference.shortcuts import extracts_once
 from vsr.interfaces import WindowNetwork

@@ -5,9 +5,10 @@ from typing import Any
 import pytest
 import torch
 import torch.nn.functional as F
+from inferring import infer
 from torch import Tensor, nn
 
-from vsr.inference import Tiling, infer, restore
+from vsr.inference import Tiling, restore
 from vsr.interfaces import WindowNetwork
 
 

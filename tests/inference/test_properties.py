@@ -7,9 +7,10 @@ import pytest
 import torch
 import torch.nn.functional as F
 from differences import assert_identical
+from inferring import infer
 from torch import Tensor, nn
 
-from vsr.inference import infer, restore
+from vsr.inference import restore
 from vsr.utils.frame_indices import PADDINGS
 
 CASES = range(40)

@@ -8,10 +8,11 @@ import numpy as np
 import pytest
 import torch
 import torch.nn.functional as F
+from inferring import infer
 from torch import nn
 
 import vsr
-from vsr.inference import Runner, Settings, infer, restore_segment
+from vsr.inference import Runner, Settings, restore_segment
 from vsr.interfaces import RecurrentNetwork
 from vsr.registry import NETWORKS
 

@@ -5,9 +5,9 @@ import itertools
 import pytest
 import torch
 import torch.nn.functional as F
+from inferring import infer
 from torch import Tensor
 
-from vsr.inference import infer
 from vsr.inference.tiles import _starts, _weights
 
 
@@ -145,10 +145,6 @@ def test_results_carry_no_graph_but_may_enter_one() -> None:
 @pytest.mark.parametrize(
     ("x", "options", "message"),
     [
-        (torch.rand(3, 8, 8), {}, "x: expected a floating point tensor .* got \\(3, 8, 8\\)"),
-        (torch.zeros(1, 3, 8, 8, dtype=torch.uint8), {}, "x: expected a floating point tensor .* torch.uint8"),
-        (torch.rand(1, 3, 0, 8), {}, "x: expected"),
-        ([1], {}, "x: expected .* got list"),
         (torch.rand(1, 3, 8, 8), {"tile": 16, "tile_overlap": 16}, "tile: expected .* got tile 16 and tile_overlap 16"),
         (torch.rand(1, 3, 8, 8), {"tile": -1}, "tile: expected"),
         (torch.rand(1, 3, 8, 8), {"tile": 8, "tile_overlap": -1}, "tile: expected"),

@@ -8,11 +8,11 @@ import numpy as np
 import pytest
 import torch
 from golden.fmanet_recipe import case, fill, make_input
+from inferring import infer
 from torch import Tensor
 
 from vsr.archs.fmanet import FMANet
 from vsr.config import OptionError, Options, dump_options, load_options
-from vsr.inference import infer
 from vsr.models.fmanet import FMANetModel
 from vsr.models.support.fmanet_options import FMANET_LOSSES
 from vsr.optim import build_schedule

@@ -6,10 +6,10 @@ from typing import Any
 import numpy as np
 import pytest
 import torch
+from inferring import infer
 
 from vsr.archs.basicvsr import BasicVSR
 from vsr.config import OptionError, load_options
-from vsr.inference import infer
 from vsr.media.images import to_uint8
 from vsr.metrics.tof import TOF
 from vsr.models.video import VideoModel

@@ -9,14 +9,11 @@ import torch
 from torch import Tensor
 
 from vsr.inference.descriptor import NetworkDescriptor
-from vsr.inference.extras import Inputs
-from vsr.inference.inputs import describe, frames_first
+from vsr.inference.inputs import describe
 from vsr.inference.recurrent import OnFrames
-from vsr.inference.runaway import RunawayWatch, Warned
 from vsr.inference.runner import FrameSource, Runner
-from vsr.inference.settings import AHEAD, BEHIND, AnyNetwork, Precision, Settings, Tiling, check_tile
-from vsr.inference.tiles import run_tiles
-from vsr.interfaces import Array, spec_of
+from vsr.inference.settings import AHEAD, BEHIND, AnyNetwork, Precision, Settings, Tiling
+from vsr.interfaces import Array
 from vsr.network_io import Extras
 from vsr.utils.levels import check_finite, to_levels
 
@@ -86,7 +83,7 @@ def restore(
         chunk_overlap: Frames that neighbouring chunks share. Each shared frame is taken from the chunk in which it is
             farther from the end, and so has more context. A ``RecurrentNetwork`` passes its state to the next chunk,
             and uses the shared frames as context after the chunk.
-        tile, tile_overlap, self_ensemble: See ``infer``.
+        tile, tile_overlap, self_ensemble: See ``vsr.restore``. A stereo network gets strips of this height.
         tiling: Instead of tile and tile_overlap: tiles that shrink if memory is insufficient.
         device: Device to compute on; a module is copied there. None: that of the network's parameters.
         precision: 'float32', 'tf32' (GPUs only), 'bfloat16' or 'float16'; 'auto': the fastest with a loss below 0.01
@@ -181,49 +178,6 @@ def restore_segment(
         exact=exact is not None,
     )
     return Runner(network, settings).segment(clip, first, stop, states=exact, report=report)
-
-
-def infer(
-    network: AnyNetwork, x: Tensor, *, tile: int = 0, tile_overlap: int = 16, self_ensemble: bool = False, **extras: Any
-) -> Tensor:
-    """Run a network on frames of any size, without gradients.
-
-    The frames are padded to the network's ``size_multiple`` and ``min_size`` (default 1), and the output is cropped.
-    The network is not switched to eval mode.
-
-    Args:
-        network: Maps (b, 3, h, w) or (b, t, 3, h, w) to the same shape, or one frame of it, with h and w scaled by s.
-        x: (b, 3, h, w) or (b, t, 3, h, w), floating point, RGB in [0, 1].
-        tile: Side, in input pixels, of the tiles in which frames are restored; 0: whole frames. Rounded up to
-            ``size_multiple``. A stereo network (``kind``) gets strips of this height and full width, because it
-            compares the views along rows.
-        tile_overlap: Overlap of neighbouring tiles in input pixels.
-        self_ensemble: Average over the 8 flips and rotations, at 8 times the cost; for stereo pairs over 4 flips.
-        extras: The network's ``extra_inputs``, batched like x.
-
-    Returns:
-        The network's output for the original frames: (b, 3, s*h, s*w) or (b, t, 3, s*h, s*w).
-
-    Raises:
-        ValueError: ``x`` has another shape or type, tile and overlap do not fit, or the size of the network's output is
-            not an integer multiple of its input's.
-    """
-    if not isinstance(x, Tensor) or x.dim() not in (4, 5) or not x.is_floating_point() or 0 in x.shape:
-        raise ValueError(f"x: expected a floating point tensor (b, 3, h, w) or (b, t, 3, h, w), got {describe(x)}.")
-    check_tile(tile, tile_overlap)
-    tiling = Tiling(tile, tile_overlap)
-    network = frames_first(network)
-    spec = spec_of(network)
-
-    @torch.no_grad()
-    def run(inputs: Inputs) -> Tensor:
-        return run_tiles(network, inputs.lq, spec, tiling, self_ensemble=self_ensemble, extras=inputs.extras)
-
-    inputs = Inputs.of_batch(x, extras, spec.scale)
-    restored = run(inputs)
-    if spec.temporal == "clip" and spec.kind == "restoration":
-        RunawayWatch(run, network, Warned()).clips(restored, inputs)
-    return restored
 
 
 def stacked(runner: Runner, frames: Tensor, extras: Extras | None = None, *, name: str = "") -> Tensor:

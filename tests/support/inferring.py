@@ -1,0 +1,27 @@
+"""Run a network on one batch, through the tiles and the watch that vsr's runners use."""
+
+import torch
+
+from vsr.inference.extras import Inputs
+from vsr.inference.inputs import frames_first
+from vsr.inference.runaway import RunawayWatch, Warned
+from vsr.inference.settings import Tiling, check_tile
+from vsr.inference.tiles import run_tiles
+from vsr.interfaces import spec_of
+
+
+def infer(network, x, *, tile=0, tile_overlap=16, self_ensemble=False, **extras):
+    check_tile(tile, tile_overlap)
+    tiling = Tiling(tile, tile_overlap)
+    network = frames_first(network)
+    spec = spec_of(network)
+
+    @torch.no_grad()
+    def run(inputs):
+        return run_tiles(network, inputs.lq, spec, tiling, self_ensemble=self_ensemble, extras=inputs.extras)
+
+    inputs = Inputs.of_batch(x, extras, spec.scale)
+    restored = run(inputs)
+    if spec.temporal == "clip" and spec.kind == "restoration":
+        RunawayWatch(run, network, Warned()).clips(restored, inputs)
+    return restored
