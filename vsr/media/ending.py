@@ -94,7 +94,7 @@ def _has_sized_packets(stream: VideoStream) -> bool:
 
 def _is_zeroed(stream: Stream, position: int | None, size: Extent) -> bool:
     """Return whether a packet lies in the zeros at the end of its file, and cannot consist of zeros."""
-    if position is None or position < size.written or stream.type not in ("video", "audio"):
+    if not size.has_zeros or position is None or position < size.written or stream.type not in ("video", "audio"):
         return False
     return stream.codec_context is not None and not stream.codec_context.codec.canonical_name.startswith(_PLAIN)
 
