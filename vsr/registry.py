@@ -133,7 +133,15 @@ class Registry:
         known = next((name for name, each in self._entries.items() if each is entry), None)
         if known is not None:
             return known
-        return self.register(entry).__name__
+        name = entry.__name__
+        if name in self.table and entry.__module__.startswith("torch."):  # it is not meant to replace vsr's
+            raise ValueError(
+                f"expected a {self.kind} with a name of its own, got {entry.__module__}.{name}, and vsr has a {name}, "
+                f"too. Write '{name}' as text to take that of vsr, or give yours another name, as in "
+                f"`class My{name}({name}): pass`."
+            )
+        self.register(entry)
+        return name
 
     def override(self, name: str, entry: Callable[..., Any]) -> None:
         """Register ``entry`` instead of whatever has this name, which then no longer counts as one of ``table``."""
