@@ -111,9 +111,9 @@ def test_a_job_without_a_connection_uses_them_and_keeps_them(connect, capfd, tmp
     connect(True)
     name, log = restored_by(capfd, "in.mp4", "out.mp4")
     assert (name, (tmp_path / "out.mp4").read_bytes()) == ("builtin_x4", result)
-    assert "--weights basicvsr_reds4 starts it again" in log
+    assert "--weights basicvsr_reds4 --overwrite starts it again" in log
     assert restored_by(capfd, "in.mp4", "other.mp4")[0] == "basicvsr_reds4"
-    restored_by(capfd, "in.mp4", "out.mp4", "--weights", "basicvsr_reds4")
+    restored_by(capfd, "in.mp4", "out.mp4", "--weights", "basicvsr_reds4", "--overwrite")
     assert restored_by(capfd, "in.mp4", "out.mp4")[0] == "basicvsr_reds4"
 
 

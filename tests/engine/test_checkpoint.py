@@ -20,6 +20,7 @@ from kit import ROOT, final_state, history
 from vsr.config import load_options
 from vsr.engine import checkpoint
 from vsr.engine.run_folder import RunFolder
+from vsr.engine.states import newest_valid
 from vsr.engine.train import train
 from vsr.utils.files import atomic_write
 
@@ -43,23 +44,23 @@ def damage(path: Path, how: str) -> None:
 def test_a_damaged_newest_state_is_skipped_and_named(states: Path, how: str, caplog: pytest.LogCaptureFixture) -> None:
     damage(states / "8.state", how)
     logging.getLogger("vsr").propagate = True
-    assert checkpoint.newest_valid(states) == states / "4.state"
+    assert newest_valid(states) == states / "4.state"
     assert "8.state: skipped" in caplog.text
 
 
 @pytest.mark.fault
 def test_a_state_without_its_json_is_no_state(states: Path) -> None:
     (states / "8.json").unlink()
-    assert checkpoint.newest_valid(states) == states / "4.state"
+    assert newest_valid(states) == states / "4.state"
     (states / "4.json").write_text("{")
-    assert checkpoint.newest_valid(states) is None
+    assert newest_valid(states) is None
 
 
 def test_a_killed_save_of_an_early_version_is_completed(tiny: Path) -> None:
     with contextlib.closing(RunFolder(load_options(tiny), fresh=False)) as folder:
         model = {"network_g": {"weight": torch.ones(1)}, "network_ema": None, "adversary": None}
         torch.save({"step": 2, "model": model}, folder.states / "2.state")
-        assert checkpoint.finish_save(folder) == checkpoint.newest_valid(folder.states) == folder.states / "2.state"
+        assert checkpoint.finish_save(folder) == newest_valid(folder.states) == folder.states / "2.state"
         assert torch.load(folder.models / "net_g_2.pth")["params"] == {"weight": torch.ones(1)}
 
 
@@ -88,7 +89,7 @@ def test_a_missing_state_is_named(tiny: Path) -> None:
 def test_states_of_an_archived_run_are_not_resumed(tiny: Path, states: Path) -> None:
     # Of 4 and 8, both of the earlier run, 8 is the newer name: in its place, it would outlive the new run's 5 and 6.
     train(load_options(tiny, [f"path.resume_state={states / '4.state'}", "train.total_iter=6", "name=tiny"]))
-    assert checkpoint.newest_valid(states) == states / "6.state"
+    assert newest_valid(states) == states / "6.state"
     assert [p.name for p in states.glob("abandoned_*/*.state")] == ["8.state"]
     # Its weights would be tested, or start a next stage, as the newest of this run.
     assert [p.name for p in states.glob("abandoned_*/*.pth")] == ["net_g_8.pth"]
@@ -109,7 +110,7 @@ def test_a_state_that_cannot_be_read_is_skipped(
 
     monkeypatch.setattr(Path, "open", broken)
     monkeypatch.setattr("vsr.engine.states.PAUSES", ())
-    assert checkpoint.newest_valid(states) == states / "4.state"
+    assert newest_valid(states) == states / "4.state"
     assert "cannot be read" in caplog.text
 
 
@@ -127,7 +128,7 @@ def test_a_whole_state_has_its_weights_beside_it(tiny: Path, tmp_path: Path, mon
     monkeypatch.setattr(checkpoint, "save_weights", killed)
     with pytest.raises(KeyboardInterrupt):
         train(load_options(tiny))
-    assert checkpoint.newest_valid(tmp_path / "experiments" / "tiny" / "training_states") is None
+    assert newest_valid(tmp_path / "experiments" / "tiny" / "training_states") is None
 
 
 def test_only_the_last_states_are_kept(tiny: Path, tmp_path: Path) -> None:

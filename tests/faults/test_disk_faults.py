@@ -15,8 +15,7 @@ from faultkit import faulty_writes, fill_up, in_child, run_ranks, tmpfs, truncat
 from kit import assert_same_run, final_state, history
 
 from vsr.config import Options, load_options
-from vsr.engine import checkpoint
-from vsr.engine.states import newest_valid
+from vsr.engine.states import load, newest_valid
 from vsr.engine.train import train
 from vsr.engine.validating import validation
 
@@ -248,4 +247,4 @@ def test_every_file_of_a_run_is_read_without_running_anything(tiny: Path, root: 
     assert len(files) == 4
     for path in files:
         torch.load(path, weights_only=True)
-    assert checkpoint.load(root / "training_states" / "2.state")["step"] == 2
+    assert load(root / "training_states" / "2.state")["step"] == 2

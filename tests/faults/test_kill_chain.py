@@ -20,6 +20,7 @@ from kit import assert_same_run, final_state, history, kill, launch, run, wait_f
 
 from vsr.config import load_options
 from vsr.engine import checkpoint
+from vsr.engine.states import newest_valid
 from vsr.engine.train import train
 
 EVERY, TOTAL = 3, 180  # steps between states; steps of the run
@@ -81,7 +82,7 @@ class Chain:
 
     def check(self) -> None:
         """Nothing is lost but the steps since the last state, and that state is the one of the whole run."""
-        path = checkpoint.newest_valid(self.states)
+        path = newest_valid(self.states)
         newest = int(path.stem) if path else 0
         # The state of a step is written before the next step is taken, and none is lost again.
         assert newest >= max(self.newest, (self.printed() - 1) // EVERY * EVERY)

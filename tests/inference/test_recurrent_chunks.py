@@ -31,10 +31,11 @@ class Recurrent(RecurrentNetwork):
         if x.shape[1:] != (3, 3, 16, 16):  # not the comparison with forward
             self.seen.append((x.shape[1], len(chunk.keep)))
         state = chunk.states.get("forward", torch.zeros_like(x[:, 0]))
-        for i in chunk.keep:
+        for i in range(chunk.frames.start, chunk.keep.stop):
             state = chunk.final_states["forward"] = x[:, i] + F.avg_pool2d(state, 3, 1, 1) / 2
             behind = x[:, i + 1 : i + 1 + self.reach].sum(1)
-            yield F.interpolate(state + behind, scale_factor=2)
+            if i in chunk.keep:
+                yield F.interpolate(state + behind, scale_factor=2)
 
 
 @pytest.mark.parametrize("options", [{}, {"tile": 8, "tile_overlap": 4}, {"self_ensemble": True}])

@@ -20,7 +20,7 @@ from torch.library import opcheck
 
 from vsr.ops import build, deform_conv, library, modulated_deform_conv2d
 from vsr.ops.deform_conv import ModulatedDeformConv2d, ModulatedDeformConv2dPack
-from vsr.ops.deform_definition import format_of
+from vsr.ops.deform_definition import BLOCK_BYTES, format_of
 from vsr.weights.load import build_network
 
 CASES = list(deform_conv_cases())
@@ -112,7 +112,7 @@ def path(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> str
     if request.param.startswith("definition"):
         monkeypatch.setattr(deform_conv, "modulated_deform_conv2d_op", Definition.apply)
         if request.param == "definition by rows":
-            monkeypatch.setitem(deform_conv.BLOCK_BYTES, "cpu", 3000)
+            monkeypatch.setitem(BLOCK_BYTES, "cpu", 3000)
         return request.param
     found = library.find("cpu")
     if found.library is None:

@@ -11,7 +11,6 @@ from pathlib import Path
 import pytest
 from killing import environment, tree
 
-from vsr.prepare import jobs as prepare
 from vsr.prepare.jobs import run_jobs, target_folder
 from vsr.utils.files import write_once
 
@@ -205,10 +204,6 @@ def test_a_place_that_cannot_be_written_to_is_named(tmp_path: Path) -> None:
         pass
 
 
-def test_archives_are_unpacked_by_the_same_module() -> None:
-    assert prepare.safe_unpack.__module__ == "vsr.utils.archives"
-
-
 @pytest.mark.slow
 @pytest.mark.fault
 @pytest.mark.parametrize("workers", ["0", "2"])
@@ -217,7 +212,8 @@ def test_an_interrupted_run_leaves_whole_outputs_only(tmp_path: Path, workers: s
     script.write_text(
         "import os, sys, time\n"
         "from pathlib import Path\n"
-        "from vsr.prepare.jobs import run_jobs, write_once\n"
+        "from vsr.prepare.jobs import run_jobs\n"
+        "from vsr.utils.files import write_once\n"
         "if __name__ != '__main__':\n"
         "    time.sleep(os.getpid() % 2)\n"  # one worker still starts when the other works
         "def slowly(path):\n"

@@ -1,5 +1,6 @@
 """`vsr recipes new`: the files that it writes load, and their data sets can be built and do not overlap."""
 
+import re
 import sys
 from pathlib import Path
 from typing import Any
@@ -147,7 +148,7 @@ def test_of_a_long_film_excerpts_are_taken_that_fit_the_cache(
     decoded = sorted(int(file.stem) for file in Path("cache").rglob("*.*") if file.stem.isdecimal())
     assert 20 <= len(decoded) <= 40
     assert (decoded[0] < 50, decoded[-1] > 150) == (True, True)
-    assert "training first decodes about 0." in capsys.readouterr().out
+    assert re.search(r"training first decodes about [\d.]+ kB", capsys.readouterr().out)
 
 
 def test_a_library_is_taken_for_what_it_mostly_is_unless_the_user_says_otherwise(

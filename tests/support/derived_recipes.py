@@ -91,7 +91,6 @@ VARIANTS = {
     f"{EDVR}_m_x4_reds_muon": Derived(
         f"{EDVR}_m_x4_reds_wotsa", {"network_g.with_tsa": True, **muon(450000, instead_of=RESTARTS)}
     ),
-    f"{EDVR}_m_x4_reds_fast": Derived(f"{EDVR}_m_x4_reds_muon", {}),
     "test/EDVR/edvr_m_wotsa_x4_reds4": Derived(
         "test/EDVR/edvr_m_x4_reds4",
         {"network_g.with_tsa": False, **weights("edvrm_wotsa_x4_8x4_600k_reds_20200522-0570e567.pth")},
@@ -106,7 +105,6 @@ VARIANTS = {
     f"{NAFNET}_muon": Derived(
         NAFNET, muon(140000, instead_of=("T_max", "eta_min")) | {"train.optim_g.betas": [0.9, 0.99]}
     ),
-    f"{NAFNET}_fast": Derived(f"{NAFNET}_muon", {}),
 }
 
 
@@ -175,7 +173,6 @@ MEMORY_EDVR = {
             "val.draw_memory": 4,
         },
     ),
-    f"{MEMORY}/recommended": Derived(f"{MEMORY}/pixpatch_pcd", {}),
 }
 
 

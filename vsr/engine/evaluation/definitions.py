@@ -10,7 +10,6 @@ from vsr.config.dump import to_data
 from vsr.config.fields import key_of, trait_of
 from vsr.config.sections.val import ValOptions
 from vsr.config.traits import top_level
-from vsr.engine.evaluation.counted_arguments import COUNTED
 from vsr.engine.evaluation.sets import LoadedSet
 from vsr.interfaces import Metric, spec_of, viewed
 from vsr.metrics.base import ImageMetric, OnHost
@@ -18,6 +17,7 @@ from vsr.models.restoration import RestorationModel
 from vsr.models.support.own_code import replaces
 from vsr.registry import DATASETS, METRICS, parameters_of
 from vsr.reports.results import REFERENCES
+from vsr.runs.counted_arguments import COUNTED
 from vsr.runs.origin import Origin, digest_of, listed
 from vsr.utils.text import amount
 
