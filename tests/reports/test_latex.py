@@ -74,3 +74,7 @@ def test_pdftex_compiles_any_name_and_nothing_exceeds_the_page(tmp_path):
     assert done.returncode == 0, done.stdout
     assert "Overfull" not in done.stdout
     assert "too large" not in done.stdout
+
+
+def test_variants_of_greek_letters_and_vietnamese_accents_are_printed():
+    assert latex("ϵ Việt") == r"\ensuremath{\epsilon} Vi\d{\^{e}}t"

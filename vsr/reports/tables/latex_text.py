@@ -15,7 +15,12 @@ _SPECIAL = {  # pylatexenc passes most of these on, or prints another sign
     "±": r"$\pm$",  # in many cells, which authors edit
 }
 # Half of pylatexenc's commands need a package or another font encoding. Those of these characters do not.
-_IN_DEFAULT_FONTS = re.compile("(?![«»¸ÐÞðþĄąĐđĘęĮįŉŊŋŲų])[ -žΑ-ώϕ–—‘’“”†‡…⁰⁴-₉€ℓ™←-↕∂∆∇−√∞≈≠≤≥]")  # noqa: RUF001
+_IN_DEFAULT_FONTS = re.compile("(?![«»¸ÐÞðþĄąĐđĘęĮįŉŊŋŲų])[ -žΑ-ώϑϕϖϱϵ–—‘’“”†‡…⁰⁴-₉€ℓ™←-↕∂∆∇−√∞≈≠≤≥]")  # noqa: RUF001
+# For letters that pylatexenc lacks, as in Vietnamese: those above the letter come first. TeX has no other accents.
+_ACCENTS = {
+    "\u0302": "^", "\u0306": "u", "\u0308": '"', "\u0304": "=", "\u0307": ".", "\u0303": "~", "\u030c": "v",
+    "\u0300": "`", "\u0301": "'", "\u0323": "d", "\u0327": "c",
+}  # fmt: skip
 
 
 def latex(text: str) -> str:
@@ -63,8 +68,14 @@ def _command(character: str) -> str | None:
         return _SPECIAL[character]
     if _IN_DEFAULT_FONTS.fullmatch(character):
         return unicode_to_latex(character)
-    without_accents = unicodedata.normalize("NFKD", character).encode("ascii", "ignore").decode()
-    return without_accents if character.isalpha() and without_accents.isalpha() else None
+    parts = unicodedata.normalize("NFKD", character)
+    command = parts.encode("ascii", "ignore").decode()
+    if not (character.isalpha() and command.isalpha()):
+        return None
+    for mark, accent in _ACCENTS.items():
+        if mark in parts:
+            command = f"\\{accent}{{{command}}}"
+    return command
 
 
 def _code(character: str) -> str:
