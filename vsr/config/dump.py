@@ -60,6 +60,17 @@ def flatten(options: Any, path: str = "") -> Iterator[tuple[str, str]]:
         yield path, words[options] if isinstance(options, bool) else without_logins(str(options))
 
 
+def override(key: str, value: Any) -> str:
+    """Return the argument of ``--set`` that gives an option this value."""
+    return f"{key}={value_text(value)}"
+
+
+def value_text(value: Any) -> str:
+    """Return a value in the syntax of ``--set``, on one line."""
+    text: str = yaml.dump(value, Dumper=TextDumper, default_flow_style=True, width=10**6)
+    return text.removesuffix("\n").removesuffix("\n...")
+
+
 def hash_options(options: Options) -> str:
     """Return the SHA-256 of the complete options, as hexadecimal digits."""
     return hashlib.sha256(dump_options(options).encode()).hexdigest()

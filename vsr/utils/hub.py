@@ -7,8 +7,6 @@ import contextlib
 from pathlib import Path
 from typing import Any
 
-from vsr.utils.optional import require
-
 WEIGHTS, OPTIONS = "model.safetensors", "options.yml"  # in a folder of `vsr publish`
 REPOSITORY = r"[\w.-]+/[\w.-]+"
 
@@ -39,6 +37,8 @@ def fetch_from_hub(address: str) -> Path:
 
 def hub_library(wanted_by: str) -> Any:
     """Import huggingface_hub, or raise an ImportError that says how to install it."""
+    from vsr.utils.optional import require  # it imports torch, which reading options does not need
+
     require("huggingface_hub.errors", wanted_by, "huggingface_hub>=1.13")
     return require("huggingface_hub", wanted_by, "huggingface_hub")
 

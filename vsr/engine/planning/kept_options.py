@@ -8,10 +8,9 @@ from dataclasses import replace
 from typing import Any
 
 from vsr.config import Options
-from vsr.config.dump import to_data
+from vsr.config.dump import override, to_data
 from vsr.config.traits import Setting, top_level
 from vsr.config.upgrade import PER_SAMPLE, SPLIT_SCENES, corrected_keys
-from vsr.engine.sweeps.sweep_file import override
 from vsr.runs.differences import Difference, differences
 from vsr.runs.identity import Identity
 

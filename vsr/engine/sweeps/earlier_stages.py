@@ -5,11 +5,12 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from vsr.config import Options, StageOptions
+from vsr.config.dump import override
 from vsr.config.effects import differences
 from vsr.config.fields import Effect
 from vsr.engine.all_stages import RecipeStage, read_stages
 from vsr.engine.planning.scaling import recipe_steps
-from vsr.engine.sweeps.sweep_file import PlannedRun, is_within, key_of, override
+from vsr.engine.sweeps.sweep_file import PlannedRun, is_within, key_of
 from vsr.engine.sweeps.sweep_run import SweepRun
 from vsr.runs.identity import TRAINING
 

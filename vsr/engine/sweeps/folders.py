@@ -9,8 +9,9 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from vsr.config import StageOptions
+from vsr.config.dump import override
 from vsr.engine.planning.reference_batch import samples_a_step
-from vsr.engine.sweeps.sweep_file import is_within, override
+from vsr.engine.sweeps.sweep_file import is_within
 from vsr.engine.sweeps.sweep_run import STAGE_FILE, SweepRun, trained_identity
 from vsr.runs.checks import read_checks
 from vsr.runs.differences import STARTING_WEIGHTS, differences

@@ -10,6 +10,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from vsr.config import OptionError, Options, load_options
+from vsr.config.dump import override
 from vsr.config.effects import differences
 from vsr.engine.sweeps.checking import WAYS_OUT, probe_before, record, record_measuring, unchecked_files
 from vsr.engine.sweeps.earlier_stages import with_earlier_stages
@@ -19,7 +20,7 @@ from vsr.engine.sweeps.folders import in_their_folders
 from vsr.engine.sweeps.free_gpus import gpu_names
 from vsr.engine.sweeps.present import Present
 from vsr.engine.sweeps.processes import RunProcesses, run_on_gpus
-from vsr.engine.sweeps.sweep_file import override, read_sweep_file
+from vsr.engine.sweeps.sweep_file import read_sweep_file
 from vsr.engine.sweeps.sweep_run import SweepRun, numbered, trained_identity
 from vsr.processes import logs
 from vsr.runs import names

@@ -11,7 +11,7 @@ from typing import Any
 import yaml
 
 from vsr.config import OptionError, load_options
-from vsr.config.dump import TextDumper
+from vsr.config.dump import override, value_text
 from vsr.config.reader import plain, read_file
 from vsr.config.rules import MAX_NAME
 from vsr.runs.membership import Membership
@@ -93,11 +93,6 @@ def key_of(argument: str) -> str:
 def is_within(key: str, sections: Iterable[str]) -> bool:
     """Return whether a key path is one of these, or lies below one."""
     return any(f"{key}.".startswith(f"{section}.") for section in sections)
-
-
-def override(key: str, value: Any) -> str:
-    """Return the argument of ``--set`` that gives an option this value."""
-    return f"{key}={_text(value)}"
 
 
 def _runs(given: Mapping[str, Any], path: Path, common: Sequence[str]) -> list[PlannedRun]:
@@ -217,7 +212,7 @@ def _baseline_number(baseline: Any, variants: Sequence[Overrides], names: Sequen
     elif (written := _as_text(path).get("baseline")) in names:
         found = [names.index(written)]
     else:  # the end of a name, such as lr=0.001, or only its value
-        endings = (f"_{baseline}", f"={_text(baseline)}")
+        endings = (f"_{baseline}", f"={value_text(baseline)}")
         found = [number for number, name in enumerate(names) if name.endswith(endings)]
     if len(found) != 1:
         raise OptionError([
@@ -238,7 +233,7 @@ def _names(base: str, variants: Sequence[Overrides], grid: Mapping[str, Sequence
     names = []
     for overrides in variants:
         keys = of_grid if "name" in overrides else differing
-        parts = [f"{key.rpartition('.')[2]}={_text(overrides[key])}" for key in keys if key in overrides]
+        parts = [f"{key.rpartition('.')[2]}={value_text(overrides[key])}" for key in keys if key in overrides]
         if "name" in overrides and not parts:
             names.append(str(overrides["name"]))
         else:
@@ -247,7 +242,7 @@ def _names(base: str, variants: Sequence[Overrides], grid: Mapping[str, Sequence
     distinct = []
     for overrides, name in zip(variants, names, strict=True):
         if names.count(name) > 1 and name != overrides.get("name"):  # long values, or ones that differ in signs alone
-            texts = {key: _text(value) for key, value in overrides.items()}
+            texts = {key: value_text(value) for key, value in overrides.items()}
             distinct.append(f"{name}_{digest_of(texts)[:8]}")
         else:
             distinct.append(name)
@@ -256,7 +251,7 @@ def _names(base: str, variants: Sequence[Overrides], grid: Mapping[str, Sequence
 
 def _differing_keys(variants: Sequence[Overrides]) -> list[str]:
     """Return the keys that not all variants set to the same value."""
-    texts = [{key: _text(value) for key, value in overrides.items()} for overrides in variants]
+    texts = [{key: value_text(value) for key, value in overrides.items()} for overrides in variants]
     keys = dict.fromkeys(key for overrides in texts for key in overrides)
     return [key for key in keys if len({overrides.get(key) for overrides in texts}) > 1]
 
@@ -268,9 +263,3 @@ def _folder_name(parts: Sequence[str]) -> str:
 
 def _arguments(overrides: Overrides) -> list[str]:
     return [override(key, value) for key, value in overrides.items()]
-
-
-def _text(value: Any) -> str:
-    """Return a value in the syntax of ``--set``, on one line."""
-    text: str = yaml.dump(value, Dumper=TextDumper, default_flow_style=True, width=10**6)
-    return text.removesuffix("\n").removesuffix("\n...")

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from vsr.config import Options
-from vsr.config.dump import to_data
+from vsr.config.dump import override, to_data
 from vsr.config.fields import Effect
 from vsr.config.sections.datasets import validation_keys
 from vsr.data.inventory import compare_inventories
@@ -17,7 +17,7 @@ from vsr.engine.planning.kept_options import kept_values, with_kept
 from vsr.engine.planning.plan import as_planned
 from vsr.engine.probing.measuring import for_measuring, measuring_changes
 from vsr.engine.sweeps.present import Present
-from vsr.engine.sweeps.sweep_file import key_of, override
+from vsr.engine.sweeps.sweep_file import key_of
 from vsr.processes import logs
 from vsr.runs import names
 from vsr.runs.checks import last_good_sources, read_checks
