@@ -1,11 +1,8 @@
 """Subclasses and pickles that worked with the networks of 0.3.0."""
 
-import pickle
-
 import torch
 
 from vsr.archs.edvr import EDVR, GuidedPCDAlignment, PCDAlignment
-from vsr.archs.fmanet import CenterFrame
 from vsr.interfaces import AdjustableLevels, WindowNetwork
 
 PCD = {"num_feat": 4, "deformable_groups": 1}
@@ -48,7 +45,3 @@ def test_the_forward_of_pcd_is_not_guided_in_a_guided_subclass():
     plain.load_state_dict(guided.state_dict(), strict=False)
     neighbour, reference = ([torch.rand(1, 4, side, side) for side in (8, 4, 2)] for _ in range(2))
     assert torch.equal(PCDAlignment.forward(guided, neighbour, reference), plain(neighbour, reference))
-
-
-def test_a_pickle_finds_the_wrapper_of_an_fmanet_with_extra_inputs():
-    assert pickle.loads(b"cvsr.archs.fmanet\n_CenterFrameWithExtras\n.") is CenterFrame

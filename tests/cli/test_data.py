@@ -6,7 +6,7 @@ from vsr.cli.export import AXES
 from vsr.cli.main import make_parser
 from vsr.data.files import lmdb_encodings
 from vsr.data.sets.vimeo90k_lr import LR
-from vsr.inference import complexity, export
+from vsr.inference import complexity, export_forms
 from vsr.media.optical_flow import PRESETS
 from vsr.prepare import (
     generate_flow,
@@ -37,7 +37,7 @@ def test_choices_are_those_of_the_library() -> None:
     assert vimeo90k.GT_LMDB == vimeo90k_preparation.GT_LMDB
     assert (reds.REGROUP, reds.SERVERS) == (reds_preparation.REGROUP, reds_files.SERVERS)
     assert reds.SUBSETS == reds_files.SUBSETS
-    assert export.AXES == AXES
+    assert export_forms.AXES == AXES
 
 
 def test_defaults_are_those_of_the_library() -> None:

@@ -18,7 +18,7 @@ from differences import assert_identical
 from faultkit import faulty_writes, in_child
 from kit import assert_same_run, final_state, history, kill, launch, run, wait_for_steps
 
-from vsr.config import load_options
+from vsr.config import LoggerOptions, load_options
 from vsr.engine import checkpoint
 from vsr.engine.states import newest_valid
 from vsr.engine.train import train
@@ -179,10 +179,10 @@ def test_an_interrupted_removal_of_an_old_state_is_finished_later(tmp_path: Path
             unlink(path, missing_ok=missing_ok)
 
         Path.unlink = unlinking  # type: ignore[method-assign]
-        checkpoint._prune(folder, keep=2)
+        checkpoint._prune(folder, LoggerOptions(keep_last=2, keep_weights=2))
 
     assert in_child(killed_after_some_files) == -signal.SIGKILL
-    checkpoint._prune(folder, keep=2)  # of the next save
+    checkpoint._prune(folder, LoggerOptions(keep_last=2, keep_weights=2))  # of the next save
     assert not list(tmp_path.glob("*/*3.*"))
     assert len(list(tmp_path.glob("*/*.*"))) == 8
 
@@ -207,8 +207,8 @@ def test_kills_lose_nothing_but_the_steps_since_the_last_state(tiny: Path, tmp_p
     status, output = run("train.py", *chain.arguments)
     assert status == 0, output
     assert_same_run(chain.whole, chain.root, TOTAL)
-    # Nor has a kill left anything behind: the last two states and their weights, and the best.
-    kept = [name.format(step) for step in (TOTAL - EVERY, TOTAL) for name in ("net_g_{}.pth", "net_d_{}.pth")]
+    # Nor has a kill left anything behind: the last two states, all weights, and the best.
+    kept = [name.format(step) for step in range(EVERY, TOTAL + 1, EVERY) for name in ("net_g_{}.pth", "net_d_{}.pth")]
     latest = {f"{name[:5]}_latest.pth" for name in kept}
     assert {path.name for path in (chain.root / "models").iterdir()} == {*kept, *latest, "net_g_best.pth"}
     assert {path.stem for path in chain.states.glob("*.*")} == {str(TOTAL - EVERY), str(TOTAL)}

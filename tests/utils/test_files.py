@@ -28,13 +28,16 @@ def test_text_is_read_with_and_without_a_byte_order_mark(tmp_path: Path) -> None
 @pytest.mark.parametrize(
     ("data", "message"),
     [
-        ("a\n".encode("utf-16"), r"got zero bytes, as in UTF-16 or a binary file\. Save it as UTF-8"),  # PowerShell's >
-        ("a\nb\n".encode("utf-16-be"), "got zero bytes"),  # no mark: NUL is valid UTF-8
-        ("clip 1\n".encode("utf-16-le"), "got zero bytes"),
-        ("a\n".encode("utf-32"), "got zero bytes"),
+        (
+            "a\n".encode("utf-16"),
+            r"got NUL characters, as in UTF-16 or a binary file\. Save it as UTF-8",
+        ),  # PowerShell's >
+        ("a\nb\n".encode("utf-16-be"), "got NUL characters"),  # no mark: NUL is valid UTF-8
+        ("clip 1\n".encode("utf-16-le"), "got NUL characters"),
+        ("a\n".encode("utf-32"), "got NUL characters"),
         ("a\nStraße\n".encode("cp1252"), "got the byte 0xdf in line 2. Save it as UTF-8"),
         (b"\xef\xbb\xbfa\n\xdf\n", "got the byte 0xdf in line 2"),
-        (b"\x1f\x8b\x08\0\0\0\0\0\0\x03abcdefghi\0", "got zero bytes"),
+        (b"\x1f\x8b\x08\0\0\0\0\0\0\x03abcdefghi\0", "got NUL characters"),
     ],
 )
 def test_text_in_another_encoding_is_refused_by_name(tmp_path: Path, data: bytes, message: str) -> None:

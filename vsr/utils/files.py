@@ -295,7 +295,7 @@ def decode_text(data: bytes, name: str | Path) -> str:
     expected = f"{name}: expected a text file in UTF-8, got"
     advice = "Save it as UTF-8: in an editor by 'Save as', in PowerShell by 'Set-Content -Encoding utf8'."
     if b"\0" in data:  # valid in UTF-8, so UTF-16 without a byte-order mark would pass
-        raise ValueError(f"{expected} zero bytes, as in UTF-16 or a binary file. {advice}")
+        raise ValueError(f"{expected} NUL characters, as in UTF-16 or a binary file. {advice}")
     try:
         text = data.decode("utf-8-sig")
     except UnicodeDecodeError as error:
