@@ -8,7 +8,6 @@ import pytest
 import torch
 from torch import nn
 
-from tests.inference.test_recurrent_chunks import InPasses, Recurrent
 from tests.inference.test_segments import Frames
 from vsr.archs.spynet import SpyNet
 from vsr.inference import Tiling, restore, restore_segment
@@ -48,12 +47,6 @@ def test_segments_are_those_of_the_whole_clip_in_any_order_and_again(options: di
         torch.testing.assert_close(segment, whole[first:stop], rtol=1e-4, atol=1e-4 * whole.abs().max().item())
     passes = len(network.branches)
     assert len(list((tmp_path / "features").iterdir())) == passes * 2  # at the borders 3 and 6
-
-
-def test_a_network_with_the_older_methods_runs_exactly(tmp_path: Path) -> None:
-    clip = Frames(torch.rand(8, 3, 4, 4))
-    segment = torch.stack(list(restore_segment(InPasses(), clip, 2, 7, chunk=3, exact=tmp_path)))
-    torch.testing.assert_close(segment, restore(InPasses(), clip.frames)[2:7])
 
 
 @pytest.fixture
@@ -103,8 +96,10 @@ def test_a_disk_without_the_space_is_refused_before_the_work(tmp_path: Path, mon
 
 def test_networks_that_cannot_continue_are_refused(tmp_path: Path) -> None:
     clip = Frames(torch.rand(5, 3, 16, 16))
+    without_loop = nn.Identity()
+    without_loop.temporal = "clip"
     with pytest.raises(ValueError, match="exact: expected a recurrent network that can continue in both directions"):
-        restore_segment(Recurrent(), clip, 0, 2, exact=tmp_path)
+        restore_segment(without_loop, clip, 0, 2, exact=tmp_path)
     cleaning = {"type": "RealBasicVSRNet", "mid_channels": 8, "num_propagation_blocks": 1, "num_cleaning_blocks": 1}
     with pytest.raises(ValueError, match="dynamic_refine_thres: expected 255, got 5"):
         list(

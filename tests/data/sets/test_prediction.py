@@ -194,7 +194,7 @@ def test_a_list_may_be_anywhere_and_must_be_text(humaneva: Path, tmp_path: Path)
     (tmp_path / "mine.csv").write_text("S2_Box 1_(C2)\n", encoding="utf-8")
     assert HumanEvaDataset(**arguments).clip_names == ["S2_Box 1_(C2)"]
     (tmp_path / "mine.csv").write_bytes(b"\xff\xfe\x00")
-    with pytest.raises(ValueError, match=r"mine.csv: expected a text file in UTF-8, got zero bytes"):
+    with pytest.raises(ValueError, match=r"mine.csv: expected a text file in UTF-8, got NUL characters"):
         HumanEvaDataset(**arguments)
     with pytest.raises(FileNotFoundError, match="meta_info_file: expected an existing file"):
         HumanEvaDataset(**arguments | {"meta_info_file": str(tmp_path / "other.csv")})
