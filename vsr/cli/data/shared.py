@@ -7,12 +7,8 @@ compares them.
 import argparse
 import sys
 from collections.abc import Callable, Iterable, Sequence
-from typing import TYPE_CHECKING
 
 from vsr.utils.cores import processors
-
-if TYPE_CHECKING:
-    pass
 
 ENCODINGS = ("png", "tiles", "raw")  # of images in an LMDB
 FLOW_METHODS = ("dis", "raft")
