@@ -36,7 +36,7 @@ from vsr.prepare.recipe.tasks import SCALES, degradations_for
 from vsr.runs.origin import digest_of
 from vsr.utils.files import atomic_write
 from vsr.utils.resize import imresize
-from vsr.weights.load import build_network
+from vsr.weights.build import build_network
 
 
 class Candidate(NamedTuple):

@@ -32,7 +32,7 @@ def write_outputs(names: list[str]) -> None:
         sys.exit(f"{OUTPUTS}: expected a line for {', '.join(unknown)}, got none. Add one with small arguments.")
     for example in examples:
         if example["type"] in names:
-            example["output"] = example_output(NETWORKS.get(example["type"]), example["arguments"]).values
+            example["output"] = example_output(NETWORKS.get(example["type"]), example["arguments"])
     OUTPUTS.write_text("[\n" + ",\n".join(map(json.dumps, examples)) + "\n]\n")
 
 

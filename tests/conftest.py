@@ -26,7 +26,6 @@ import child_output
 import second_device
 import torch
 from clip_fixtures import photos, textured, write_clip  # noqa: F401  (fixtures)
-from forks import Fork
 from hypothesis import settings
 from kit import write_frames
 
@@ -142,15 +141,6 @@ def _log_files_are_closed() -> Iterator[None]:
     """A run's log file stays open until the next run; a test's folder is gone by then."""
     yield
     logs.close_files_in(Path("/"))
-
-
-@pytest.fixture(autouse=True)
-def _probes_in_forks() -> Iterator[None]:
-    """Spare the process of a sweep's probes the seconds that importing torch takes."""
-    with pytest.MonkeyPatch.context() as patch:
-        if sys.platform == "linux" and not torch.cuda.is_available():  # a fork cannot use the GPU
-            patch.setattr("vsr.engine.probing.child.Popen", Fork)
-        yield
 
 
 @pytest.fixture

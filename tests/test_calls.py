@@ -108,7 +108,7 @@ def test_the_programs_handlers_get_their_lines_and_the_screen_shows_each_once(ti
 
 def test_an_error_that_names_a_flag_names_its_argument(tiny):
     vsr.train(tiny, SHORT)
-    with pytest.raises(ValueError, match=r"In Python, .*--force is force=True"):
+    with pytest.raises(ValueError, match=r"In Python, .*--keep is keep=True"):
         vsr.train(tiny, SHORT | {"train.total_iter": 4, "train.optim_g.lr": 0.5})
 
 

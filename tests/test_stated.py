@@ -17,7 +17,7 @@ from vsr.models import VideoModel
 from vsr.processes import dist
 from vsr.registry import METRICS, MODELS, NETWORKS
 from vsr.results import metrics_of
-from vsr.runs.loaded_text import text_of
+from vsr.utils.loaded_text import text_of
 from vsr.weights.tested import options_for_weights
 
 SHORT = {"train.total_iter": 2, "train.scheduler": None, "val.val_freq": 1}

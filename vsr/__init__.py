@@ -59,7 +59,7 @@ if TYPE_CHECKING:
     from vsr.models.support.build import build_model as build_model
     from vsr.results import TestResult as TestResult
     from vsr.results import TrainResult as TrainResult
-    from vsr.weights.load import build_network as build_network
+    from vsr.weights.build import build_network as build_network
     from vsr.weights.load import list_networks as list_networks
     from vsr.weights.load import load_network as load_network
 
@@ -74,7 +74,7 @@ _LAZY = {
     "TestResult": "vsr.results",
     "Validated": "vsr.engine.validating.callback",
     "load_options": "vsr.config",
-    "build_network": "vsr.weights.load",
+    "build_network": "vsr.weights.build",
     "build_dataset": "vsr.data.build",
     "build_model": "vsr.models.support.build",
     "load_network": "vsr.weights.load",

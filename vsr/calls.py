@@ -23,7 +23,7 @@ from vsr.config.stored import unchecked_options
 from vsr.engine import test as testing
 from vsr.engine import train as training
 from vsr.engine.all_stages import RecipeStage, read_stages, train_all_stages
-from vsr.engine.finished import options_of_finished
+from vsr.engine.finished import as_finished
 from vsr.engine.stages import check_repeated_test
 from vsr.engine.validating.callback import CallbackFunction, check_callback
 from vsr.guesses import OF_TEST, OF_TRAIN, with_hints
@@ -48,7 +48,7 @@ log = logging.getLogger(__name__)
 
 _FLAGS = {  # of the commands, which messages name, and their forms in Python
     "--fresh": "fresh=True",
-    "--force": "force=True",
+    "--keep": "keep=True",
     "--all-stages": "all_stages=True",
     "--weights": "weights=...",
     "--hours": "hours=...",
@@ -71,6 +71,7 @@ def train(
     fraction: float | None = None,
     callback: CallbackFunction | None = None,
     fresh: bool = False,
+    keep: bool = False,
     force: bool = False,
     all_stages: bool = False,
 ) -> TrainResult:
@@ -88,18 +89,19 @@ def train(
         callback: Called with a ``Validated`` after each validation. If it returns True, the run finishes at that step.
             What it raises reaches the caller, after the state is saved.
         fresh: Start over, and archive the folder of the earlier run.
-        force: Resume although the learning rates, the budget or an earlier stage have changed, or a callback has
-            finished the run. Return a finished run although it was trained in another way.
+        keep, force: Go on with the run of this name although it was trained in another way, or a callback has
+            finished it. Both names mean the same.
         all_stages: First train the earlier stages that are not finished.
 
     Raises:
-        ValueError, OSError: The options or the data have a mistake, which the message names. Or a finished run has this
+        ValueError, OSError: The options or the data have a mistake, which the message names. Or a run has this
             name, and was trained in another way.
         KeyboardInterrupt: Ctrl-C has stopped the run. Its state is saved.
         InterruptedError: Another signal, such as SIGTERM, has stopped the run. Its state is saved.
     """
     if isinstance(options, TrainResult):
         raise TypeError("options: expected options, got the result of vsr.train. Its options are in `.options`.")
+    keep = keep or force
     with _as_a_guest():
         began = time.monotonic()
         texts = [*override_texts(overrides), *_overrides_of(name, seed), *budget_overrides(hours, fraction)]
@@ -108,12 +110,14 @@ def train(
         if all_stages:
             file = str(options) if isinstance(options, str | Path) else DICT
             stages = read_stages(RecipeStage(file, loaded, source=options), texts)
-            outcome = train_all_stages(stages, fresh=fresh, force=force, began=began, callback=callback)
+            outcome = train_all_stages(stages, fresh=fresh, keep=keep, began=began, callback=callback)
         else:
-            outcome = training.train(loaded, fresh=fresh, force=force, began=began, callback=callback)
+            outcome = training.train(loaded, fresh=fresh, keep=keep, began=began, callback=callback)
         if outcome is not training.Outcome.FINISHED:
             raise InterruptedError(f"{run_root(loaded)}: a signal has stopped the run. The same call resumes it")
-        return _result_of_run(options_of_finished(loaded) if force else loaded)
+        with logs.muted(logging.WARNING):  # the training has logged the same
+            trained = as_finished(loaded, keep=False)
+        return _result_of_run(trained)
 
 
 def _overrides_of(name: str | None, seed: int | None) -> list[str]:
@@ -186,7 +190,9 @@ def _options_of_run(file: Path) -> Options:
 
 
 @with_hints(OF_TEST)
-def test(options: Source | TrainResult, overrides: Overrides = (), *, weights: Named | None = None) -> TestResult:
+def test(
+    options: Source | TrainResult, overrides: Overrides = (), *, weights: Named | None = None, keep: bool = False
+) -> TestResult:
     """Measure a network on the test sets of the options, as the command ``vsr test`` does.
 
     Under torchrun, every process makes this call, and gets the same result.
@@ -197,6 +203,7 @@ def test(options: Source | TrainResult, overrides: Overrides = (), *, weights: N
         overrides: Changes of the options: ``{"val.save_img": False}``, or ``["val.save_img=false"]``.
         weights: A checkpoint, a run folder, the result of ``train``, a published name or an address. None: the weights
             of the run, if the options have a section ``train``, and else path.pretrain_network_g.
+        keep: Test a run although its network computes something else now. The results go to NAME_edited.
 
     Raises:
         ValueError, OSError: The options, the data or the weights have a mistake, which the message names.
@@ -212,14 +219,16 @@ def test(options: Source | TrainResult, overrides: Overrides = (), *, weights: N
         source = options_in(options)
     with _as_a_guest():
         if weights is not None:
-            tested = testing.run_test(options_for_weights(source, texts, weights), named=True, overrides=texts)
+            tested = testing.run_test(
+                options_for_weights(source, texts, weights), named=True, overrides=texts, keep=keep
+            )
         else:
             loaded = load_options(source, texts, kind="test")
             if isinstance(source, str | Path):
                 check_repeated_test(Path(source), loaded)
             # Loaded options do not show whether an override has named their weights.
             named = names_weights(source, texts) or (None if isinstance(source, Options) else False)
-            tested = testing.run_test(loaded, named=named, overrides=texts)
+            tested = testing.run_test(loaded, named=named, overrides=texts, keep=keep)
     sets = tested.sets.values()
     return TestResult(
         folder=tested.folder,

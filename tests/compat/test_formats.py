@@ -23,15 +23,13 @@ from vsr.engine.sweeps.sweep import jobs_of, read_sweep
 from vsr.registry import LOSSES, NETWORKS
 from vsr.reports.measured import read_measured
 from vsr.runs.budget import read_budget
-from vsr.runs.checks import read_checks
 from vsr.runs.folder import read_options
-from vsr.runs.identity import Identity, read_identity, read_measuring
 from vsr.runs.membership import Membership, read_membership
+from vsr.runs.record import Record, read_record, write_record
 from vsr.runs.status import status_of
 from vsr.runs.validations import read_state
 from vsr.utils.formats import UnknownFormatError
-from vsr.weights.load import build_network
-from vsr.weights.network_probe import network_agrees
+from vsr.weights.noise_output import output_like
 from vsr.weights.trained_with import TrainedWith
 
 COMMITS = STORED / "commits"
@@ -71,7 +69,7 @@ def test_a_run_folder_and_its_state_open(commit: str) -> None:
     assert status_of(root).finished
     assert read_state(root).best.step == read_budget(root).last_step == 4
     assert read_measured(root / "validation")["val"].totals["psnr"] == pytest.approx(read_state(root).best.value)
-    assert Identity.from_json(read_identity(root).to_json()).options == read_identity(root).options
+    assert Record.from_json(read_record(root).to_json()).options == read_record(root).options
 
     state = states.load(root / "training_states/4.state")
     assert (state["step"], state["resumed_from"]) == (4, [])
@@ -84,7 +82,7 @@ def test_a_state_of_e64e001_gets_the_entries_that_it_lacks() -> None:
     root = STORED / "experiments/edvr"
     state = states.load(root / "training_states/6.state")
     assert (state["data"], state["resumed_from"]) == ({}, [])
-    assert read_identity(root).code is None
+    assert read_record(root).source is None
 
 
 def test_a_state_of_the_first_format_gets_its_origin_and_todays_attributes(tmp_path: Path) -> None:
@@ -121,16 +119,9 @@ def test_a_budget_and_a_variant_of_8fece65_open() -> None:
 
 
 def test_an_identity_of_d0204c47_has_its_earlier_stage_and_unchecked_code() -> None:
-    identity = read_identity(RUNS["d0204c47"])
+    identity = read_record(RUNS["d0204c47"])
     assert identity.start.run.options["name"] == "plain_seed=0_stage1"
-    assert (identity.code, identity.probe, identity.edits) == (None, None, ())
-
-
-def test_a_probe_of_606f4cdb_has_the_basis_that_it_was_taken_on() -> None:
-    identity = read_identity(RUNS["606f4cdb"])
-    assert (identity.probe.basis.device, identity.probe.basis.frames) == ("cpu", 5)
-    assert list(identity.network.readings) == ["network_g"]
-    assert not identity.measuring.edits.changed
+    assert (identity.source, identity.output, identity.edits) == (None, None, ())
 
 
 @pytest.mark.parametrize("commit", ["606f4cdb", "1c2027e9", "61c69d44"])
@@ -139,25 +130,37 @@ def test_a_network_gives_the_outputs_that_its_run_has_stored(
 ) -> None:
     options = load_options("base.yml")
     root = RUNS[commit]
-    assert network_agrees(root, read_identity(root), options, build_network)
+    record = read_record(root)
+    assert not record.output.differs_from(output_like(record, root, options))
     monkeypatch.setattr(sys.modules["lab"], "activation", torch.tanh)
-    assert network_agrees(root, read_identity(root), options, build_network) is False
+    assert record.output.differs_from(output_like(record, root, options))
+
+
+def test_the_decisions_of_a_sweep_of_0_4_0_move_into_the_record(tmp_path: Path) -> None:
+    root = Path(shutil.copytree(RUNS["61c69d44"], tmp_path / "run"))
+    later = json.loads((root / "identity.json").read_text()) | {"definitions": {"lab.Net": "edited"}}
+    checks = {"format": 1, "accepted": [later], "overruled": ["the loss was edited"], "retrained": True}
+    (root / "checks.json").write_text(json.dumps(checks))
+    record = read_record(root)
+    assert (record.kept[0].source, record.overruled) == ({"lab.Net": "edited"}, ("the loss was edited",))
+    write_record(root, record)
+    (root / "checks.json").unlink()
+    assert read_record(root) == record
+    assert record.retrained
 
 
 def test_a_run_of_61c69d44_stays_finished_for_its_sweep(lab: Path) -> None:
-    stored, *_ = read_sweep(Path("sweep.yml"), probes=False)
+    stored, *_ = read_sweep(Path("sweep.yml"))
     assert (stored.conflicts(), jobs_of(stored)) == ([], [])
 
 
 @pytest.mark.parametrize(
     ("name", "read"),
     [
-        ("identity.json", read_identity),
+        ("identity.json", read_record),
         ("budget.json", read_budget),
         ("validation.json", status_of),
         ("variant.json", read_membership),
-        ("checks.json", read_checks),
-        ("probe.json", read_measuring),
         ("measured.json", read_measured),
         ("4.json", lambda root: states.has_description(root / "4.state")),
         ("sweep.flags.json", lambda root: stored_flags(root / "sweep.yml")),

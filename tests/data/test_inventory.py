@@ -16,15 +16,10 @@ from kit import write_frames
 
 from vsr.data import build_dataset, file_list
 from vsr.data.file_list import FileList, Group
-from vsr.data.inventory import compare_inventories, content_of, files_of, inventory
-from vsr.engine.identities import data_record
+from vsr.data.inventory import compare_inventories, content_of, inventory
+from vsr.engine.records import data_record
 from vsr.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.registry import DATASETS
-
-
-def changes(before: str, now: str) -> str:
-    change = compare_inventories(before, now)
-    return change.text if change else ""
 
 
 def clips_in(root: Path) -> object:
@@ -36,12 +31,12 @@ def clips_in(root: Path) -> object:
 def test_files_that_are_gone_new_or_of_another_size_are_counted_and_named(clips: Path) -> None:
     root = clips / "train"
     before = inventory(clips_in(root))
-    assert changes(before, inventory(clips_in(root))) == ""
+    assert compare_inventories(before, inventory(clips_in(root))) == ""
     (root / "b").rename(root / "c")
     cv2.imwrite(str(root / "a" / "0001.png"), np.zeros((32, 48, 3), np.uint8))
     shutil.copy(root / "a" / "0005.png", root / "a" / "0006.png")
     # 6 frames of a and 5 of b: b is gone, c is new, and so is the seventh frame of a
-    assert changes(before, inventory(clips_in(root))) == (
+    assert compare_inventories(before, inventory(clips_in(root))) == (
         "12 samples now, 11 before; 5 files are gone (gt/b/0000.png, gt/b/0001.png, gt/b/0002.png ...); 6 files are "
         "new (gt/a/0006.png, gt/c/0000.png, gt/c/0001.png ...); 1 file is of another size (gt/a/0001.png)"
     )
@@ -50,7 +45,7 @@ def test_files_that_are_gone_new_or_of_another_size_are_counted_and_named(clips:
 def test_a_data_set_that_was_moved_is_the_same(clips: Path) -> None:
     before = inventory(clips_in(clips / "train"))
     (clips / "train").rename(clips / "elsewhere")
-    assert changes(before, inventory(clips_in(clips / "elsewhere"))) == ""
+    assert compare_inventories(before, inventory(clips_in(clips / "elsewhere"))) == ""
 
 
 @pytest.mark.parametrize("kind", ["PairedImageDataset", "SingleImageDataset", "MixedDataset"])
@@ -64,7 +59,7 @@ def test_all_data_sets_list_their_files(tmp_path: Path, kind: str) -> None:
     }[kind]
     before = inventory(DATASETS.build(option))
     (tmp_path / "images" / "0002.png").unlink()
-    assert "1 file is gone" in changes(before, inventory(DATASETS.build(option)))
+    assert "1 file is gone" in compare_inventories(before, inventory(DATASETS.build(option)))
 
 
 def test_a_list_that_chooses_others_is_a_change(tmp_path: Path) -> None:
@@ -74,7 +69,7 @@ def test_a_list_that_chooses_others_is_a_change(tmp_path: Path) -> None:
     (tmp_path / "list.txt").write_text("0000.png (32,32,3)\n0001.png (32,32,3)\n")
     before = inventory(DATASETS.build(chosen))
     (tmp_path / "list.txt").write_text("0000.png (32,32,3)\n0002.png (32,32,3)\n")
-    text = changes(before, inventory(DATASETS.build(chosen)))
+    text = compare_inventories(before, inventory(DATASETS.build(chosen)))
     assert "1 file is gone" in text
     assert "1 file is new" in text
 
@@ -84,18 +79,18 @@ def test_an_lmdb_counts_by_its_names_and_its_size(clips: Path, tmp_path: Path) -
     for encoding in ("png", "raw"):
         make_lmdb(Recipe(str(clips / "train"), str(tmp_path / f"{encoding}.lmdb"), encoding))
         before.append(inventory(clips_in(tmp_path / f"{encoding}.lmdb")))
-    assert changes(before[0], before[0]) == ""
-    assert changes(*before) == "1 file is of another size (data.mdb of LMDB 1)"
+    assert compare_inventories(before[0], before[0]) == ""
+    assert compare_inventories(*before) == "1 file is of another size (data.mdb of LMDB 1)"
     shutil.rmtree(clips / "train" / "b")
     make_lmdb(Recipe(str(clips / "train"), str(tmp_path / "less.lmdb"), "png"))
-    assert "6 samples now, 11 before; 5 files are gone (gt/b/0000.png" in changes(
+    assert "6 samples now, 11 before; 5 files are gone (gt/b/0000.png" in compare_inventories(
         before[0], inventory(clips_in(tmp_path / "less.lmdb"))
     )
 
 
 def first_format(dataset: object) -> str:
     """The inventory that version 0.2.0 stored."""
-    sizes = {name: os.path.getsize(path) for name, path in sorted(files_of(dataset))}
+    sizes = {name: os.path.getsize(path) for name, path in sorted(file_list.file_list(dataset))}
     return base64.b64encode(zlib.compress(json.dumps({"samples": len(dataset), "files": sizes}).encode())).decode()
 
 
@@ -111,11 +106,11 @@ def test_a_large_set_keeps_its_clips_and_a_sample_of_its_files(clips: Path) -> N
     before = inventory(clips_in(root))
     assert list(content_of(before).files) == ["gt/a/0000.png", "gt/a/0005.png", "gt/b/0004.png"]
     cv2.imwrite(str(root / "a" / "0000.png"), np.zeros((32, 48, 3), np.uint8))
-    assert changes(before, inventory(clips_in(root))) == "1 file is of another size (gt/a/0000.png)"
+    assert compare_inventories(before, inventory(clips_in(root))) == "1 file is of another size (gt/a/0000.png)"
     before = inventory(clips_in(root))
     (root / "b").rename(root / "c")
     (root / "a" / "0005.png").unlink()
-    assert changes(before, inventory(clips_in(root))) == (
+    assert compare_inventories(before, inventory(clips_in(root))) == (
         "10 samples now, 11 before; 1 clip is gone (gt/b); 1 clip is new (gt/c); 1 clip is made of other frames (gt/a)"
     )
 
@@ -127,11 +122,11 @@ def test_the_records_of_earlier_runs_are_still_compared(clips: Path, request: py
     if is_large:
         request.getfixturevalue("large")
     now = inventory(clips_in(root))
-    assert changes(before, now) == ""
+    assert compare_inventories(before, now) == ""
     assert data_record(before).has_same_content(data_record(now))
     (root / "b").rename(root / "c")
     now = inventory(clips_in(root))
-    assert ("other names" if is_large else "5 files are gone") in changes(before, now)
+    assert ("other names" if is_large else "5 files are gone") in compare_inventories(before, now)
     assert not data_record(before).has_same_content(data_record(now))
 
 
@@ -168,7 +163,7 @@ def test_the_files_that_a_set_of_the_user_names_count_by_their_bytes(tmp_path: P
     assert record("moved") == before
     np.save(tmp_path / "moved/lq/a.npy", np.ones(9))
     np.save(tmp_path / "moved/lq/b.npy", np.ones(9))
-    assert changes(before, record("moved")) == "1 file is new (lq/b.npy); 1 file is changed (lq/a.npy)"
+    assert compare_inventories(before, record("moved")) == "1 file is new (lq/b.npy); 1 file is changed (lq/a.npy)"
     assert not data_record(before).has_same_content(data_record(record("moved")))
     assert replace(data_record(before), named="").has_same_content(data_record(record("moved")))  # an earlier run
 
@@ -188,9 +183,9 @@ def test_a_video_counts_by_its_own_size_whatever_the_cache_holds(
     for cache in ("one", "two"):
         monkeypatch.setenv("VSR_CACHE", str(tmp_path / cache))
         found.append(inventory(clips_in(tmp_path / "videos")))
-    assert changes(*found) == ""
+    assert compare_inventories(*found) == ""
     record("a.avi", 9)
     record("b.avi", 99)
-    assert changes(found[0], inventory(clips_in(tmp_path / "videos"))) == (
+    assert compare_inventories(found[0], inventory(clips_in(tmp_path / "videos"))) == (
         "10 samples now, 5 before; 1 file is new (gt/b); 1 file is of another size (gt/a)"
     )

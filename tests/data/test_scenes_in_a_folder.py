@@ -12,7 +12,7 @@ from vsr.config.dump import stored_options, to_data
 from vsr.config.effects import differences
 from vsr.data.build import dataset_of
 from vsr.data.files.scenes import doubtful_times, scene_ranges
-from vsr.engine.planning.plan import _as_begun
+from vsr.engine.planning.kept_options import kept_values, with_kept
 from vsr.engine.sweeps.sweep import read_sweep
 
 
@@ -100,8 +100,8 @@ def test_runs_and_sweeps_keep_the_clips_that_they_began_with(tmp_path, monkeypat
     Path("walk.yml").write_text(OPTIONS)
     now = load_options("walk.yml")
     state = {"options": as_stored_by(version, now)}
-    for force in (False, True):  # the next state keeps them, too
-        resumed = _as_begun(now, ("2.state", state), force=force)
+    for _ in range(2):  # the next state keeps them, too
+        resumed = with_kept(now, kept_values(now, stored_options(state)))
         assert dataset_of(resumed, "train").clip_names == clips
         assert differences(stored_options(state), resumed) == []
         state = {"options": dump_options(resumed)}

@@ -102,17 +102,18 @@ def test_a_finished_stage_of_another_kind_is_refused_and_kept(second, tmp_path, 
     assert weights.read_bytes() == before
 
     other_seed = [*command, "--set", "name=real", "manual_seed=4"]
-    assert train_main([*other_seed, "--force"]) == 0
+    assert train_main([*other_seed, "--keep"]) == 0
     capsys.readouterr()
     assert train_main(other_seed) == 0  # the second stage has begun
-    assert "manual_seed was 3 and is 4 now. Building on it" in "".join(capsys.readouterr())
+    assert train_main([*other_seed, "train.optim_g.lr=0.5"]) == 1
+    assert "expected earlier stages that fit" in "".join(capsys.readouterr())
 
 
 @pytest.mark.slow
-def test_a_stage_that_was_shortened_alone_is_taken_but_not_that_of_a_trial(second, tiny):
+def test_a_stage_that_was_shortened_needs_the_flag_once(second, tiny):
     second.write_text(second.read_text().replace("total_iter: 16", "total_iter: 1"))
     command = ["-opt", str(second), "--all-stages"]
     assert train_main(["-opt", str(tiny), "--set", "train.total_iter=1"]) == 0
-    assert train_main(command) == 0
-    assert train_main([*command, "--fresh", "--set", "train.total_iter=1"]) == 0
-    assert train_main([*command, "--set", "name=real"]) == 1
+    assert train_main(command) == 1
+    assert train_main([*command, "--keep"]) == 0
+    assert train_main([*command, "--set", "name=real"]) == 0

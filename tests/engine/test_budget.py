@@ -100,7 +100,7 @@ def test_a_fraction_trains_like_the_file_that_was_shortened_by_hand(tiny, tmp_pa
     assert validations(short) == validations(by_hand)
     assert read_budget(short).note() == "shortened to 8 of the recipe's 800 steps (train.fraction: 0.01)"
     assert read_budget(by_hand).note() == ""
-    with pytest.raises(ValueError, match=r"has begun with, train\.fraction: 0\.01, got none"):
+    with pytest.raises(ValueError, match=r"train\.fraction was 0\.01 and is null now"):
         train(load_options(tiny, [*LONG, "name=short"]))
 
 

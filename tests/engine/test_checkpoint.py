@@ -117,7 +117,7 @@ def test_a_state_that_cannot_be_read_is_skipped(
 def test_a_refused_resume_leaves_the_options_of_the_run_unchanged(tiny: Path, states: Path) -> None:
     before = (states.parent / "options.yml").read_text()
     with pytest.raises(ValueError, match="another shape"):
-        train(load_options(tiny, ["network_g.width=12", "train.total_iter=9"]))
+        train(load_options(tiny, ["network_g.width=12", "train.total_iter=9"]), keep=True)
     assert (states.parent / "options.yml").read_text() == before
 
 

@@ -9,19 +9,17 @@ import numpy as np
 import pytest
 from kit import ROOT
 
-from vsr.archs.nafssr import NAFSSR
 from vsr.config import dump_options, load_options
 from vsr.config.dump import stored_options, to_data
 from vsr.config.effects import differences
-from vsr.engine.planning.plan import _as_begun
+from vsr.engine.planning.kept_options import how_to_keep, kept_values, with_kept
 from vsr.engine.sweeps.flags import Flags
-from vsr.engine.sweeps.sweep import jobs_of, read_sweep
+from vsr.engine.sweeps.sweep import read_sweep
 from vsr.engine.sweeps.sweep_file import override
 from vsr.engine.train import train
 from vsr.media.images import write_image
-from vsr.registry import NETWORKS
 from vsr.runs.differences import differences as of_runs
-from vsr.runs.identity import Identity
+from vsr.runs.record import Record
 
 STAGE_1, STAGE_2 = (f"options/train/FMANet/stage{number}_reds_x4.yml" for number in (1, 2))
 BORDER = "val.metrics.psnr.crop_border"
@@ -40,8 +38,8 @@ SMALL = (
 )  # fmt: skip
 
 
-def keep_as_begun(options, state, *, force=False):
-    return _as_begun(options, ("2.state", state), force=force)
+def keep_as_begun(options, state):
+    return with_kept(options, kept_values(options, stored_options(state)))
 
 
 def as_of_0_3_0(text):
@@ -54,7 +52,7 @@ def sharpening_gt():
 
 
 def printed_overrides(refusal):
-    return shlex.split(str(refusal.value).rpartition("--set ")[2])
+    return shlex.split(str(refusal).rpartition("add: --set ")[2].splitlines()[0])
 
 
 @pytest.mark.parametrize(
@@ -72,25 +70,19 @@ def test_a_run_of_a_corrected_recipe_continues_with_the_printed_overrides(recipe
     now = load_options(ROOT / recipe)
     before = load_options(ROOT / recipe, [*former, "split_scenes=always"])
     state = {"options": dump_options(before)}
-    with pytest.raises(ValueError, match="expected the options that the run has begun with") as refusal:
-        keep_as_begun(now, state)
-    assert keep_as_begun(load_options(ROOT / recipe, printed_overrides(refusal)), state) == before
-    assert keep_as_begun(now, state, force=True) == load_options(now, ["split_scenes=always"])
-
-    edited_by_the_user = {"options": dump_options(load_options(ROOT / recipe, former))}
-    assert keep_as_begun(now, edited_by_the_user) == now
+    stored = stored_options(state)
+    advice = how_to_keep(of_runs(Record(options=stored), Record(options=to_data(keep_as_begun(now, state)))), stored)
+    assert keep_as_begun(load_options(ROOT / recipe, printed_overrides(advice)), state) == before
 
 
-def test_a_run_of_nafssr_keeps_its_drop_path_per_sample(caplog):
+def test_a_run_of_nafssr_keeps_its_drop_path_per_sample():
     now = load_options("train/NAFSSR/nafssr_s_x4")
     before = load_options("train/NAFSSR/nafssr_s_x4", ["network_g.drop_path_per_sample=true", "split_scenes=always"])
     state = {"options": as_of_0_3_0(dump_options(now))}
     assert keep_as_begun(now, state) == before != now
-    assert "network_g.drop_path_per_sample: stays true, as when the run began" in caplog.text
     assert [each.key for each in differences(stored_options(state), now, ["result"])] == [
         "network_g.drop_path_per_sample"
     ]
-    assert keep_as_begun(now, state, force=True).network_g == now.network_g
     assert keep_as_begun(now, {"options": dump_options(now)}) == now
 
     without = load_options("train/NAFSSR/nafssr_t_x4")
@@ -99,24 +91,11 @@ def test_a_run_of_nafssr_keeps_its_drop_path_per_sample(caplog):
 
 def test_the_draws_are_no_difference_from_a_run_without_drop_path():
     without, former, now = (
-        Identity(options=to_data(load_options("train/NAFSSR/nafssr_s_x4", [f"network_g.{override}"])))
+        Record(options=to_data(load_options("train/NAFSSR/nafssr_s_x4", [f"network_g.{override}"])))
         for override in ("drop_path_rate=0.0", "drop_path_per_sample=true", "drop_path_per_sample=false")
     )
     assert [each.key for each in of_runs(without, former)] == ["network_g.drop_path_rate"]
     assert [each.key for each in of_runs(former, now)] == ["network_g.drop_path_per_sample"]
-
-
-def test_a_resumed_subclass_of_nafssr_is_told_that_its_draws_change(caplog):
-    @NETWORKS.register
-    class OwnNAFSSR(NAFSSR):
-        def __init__(self, **arguments):
-            super().__init__(**arguments)
-
-    now = load_options("train/NAFSSR/nafssr_s_x4", ["network_g={type: OwnNAFSSR, up_scale: 4, drop_path_rate: 0.1}"])
-    keep_as_begun(now, {"options": dump_options(now)})
-    assert "drop path" not in caplog.text
-    keep_as_begun(now, {"options": dump_options(now).replace("split_scenes: auto\n", "")})
-    assert "OwnNAFSSR drew its drop path for each sample when the run began" in caplog.text
 
 
 @pytest.fixture
@@ -136,24 +115,7 @@ def former_recipe(tmp_path, monkeypatch):
 
 def sweep(file, seeds, *overrides):
     Path("sweep.yml").write_text(f"opt: {file}\nseeds: {seeds}\nall_stages: true\n")
-    return read_sweep(Path("sweep.yml"), Flags(overrides=(*SMALL, *overrides)), probes=False)
-
-
-@pytest.mark.slow
-def test_a_finished_run_stays_finished_with_the_printed_overrides(former_recipe):
-    (run,) = sweep(STAGE_1, [0], "split_scenes=always")
-    train(run.options)
-    validated = (run.root / "validation.json").read_text()
-    former_recipe()
-
-    for overrides in ([], ["train.optim_g.lr=0.5"]):
-        with pytest.raises((ValueError, RuntimeError), match="To keep the run's options") as refusal:
-            train(load_options(STAGE_1, [*run.arguments[3:], *overrides]))
-        assert len(printed_overrides(refusal)) == 1
-    train(load_options(STAGE_1, [*run.arguments[3:], f"{BORDER}=4"]))
-    assert (run.root / "validation.json").read_text() == validated
-    (run,) = sweep(STAGE_1, [0], f"{BORDER}=4")
-    assert jobs_of(run) == []
+    return read_sweep(Path("sweep.yml"), Flags(overrides=(*SMALL, *overrides)), with_code=False)
 
 
 @pytest.mark.slow
@@ -165,7 +127,7 @@ def test_a_sweep_measures_its_runs_again_by_the_corrected_border_and_keeps_their
 
     (run,) = sweep(STAGE_1, [0])
     assert run.conflicts() == []
-    assert run.outdated_measurement() == [f"{BORDER} was 4 and is 0 now"]
-    train(run.options, of_sweep=True)
+    assert list(map(str, run.outdated_measurement())) == [f"{BORDER} was 4 and is 0 now"]
+    train(run.options)
     assert not run.has_work()
     assert (run.root / "models/net_g_1.pth").read_bytes() == weights

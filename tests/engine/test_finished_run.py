@@ -34,7 +34,7 @@ def test_other_options_are_named_and_the_run_stays_as_it_was(tiny):
         "path.pretrain_network_g": shutil.copy(run.weights, tiny.with_name("start.pth")),
     }
     for key, value in others.items():
-        with pytest.raises(ValueError, match=rf"{key} was .* another name .* --fresh") as refusal:
+        with pytest.raises(ValueError, match=rf"(?s){key} was .* another name .* --fresh") as refusal:
             vsr.train(tiny, SHORT | {key: value})
         assert "--fresh is fresh=True" in refusal.value.__notes__[0]
     assert stored(run) == before
@@ -73,9 +73,9 @@ def test_new_options_are_written_with_the_first_weights_that_they_have_trained(t
     with monkeypatch.context() as patch:
         patch.setattr(VideoModel, "train_step", lambda *_: 1 / 0)
         with pytest.raises(ZeroDivisionError):
-            vsr.train(tiny, longer)
+            vsr.train(tiny, longer, keep=True)
     assert stored(run)["network_g"]["dropout"] == 0.1
-    assert stored(vsr.train(tiny, longer))["network_g"]["dropout"] == 0.0
+    assert stored(vsr.train(tiny, longer, keep=True))["network_g"]["dropout"] == 0.0
 
 
 def test_moved_data_and_moved_starting_weights_are_the_same_experiment_but_replaced_weights_are_not(tiny, clips):

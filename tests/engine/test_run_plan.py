@@ -70,24 +70,22 @@ def test_a_schedule_of_the_user_ends_with_the_run_whatever_has_stretched_it(tiny
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("force", "shares"), [(False, [0, 0, 0, 0, 0]), (True, [1, 0.5, 0.5, 0.5, 0.5])])
-def test_a_run_that_began_with_an_unscaled_schedule_keeps_its_rates(tiny, tmp_path, monkeypatch, force, shares):
+def test_a_run_that_began_with_an_unscaled_schedule_keeps_its_rates(tiny, tmp_path, monkeypatch):
     with monkeypatch.context() as patch:  # earlier versions left the schedule as it was
         patch.setattr("vsr.config.steps._stretched", lambda scheduler, _: scheduler)
         interrupt_in(4, patch, lose_the_gpu)
         with pytest.raises(RuntimeError, match="GPU is gone"):
             train(load_options(tiny, RAMP))
-    if not force:
-        with pytest.raises(ValueError, match="expected the learning rates that the run has begun with"):
-            train(load_options(tiny, [*RAMP, "train.scheduler.decay_steps=3"]))
+    with pytest.raises(ValueError, match="decay_steps was 2 and is 3 now"):
+        train(load_options(tiny, [*RAMP, "train.scheduler.decay_steps=3"]))
 
     with monkeypatch.context() as patch:
         interrupt_in(6, patch, lose_the_gpu)
         with pytest.raises(RuntimeError, match="GPU is gone"):
-            train(load_options(tiny, RAMP), force=force)
-    train(load_options(tiny, RAMP))  # the choice lasts
+            train(load_options(tiny, RAMP))
+    train(load_options(tiny, RAMP))
     steps = history(tmp_path / "experiments/tiny")
-    assert [steps[step]["lr"] for step in range(4, 9)] == [1e-3 * share for share in shares]
+    assert [steps[step]["lr"] for step in range(4, 9)] == [0] * 5
 
 
 def test_scale_iterations_warns_of_the_numbers_of_steps_that_it_does_not_know(tiny, caplog):

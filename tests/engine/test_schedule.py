@@ -60,7 +60,7 @@ def test_a_schedule_equals_a_run_that_is_resumed_with_the_sizes_of_each_phase(
     for last, size, frames, batch in ((3, 16, 3, 2), (6, 24, 3, 3), (8, 24, 5, 1)):
         sizes = {"gt_size": size, "num_frame": frames, "batch_size_per_gpu": batch}
         changes = [f"datasets.train.{key}={value}" for key, value in sizes.items()]
-        train(options_of(tiny, *CLIPS, *changes, f"train.total_iter={last}", name="parts"))
+        train(options_of(tiny, *CLIPS, *changes, f"train.total_iter={last}", name="parts"), keep=True)
     assert history(tmp_path / "experiments/whole") == history(tmp_path / "experiments/parts")  # keys and losses
 
 

@@ -12,7 +12,6 @@ from vsr.engine.stages import for_test, starting_weights, trained_weights
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
 from vsr.runs.budget import Budget, write_budget
-from vsr.runs.identity import read_identity
 from vsr.weights.load import read_weights
 
 STILL = ["train.optim_g.lr=0.0", "train.scheduler=null", "train.total_iter=1"]
@@ -64,7 +63,7 @@ def test_a_stage_that_has_not_run_or_not_ended_is_named_with_what_to_do(
         starting_weights(load_options(tiny, second(tiny)))
     train(load_options(tiny, ["train.total_iter=4"]))
     assert "net_g_4.pth" in str(starting_weights(load_options(tiny, second(tiny))))
-    assert "has train.total_iter: 8, but its run was shortened to 4 steps" in caplog.text
+    assert "train.total_iter was 4 and is 8 now" in caplog.text
     assert "its weights are the moving average (EMA) of step 4, which is still 66%" in caplog.text
     write_budget(tmp_path / "experiments/tiny", Budget(recipe_steps=8, steps=8))  # as if it was stopped after step 4
     with pytest.raises(ValueError, match=r"step 8, found step 4"):
@@ -94,10 +93,10 @@ def test_a_stage_that_was_not_trained_as_its_file_says_is_reported(tiny, tmp_pat
     assert "were not trained as" not in caplog.text
 
     root = tmp_path / "experiments/tiny"
-    edit_window_net(monkeypatch, read_identity(root).code)
+    edit_window_net(monkeypatch)
     tiny.write_text(tiny.read_text().replace("manual_seed: 3", "manual_seed: 4"))
     starting_weights(options)
-    assert "manual_seed was 3 and is 4 now; the code of network_g" in caplog.text
+    assert "manual_seed was 3 and is 4 now; the code of tiny_networks.WindowNet" in caplog.text
 
     caplog.clear()
     (root / "identity.json").unlink()  # as in earlier versions

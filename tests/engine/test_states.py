@@ -62,7 +62,7 @@ def test_a_run_whose_states_are_lost_stops_and_only_fresh_starts_again(
     before = content(root)
     for _ in range(2):
         with pytest.raises(ValueError, match=r"expected a valid training state .*--fresh.*8\."):
-            train(load_options(tiny, PLAIN))
+            train(load_options(tiny, [*PLAIN, "train.total_iter=9"]))
         assert content(root) == before
     train(load_options(tiny, [*PLAIN, "train.total_iter=1"]), fresh=True)
     (archived,) = root.parent.glob("tiny_archived_*")

@@ -1,11 +1,10 @@
-"""A harmless edit of a network of vsr lets a job continue; an edit that changes the output starts it again."""
+"""After an edit of a network, the earlier results of a job count only with --keep."""
 
 import copy
 import gc
 import inspect
 import json
 import sys
-import textwrap
 import types
 
 import numpy as np
@@ -17,27 +16,19 @@ from torch import nn
 from videos import counting, write_video
 
 import vsr
-from vsr.archs import edvr, local, nafnet
+from vsr.archs import edvr
 from vsr.archs.blocks import ResidualBlockNoBN
 from vsr.inference import RunMode, describe_network
 from vsr.inference.identity import identity_of
-from vsr.jobs import array_clips, clips, video
-from vsr.jobs.job import RestoreJob
-from vsr.jobs.job_probe import JobProbe
+from vsr.jobs import array_clips, clips, job_record, video
+from vsr.jobs.job_record import JobRecord
 from vsr.jobs.output_folder import RECORD
 from vsr.registry import NETWORKS
+from vsr.utils import source_files
 
 SMALL = {"num_feat": 8, "num_frame": 3, "deformable_groups": 1, "num_extract_block": 1, "num_reconstruct_block": 1}
-HARMLESS = {
-    "a split line": ("    return F.leaky_relu(x, 0.1)", "    slope = 0.1\n    return F.leaky_relu(x, slope)"),
-    "a new attribute": (
-        "        self.temporal_attn1 =",
-        "        self.width = num_feat\n        self.temporal_attn1 =",
-    ),
-    "a new layer": ("        self.temporal_attn1 =", "        self.act = nn.ReLU()\n        self.temporal_attn1 ="),
-    "a renamed class": ("TSAFusion", "AttentionFusion"),
-    "a renamed attribute": ("self.with_predeblur", "self.deblurs"),
-}
+COMMENT = ("    return F.leaky_relu(x, 0.1)", "    return F.leaky_relu(x, 0.1)  # as published")
+HARMLESS = ("    return F.leaky_relu(x, 0.1)", "    slope = 0.1\n    return F.leaky_relu(x, slope)")
 HARMFUL = ("F.leaky_relu(x, 0.1)", "F.leaky_relu(x, 0.5)")
 
 
@@ -52,12 +43,15 @@ def _short_segments(monkeypatch, tmp_path, caplog):
 def edited(monkeypatch):
     """Return a function that replaces a text in edvr.py, and returns the EDVR of the edited file."""
     source = inspect.getsource(edvr).replace("@NETWORKS.register", "")
+    text_of = source_files.text_of
 
     def edit(old, new):
         assert old in source
         module = types.ModuleType(edvr.__name__)
         monkeypatch.setitem(sys.modules, edvr.__name__, module)
         exec(source.replace(old, new), vars(module))
+        module.__file__ = edvr.__file__
+        monkeypatch.setattr(source_files, "text_of", lambda name, path: text_of(name, path).replace(old, new))
         return module.EDVR
 
     return edit
@@ -73,13 +67,6 @@ def filled(network):
 
 def built(kind, **arguments):
     return filled(kind(**SMALL, **arguments))
-
-
-def is_restored_again(network, folder):
-    before = (folder / "out.mp4").stat()
-    vsr.restore(network, "in.mp4", "out.mp4", overwrite=True)
-    after = (folder / "out.mp4").stat()
-    return (before.st_ino, before.st_mtime_ns) != (after.st_ino, after.st_mtime_ns)
 
 
 def subclass(base, gain):
@@ -99,29 +86,46 @@ class Blocks(nn.Module):
         return self.block(x)
 
 
-@pytest.mark.parametrize("edit", HARMLESS.values(), ids=HARMLESS)
-def test_a_harmless_edit_keeps_the_identity_and_the_probe(edited, edit):
-    before = RestoreJob.of(built(edvr.EDVR)).clip_hash
-    identity_of_subclass = identity_of(built(subclass(edvr.EDVR, 1)))
-    kind = edited(*edit)
-    after = RestoreJob.of(built(kind)).clip_hash
-    assert after.probe.code != before.probe.code
-    assert after.matches(before.value, before.probe.stored())
-    assert identity_of(built(subclass(kind, 1))) == identity_of_subclass
+def record(network):
+    return JobRecord([network], keep=False)
 
 
-def test_an_edit_that_changes_the_output_matches_no_record(edited):
-    before = RestoreJob.of(built(edvr.EDVR)).clip_hash
-    after = RestoreJob.of(built(edited(*HARMFUL))).clip_hash
-    assert not after.matches(before.value, before.probe.stored())
-
-
-def test_only_an_edit_that_changes_the_output_restores_a_video_again(edited, tmp_path, caplog):
+def test_an_edit_is_refused_until_the_user_decides(edited, tmp_path):
     vsr.restore(built(edvr.EDVR), write_video(tmp_path / "in.mp4", counting(1)), "out.mp4")
-    assert not is_restored_again(built(edited(*HARMLESS["a split line"])), tmp_path)
-    assert is_restored_again(built(edited(*HARMFUL)), tmp_path)
-    assert "the network was edited and gives another output" in caplog.text
-    assert not is_restored_again(built(edited(*HARMFUL)), tmp_path)
+    first = (tmp_path / "out.mp4").read_bytes()
+    vsr.restore(built(edited(*COMMENT)), "in.mp4", "out.mp4")
+    with pytest.raises(ValueError, match=r"(?s)vsr\.archs\.edvr\.\w+ was edited.*--overwrite.*--keep"):
+        vsr.restore(built(edited(*HARMLESS)), "in.mp4", "out.mp4")
+    vsr.restore(built(edited(*HARMFUL)), "in.mp4", "out.mp4", keep=True)
+    vsr.restore(built(edited(*HARMFUL)), "in.mp4", "out.mp4")  # the record has the decision
+    assert (tmp_path / "out.mp4").read_bytes() == first
+    vsr.restore(built(edited("F.leaky_relu(x, 0.1)", "F.relu(x)")), "in.mp4", "out.mp4", overwrite=True, keep=True)
+    assert (tmp_path / "out.mp4").read_bytes() != first
+
+
+def test_after_an_update_of_vsr_the_output_decides(edited, monkeypatch):
+    stored = record(built(edvr.EDVR)).stored
+    monkeypatch.setattr(job_record, "__version__", "9.0")
+    assert record(built(edited(*HARMLESS))).edits(stored) == ""
+    assert "computes something else" in record(built(edited(*HARMFUL))).edits(stored)
+
+
+def test_the_output_shows_a_changed_variable():
+    assert record(built(subclass(edvr.EDVR, 1))).edits(record(built(subclass(edvr.EDVR, 2))).stored)
+
+
+def test_what_a_network_counts_while_it_runs_is_no_edit():
+    class Counting(Blocks):
+        calls = 0
+
+        def forward(self, x):
+            self.calls += 1
+            return super().forward(x)
+
+    network = Counting()
+    stored = record(network).stored
+    network(torch.rand(1, 3, 4, 4))
+    assert record(network).edits(stored) == ""
 
 
 @pytest.mark.slow
@@ -130,7 +134,7 @@ def test_a_stopped_job_continues_only_with_the_same_output(edited, monkeypatch, 
     source = write_video(tmp_path / "in.mp4", counting(4))
     write = sink.write
 
-    def first_frame_written_by(network):
+    def first_frame_written_by(network, **flags):
         written = []
 
         def write_and_stop(self, segment, frames):
@@ -140,17 +144,16 @@ def test_a_stopped_job_continues_only_with_the_same_output(edited, monkeypatch, 
 
         monkeypatch.setattr(sink, "write", write_and_stop)
         with pytest.raises(KeyboardInterrupt):
-            vsr.restore(network, source, output)
+            vsr.restore(network, source, output, **flags)
         gc.collect()  # the traceback holds the lock of the segment
         return written[0]
 
     assert first_frame_written_by(built(edvr.EDVR)) == 0
     assert first_frame_written_by(built(edited(*HARMFUL))) == 0
-    assert first_frame_written_by(built(edited(*HARMLESS["a split line"]))) == 2
+    assert first_frame_written_by(built(edited(*HARMLESS)), keep=True) == 2
 
 
-def test_an_edit_of_a_subclass_and_another_argument_change_the_identity():
-    assert identity_of(built(subclass(edvr.EDVR, 1))) != identity_of(built(subclass(edvr.EDVR, 2)))
+def test_another_argument_changes_the_identity():
     assert identity_of(built(edvr.EDVR)) != identity_of(built(edvr.EDVR, center_frame_idx=0))
     assert identity_of(built(edvr.EDVR)) == identity_of(built(edvr.EDVR, scale=4, center_frame_idx=1, with_tsa=True))
 
@@ -165,43 +168,33 @@ def test_a_hook_or_a_function_of_the_user_changes_the_identity():
 def test_the_identity_does_not_depend_on_other_networks():
     option = {"type": "GatedLKVSR", "num_feat": 16, "num_block": 0}
     network = NETWORKS.build(option)
-    alone = identity_of(network), JobProbe.of([network]).code
+    alone = identity_of(network), record(network).digest
     other = NETWORKS.build(option)
     other.subpixels.bias.data += 1
-    assert (identity_of(network), JobProbe.of([network]).code) == alone
+    assert (identity_of(network), record(network).digest) == alone
 
 
 def test_a_setting_that_the_small_input_does_not_show_is_compared():
     network = NETWORKS.build({"type": "RelayLKVSR", "num_feat": 16, "num_block": 0, "period": 8})
-    stored = JobProbe.of([network]).stored()
+    stored = record(network).stored
     network.period = 16
-    assert JobProbe.of([network]).stored()["outputs"] == stored["outputs"]
-    assert not JobProbe.of([network]).agrees_with(stored)
+    assert record(network).stored["output"] == stored["output"]
+    assert record(network).edits(stored)
 
 
-def test_outputs_agree_within_rounding_and_a_damaged_probe_does_not(caplog):
-    network = filled(Blocks())
-    stored = JobProbe.of([network]).stored() | {"code": "another"}
-    rounded = [[value * (1 + 1e-6) for value in output] for output in stored["outputs"]]
-    assert JobProbe.of([network]).agrees_with(stored | {"outputs": rounded})
-    assert "the network was edited, but gives the same output" in caplog.text
-    for damaged in (None, {}, [], stored | {"outputs": None}, stored | {"outputs": [[]]}):
-        assert not JobProbe.of([network]).agrees_with(damaged)
-
-
-def test_the_probe_changes_neither_the_network_nor_the_random_numbers():
+def test_the_record_changes_neither_the_network_nor_the_random_numbers():
     network = nn.Sequential(Blocks(), nn.BatchNorm2d(3), nn.Dropout()).half()
     calls = []
     network.register_forward_hook(lambda *_: calls.append(1))
     weights = copy.deepcopy(network.state_dict())
     random_state = torch.get_rng_state()
-    assert JobProbe.of([network]).stored()["outputs"]
+    assert record(network).stored["output"]["readings"]
     assert (network.training, calls) == (True, [])
     assert torch.equal(torch.get_rng_state(), random_state)
     torch.testing.assert_close(network.state_dict(), weights, rtol=0, atol=0)
 
 
-def test_the_probe_is_recorded_once_for_all_files(tmp_path):
+def test_the_record_is_stored_once_for_all_files(tmp_path):
     photos = [photo(tmp_path / f"{name}.png", 100) for name in "ab"]
     restore_files(filled(Blocks()), photos, "out")
     lines = map(json.loads, (tmp_path / "out" / RECORD).read_text().splitlines())
@@ -231,33 +224,8 @@ def test_a_print_in_forward_runs_for_every_window(edited, capsys):
     assert capsys.readouterr().out.split().count("8") == 4
 
 
-@pytest.mark.parametrize(
-    ("module", "name", "old", "new"),
-    [
-        (nafnet, "NAFNet", "-height % multiple))", "-height % multiple), mode='reflect')"),
-        (local, "LocalAvgPool2d", 'mode="replicate"', 'mode="constant"'),
-    ],
-    ids=["padding", "local pooling"],
-)
-def test_an_edit_that_a_small_square_does_not_show_matches_no_record(monkeypatch, module, name, old, new):
-    network = filled(nafnet.NAFNetLocal(width=4, enc_blk_nums=[1], dec_blk_nums=[1], train_size=[1, 3, 64, 64]))
-    stored = JobProbe.of([network]).stored()
-
-    kind = getattr(module, name)
-    source = textwrap.dedent(inspect.getsource(kind.forward))
-    assert old in source
-    defined = {}
-    exec(source.replace(old, new), vars(module), defined)
-    monkeypatch.setattr(kind, "forward", defined["forward"])
-    assert not JobProbe.of([network]).agrees_with(stored)
-
-
-def test_a_network_that_refuses_odd_sides_has_a_probe():
-    assert JobProbe.of([nn.Sequential(Blocks(), nn.PixelUnshuffle(2))]).stored()["outputs"]
-
-
 def test_a_buffer_that_is_not_saved_is_compared():
     network = NETWORKS.build({"type": "EDSR", "num_feat": 4, "num_block": 1})
-    stored = JobProbe.of([network]).stored()
+    stored = record(network).stored
     network.mean.zero_()
-    assert not JobProbe.of([network]).agrees_with(stored)
+    assert record(network).edits(stored)

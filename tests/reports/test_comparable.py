@@ -21,8 +21,8 @@ from vsr.reports.tables.table_text import PARAMETERS, Row, Table, shown_columns
 from vsr.reports.tables.text import compare_text
 from vsr.runs.budget import Budget, write_budget
 from vsr.runs.folder import run_root
-from vsr.runs.identity import NO_WEIGHTS, DataRecord, Edit, Identity, Start, write_identity
 from vsr.runs.membership import Membership, write_membership
+from vsr.runs.record import NO_WEIGHTS, DataRecord, Edit, Record, Start, write_record
 
 FILES = DataRecord(samples=5, names="n", sized=5, sizes="s")
 
@@ -46,8 +46,8 @@ def options_with(changes=()):
 
 
 def identity_with(options=(), **parts):
-    usual = {"steps": 30, "samples": 4, "data": {"train": FILES}, "code": {"lab.Net": "1"}, "edits": ()}
-    return Identity(options=options_with(options), **{"start": Start(digest=NO_WEIGHTS), **usual, **parts})
+    usual = {"steps": 30, "samples": 4, "data": {"train": FILES}, "source": {"lab.Net": "1"}, "edits": ()}
+    return Record(options=options_with(options), **{"start": Start(digest=NO_WEIGHTS), **usual, **parts})
 
 
 def stage(digest, options=(), *, fits=True, cut_at=None, **parts):
@@ -59,7 +59,7 @@ def write(root, value, *, seed=0, options=(), budget=None, membership=None, **pa
     write_run(root, [10.0] * (budget.last_step // 10 - 1) + [value], frames={"x/0": value})
     identity = identity_with({**dict(options), "manual_seed": seed}, **parts)
     (root / "options.yml").write_text(yaml.safe_dump(identity.options), encoding="utf-8")
-    write_identity(root, identity)
+    write_record(root, identity)
     write_budget(root, budget)
     if membership:
         write_membership(root, membership)
@@ -74,7 +74,7 @@ SHORT = Budget(recipe_steps=30, steps=20, hours=1)
 # The baseline, the other run, and the words that must name their difference; None: they compare.
 PAIRS = {
     "an option": ({}, {"options": WIDE}, None),
-    "another type": ({}, {"options": {"network_g.type": "Other"}, "code": {"lab.Other": "2"}}, None),
+    "another type": ({}, {"options": {"network_g.type": "Other"}, "source": {"lab.Other": "2"}}, None),
     "another batch": ({}, {"options": {"datasets.train.batch_size_per_gpu": 8}, "samples": 8}, None),
     "other training data": (
         {},
@@ -84,8 +84,8 @@ PAIRS = {
     "more input frames": ({}, {"options": {"datasets.val.input_size": 3}}, None),
     "a first stage of its width": (STAGED, {"options": WIDE, "start": stage("b", WIDE)}, None),
     "fine-tuned or not": ({}, STAGED, None),
-    "an earlier version": ({}, {"samples": None, "data": {}, "code": {}, "start": None, "edits": None}, None),
-    "edited code": ({}, {"code": {"lab.Net": "2"}}, "the code of lab.Net"),
+    "an earlier version": ({}, {"samples": None, "data": {}, "source": {}, "start": None, "edits": None}, None),
+    "edited code": ({}, {"source": {"lab.Net": "2"}}, "the code of lab.Net"),
     "a shorter recipe": (
         {},
         {"options": {"train.total_iter": 20}, "budget": Budget(recipe_steps=20, steps=20)},
@@ -141,7 +141,7 @@ def sweep_rows(folder, capsys, changes, **membership):
 
 
 def test_seeds_of_two_networks_get_no_mean(tmp_path, capsys):
-    rows, text = sweep_rows(tmp_path, capsys, {"idea1": {"code": {"lab.Net": "2"}}})
+    rows, text = sweep_rows(tmp_path, capsys, {"idea1": {"source": {"lab.Net": "2"}}})
     assert (rows["plain"]["Set psnr"], rows["idea"]["Set psnr"], rows["idea"]["Set psnr verdict"]) == ("30.0", "", "")
     assert "idea: no mean, as its seeds are not comparable: they differ in the code of lab.Net" in text
 
@@ -194,9 +194,9 @@ def test_a_prediction_network_is_counted_at_the_size_of_its_frames(tmp_path):
     assert own_size(read_run(write(tmp_path / "b", 30.0))) is None
 
 
-def trained(tiny, *changes, force=False):
+def trained(tiny, *changes, keep=False):
     options = load_options(tiny, ["train.total_iter=4", *changes])
-    train(options, force=force)
+    train(options, keep=keep)
     return run_root(options)
 
 
@@ -204,9 +204,9 @@ def trained(tiny, *changes, force=False):
 def test_the_caption_follows_a_budget_that_was_forced(tiny):
     root = trained(tiny, "train.fraction=0.5")
     assert read_run(root).budget_note == "shortened to 2 of the recipe's 4 steps (train.fraction: 0.5)"
-    trained(tiny, "train.fraction=0.25", force=True)
+    trained(tiny, "train.fraction=0.25", keep=True)
     assert read_run(root).budget_note == "shortened to 2 of the recipe's 4 steps (train.fraction: 0.5)"
-    trained(tiny, force=True)
+    trained(tiny, keep=True)
     assert read_run(root).budget_note.startswith("continued with another budget after step 2 (train.fraction was 0.5")
     text = make_table(read_runs([root, trained(tiny, "name=whole")])).text("markdown")
     assert "not comparable" in text

@@ -19,7 +19,7 @@ from vsr.engine.sweeps import slurm
 from vsr.engine.sweeps.flags import Flags, store_flags, stored_flags
 from vsr.engine.sweeps.sweep_file import read_sweep_file
 from vsr.reports.tracking.sender import Sender
-from vsr.runs.code import all_sources
+from vsr.runs.source import files_of_run, read_copy, write_copy
 from vsr.utils.download import download
 from vsr.utils.logins import without_logins
 
@@ -103,7 +103,9 @@ def test_the_runs_of_a_sweep_get_a_password_and_their_names_do_not(tiny, tmp_pat
 def test_the_copy_of_a_script_has_no_password(tiny, tmp_path, monkeypatch):
     (tmp_path / "with_login.py").write_text(f"URI = '{ADDRESS}'\nmask = key = 1\nmask&key==1\n")
     monkeypatch.syspath_prepend(tmp_path)
-    copy = all_sources(load_options(tiny, ["imports=[with_login]"]))["with_login.py"]
+    write_copy(tmp_path / "copy", files_of_run(load_options(tiny, ["imports=[with_login]"])))
+    copy = read_copy(tmp_path / "copy")["with_login.py"]
+    assert copy == (tmp_path / "copy/with_login.py").read_text()
     assert copy == "URI = 'https://tracker.invalid'\nmask = key = 1\nmask&key==1\n"
 
 

@@ -8,8 +8,11 @@ import pytest
 
 from vsr.config import load_options
 from vsr.registry import LOSSES
-from vsr.runs import code
-from vsr.runs.code import changed_lines, edited_definitions, present_code, read_sources, user_sources, write_sources
+from vsr.runs import source
+from vsr.runs.differences import differences
+from vsr.runs.record import Record
+from vsr.runs.source import changed_lines, files_of_run, read_copy, training_source, write_copy
+from vsr.utils.source_files import source_of
 
 FILES = {
     "lab_net": '''
@@ -102,9 +105,23 @@ def options(tiny, load):
     return load_options(tiny, ["imports=[tiny_networks, lab_net]"])
 
 
+def users_files(options):
+    return {name: text for name, text in files_of_run(options).items() if not name.startswith("vsr/")}
+
+
+def source_of_net(options):
+    return source_of([sys.modules["lab_net"].Net], users_files(options))
+
+
+def edited_definitions(before, now, *, same_options=True):
+    one = Record(options={"scale": 2}, source=before, version="1")
+    other = Record(options={"scale": 2 if same_options else 4}, source=now, version="1")
+    return [label for each in differences(one, other) for label in each.definitions]
+
+
 def test_the_files_are_those_that_the_options_lead_to_also_by_a_late_import(options):
     importlib.import_module("lab_other")
-    assert list(user_sources(options)) == [
+    assert list(users_files(options)) == [
         "lab_blocks.py", "lab_late.py", "lab_net.py", "lab_tools.py", "tiny_networks.py",
     ]  # fmt: skip
     assert "lab_late" not in sys.modules
@@ -119,7 +136,9 @@ def test_the_files_are_those_that_the_options_lead_to_also_by_a_late_import(opti
         ('["large"] = 8', '["small"] = 8', ["lab_net.other statements"]),
         ("relu as act", "gelu as act", ["lab_net.act"]),
         ("'a network'", "'the network'", ["lab_tools.describe"]),
-        ("VALUE = 1", "VALUE = 2", ["lab_late.VALUE"]),
+        ("GAIN = 2", "GAIN = 2\nnn.LAB_VALUE = 1\ndel nn.LAB_VALUE", ["lab_blocks.other statements"]),
+        ("factor = 5", "factor = 6", []),
+        ("VALUE = 1", "VALUE = 2", []),
         ("# the only layer", "# the first layer\n", []),
         ('"""A network."""', "", []),
         ("def forward(self, x):", 'def forward(\n  self, x,\n):\n        """Restore."""', []),
@@ -128,36 +147,28 @@ def test_the_files_are_those_that_the_options_lead_to_also_by_a_late_import(opti
     ],
 )
 def test_edits_are_found_in_every_file_but_comments_and_additions_are_none(options, load, old, new, edited):
-    before = present_code(options)
+    before = source_of_net(options)
     load(old, new)
-    assert edited_definitions(before, present_code(options), same_options=True) == edited
+    assert edited_definitions(before, source_of_net(options)) == edited
 
 
 def test_other_layers_are_an_edit_only_if_the_options_have_not_selected_them():
     before = {"net.Net": "1", "old.Block": "2"}
-    assert edited_definitions(before, {"net.Net": "1", "new.Block": "3"}, same_options=True) == ["new.Block"]
+    assert edited_definitions(before, {"net.Net": "1", "new.Block": "3"}) == ["new.Block"]
     assert edited_definitions(before, {"net.Net": "1", "new.Block": "3"}, same_options=False) == []
-    assert edited_definitions(before, {"net.Net": "1", "renamed.Block": "2"}, same_options=True) == []
-    assert edited_definitions({}, before, same_options=True) == []
+    assert edited_definitions(before, {"net.Net": "1", "renamed.Block": "2"}) == []
 
 
 def test_an_edit_after_the_start_does_not_count_for_the_loaded_code(options, tmp_path):
-    before = present_code(options)
+    before = source_of_net(options)
     (tmp_path / "lab_blocks.py").write_text(FILES["lab_blocks"].replace("0.5", "0.7"), encoding="utf-8")
-    assert present_code(options) == before
-
-
-def test_only_what_a_class_reads_is_reached(options):
-    reached = code.reached_code(options, {"type": "WindowNet"})
-    assert reached["tiny_networks.WindowNet"] == present_code(options)["tiny_networks.WindowNet"]
-    assert not [label for label in reached if label.startswith("lab_tools")]
-    assert code.reached_code(options, options.val.metrics) == {}
+    assert source_of_net(options) == before
 
 
 def test_a_sum_of_hundreds_of_terms_has_a_digest():
     long_sum = f"def f(x):\n    return {' + '.join(['x'] * 400)}\n"
-    assert code.edited_files({"a.py": long_sum}, {"a.py": f"# a comment\n{long_sum}"}) == []
-    assert code.edited_files({"a.py": long_sum}, {"a.py": long_sum.replace("+", "-", 1)}) == ["a.py"]
+    assert source_of([], {"a.py": long_sum}, ["f"]) == source_of([], {"a.py": f"# a comment\n{long_sum}"}, ["f"])
+    assert source_of([], {"a.py": long_sum}, ["f"]) != source_of([], {"a.py": long_sum.replace("+", "-", 1)}, ["f"])
 
 
 def test_the_helpers_of_a_notebook_are_part_of_its_code(tiny, monkeypatch):
@@ -168,23 +179,24 @@ def test_the_helpers_of_a_notebook_are_part_of_its_code(tiny, monkeypatch):
         exec(compile(text, "<cell>", "exec"), vars(sys.modules["cell"]))
         LOSSES.register(sys.modules["cell"].cell_loss)
         try:
-            return present_code(load_options(tiny, ["train.pixel_opt={type: cell_loss}"]))
+            options = load_options(tiny, ["train.pixel_opt={type: cell_loss}"])
+            return training_source(options, files_of_run(options))
         finally:
             LOSSES.remove("cell_loss")
 
-    assert edited_definitions(digests(1), digests(2), same_options=True) == ["cell.helper"]
+    assert edited_definitions(digests(1), digests(2)) == ["cell.helper"]
 
 
 def test_the_copy_of_a_built_in_network_has_the_files_that_it_imports():
-    files = code.network_sources(load_options("train/BasicVSR/basicvsr_reds"))
+    files = files_of_run(load_options("train/BasicVSR/basicvsr_reds"))
     assert {"vsr/archs/basicvsr.py", "vsr/archs/spynet.py"} <= set(files)
 
 
 @pytest.mark.posix
 def test_a_private_file_stays_private_in_its_copy_and_in_messages(options, tmp_path):
     (tmp_path / "lab_late.py").chmod(0o600)
-    sources = user_sources(options)
-    write_sources(tmp_path / "source", sources)
+    sources = users_files(options)
+    write_copy(tmp_path / "source", sources)
     assert (tmp_path / "source/lab_late.py").stat().st_mode & 0o077 == 0
     lines = changed_lines({**sources, "lab_late.py": "VALUE = 0\n"}, sources)
     assert "lab_late.py, line 1" in lines
@@ -192,9 +204,9 @@ def test_a_private_file_stays_private_in_its_copy_and_in_messages(options, tmp_p
 
 
 def test_a_file_above_the_limit_is_not_copied(tmp_path, monkeypatch, caplog):
-    monkeypatch.setattr(code, "LARGEST_FILE", 10)
-    write_sources(tmp_path / "source", {"lab/a.py": "x = 'ä'\n", "table.py": "x = [1, 2, 3, 4, 5]\n"})
-    assert read_sources(tmp_path / "source") == {"lab/a.py": "x = 'ä'\n"}
+    monkeypatch.setattr(source, "LARGEST_FILE", 10)
+    write_copy(tmp_path / "source", {"lab/a.py": "x = 'ä'\n", "table.py": "x = [1, 2, 3, 4, 5]\n"})
+    assert read_copy(tmp_path / "source") == {"lab/a.py": "x = 'ä'\n"}
     assert "table.py: is too large" in caplog.text
 
 

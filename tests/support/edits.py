@@ -2,13 +2,16 @@
 
 import tiny_networks
 
-from vsr.runs import code
+from vsr.utils import source_files
 
 
-def edit_window_net(monkeypatch, before):
-    """Let WindowNet and its text change as after an edit of its file; return the digests of the edited code."""
+def edit_window_net(monkeypatch):
+    """Let WindowNet and its text change as after an edit of its file."""
     forward = tiny_networks.WindowNet.forward
     monkeypatch.setattr(tiny_networks.WindowNet, "forward", lambda self, x: 0.9 * forward(self, x))
-    definitions = code._definitions
-    monkeypatch.setattr(code, "_definitions", lambda *file: {**definitions(*file), "WindowNet": "edited"})
-    return {**before, "tiny_networks.WindowNet": "edited"}
+    statements = source_files._statements
+    monkeypatch.setattr(source_files, "_statements", lambda *file: edited(statements(*file)))
+
+
+def edited(statements):
+    return {name: [*texts, "edited"] if name == "WindowNet" else texts for name, texts in statements.items()}

@@ -3,15 +3,14 @@
 import math
 import zlib
 from collections.abc import Callable, Mapping
-from dataclasses import replace
 from typing import Any
 
 import torch
+from small_output import small_output
 from torch import Tensor, nn
 
-from vsr.runs.probe import FORWARD, Reading, noise
-from vsr.weights.network_probe import unnoticed
-from vsr.weights.small_output import small_output
+from vsr.runs.output import Reading, noise
+from vsr.utils.seeds import seeded
 
 # With the weights of examples, these networks amplify rounding: other processors and libraries differ by up to 4e-4.
 EXAMPLE_TOLERANCES = {"RealViformer": 3e-3, "SPAN": 3e-3}
@@ -19,15 +18,14 @@ EXAMPLE_TOLERANCES = {"RealViformer": 3e-3, "SPAN": 3e-3}
 
 def example_output(kind: Callable[..., nn.Module], arguments: Mapping[str, Any]) -> Reading:
     """Return the ``small_output`` of a new network, with weights that depend only on their names and shapes."""
-    with unnoticed(), torch.inference_mode(False), torch.no_grad():
+    with seeded(0), torch.inference_mode(False), torch.no_grad():
         network = kind(**arguments)
         for name, weight in network.named_parameters():
             weight.copy_(_example_weight(name, weight.shape))
         for name, buffer in network.named_buffers():
             if name.endswith(("_u", "_v")):  # the random vectors of spectral normalisation
                 buffer.copy_(_example_weight(name, buffer.shape))
-    tolerance = EXAMPLE_TOLERANCES.get(type(network).__name__, FORWARD)
-    return replace(small_output(network), tolerance=tolerance)
+    return small_output(network)
 
 
 def _example_weight(name: str, shape: torch.Size) -> Tensor:

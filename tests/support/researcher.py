@@ -173,16 +173,27 @@ def _move_data():
     edit("x.yml", "folder: train", "folder: moved")
 
 
+def _new_network():
+    text = Path("own_net.py").read_text(encoding="utf-8")
+    edit("own_net.py", text, f"{text}\n@NETWORKS.register\nclass OwnNext(nn.Module):\n    pass\n")
+
+
+# These are no difference.
+UNSEEN = {
+    "comment": lambda: edit("own_net.py", "# which hides", "# it hides"),
+    "logging": lambda: edit("x.yml", "logger: {", "logger: {print_freq: 7, "),
+    "another network": _new_network,
+    "renamed file": _rename_file,
+    "one more import": _one_more_import,
+    "moved data": _move_data,
+}
+# These change no result, and cost one --keep.
 HARMLESS = {
     "new switch": _new_switch,
     "renamed variable": lambda: edit("own_net.py", "features", "hidden"),
     "renamed class": _rename_class,
-    "renamed file": _rename_file,
     "helper in other words": lambda: edit("own_helpers.py", "def activate(x):", "def activate(x):\n    x = x * 1"),
-    "metric in other words": lambda: edit("own_metric.py", "np.abs(", "np.absolute("),
     "data set in other words": lambda: edit("own_data.py", "gt + NOISE * noise", "NOISE * noise + gt"),
-    "one more import": _one_more_import,
-    "moved data": _move_data,
 }
 
 
@@ -194,10 +205,10 @@ def _edit_loss():
 HARMFUL = {
     "network": (lambda: edit("own_net.py", "padding=1", "padding=1, padding_mode='reflect'"), "code of network_g"),
     "helper": (lambda: edit("own_helpers.py", "F.relu", "F.gelu"), "+     return F.gelu(x)"),
-    "loss": (_edit_loss, "code of train.losses.pixel"),
-    "constant of the data set": (lambda: edit("own_config.py", "0.1", "0.11"), "code of datasets.train"),
-    "schedule": (lambda: edit("own_model.py", "base_lr / step", "base_lr / step**2"), "code of train.scheduler"),
-    "model class": (lambda: edit("own_model.py", "else 2", "else 3"), "code of the training step"),
+    "loss": (_edit_loss, "OwnLoss was edited"),
+    "constant of the data set": (lambda: edit("own_config.py", "0.1", "0.11"), "own_config.NOISE"),
+    "schedule": (lambda: edit("own_model.py", "base_lr / step", "base_lr / step**2"), "own_model.own_rates"),
+    "model class": (lambda: edit("own_model.py", "else 2", "else 3"), "own_model.OwnModel"),
     "arrays made again": (lambda: arrays("train" if Path("train").exists() else "moved", 7), "datasets.train"),
 }
 MEASURED = {

@@ -74,6 +74,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="with --layout players: let the recurrent features fade, as `vsr restore` does in long videos",
     )  # fmt: skip
     parser.add_argument(
+        "--keep", action="store_true",
+        help="export the weights of a run although its network computes something else now",
+    )  # fmt: skip
+    parser.add_argument(
         "--overwrite", action="store_true",
         help="replace an existing file even if it is not an unchanged export of the same weights and options",
     )  # fmt: skip
@@ -115,7 +119,7 @@ def run(given: argparse.Namespace) -> int:
     options = options or options_beside(source)
     origin = _digest(_settings(given, options, param_key).encode()) + b" " + weights
     _check_target(target, origin, overwrite=given.overwrite)
-    network = load_network(source, options, param_key=param_key)
+    network = load_network(source, options, param_key=param_key, keep=given.keep)
     trained = TrainedWith(arrays=array_settings_of(network), prediction=getattr(network, "prediction_settings", None))
     form = {key: vars(given)[key] for key in ("batch", "num_frame", "dynamic")}
     with tempfile.TemporaryDirectory() as folder:

@@ -29,6 +29,7 @@ from vsr.processes.orphans import die_with_torchrun
 from vsr.registry import suggest
 from vsr.utils import working_folder
 from vsr.utils.allocator import restart_tuned
+from vsr.utils.command import running
 from vsr.utils.logins import without_logins
 from vsr.utils.pasted import pasted_hint
 
@@ -116,7 +117,8 @@ def run_command(name: str, arguments: Sequence[str] | None = None, *, prog: str 
     parser = make_parser(name, prog)
     given = parser.parse_args(arguments)
     try:
-        with hangs.watching(is_command=True) if name in WATCHED else contextlib.nullcontext():
+        watching = hangs.watching(is_command=True) if name in WATCHED else contextlib.nullcontext()
+        with watching, running(["vsr", *name.split(), *(sys.argv[1:] if arguments is None else arguments)]):
             for trusted in vars(given).get("trusted_modules", ()):
                 working_folder.import_module(trusted)
             return int(module.run(given))

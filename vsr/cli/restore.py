@@ -76,6 +76,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--overwrite", action="store_true",
         help="replace existing files, even your own files and the results of other inputs, weights or options",
     )  # fmt: skip
+    parser.add_argument(
+        "--keep", action="store_true",
+        help="go on although the network was edited since its training, or since this job has begun",
+    )  # fmt: skip
     parser.add_argument("--compare", action="store_true", help="also write a comparison with bicubic enlargement")
 
     size = parser.add_argument_group("size", "by default, the result has the size of the network's output")
@@ -204,7 +208,7 @@ def seconds(text: str) -> float:
 def run(given: argparse.Namespace) -> int:
     with importing():
         from vsr.jobs.inputs import Inputs
-        from vsr.jobs.output_folder import OF_OTHER_JOB, OccupiedError
+        from vsr.jobs.output_folder import OF_EDITED_JOB, OF_OTHER_JOB, OccupiedError
         from vsr.jobs.preview import preview_jobs
         from vsr.jobs.run import run_job
         from vsr.processes import dist, logs
@@ -222,7 +226,11 @@ def run(given: argparse.Namespace) -> int:
         elif dist.is_main():
             preview_jobs(jobs, inputs)
     except OccupiedError as error:
-        if given.output is not None or error.found == OF_OTHER_JOB or not _like_two_matches(given.files):
+        if (
+            given.output is not None
+            or error.found.startswith((OF_OTHER_JOB, OF_EDITED_JOB))
+            or not _like_two_matches(given.files)
+        ):
             raise
         raise ValueError(  # without the advice --overwrite, which would destroy an input
             f"{inputs.output}: expected a name for the result of {inputs.names[0]}, got {error.found}. If both are "
@@ -313,7 +321,7 @@ def _load_networks(
         file = find_weights(name)
         options = option_file if name in names else None
         param_key = options.path.param_key_g if options and not given.weights else None
-        networks[name] = load_network(file, options, device, param_key=param_key)
+        networks[name] = load_network(file, options, device, param_key=param_key, keep=given.keep)
         if given.pooling:
             crops[name] = training_crop(file, options)
     if given.pooling:

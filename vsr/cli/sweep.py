@@ -55,7 +55,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )  # fmt: skip
     parser.add_argument(
         "--keep", nargs="*", metavar="VARIANT",
-        help="count the existing runs of these variants (default: all) although they differ, or cannot be checked",
+        help="count the existing runs of these variants (default: all) although they differ",
     )  # fmt: skip
     parser.add_argument(
         "--retrain", nargs="+", default=[], metavar="VARIANT",
@@ -88,7 +88,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(given: argparse.Namespace) -> int:
     from vsr.cli.train import overrides_of_flags
     from vsr.engine.sweeps.flags import Flags, stored_flags
-    from vsr.engine.sweeps.sweep import read_sweep
     from vsr.processes import logs
 
     logs.setup()
@@ -97,25 +96,21 @@ def run(given: argparse.Namespace) -> int:
     before = stored_flags(file).without_logins().arguments()
     if before and before != flags.without_logins().arguments():
         log.warning("%s: was last started with other flags: %s", file, shlex.join(before))
-    runs = read_sweep(file, flags, probes=not given.list)
-    try:
-        return _sweep(given, runs, flags)
-    finally:
-        for each in runs:
-            each.present.release()
+    return _sweep(given, flags)
 
 
-def _sweep(given: argparse.Namespace, runs: "list[SweepRun]", flags: "Flags") -> int:
+def _sweep(given: argparse.Namespace, flags: "Flags") -> int:
     """Check, list, submit or train the runs, as the flags say; return the exit status."""
     from vsr.engine.sweeps.checking import check_names, check_runs
     from vsr.engine.sweeps.flags import store_flags
     from vsr.engine.sweeps.slurm import submit
-    from vsr.engine.sweeps.sweep import train_all
+    from vsr.engine.sweeps.sweep import read_sweep, train_all
     from vsr.engine.sweeps.sweep_run import numbered
     from vsr.reports.pages.figure_files import figure_files
     from vsr.reports.pages.page import earlier_page
 
     file = Path(given.file)
+    runs = read_sweep(file, flags, with_code=not given.list)
     page = Path(given.output or file.with_suffix(".html"))
     check_names(runs, "--keep", given.keep)
     check_names(runs, "--retrain", given.retrain)
@@ -162,14 +157,10 @@ def _train_here(chosen: "SweepRun") -> int:
     if not jobs:
         log.info("%s is finished", chosen.root)
     for job in jobs:
-        job.probe()
-    chosen.present.release()
-    for job in jobs:
         share_steps(job.run)
         status = run_command("test" if job.is_test else "train", job.arguments)
         if status or not job.run.finished():
             return status
-        job.record()
     return 0
 
 

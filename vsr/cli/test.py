@@ -27,6 +27,10 @@ if TYPE_CHECKING:
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     add_launch(parser)
+    parser.add_argument(
+        "--keep", action="store_true",
+        help="test a run although its network computes something else now; the results go to NAME_edited",
+    )  # fmt: skip
     subject = parser.add_mutually_exclusive_group()
     subject.add_argument(
         "-w", "--weights", metavar="WEIGHTS",
@@ -50,11 +54,11 @@ def run(given: argparse.Namespace) -> int:
     with launch.reporting() as outcome:
         if given.weights is not None:
             load = functools.partial(options_for_weights, weights=given.weights)
-            test(launch.load(given, load), named=True, overrides=given.overrides)
+            test(launch.load(given, load), named=True, overrides=given.overrides, keep=given.keep)
         elif given.restored is None:
             options = _load(given)
             check_repeated_test(Path(given.opt), options)
-            test(options, named=names_weights(given.opt, given.overrides), overrides=given.overrides)
+            test(options, named=names_weights(given.opt, given.overrides), overrides=given.overrides, keep=given.keep)
         else:
             restored = given.restored.expanduser()
             measure_restored(_named_after(restored, _load_with_any_network(given), given), restored)

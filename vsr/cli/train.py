@@ -20,9 +20,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add_launch(parser)
     parser.add_argument("--fresh", action="store_true", help="start over; the earlier run's folder is archived")
     parser.add_argument(
-        "--force", action="store_true",
-        help="continue even if the learning rates, the budget or an earlier stage have changed; take a finished run "
-        "as it is, although it was trained in another way",
+        "--keep", "--force", action="store_true",
+        help="go on with the run of this name, or its earlier stage, although it was trained in another way",
     )  # fmt: skip
     budget = parser.add_mutually_exclusive_group()
     budget.add_argument("--fraction", type=float, help="shorten or stretch the recipe by this factor (train.fraction)")
@@ -42,7 +41,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--finish", action="store_true",
         help="for a run with WarmupStableDecayLR: begin the decay of the learning rate now, and then finish the run",
     )  # fmt: skip
-    parser.add_argument("--of-sweep", action="store_true", help=argparse.SUPPRESS)  # see ``train``
     parser.add_argument("--where", action="store_true", help="validate the options, print the run folder and exit")
 
 
@@ -70,9 +68,9 @@ def run(given: argparse.Namespace) -> int:
         if given.all_stages:
             adapt = launch.debugging if given.debug else None
             stages = read_stages(RecipeStage(given.opt, options), given.overrides, adapt)
-            train_all_stages(stages, fresh=given.fresh, force=given.force, began=began)
+            train_all_stages(stages, fresh=given.fresh, keep=given.keep, began=began)
         else:
-            train(options, fresh=given.fresh, force=given.force, began=began, of_sweep=given.of_sweep)
+            train(options, fresh=given.fresh, keep=given.keep, began=began)
     return outcome.status
 
 

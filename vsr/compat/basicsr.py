@@ -82,7 +82,7 @@ from vsr.metrics import functions
 from vsr.ops.deform_conv import modulated_deform_conv2d
 from vsr.processes import dist
 from vsr.registry import LOSSES, NETWORKS, SCHEDULERS, parameters_of, suggest
-from vsr.weights.load import build_network as build_network
+from vsr.weights.build import build_network as build_network
 
 F = TypeVar("F", bound=Callable[..., Any])
 

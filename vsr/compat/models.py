@@ -31,7 +31,8 @@ from vsr.optim import build_optimizer
 from vsr.processes import dist
 from vsr.registry import OPTIMIZERS
 from vsr.utils.files import atomic_write
-from vsr.weights.load import build_network, fill, read_weights
+from vsr.weights.build import build_network
+from vsr.weights.load import fill, read_weights
 
 
 class Methods:

@@ -2,7 +2,8 @@
 
 import dataclasses
 import hashlib
-from collections.abc import Iterator, Mapping
+import re
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 import yaml
@@ -63,6 +64,16 @@ def flatten(options: Any, path: str = "") -> Iterator[tuple[str, str]]:
 def override(key: str, value: Any) -> str:
     """Return the argument of ``--set`` that gives an option this value."""
     return f"{key}={value_text(value)}"
+
+
+def key_in(override: str) -> str:
+    """Return the key path of an argument of ``--set``."""
+    return ".".join(key.strip() for key in re.split("[.:]", override.partition("=")[0]))
+
+
+def is_within(key: str, sections: Iterable[str]) -> bool:
+    """Return whether a key path is one of these, or lies below one."""
+    return any(f"{key}.".startswith(f"{section}.") for section in sections)
 
 
 def value_text(value: Any) -> str:

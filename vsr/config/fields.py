@@ -29,10 +29,10 @@ Steps = Literal[
 ]
 _KINDS_OF_STEPS = typing.get_args(Steps)
 
-# How an option is compared: one of measurement by tables, and one of training with a finished run.
+# How tables compare an option of measurement.
 Compared = Literal[
     "as_set",  # by its value
-    "as_applied",  # by what was recorded of its effect, such as the method of inference or the code
+    "as_applied",  # by what was recorded of its effect, such as the method of inference
     "never",  # it changes no measured value, or the results record its effect in another way
 ]
 

@@ -36,7 +36,7 @@ def in_own_folder(options: Options, root: Node) -> Options:
     if key is None or "dist" not in root:  # vsr writes all sections; this file is the user's
         return options
 
-    recorded = stored_options(read_json(folder / names.IDENTITY, dict))
+    recorded = stored_options(read_json(folder / names.RECORD, dict))
     started_as = recorded.get("name") or _logged_name(folder)
     if started_as and options.name not in (started_as, folder.name):
         return options

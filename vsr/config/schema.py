@@ -73,7 +73,7 @@ class StageOptions:
 
     # Option file of the earlier stage, relative to the current folder or to this file, or the name of a recipe. If you
     # have no such file, vsr takes the recipe that has this file name.
-    stage: str = option(REQUIRED, "result", locates="recorded", compared="as_applied")
+    stage: str = option(REQUIRED, "result", locates="recorded")
     # Which weights of that stage to load: those of its last step, or those with the best validation result.
     weights: Literal["last", "best"] = option("last", "result")
 
@@ -180,7 +180,7 @@ class Options:
     imports: list[str] = option(list, "result", basicsr=True)
     # Folder of a fork of BasicSR. vsr runs the fork's code, and the fork's classes replace vsr's classes of the same
     # name.
-    basicsr: str | None = option(None, "result", basicsr=True, locates="recorded", compared="as_applied")
+    basicsr: str | None = option(None, "result", basicsr=True, locates="recorded")
     # Allow parameters that get no gradient. This makes training with several processes (DDP) slower.
     find_unused_parameters: bool = option(False, "speed", basicsr=True, in_step=True)
     # Data sets: train, val, val_2, test ...

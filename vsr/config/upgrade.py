@@ -3,9 +3,6 @@
 from collections.abc import Mapping
 from typing import Any
 
-from vsr.config.schema import Component
-from vsr.registry import NETWORKS
-
 PER_SAMPLE = "drop_path_per_sample"
 SPLIT_SCENES = "split_scenes"
 
@@ -25,27 +22,3 @@ def upgraded(stored: dict[str, Any]) -> dict[str, Any]:
     if is_ours and network.get("drop_path_rate") and PER_SAMPLE not in network:
         return {**stored, "network_g": {**network, PER_SAMPLE: True}}
     return stored
-
-
-def corrected_keys(stored: Mapping[str, Any]) -> tuple[str, ...]:
-    """Return the options that an update of vsr's recipes may have changed since a run with these options began."""
-    if not _began_before_0_4_0(stored):
-        return ()
-    return ("train.batch_augment", "train.lr_mul.degradation_learning_network", "val.metrics.psnr.crop_border")
-
-
-def note_on_draws(network: Component, stored: Mapping[str, Any]) -> str:
-    """Return a warning if a user's subclass of NAFSSR continues with other draws, as it lacks the argument; or ''."""
-    if not _began_before_0_4_0(stored) or not network.args.get("drop_path_rate") or PER_SAMPLE in network.args:
-        return ""
-    bases = getattr(NETWORKS.get(network.type), "__mro__", ())
-    if not any(base.__module__ == "vsr.archs.nafssr" for base in bases):
-        return ""
-    return (
-        f"network_g: {network.type} drew its drop path for each sample when the run began, and draws it once a batch "
-        f"now. To continue as it began, let its constructor pass {PER_SAMPLE}=True"
-    )
-
-
-def _began_before_0_4_0(stored: Mapping[str, Any]) -> bool:
-    return bool(stored.get(SPLIT_SCENES, "auto") != "auto")  # a run keeps the value that ``upgraded`` gives it

@@ -92,14 +92,10 @@ class FileList:
         return sum(len(in_order(group.names)) for group in groups), digest.hexdigest()
 
 
-def file_list(dataset: Any, *, sort_own: bool = False) -> FileList:
-    """Return the files of a data set, without a call to the drive; none if it does not list them.
-
-    Args:
-        sort_own: Sort the ``gt_files`` of a user's own set, which may list them in another order in each process.
-    """
+def file_list(dataset: Any) -> FileList:
+    """Return the files of a data set, without a call to the drive; none if it does not list them."""
     parts = parts_of(dataset).items()
-    return FileList(group for name, part in parts for group in _groups(f"{name}/" if name else "", part, sort_own))
+    return FileList(group for name, part in parts for group in _groups(f"{name}/" if name else "", part))
 
 
 def group_of(paths: Mapping[str, str], prefix: str = "") -> Group:
@@ -107,7 +103,7 @@ def group_of(paths: Mapping[str, str], prefix: str = "") -> Group:
     return Group(prefix, tuple(paths), paths=list(paths.values()))
 
 
-def _groups(prefix: str, part: Any, sort_own: bool) -> Iterator[Group]:
+def _groups(prefix: str, part: Any) -> Iterator[Group]:
     files = known_files(part)
     if isinstance(files.extras, Extras):
         yield group_of(files.extras.stored_files(), prefix)
@@ -124,7 +120,7 @@ def _groups(prefix: str, part: Any, sort_own: bool) -> Iterator[Group]:
     else:
         pairs = zip(files.keys, files.gt_files, strict=False)
         named = [(f"{key}{os.path.splitext(path)[1]}", path) for key, path in pairs]
-        yield group_of(dict(sorted(named) if sort_own else named), prefix)
+        yield group_of(dict(sorted(named)), prefix)  # a user's set may have another order in each process
 
 
 def _of_clip(name: str, clip: Clip, videos: Mapping[Path, Path]) -> Group:

@@ -129,34 +129,13 @@ def fingerprint(dataset: Any) -> str | None:
         log.debug("no fingerprint: %s", error)
         return None
     digest, sizes = hashlib.sha256(), (set[str](), set[str]())
-    for image in _sampled(images):
+    in_order = sorted(images, key=lambda image: natural_key(image.key))  # in whatever order the set lists them
+    for image in spread(in_order, SAMPLED):
         for path, found in zip(image.pair[:2], sizes, strict=True):
             if path is not None:
                 found.add(_add_pixels(digest, image.storage_of(path), path))
     gt, lq = (("mixed" if len(found) > 1 else next(iter(found), "none")) for found in sizes)
     return f"{VERSION}-{len(images)}-{gt}-{lq}-{digest.hexdigest()[:16]}"
-
-
-def decoded_files(dataset: Any) -> list[str]:
-    """Return the files whose pixels are in the fingerprint of a data set."""
-    try:
-        images = images_of(dataset)
-    except TypeError:
-        return []
-    return [path for image in _sampled(images) for path in image.pair[:2] if path is not None]
-
-
-def _sampled(images: list[Image]) -> list[Image]:
-    """Return the images that a fingerprint decodes, in whatever order the set lists them."""
-    in_order = sorted(images, key=lambda image: natural_key(image.key))
-    return list(spread(in_order, SAMPLED))
-
-
-def pixel_digest(storage: Storage, path: str) -> str:
-    """Return a digest of one image, which is the same in any encoding."""
-    digest = hashlib.sha256()
-    _add_pixels(digest, storage, path)
-    return digest.hexdigest()
 
 
 def _add_pixels(digest: Any, storage: Storage, path: str) -> str:

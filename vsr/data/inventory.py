@@ -9,18 +9,20 @@ import zlib
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any
 
 from vsr.data.file_list import FileList, file_list, marks_of
 from vsr.data.files.listing import facts_of, without_garbage_collection
 from vsr.data.files.roots import holds_lmdb
+from vsr.data.fingerprint import spread
 from vsr.data.named_files import named_files
 from vsr.utils.formats import format_of
 from vsr.utils.progress import Progress
 
-FORMAT = 2
+FORMAT = 3
 UNKNOWN = -1
 SHOWN = 3  # names in a message
+OPENED = 256  # files of a set of which parts are read
 MOST_CLIPS = 20_000  # of a large set, to keep a checksum for each
 
 Inventory = str  # its ``Content`` as JSON, compressed, in base64
@@ -37,6 +39,7 @@ class Content:
         clips: For a large set a checksum of the names in each clip.
         marks: For a user's own set a digest of the bytes of each file that its arguments name, or of a sample of them.
         named: The number of those files.
+        sampled: A digest of parts of some of ``files``. It shows arrays that were made again with the same sizes.
     """
 
     format: int = FORMAT
@@ -47,17 +50,11 @@ class Content:
     clips: Mapping[str, int] = field(default_factory=dict)
     marks: Mapping[str, str] = field(default_factory=dict)
     named: int = 0
+    sampled: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def is_complete(self) -> bool:
         return len(self.files) == self.count
-
-
-class Change(NamedTuple):
-    """Difference between two states of a data set: a description, and whether the number of samples has changed."""
-
-    text: str
-    resized: bool
 
 
 def inventories(datasets: Mapping[str, Any]) -> dict[str, Inventory]:
@@ -72,13 +69,14 @@ def inventory(dataset: Any) -> Inventory:
     Names are relative to the roots, so that a data set may be moved. For an LMDB it is the names of its images and
     their total size, for a video its own size.
     """
-    files = file_list(dataset, sort_own=True)
+    files = file_list(dataset)
     paths = files.sample()
     sizes = dict(sorted(zip(paths, _sizes(paths.values(), len(paths)), strict=True)))
     databases = _databases(path for name, path in paths.items() if sizes[name] == UNKNOWN)
     held = {f"data.mdb of LMDB {number}": _held(database) for number, database in enumerate(databases, start=1)}
     count, names = files.digest_of_names(list(held))
     named = named_files(dataset)
+    separate = [name for name, size in sizes.items() if size != UNKNOWN]
     content = Content(
         samples=len(dataset),
         count=count + len(held),
@@ -87,6 +85,7 @@ def inventory(dataset: Any) -> Inventory:
         clips=_checksums_of_clips(files),
         marks=marks_of(named.sample()),
         named=len(named),
+        sampled=marks_of({name: paths[name] for name in spread(separate, OPENED)}),
     )
     return base64.b64encode(zlib.compress(json.dumps(vars(content)).encode())).decode()
 
@@ -98,32 +97,24 @@ def content_of(found: Inventory) -> Content:
 
 def _upgraded(stored: dict[str, Any]) -> dict[str, Any]:
     """Return a stored inventory with today's entries. The first format had the name of every file."""
-    if format_of(stored, FORMAT, "the record of the run's data") == FORMAT:
+    if format_of(stored, FORMAT, "the record of the run's data") > 1:
         return stored
     names = hashlib.sha256(json.dumps(list(stored["files"])).encode()).hexdigest()
     return {"format": 1, "count": len(stored["files"]), "names": names, **stored}
 
 
-def unpacked(found: Inventory) -> tuple[int, Mapping[str, int]]:
-    """Return the number of samples, and ``Content.files``."""
-    content = content_of(found)
-    return content.samples, content.files
-
-
-def files_of(dataset: Any) -> Iterator[tuple[str, str]]:
-    """Yield (name, path) of every file of a data set, with the path used by its storage."""
-    return iter(file_list(dataset))
-
-
-def compare_inventories(before: Inventory, now: Inventory) -> Change | None:
-    """Describe how two inventories differ, with examples; None if they are equal."""
+def compare_inventories(before: Inventory, now: Inventory) -> str:
+    """Describe how two inventories differ, with examples; '' if they are equal."""
     if before == now:
-        return None
+        return ""
     old, new = content_of(before), content_of(now)
     resized = [name for name, size in old.files.items() if UNKNOWN != size != new.files.get(name, UNKNOWN) != UNKNOWN]
     parts = [f"{new.samples} samples now, {old.samples} before"] if old.samples != new.samples else []
-    parts += [*_other_names(old, new), *_described("file", {"of another size": resized}), *_other_marks(old, new)]
-    return Change("; ".join(parts), old.samples != new.samples) if parts else None
+    remade = [name for name, mark in old.sampled.items() if new.sampled.get(name, mark) != mark and name not in resized]
+    parts += _other_names(old, new)
+    parts += _described("file", {"of another size": resized, "of other content": remade})
+    parts += _other_marks(old, new)
+    return "; ".join(parts)
 
 
 def _other_names(old: Content, new: Content) -> list[str]:

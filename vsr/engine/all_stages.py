@@ -5,7 +5,6 @@ import gc
 import itertools
 import json
 import logging
-import re
 import time
 from collections.abc import Callable, Sequence
 from contextlib import closing
@@ -15,30 +14,31 @@ from typing import Any
 import torch
 
 from vsr.config import OptionError, Options, StageOptions, load_options
-from vsr.config.dump import to_data
+from vsr.config.dump import key_in, to_data
 from vsr.config.load import Source
 from vsr.config.traits import trait_at
 from vsr.engine.machines.checks import check_start
 from vsr.engine.machines.folders import check_run_folder
 from vsr.engine.machines.restarts import starts_over
 from vsr.engine.planning.hours_to_steps import Unplanned, plan_hours, stored_budget
-from vsr.engine.planning.plan import check_same_budget
-from vsr.engine.planning.stage_changes import BUDGET_KEYS, described, stage_changes
 from vsr.engine.planning.stage_shapes import check_next_stage
+from vsr.engine.present import Present
 from vsr.engine.resume import find_state
 from vsr.engine.run_folder import RunFolder
-from vsr.engine.stages import is_finished
+from vsr.engine.stages import is_finished, with_budget_of
 from vsr.engine.train import Outcome, train
 from vsr.engine.validating.callback import CallbackFunction
 from vsr.models.support.algorithms import deterministic
 from vsr.processes import dist, logs
 from vsr.processes.failures import MachineLeftError
-from vsr.processes.rendezvous import SharedError
+from vsr.processes.transfer import on_rank_0
 from vsr.runs.budget import read_budget, write_budget
-from vsr.runs.differences import Difference
+from vsr.runs.conflicts import conflicts, described, lines_of
+from vsr.runs.differences import differences
 from vsr.runs.folder import run_root
-from vsr.runs.identity import Identity, read_identity
 from vsr.runs.names import PREEMPTED, STATES, state_name
+from vsr.runs.record import TRAINING, Record, read_record, write_record
+from vsr.utils.command import with_flag
 from vsr.utils.devices import describe_device
 from vsr.utils.files import atomic_write
 from vsr.utils.memory import empty_cache
@@ -87,7 +87,7 @@ def read_stages(
                 f"path.pretrain_network_g.stage: expected a run folder of its own for each stage, got "
                 f"{run_root(options)} again in {named.stage}. Give them different names."
             )
-        stages.insert(0, RecipeStage(named.stage, _with_budget_of(options, last.options), shared))
+        stages.insert(0, RecipeStage(named.stage, with_budget_of(options, last.options), shared))
         named = options.path.pretrain_network_g
     return stages
 
@@ -98,15 +98,11 @@ def _shared_overrides(overrides: Sequence[str], last_file: Source, file: str) ->
     earlier = _as_written(file)
     shared = []
     for override in overrides:
-        keys = _keys_of(override)
+        keys = key_in(override).split(".")
         lacks_the_part = _has_section(last, keys[:-1]) and not _has_section(earlier, keys[:-1])
         if not _is_per_stage(keys) and not (earlier and lacks_the_part):
             shared.append(override)
     return shared
-
-
-def _keys_of(override: str) -> list[str]:
-    return [key.strip() for key in re.split("[.:]", override.partition("=")[0])]
 
 
 def _is_per_stage(keys: list[str]) -> bool:
@@ -132,19 +128,11 @@ def _has_section(data: Any, keys: Sequence[str]) -> bool:
     return isinstance(data, dict)
 
 
-def _with_budget_of(options: Options, last: Options) -> Options:
-    of_last = last.training
-    section = replace(options.training, fit_batch=options.training.fit_batch or of_last.fit_batch)
-    if of_last.hours is not None or of_last.fraction is not None:
-        section = replace(section, hours=of_last.hours, fraction=of_last.fraction)
-    return replace(options, train=section)
-
-
 def train_all_stages(
     stages: Sequence[RecipeStage],
     *,
     fresh: bool = False,
-    force: bool = False,
+    keep: bool = False,
     began: float | None = None,
     callback: CallbackFunction | None = None,
 ) -> Outcome:
@@ -153,7 +141,7 @@ def train_all_stages(
     Args:
         stages: The stages, from ``read_stages``.
         fresh: Start all of them over; their folders are archived.
-        force: The argument of ``train``; it also lets a stage build on a finished stage that was trained in another
+        keep: The argument of ``train``; it also lets a stage build on a finished stage that was trained in another
             way.
         began, callback: The arguments of ``train``.
 
@@ -167,43 +155,39 @@ def train_all_stages(
     device = dist.init(last.dist.timeout)
     if len(stages) > 1:  # measuring their speed comes before the line of the first one
         log.info("--all-stages: %d stages on %s", len(stages), describe_device(device, dist.world_size()))
-    _check_stages(stages)
+    _check_stages(stages, keep=keep)
     _open_folders(stages, fresh=starts_over(last.name, fresh=fresh))
 
     first = dist.broadcast_json(_first_needed(stages) if dist.is_main() else None)
-    refusal = dist.broadcast_json(_compare_skipped(stages, first, force=force) if dist.is_main() else None)
-    if refusal:
-        raise SharedError(refusal)
+    on_rank_0(lambda: _compare_skipped(stages, first, keep=keep))
     for stage in stages[:first]:
         log.info("--all-stages: skipping %s; the stage after it has its weights", stage.file)
     for before, after in itertools.pairwise(stages[first:]):
         check_next_stage(before.options, after.options)
     if hours is not None:
-        _share_hours(stages, first, 3600 * hours, device, began=began, force=force)
+        _share_hours(stages, first, 3600 * hours, device, began=began)
 
     for index in range(first, len(stages)):
         stage = stages[index]
         log.info("stage %d of %d: %s", index + 1, len(stages), stage.file)
         earlier = stages[index - 1].options if index else None
         try:
-            outcome = train(stage.options, force=force, earlier_stage=earlier, callback=callback)
+            outcome = train(stage.options, keep=keep, earlier_stage=earlier, callback=callback)
         except MachineLeftError:
             _mark_as_preempted(last, stage)
             raise
         if outcome is Outcome.STOPPED:
             _mark_as_preempted(last, stage)
             return Outcome.STOPPED
-        if stage is not stages[-1]:
-            _record_as_shared(stage, stages)
         gc.collect()
         empty_cache()
     return Outcome.FINISHED
 
 
-def _check_stages(stages: Sequence[RecipeStage]) -> None:
+def _check_stages(stages: Sequence[RecipeStage], *, keep: bool) -> None:
     """Raise SharedError if the processes differ in any stage: now, not after the stages before it."""
     for stage in reversed(stages):
-        check_start(stage.options, "train --all-stages")
+        check_start(stage.options, "train --all-stages", keep=keep)
 
 
 def _open_folders(stages: Sequence[RecipeStage], *, fresh: bool) -> None:
@@ -230,67 +214,48 @@ def _has_begun(options: Options) -> bool:
     return bool(options.path.resume_state) or any((run_root(options) / STATES).glob(state_name("*")))
 
 
-def _compare_skipped(stages: Sequence[RecipeStage], first: int, *, force: bool) -> str | None:
-    """Warn of each stage before ``first`` that was not trained as it is asked for; return why one is refused.
+def _compare_skipped(stages: Sequence[RecipeStage], first: int, *, keep: bool) -> None:
+    """Compare each stage before ``first`` with what is asked for; raise ValueError if one is refused.
 
-    A stage that has begun has its starting weights already, so nothing is refused then.
+    A stage that has begun has its starting weights already, so a longer budget is for that stage alone.
     """
     if first == 0:
-        return None
+        return
+    present = Present()
     has_begun = _has_begun(stages[first].options)
     if has_begun:
-        trained = _started_from(read_identity(run_root(stages[first].options)))
+        trained = _started_from(read_record(run_root(stages[first].options)))
     else:
-        trained = read_identity(run_root(stages[first - 1].options))
+        trained = read_record(run_root(stages[first - 1].options))
 
     for stage in reversed(stages[:first]):
         if trained is None:  # it is not recorded
             break
-        changes = stage_changes(trained, stage.options)
+        root = run_root(stage.options)
+        asked = present.training(stage.options, trained)
+        trained = replace(trained, kept=read_record(root).kept or trained.kept)
+        changes = conflicts(trained, asked, 0, finished=False) if has_begun else differences(trained, asked, TRAINING)
         text = f"{stage.file} was trained in another way than this command asks for: {described(changes)}"
-        if not (force or has_begun or all(_may_be_meant(change, stage, changes) for change in changes)):
-            return (
-                f"--all-stages: expected earlier stages that fit, but {text}. Train all stages again with --fresh, "
-                "which archives their folders, or in another place with --set path.experiments_root=FOLDER; or build "
-                f"on {run_root(stage.options)} as it is with --force."
+        if changes and not keep:
+            raise ValueError(
+                f"--all-stages: expected earlier stages that fit, but {text}."
+                f"{lines_of(changes, root, present.files(stage.options))}\n"
+                "Train all stages again with --fresh, which archives their folders, or in another place with "
+                f"--set path.experiments_root=FOLDER.\nTo build on {root} as it is: {with_flag('--keep')}"
             )
         if changes:
-            log.warning("--all-stages: %s. Building on it; --fresh trains all stages again", text)
+            log.warning("--keep: building on it, although %s", text)
+        if changes and root.is_dir():
+            write_record(root, read_record(root).keeping(asked, changes))
         trained = _started_from(trained)
-    return None
 
 
-def _started_from(identity: Identity) -> Identity | None:
-    return identity.start.run if identity.start else None
-
-
-def _may_be_meant(change: Difference, stage: RecipeStage, changes: Sequence[Difference]) -> bool:
-    """Return whether a change of a finished stage deserves only a warning."""
-    if change.is_unchecked:  # only the text shows it
-        return True
-    if change.part == "edits":  # the user was warned when the stage was resumed with them
-        return True
-    if change.key in BUDGET_KEYS:  # a short run may build on the whole recipe
-        is_whole = all(each.before is None for each in changes if each.key in BUDGET_KEYS)
-        return is_whole and (stage.options.training.fraction or 1) <= 1
-    if change.affects != "length":
-        return False
-    # The user has trained this stage alone, with a length of their choice, and does not set another one now.
-    budget = read_budget(run_root(stage.options))
-    is_overridden = any(".".join(_keys_of(override)).startswith(change.key) for override in stage.overrides)
-    return not is_overridden and not (budget and budget.shared_with)
-
-
-def _record_as_shared(stage: RecipeStage, stages: Sequence[RecipeStage]) -> None:
-    """Record that a stage has its length from a command for all stages, which may have been a trial."""
-    root = run_root(stage.options)
-    budget = read_budget(root) if dist.is_main() else None
-    if budget is not None and not budget.note() and not budget.shared_with:
-        write_budget(root, replace(budget, shared_with=[each.options.name for each in stages]))
+def _started_from(record: Record) -> Record | None:
+    return record.start.run if record.start else None
 
 
 def _share_hours(
-    stages: Sequence[RecipeStage], first: int, seconds: float, device: torch.device, *, began: float, force: bool
+    stages: Sequence[RecipeStage], first: int, seconds: float, device: torch.device, *, began: float
 ) -> None:
     """Fix the steps of all stages from ``first`` on that have none yet, within the time that the others leave."""
     last_name = stages[-1].options.name
@@ -306,7 +271,6 @@ def _share_hours(
                 folder = stack.enter_context(closing(RunFolder(options, fresh=False)))
                 with logs.muted(logging.WARNING):  # the stage logs this again
                     found = find_state(options, folder)
-                check_same_budget(options, found, force=force)
                 budget = stored_budget(options, root, found[1] if found else None)
                 if budget is None:
                     unplanned.append(Unplanned(options, root))
@@ -317,7 +281,9 @@ def _share_hours(
         if unplanned:
             seconds = max(dist.broadcast_json(seconds), 1.0)
             with deterministic(unplanned[0].stated.training.deterministic):
-                plan_hours(unplanned, seconds, device, began=began, shared_with=sharing)
+                budgets = plan_hours(unplanned, seconds, device, began=began, shared_with=sharing)
+            for run, budget in zip(unplanned, budgets, strict=True) if dist.is_main() else ():
+                write_budget(run.root, budget)
 
 
 def _mark_as_preempted(last: Options, stopped: RecipeStage) -> None:

@@ -56,7 +56,7 @@ def save(folder: RunFolder, model: RestorationModel, options: Options, *, step: 
     """
     if step <= last_step_of_basicsr(folder):  # the files of this step are there, and are not vsr's to replace
         return
-    identity = folder.identity_at(step)
+    record = folder.record_at(step)
     content = {
         "format": FORMAT,
         "step": step,
@@ -69,7 +69,7 @@ def save(folder: RunFolder, model: RestorationModel, options: Options, *, step: 
         "teacher": teacher_digest(model),
         "fit_batch": folder.fitted,
         "budget": asdict(folder.budget) if folder.budget and folder.budget.option else None,
-        "identity": identity.to_json() if identity else None,
+        "identity": record.to_json() if record else None,
     }
     path = folder.states / names.state_name(step)
     try:
@@ -77,7 +77,7 @@ def save(folder: RunFolder, model: RestorationModel, options: Options, *, step: 
         save_weights(folder, model, names.weights_name(step))
         if (discriminator := model.discriminator_weights()) is not None:
             _write(folder.models / names.weights_name(step, "d"), {"params": discriminator})
-        _write_identity(folder, step)
+        renew_record(folder, step)
         about = {"step": step, "total": model.options.training.total_iter}
         _describe(path, {**about, "options": hash_options(options), "resumed_from": folder.resumed_from})
     except OSError:
@@ -208,11 +208,11 @@ def teacher_digest(model: RestorationModel) -> str | None:
     return weights_digest(model.frozen_teacher.network.state_dict()) if model.frozen_teacher else None
 
 
-def _write_identity(folder: RunFolder, step: int) -> None:
+def renew_record(folder: RunFolder, step: int) -> None:
     """Renew the run's record. The state holds a copy, so a full disk of logs must not cost the state."""
     try:
-        folder.write_identity(step)
-        if folder.identity_at(step) is folder.identity:
+        folder.write_record(step)
+        if folder.record_at(step) is folder.record:
             folder.write_options()
     except OSError as error:
         log.warning("step %d: could not renew the record of the run; the next state tries again. %s", step, error)

@@ -19,10 +19,11 @@ from vsr.reports.file_names import archived_name
 from vsr.runs import names
 from vsr.runs.budget import Budget
 from vsr.runs.folder import has_started, run_root
-from vsr.runs.identity import Identity, write_identity
 from vsr.runs.places import write_id
+from vsr.runs.record import Record, write_record
 from vsr.utils.files import atomic_write
 from vsr.utils.locks import UNPROTECTED, LockedError, NoLocksError, lock_file
+from vsr.utils.source_files import Files
 from vsr.utils.trash import put_back, remove
 
 log = logging.getLogger(__name__)
@@ -48,11 +49,13 @@ class RunFolder:
         self.states = self.root / names.STATES
         self.visualization = self.root / names.PICTURES
         self.data: dict[str, Any] = {}  # content of the data sets (vsr.data.inventory), by key; stored in the states
+        self.files: Files = {}  # the source files, as they were when the run started
+        self.accepted: list[str] = []  # the differences between the machines that --keep has accepted
         self.resumed_from: list[dict[str, Any]] = []  # states from path.resume_state that this run continued from
         self.budget: Budget | None = None  # the length of the run; stored in the states
         self.fitted: dict[str, Any] | None = None  # the choice of train.fit_batch; stored in the states
-        self.identity: Identity | None = None  # of the steps that this process trains; stored in the states
-        self.resumed: tuple[int, Identity] | None = None  # the step that it continues from, and the identity up to it
+        self.record: Record | None = None  # of the steps that this process trains; stored in the states
+        self.resumed: tuple[int, Record] | None = None  # the step that it continues from, and the record up to it
         self.after_new_steps: Callable[[], None] | None = None  # called once, when a later step than that is saved
         self.unwritten_options: Options | None = None  # they wait until there are weights that they describe
         self._options = options
@@ -86,26 +89,26 @@ class RunFolder:
             with tempfile.TemporaryFile(dir=folder) as file:
                 file.write(b"x")
 
-    def identity_at(self, step: int) -> Identity | None:
-        """Return the identity of the run after ``step``. A change counts only when a step was trained with it."""
+    def record_at(self, step: int) -> Record | None:
+        """Return the record of the run after ``step``. A change counts only when a step was trained with it."""
         if self.resumed is not None:
             start, before = self.resumed
             if start > 0 and step <= start:
                 return before
-        return self.identity
+        return self.record
 
-    def write_identity(self, step: int = 0) -> None:
-        """Write the identity after ``step``, by default that before this process trains; call on rank 0 alone."""
-        identity = self.identity_at(step)
-        if identity is None:
+    def write_record(self, step: int = 0) -> None:
+        """Write the record after ``step``, by default that before this process trains; call on rank 0 alone."""
+        record = self.record_at(step)
+        if record is None:
             return
         # The folder may have moved since the state. Name and place differ from options.yml only if the user edits that.
-        options = dict(identity.options)
+        options = dict(record.options)
         if options:
             options["name"] = self._options.name
             options["path"] = {**(options.get("path") or {}), "experiments_root": self._options.path.experiments_root}
-        write_identity(self.root, replace(identity, options=options))
-        if self.after_new_steps and identity is self.identity:
+        write_record(self.root, replace(record, options=options))
+        if self.after_new_steps and record is self.record:
             self.after_new_steps()
             self.after_new_steps = None
 

@@ -6,14 +6,15 @@ from pathlib import Path
 
 from vsr.config import Options, StageOptions, load_options
 from vsr.config.dump import flatten
-from vsr.engine.planning.stage_changes import BUDGET_KEYS, described, stage_changes
+from vsr.engine.records import record_of
 from vsr.reports.ema_lag import decay_of_run, warn_of_lagging_average
-from vsr.runs.budget import Budget, read_budget
 from vsr.runs.checkpoints import step_of
-from vsr.runs.differences import Difference, differences
+from vsr.runs.conflicts import described
+from vsr.runs.differences import differences
 from vsr.runs.folder import best_weights, is_test, newest_weights, numbered_weights, read_options, run_root
-from vsr.runs.identity import TRAINING, read_identity, start_of
 from vsr.runs.names import MODELS, OPTIONS
+from vsr.runs.record import TRAINING, read_record, start_of
+from vsr.runs.source import files_of_run
 from vsr.runs.status import status_of
 from vsr.weights.of_run import run_weights
 
@@ -47,9 +48,9 @@ def starting_weights(options: Options, earlier_stage: Options | None = None) -> 
             f"path.pretrain_network_g.stage: expected {named.weights} weights of {named.stage} in {_models(before)}, "
             f"found none. Run that stage first: train.py -opt {named.stage}; or all stages by vsr train --all-stages"
         )
-    _check_finished(named, before, weights, options)
-    if earlier_stage is None:  # otherwise the caller has compared it, and may have refused it
-        _warn_of_changes(named, before)
+    _check_finished(named, before, weights)
+    if earlier_stage is None and before.train:  # otherwise the caller has compared it, and may have refused it
+        _warn_of_changes(named, before, options)
     if options.path.param_key_g != "params":
         root = run_root(before)
         decay = decay_of_run(root, float(run_options(root).get("train.ema_decay", 0)))
@@ -58,14 +59,13 @@ def starting_weights(options: Options, earlier_stage: Options | None = None) -> 
     return str(weights)
 
 
-def _warn_of_changes(named: StageOptions, before: Options) -> None:
-    """Warn if a stage was not trained as its file says. The user may have meant that, with --set."""
-    if before.train is None:
-        return
+def _warn_of_changes(named: StageOptions, before: Options, options: Options) -> None:
+    """Warn if a stage was not trained as its file says, with the budget of this run. The user may have meant that."""
     root = run_root(before)
-    changes = stage_changes(read_identity(root), before)
-    changes = [change for change in changes if not _is_reported_as_length(change)]
-    if changes:
+    trained = read_record(root)
+    files = files_of_run(before)
+    asked = [record_of(each, files, {}) for each in (before, with_budget_of(before, options))]
+    if changes := min((differences(trained, each, TRAINING) for each in asked), key=len):
         log.warning(
             "path.pretrain_network_g.stage: the weights in %s were not trained as %s says: %s. If that is not "
             "intended, train both stages again: vsr train --all-stages --fresh, which archives their folders",
@@ -73,21 +73,14 @@ def _warn_of_changes(named: StageOptions, before: Options) -> None:
         )  # fmt: skip
 
 
-def _is_reported_as_length(change: Difference) -> bool:
-    """Return whether ``_check_finished`` reports this change."""
-    if change.key == "train.total_iter":
-        return bool(change.before < change.now)
-    return change.key in BUDGET_KEYS and change.before is not None
-
-
-def _shares_budget(options: Options, named: StageOptions, budget: Budget) -> bool:
-    """Return whether a run has the same train.fraction or train.hours as its earlier stage."""
-    train = options.train
-    if train is None or not budget.option:
-        return False
-    if Path(named.stage).name == OPTIONS and train.hours and budget.hours:  # a sweep divides its hours among them
-        return True
-    return (train.fraction, train.hours) == (budget.fraction, budget.hours)
+def with_budget_of(options: Options, last: Options) -> Options:
+    """Return the options of an earlier stage with the budget of the last one."""
+    if last.train is None:
+        return options
+    section = replace(options.training, fit_batch=options.training.fit_batch or last.train.fit_batch)
+    if last.train.hours is not None or last.train.fraction is not None:
+        section = replace(section, hours=last.train.hours, fraction=last.train.fraction)
+    return replace(options, train=section)
 
 
 def is_finished(options: Options) -> bool:
@@ -96,7 +89,7 @@ def is_finished(options: Options) -> bool:
     return status.finished and newest_weights(_models(options)) is not None
 
 
-def _check_finished(named: StageOptions, before: Options, weights: Path, options: Options) -> None:
+def _check_finished(named: StageOptions, before: Options, weights: Path) -> None:
     """Raise ValueError if a stage has not reached the last step that it was started with; warn for best weights."""
     root = run_root(before)
     status = status_of(root, before)
@@ -104,8 +97,6 @@ def _check_finished(named: StageOptions, before: Options, weights: Path, options
     if done is None or before.train is None or status.stopped_early:
         return
     total = status.last_step or done
-    stated = int(run_options(root).get("train.total_iter", before.train.total_iter))
-    budget = read_budget(root)
     text = f"expected {named.stage} to be finished at step {total}, found step {done}"
     if done < total and named.weights == "best":
         log.warning("path.pretrain_network_g.stage: %s. Using its best weights so far", text)
@@ -114,17 +105,6 @@ def _check_finished(named: StageOptions, before: Options, weights: Path, options
             f"path.pretrain_network_g.stage: {text}. Continue that run, or name a checkpoint: "
             f"path.pretrain_network_g={weights}"
         )
-    elif budget is not None and budget.note():
-        text = f"path.pretrain_network_g.stage: {named.stage} was {budget.note()}"
-        if _shares_budget(options, named, budget):
-            log.info("%s", text)
-        else:  # a long run on top of a trial is probably a mistake
-            log.warning("%s. vsr train --all-stages --fresh trains all stages with one budget", text)
-    elif stated < before.train.total_iter:
-        log.warning(
-            "path.pretrain_network_g.stage: %s has train.total_iter: %d, but its run was shortened to %d steps",
-            named.stage, before.train.total_iter, done,
-        )  # fmt: skip
 
 
 def for_test(options: Options, *, named: bool | None = None) -> Options:
@@ -173,7 +153,7 @@ def check_repeated_test(file: Path, options: Options) -> None:
     weights = options.path.pretrain_network_g
     if file.name != OPTIONS or not is_test(file.parent) or not isinstance(weights, str):
         return
-    earlier = read_identity(file.parent)
+    earlier = read_record(file.parent)
     if earlier.start is None or run_options(file.parent).get("path.pretrain_network_g") != weights:
         return
     now = start_of(Path(weights))

@@ -5,7 +5,6 @@ from dataclasses import dataclass
 from typing import Any
 
 from vsr.config import Options
-from vsr.config.effects import differences
 from vsr.config.sections.datasets import validation_keys
 from vsr.config.traits import keys_that_decide
 from vsr.data.files.listing import quick_start
@@ -20,10 +19,11 @@ from vsr.engine.building import checked_model, plan_memory
 from vsr.engine.evaluation.sets import LoadedSet
 from vsr.engine.guards.sanity_checks import warn_of_idle_steps, warn_of_random_frozen
 from vsr.engine.guards.unreached import warn_of_unreached
-from vsr.engine.machines.checks import check_data, check_model
+from vsr.engine.machines.checks import check_data, share_weights
 from vsr.engine.planning.plan import Launch, RunPlan, plan_run
 from vsr.engine.resume import find_state, start_from
 from vsr.engine.run_folder import RunFolder
+from vsr.engine.same_run import begin_record
 from vsr.engine.states import set_aside
 from vsr.engine.steps import StepBatches
 from vsr.engine.validating.checks import check_validation
@@ -32,7 +32,8 @@ from vsr.optim.schedules import open_ended
 from vsr.processes import dist
 from vsr.runs.budget import write_budget
 from vsr.runs.folder import has_started
-from vsr.runs.names import FINISH_REQUEST, PREEMPTED
+from vsr.runs.names import DIVERGED, FINISH_REQUEST, PREEMPTED, SOURCE
+from vsr.runs.source import files_of_run, write_copy
 from vsr.utils.precision import set_tf32
 from vsr.utils.text import amount
 
@@ -54,17 +55,19 @@ class StartedRun:
 
 def start_run(options: Options, folder: RunFolder, launch: Launch) -> StartedRun:
     """Plan the run of an option file, build it, and load its newest state or its starting weights."""
+    folder.files = files_of_run(options)  # now: the user may edit them while the run lists its data
     found = find_state(options, folder)
+    state = found[1] if found else None
     # A trial of the speed in ``plan_run`` builds the data sets, too.
     with quick_start(), with_advice_on_bad_files():
         plan = plan_run(options, folder.root, found, launch)
         folder.budget = plan.budget
-        if found is not None:
-            _, state = found
+        if state is not None:
             folder.fitted = state.get("fit_batch")
         run = _build(plan, folder, launch)
-    start_from(run.model, plan.stated, folder, found, force=launch.force, earlier_stage=launch.earlier_stage)
-    check_model(run.model)
+    begin_record(run.model, plan, folder, launch, run.data.remaining[-1].sample, state)
+    start_from(run.model, plan.stated, folder, found, launch.earlier_stage)
+    share_weights(run.model)
     with with_advice_on_bad_files():
         check_validation(run.model, run.val_sets, folder, is_finished=plan.start >= plan.last_step)
     _record_start(plan, folder)
@@ -79,8 +82,10 @@ def _build(plan: RunPlan, folder: RunFolder, launch: Launch) -> StartedRun:
     data = StepBatches(options, plan.start, plan.draw)
     val_sets = [LoadedSet(key, options) for key in validation_keys(options.datasets)]
     datasets = {"train": data.dataset, **{val_set.key: val_set.dataset for val_set in val_sets}}
-    check_data(datasets)
-    folder.data = inventories(datasets)
+    is_first_phase = data.remaining[0].phase == data.phases[0]  # a later one may leave out short clips
+    first = data.dataset if is_first_phase else data.phases[0].dataset(options, cached=False)
+    folder.data = inventories({**datasets, "train": first})
+    folder.accepted += check_data(folder.data, keep=launch.keep)
     warn_of_faulty_pairs(datasets)
     warn_of_noisy_truth(options, data.dataset)
     warn_of_misnamed_truth(options, data.dataset)
@@ -132,19 +137,15 @@ def _record_start(plan: RunPlan, folder: RunFolder) -> None:
         checkpoint.drop_latest(folder)
         set_aside(folder, plan.start)
         folder.unwritten_options = plan.stated
-        if not _changes_the_training(plan, folder):
+        is_changed = folder.resumed and folder.record and folder.resumed[1].edits != folder.record.edits
+        if not (is_changed and plan.start < plan.last_step and has_started(folder.root)):  # else with the next weights
             folder.write_options()
         write_budget(folder.root, plan.budget)
-        folder.write_identity()
-        (folder.root / PREEMPTED).unlink(missing_ok=True)
-
-
-def _changes_the_training(plan: RunPlan, folder: RunFolder) -> bool:
-    """Return whether the stored weights were trained with other options than the next steps will be."""
-    if folder.resumed is None or not 0 < plan.start < plan.last_step or not has_started(folder.root):
-        return False
-    _, before = folder.resumed
-    return bool(differences(before.options, plan.stated, ["rates", "result", "seed"]))
+        folder.write_record()
+        if plan.start == 0:
+            write_copy(folder.root / SOURCE, folder.files)
+        for marker in (PREEMPTED, DIVERGED):
+            (folder.root / marker).unlink(missing_ok=True)
 
 
 def _describe(run: StartedRun, folder: RunFolder) -> None:
@@ -190,11 +191,9 @@ def _describe_data(data: StepBatches, last_step: int) -> None:
 def _how_to_continue(plan: RunPlan, folder: RunFolder) -> str:
     scheduler = plan.options.training.scheduler
     if plan.budget.ended_at:
-        return f"delete {folder.root / FINISH_REQUEST} (and add --force)"
-    if plan.budget.option:
-        return f"raise {plan.budget.option.partition(':')[0]} (with --force)"
-    if scheduler is None:
-        return "raise train.total_iter"
-    if open_ended(scheduler.as_option()):
-        return "raise train.total_iter (with --force)"
-    return "raise train.total_iter and the steps of train.scheduler (with --force)"
+        return f"delete {folder.root / FINISH_REQUEST}"
+    if plan.budget.hours:
+        return f"give it --hours {2 * plan.budget.hours:g}"
+    if plan.budget.fraction or (scheduler and not open_ended(scheduler.as_option())):
+        return f"give it --fraction {2 * (plan.budget.fraction or 1):g}"
+    return "raise train.total_iter"

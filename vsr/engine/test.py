@@ -10,38 +10,42 @@ from pathlib import Path
 from vsr.config import Options
 from vsr.config.missing_sets import without_missing_sets
 from vsr.config.schema import ValOptions
+from vsr.data.inventory import inventories
 from vsr.data.pairing.report import warn_of_faulty_pairs
 from vsr.engine.evaluation.evaluate import evaluate, save_outputs
 from vsr.engine.evaluation.methods import NETWORK, Method, network_of
 from vsr.engine.evaluation.restored_frames import find_restored
 from vsr.engine.evaluation.restored_names import place_digest, place_name
 from vsr.engine.evaluation.sets import LoadedSet
-from vsr.engine.identities import identity_of_test
-from vsr.engine.machines.checks import check_data, check_model, check_restored, check_start
+from vsr.engine.machines.checks import check_data, check_restored, check_start, share_weights
 from vsr.engine.machines.folders import check_results_folder
 from vsr.engine.machines.run_files import for_test
-from vsr.engine.probing.recording import edits_since_training, record_test
+from vsr.engine.records import record_of
 from vsr.engine.run_folder import ResultsFolder
 from vsr.engine.stages import run_options
 from vsr.engine.test_report import Report, Subject, subject_of
 from vsr.models.restoration import RestorationModel
 from vsr.models.support.build import build_model
 from vsr.processes import dist, hangs, logs
+from vsr.processes.transfer import on_rank_0
 from vsr.reports.ema_lag import decay_of_run, warn_of_lagging_average
 from vsr.reports.summary import Results
 from vsr.reports.tracking.signs_of_life import breaking_silence
 from vsr.runs.folder import is_of_run, read_options, root_of
-from vsr.runs.identity import write_identity
 from vsr.runs.names import TEST_LOG
-from vsr.runs.probe import CodeEdits
+from vsr.runs.record import start_of, write_record
+from vsr.runs.source import files_of_run
 from vsr.utils.devices import describe_device
 from vsr.utils.records import Record
+from vsr.weights.edited_network import check_network
 from vsr.weights.find import find_checkpoint
 from vsr.weights.published import TABLE
 from vsr.weights.tested import advice_on_runs, with_trained_network
 from vsr.weights.trained_network import naming_other_network
 
 log = logging.getLogger(__name__)
+
+EDITED = "_edited"  # ends the name of a test of a network that computes something else than in its training
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -53,7 +57,9 @@ class Tested:
     sets: Mapping[str, Results]
 
 
-def test(options: Options, *, named: bool | None = None, overrides: Sequence[str] = ()) -> dict[str, list[Record]]:
+def test(
+    options: Options, *, named: bool | None = None, overrides: Sequence[str] = (), keep: bool = False
+) -> dict[str, list[Record]]:
     """Test on every section of ``datasets`` except ``train``; option files for training work as well.
 
     An option file with a section ``train`` tests its run, if that has weights: see ``vsr.weights.of_run``. Other files
@@ -63,35 +69,40 @@ def test(options: Options, *, named: bool | None = None, overrides: Sequence[str
         options: A checked option file.
         named: Whether to test path.pretrain_network_g even if there is a run; None: unless the run started from it.
         overrides: Those that the options were loaded with. They change the network of a run on purpose.
+        keep: Test the weights of a run although its network computes something else now, under another name.
 
     Returns:
         The records of each set, by the key of its section.
     """
-    return _records(run_test(options, named=named, overrides=overrides).sets)
+    return _records(run_test(options, named=named, overrides=overrides, keep=keep).sets)
 
 
 @hangs.watching()
-def run_test(options: Options, *, named: bool | None = None, overrides: Sequence[str] = ()) -> Tested:
+def run_test(
+    options: Options, *, named: bool | None = None, overrides: Sequence[str] = (), keep: bool = False
+) -> Tested:
     """Do what ``test`` describes, and return all results."""
     options = without_missing_sets(options)
     keys = _test_keys(options)
     device = dist.init(options.dist.timeout)
     log.info("testing on %s", describe_device(device, dist.world_size()))
-    check_start(options, "test")
+    accepted = check_start(options, "test", keep=keep)
     options, weights = _with_weights(options, named, overrides)
+    edits = on_rank_0(lambda: list(map(str, check_network(weights, options, keep=keep))))
+    if edits:  # the run's true results stay
+        options = replace(options, name=options.name.removesuffix(EDITED) + EDITED)
+
     with contextlib.closing(ResultsFolder(options)) as folder, breaking_silence(lambda: "the test is still working"):
         model = build_model(options, device, train=False)
         with naming_other_network(weights, options):
             model.load_pretrained(str(weights))
         warn_of_other_pooling(options.network_g.type, weights)
-        edits = edits_since_training(weights, options) if dist.is_main() else CodeEdits()
-        dist.wait_for_all()
         with _explaining_relative_paths(options, weights):
             test_sets = [LoadedSet(key, options) for key in keys]
         for test_set in test_sets:
             model.check_sample(test_set.first_sample(model), f"datasets.{test_set.key}", train=False)
-        subject = replace(subject_of(model, weights), edits=edits)
-        report = _begin(model, test_sets, subject, folder)
+        subject = replace(subject_of(model, weights), accepted=[*edits, *accepted])
+        report = _begin(model, test_sets, subject, folder, keep=keep)
 
         by_set = {}
         for test_set in test_sets:
@@ -201,23 +212,30 @@ def _misses_relative_path(error: FileNotFoundError, value: object) -> bool:
     return any(not os.path.isabs(os.path.expanduser(path)) for path in missing)
 
 
-def _begin(model: RestorationModel, test_sets: Sequence[LoadedSet], subject: Subject, folder: ResultsFolder) -> Report:
+def _begin(
+    model: RestorationModel,
+    test_sets: Sequence[LoadedSet],
+    subject: Subject,
+    folder: ResultsFolder,
+    *,
+    keep: bool = False,
+) -> Report:
     """Check that the test can run, and only then let it replace the previous results."""
     options = model.options
     root = folder.root
     for test_set in test_sets:
         network_of(model).check(test_set)
-    check_data({test_set.key: test_set.dataset for test_set in test_sets})
+    data = inventories({test_set.key: test_set.dataset for test_set in test_sets})
+    accepted = [*subject.accepted, *check_data(data, keep=keep)]
     if subject.weights:
-        check_model(model)
+        share_weights(model)
     folder.start(options)
     logs.to_file(root / TEST_LOG)
     check_results_folder(root)
     if dist.is_main():
-        write_identity(root, identity_of_test(model, subject.weights))
-        if subject.weights and is_of_run(subject.weights):  # before any result, which it may have to disown
-            keys = [test_set.key for test_set in test_sets]
-            record_test(root, options, keys, subject.edits)
+        record = record_of(options, files_of_run(options), data, of_test=True).overruling(accepted)
+        record = replace(record, start=start_of(subject.weights)) if subject.weights else replace(record, source=None)
+        write_record(root, record)
     dist.wait_for_all()
     warn_of_faulty_pairs({test_set.key: test_set.dataset for test_set in test_sets})
     if subject.budget:

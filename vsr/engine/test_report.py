@@ -21,7 +21,6 @@ from vsr.engine.machines.folders import collect_pictures, pictures_folder
 from vsr.models.restoration import RestorationModel
 from vsr.models.support.inference_parts import OnFrame
 from vsr.processes import dist
-from vsr.reports.checks import remark_on_edits
 from vsr.reports.costs import Cost, cost_to_store
 from vsr.reports.measured import write_about
 from vsr.reports.pages.report import common_baseline, write_report
@@ -41,7 +40,6 @@ from vsr.runs.checkpoints import step_of
 from vsr.runs.folder import root_of
 from vsr.runs.names import BEST_WEIGHTS, PICTURES, REPORT, TOTALS, values_name
 from vsr.runs.origin import weights_digest
-from vsr.runs.probe import CodeEdits
 from vsr.utils.devices import device_name
 from vsr.utils.records import totals
 
@@ -58,7 +56,7 @@ class Subject:
         budget: How their training was shortened or stretched.
         frames: The other program's, by the key of each set.
         restored_by: The place of the other program's frames, and whether they are shifted in time; for captions.
-        edits: What was edited since the training, if the weights are a run's.
+        accepted: The differences in spite of which --keep has let the test run.
     """
 
     digest: str
@@ -68,7 +66,7 @@ class Subject:
     budget: str = ""
     frames: Mapping[str, RestoredFrames] = field(default_factory=dict)
     restored_by: str = ""
-    edits: CodeEdits = field(default_factory=CodeEdits)
+    accepted: Sequence[str] = ()
 
 
 def subject_of(model: RestorationModel, weights: Path) -> Subject:
@@ -240,7 +238,7 @@ def _facts(
             "Parameters": f"{subject.cost.parameters:,}",
             "Checkpoint": f"{subject.weights}{chosen}",
             "Training": subject.budget,
-            "Code": remark_on_edits(subject.edits),
+            "Accepted by --keep": "; ".join(subject.accepted),
             "Digest of the weights": subject.digest,
             "Inference": sets[0].origin.inference if sets[0].origin else "",
             "Alone": "; ".join(_alone_fact(results) for results in sets if results.alone is not None),

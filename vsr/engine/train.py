@@ -21,9 +21,9 @@ from vsr.engine.machines.restarts import starts_over
 from vsr.engine.outcome import Ending, Outcome
 from vsr.engine.planning.early_finish import FinishRequest, drop_open_request
 from vsr.engine.planning.plan import Launch
-from vsr.engine.probing.recording import RunRecorder
 from vsr.engine.rescue import EmergencyCheckpoint
 from vsr.engine.run_folder import RunFolder
+from vsr.engine.same_run import end_record
 from vsr.engine.starting import StartedRun, start_run
 from vsr.engine.validating.callback import Callback, CallbackFunction
 from vsr.engine.validating.from_weights import validate_from_weights
@@ -47,23 +47,20 @@ def train(
     options: Options,
     *,
     fresh: bool = False,
-    force: bool = False,
+    keep: bool = False,
     began: float | None = None,
     earlier_stage: Options | None = None,
     callback: CallbackFunction | None = None,
-    of_sweep: bool = False,
 ) -> Outcome:
     """Train with these options; if a run of that name was interrupted, continue it.
 
     Args:
         options: A checked option file with a ``train`` section.
         fresh: Start over; the earlier run's folder is archived.
-        force: Continue the run although its learning rates or its budget have changed. Take a finished run as it
-            is, although it was trained in another way.
+        keep: Go on with the run of that name although it was trained in another way; see docs/same-run.md.
         began: ``time.monotonic()`` from which train.hours count; None: now.
         earlier_stage: The options of the stage in path.pretrain_network_g, if they differ from those in its file.
         callback: Called after each validation, see ``vsr.train``.
-        of_sweep: A sweep has found, by its own rules, that a finished run of this name is the one that it asks for.
 
     Returns:
         FINISHED, or STOPPED after a signal.
@@ -80,37 +77,33 @@ def train(
         is_deterministic = options.training.deterministic  # options without that section fail before a folder is made
         device = dist.init(options.dist.timeout)
         log.info("training on %s", describe_device(device, dist.world_size()))
-        launch = Launch(
-            device=device, force=force, began=began, earlier_stage=earlier_stage, callback=callback, of_sweep=of_sweep
-        )
-        check_start(options, "train")
-
+        launch = Launch(device=device, keep=keep, began=began, earlier_stage=earlier_stage, callback=callback)
+        accepted = check_start(options, "train", keep=keep)
         fresh = starts_over(options.name, fresh=fresh)
         folder = opened.enter_context(closing(RunFolder(options, fresh=fresh)))
         opened.enter_context(deterministic(is_deterministic))
         logs.to_file(folder.root / TRAIN_LOG)
         log.info("run folder: %s", folder.root)
         check_run_folder(folder, fresh=fresh)
-        options = as_finished(options, launch)
+        folder.accepted = accepted
+        options = as_finished(options, keep=keep)
         warn_of_left_out(options)
-        if validate_from_weights(options, folder, launch.device):
+        if validate_from_weights(options, folder, launch):
             return Outcome.FINISHED
         while True:
-            recorder = RunRecorder(options, folder)
-            outcome = _train(start_run(options, folder, launch), folder, recorder, launch)
+            outcome = _train(start_run(options, folder, launch), folder, launch)
             if outcome is not Outcome.RESTART:
                 return outcome
             gc.collect()  # free the model before the next one is built
 
 
-def _train(run: StartedRun, folder: RunFolder, recorder: RunRecorder, launch: Launch) -> Outcome:
+def _train(run: StartedRun, folder: RunFolder, launch: Launch) -> Outcome:
     """Take steps until something ends the loop: train, log, check, save, validate. Return how it has ended."""
     plan = run.plan
     model = run.model
     data = run.data
     options = plan.options
     step = plan.start
-    recorder.begin(has_steps=step < plan.last_step)
     with (
         StopRequest() as stop,
         closing(BadSamples(folder.root / BAD_SAMPLES, options.datasets["train"].max_bad_samples)) as bad_samples,
@@ -123,7 +116,7 @@ def _train(run: StartedRun, folder: RunFolder, recorder: RunRecorder, launch: La
         faults = FaultWatch(model, folder, data.read_again)
         validation = Validation(options, model, run.val_sets, folder, progress, stop, Callback(launch.callback))
         ending = Ending(plan, stop, FinishRequest(options, folder.root), validation, faults, checkpoints)
-        validation.catch_up(step, force=launch.force)
+        validation.catch_up(step, keep=launch.keep)
         if faults.needs_state(step):
             checkpoints.save(step, last=False)
 
@@ -155,7 +148,7 @@ def _train(run: StartedRun, folder: RunFolder, recorder: RunRecorder, launch: La
         validation.callback.raise_error()  # now that the state is saved
         if outcome is Outcome.FINISHED:
             validation.conclude(data.dataset)
-            recorder.finish(step, data.remaining[-1].sample, model.device)
+            end_record(model, folder, data.remaining[-1].sample, step)
         if stop.asked():  # also during these last measurements
             stop.leave(folder.root, step)
             return Outcome.STOPPED

@@ -1,33 +1,33 @@
-"""Tell networks apart by their classes and arguments, a user's code, and their weights.
+"""Tell networks apart by their classes and arguments, their source, and their weights."""
 
-The code of vsr's own networks does not count, so anyone may tidy it. ``vsr.jobs.job_probe`` detects an edit of that
-code that changes the output.
-"""
-
+import contextlib
 import dataclasses
 import functools
-from collections.abc import Mapping
+import hashlib
+import inspect
+import re
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping
+from types import FunctionType, MethodType
 from typing import Any
 
-from torch import nn
+from torch import Tensor, nn
 
-from vsr.inference.contents import (
-    Contents,
-    built_in_class,
-    hash_parts,
-    hooks_of,
-    is_users,
-    methods_of,
-    nested,
-    weights_of,
-)
 from vsr.interfaces import ARGUMENTS
+from vsr.ops.library import written_class
 from vsr.registry import parameters_of
+from vsr.utils.source_files import Source, files_of, is_users, source_of, text_of_function
+from vsr.utils.tensor_bytes import tensor_bytes
+
+SMALL_TENSOR = 64  # elements: a plain tensor up to this size is a constant such as a mean colour, a larger one a cache
 
 # These attributes of ``Network`` count in place of the arguments of their names, where None stands for a usual value.
 _STATED = ("scale", "center_frame_idx", "fades")
 # The endings of arguments that only lead to weights, or to their shapes
 _SHOWN_BY_WEIGHTS = ("_path", "_pretrained", "num_out_ch")
+# Attributes that do not change the result: PyTorch's bookkeeping, the mode, and the marks of ``accelerate``
+_IGNORED = frozenset({*vars(nn.Module()), "_compiled_call_impl", "_accelerated", "channels_last", ARGUMENTS})
+_CHANGED = re.compile(r"self\.(\w+)\s*(?:[-+*/|]?=(?!=)|\[.*\]\s*=(?!=)|\.(?:append|extend|add|pop|clear|update)\()")
 
 
 @dataclasses.dataclass(frozen=True)
@@ -35,11 +35,8 @@ class NetworkIdentity:
     """Hashes that tell networks apart. They do not depend on the process, the device or the mode.
 
     Attributes:
-        architecture: The name and the arguments of a network of vsr. Of a user's network: the class of each layer,
-            and its attributes that are numbers, text or containers of them. Attributes that the layer changes while it
-            runs, such as counters and caches, do not count.
-        code: A user's methods and hooks, and the functions and constants that these name, without comments and
-            docstrings. The code of vsr and of PyTorch does not count. It depends on Python's version.
+        architecture: The class of the network, and the arguments of those of vsr.
+        code: A user's definitions without comments and docstrings, and the plain attributes of their layers.
         weights: Parameters and buffers, as in ``state_dict``.
     """
 
@@ -55,87 +52,127 @@ class NetworkIdentity:
 
 def identity_of(network: Any) -> NetworkIdentity:
     """Return the identity of a module, or of a function and the modules that it names."""
-    contents = _UsersContents()
-    contents.visit(network)
+    modules = [part for part in _parts_of(network) if isinstance(part, nn.Module)]
+    tensors = (each for module in modules for each in tensor_bytes(module.state_dict()))
     return NetworkIdentity(
-        architecture=hash_parts(contents.architecture),
-        code=hash_parts(contents.code),
-        weights=hash_parts(weights_of(contents.roots)),
+        architecture=hash_parts(line for module in modules for line in _architecture(module)),
+        code=hash_parts(digest for label, digest in network_source(network).items() if not label.startswith("vsr.")),
+        weights=hash_parts(part for heading, _, content in tensors for part in (heading, content)),
     )
+
+
+def network_source(network: Any) -> Source:
+    """Return the definitions that a network runs, and the plain attributes of its layers, by their places."""
+    entries: list[Any] = []
+    values: dict[str, list[str]] = defaultdict(list)
+    for part in _parts_of(network):
+        if isinstance(part, FunctionType):
+            entries.append(part)
+        elif isinstance(part, functools.partial):
+            values["the arguments of the function"].append(_described([part.args, part.keywords]))
+        else:
+            for path, layer in part.named_modules() if isinstance(part, nn.Module) else [("", part)]:
+                entries += written_class(layer).__mro__
+                for label, value in _attributes(layer, path, of_vsr=not is_users(type(part).__module__)):
+                    values[label].append(value)
+    entries = list(dict.fromkeys(entries))
+    return source_of(entries, files_of(entries)) | {label: hash_parts(each) for label, each in values.items()}
+
+
+def _parts_of(network: Any) -> list[Any]:
+    """Return a network, its hooks, and the modules and the user's callables that these hold or name."""
+    parts: dict[int, Any] = {}  # by their ids; None for a layer of another part
+    waiting = [network]
+    for value in waiting:  # which grow
+        if id(value) in parts or not callable(value) or isinstance(value, type):
+            continue
+        if isinstance(value, nn.Module):
+            parts |= dict.fromkeys(map(id, value.modules())) | {id(value): value}
+            for layer in value.modules():
+                waiting += [*layer._forward_pre_hooks.values(), *layer._forward_hooks.values(), *vars(layer).values()]
+        elif isinstance(value, MethodType):
+            waiting += [value.__self__, value.__func__]
+        elif isinstance(value, functools.partial):
+            parts[id(value)] = value
+            waiting += [value.func, *value.args, *value.keywords.values()]
+        elif is_users(getattr(value, "__module__", None) or "builtins"):
+            parts[id(value)] = value
+            waiting += _named_by(value)
+    return [part for part in parts.values() if part is not None]
+
+
+def _named_by(value: Any) -> Iterable[Any]:
+    with contextlib.suppress(TypeError, ValueError):  # it is no function, or one of its variables is not assigned
+        named = inspect.getclosurevars(value)
+        return [*named.nonlocals.values(), *named.globals.values(), *(value.__defaults__ or ())]
+    return getattr(value, "__dict__", {}).values()
+
+
+def _attributes(layer: Any, path: str, *, of_vsr: bool) -> Iterator[tuple[str, str]]:
+    """Yield a label and a text for the class of a layer, and for each attribute that is not its running state."""
+    kind: Any = written_class(layer)
+    place = re.sub(r"\b\d+\b", "#", f"{'vsr.' * of_vsr}network_g.{path}").rstrip(".")  # repeated blocks share one
+    yield f"{place}.type", kind.__name__
+    for name, value in getattr(layer, "__dict__", {}).items():
+        if name not in _IGNORED and name not in _state_of(kind):
+            yield f"{place}.{name}", _described(value)
+    for name in sorted(getattr(layer, "_non_persistent_buffers_set", ())):  # ``state_dict`` lacks them
+        if name not in _state_of(kind):
+            yield f"{place}.{name}", _described(layer._buffers.get(name))
+
+
+@functools.lru_cache(maxsize=256)
+def _state_of(kind: type) -> set[str]:
+    """Return the attributes that a class changes outside its constructor, such as counters and caches."""
+    own = [base for base in kind.__mro__ if not base.__module__.startswith(("torch.", "builtins"))]
+    methods = [each for base in own for name, each in vars(base).items() if name != "__init__"]
+    texts = [text_of_function(each) for each in methods if isinstance(each, FunctionType)]
+    return set(_CHANGED.findall("".join(texts)))
+
+
+def _architecture(network: nn.Module) -> Iterator[str]:
+    """Yield a line for the network, and for each of vsr's in a user's. Stored results are known by these lines."""
+    for path, layer in network.named_modules():
+        kind = written_class(layer)
+        if ARGUMENTS in vars(layer):
+            arguments = changed_arguments(layer)
+            settings = {name: value for name, value in arguments.items() if not name.endswith(_SHOWN_BY_WEIGHTS)}
+            settings |= {name: getattr(layer, name, None) for name in _STATED}
+            yield f"{path} {kind.__qualname__} {_described([{ARGUMENTS: settings}, []])}"
+            if not path:
+                return
+        elif not path:
+            yield kind.__qualname__
 
 
 def changed_arguments(network: nn.Module) -> dict[str, Any]:
     """Return the arguments of a network of vsr that are not at their default, so that new arguments may be added."""
-    kind = built_in_class(type(network))
+    kind = next((base for base in written_class(network).__mro__ if base.__module__.startswith("vsr.archs.")), None)
     if kind is None or ARGUMENTS not in vars(network):
         return {}
-    describe = Contents().describe  # which makes no difference between a list and a tuple
-    defaults = {name: describe(parameter.default) for name, parameter in parameters_of(kind).items()}
-    return {name: value for name, value in vars(network)[ARGUMENTS].items() if describe(value) != defaults.get(name)}
+    defaults = {name: _described(parameter.default) for name, parameter in parameters_of(kind).items()}
+    return {name: value for name, value in vars(network)[ARGUMENTS].items() if _described(value) != defaults.get(name)}
 
 
-class _UsersContents(Contents):
-    """Describes what a user has chosen or written, and leaves out how vsr builds its own layers."""
-
-    def counts(self, module: str) -> bool:
-        return is_users(module)
-
-    def visit_layers(self, layers: Mapping[str, nn.Module]) -> None:
-        built_by_vsr: set[str] = set()
-        for path, layer in layers.items():
-            if path and _is_built_by_vsr(path, layers, built_by_vsr):
-                built_by_vsr.add(path)
-            name, attributes = self._chosen(layer, is_built_by_vsr=path in built_by_vsr)
-            hooks = hooks_of(layer)
-            if name or attributes or hooks:
-                self.add_layer(path, name, attributes, hooks)
-            self.visit(type(layer))
-
-    def _chosen(self, layer: nn.Module, *, is_built_by_vsr: bool) -> tuple[str, dict[str, Any]]:
-        """Return the name of a layer's class, or '' if that does not count, and the attributes that count."""
-        kind = type(layer)
-        attributes = self.attributes_of(layer)
-        is_users_class = is_users(kind.__module__)
-        if built_in_class(kind) is None and (is_users_class or not is_built_by_vsr):
-            return kind.__qualname__, attributes
-
-        named = _named_by_user(kind)
-        chosen = {name: value for name, value in attributes.items() if name in named or _is_users_function(value)}
-        is_whole_network = ARGUMENTS in vars(layer) and not is_built_by_vsr
-        if is_whole_network:
-            chosen[ARGUMENTS] = _settings(layer)
-        return (kind.__qualname__ if is_users_class or is_whole_network else ""), chosen
+def _described(value: Any, depth: int = 0) -> str:
+    """Return plain values as text, in which a tuple is a list. Other objects count by their names."""
+    if value is None or isinstance(value, int | float | str):
+        return repr(value)
+    if isinstance(value, Tensor):
+        return repr(value.flatten().tolist()) if value.numel() <= SMALL_TENSOR and not value.is_meta else "Tensor"
+    if depth > 8:  # a container may contain itself
+        return "..."
+    if isinstance(value, Mapping):
+        return str(sorted((_described(key, depth + 1), _described(each, depth + 1)) for key, each in value.items()))
+    if isinstance(value, list | tuple):
+        return f"[{', '.join(_described(entry, depth + 1) for entry in value)}]"
+    if dataclasses.is_dataclass(value) and not isinstance(value, type):  # such as a network's options
+        return _described(getattr(value, "__dict__", {}), depth + 1)
+    return str(getattr(value, "__name__", type(value).__name__))
 
 
-def _is_built_by_vsr(path: str, layers: Mapping[str, nn.Module], built_by_vsr: set[str]) -> bool:
-    """Return whether vsr's code has put a layer in its place; ``built_by_vsr`` has the answers for its ancestors."""
-    parent_path, _, name = path.rpartition(".")
-    parent = type(layers[parent_path])
-    if built_in_class(parent) is not None:
-        return name not in _named_by_user(parent)
-    return parent_path in built_by_vsr and not is_users(parent.__module__)  # a container, such as nn.Sequential
-
-
-def _settings(network: nn.Module) -> dict[str, Any]:
-    """Return what decides about the output of a network of vsr, besides its code and its weights."""
-    arguments = changed_arguments(network)
-    settings = {name: value for name, value in arguments.items() if not name.endswith(_SHOWN_BY_WEIGHTS)}
-    return settings | {name: getattr(network, name, None) for name in _STATED}
-
-
-def _named_by_user(kind: type) -> set[str]:
-    """Return the attributes and layers that the user's part of a class defines, sets or reads."""
-    names: set[str] = set()
-    for base in kind.__mro__:
-        if not is_users(base.__module__):
-            continue
-        names.update(vars(base))
-        for method in methods_of(base):
-            for code in nested(method.__code__):
-                names.update(code.co_names)
-    return names
-
-
-def _is_users_function(value: Any) -> bool:
-    function = value.func if isinstance(value, functools.partial) else value
-    return callable(function) and is_users(getattr(function, "__module__", None) or "builtins")
+def hash_parts(parts: Iterable[Any]) -> str:
+    digest = hashlib.blake2b(digest_size=16)
+    for part in parts:
+        digest.update(f"{part}\n".encode(errors="backslashreplace") if isinstance(part, str) else part)
+    return digest.hexdigest()

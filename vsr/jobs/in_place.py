@@ -65,7 +65,8 @@ class PhotosInPlace:
                 return True
             raise ValueError(
                 f"{photo}: expected an original, got a photo that was restored in place with other weights or options. "
-                "Repeat that command to continue it; to restore the results once more, choose another output."
+                "Repeat that command to continue it, with --keep if the network was edited since. To restore the "
+                "results once more, choose another output."
             )
         return False
 

@@ -13,7 +13,7 @@ from vsr.jobs.default_weights import WeightsChoice
 from vsr.jobs.extra_inputs import ExtraInputs
 from vsr.jobs.feed import Feed, Trial
 from vsr.jobs.job_hash import JobHash, hash_job
-from vsr.jobs.job_probe import JobProbe
+from vsr.jobs.job_record import JobRecord
 from vsr.jobs.options import FileOptions, stated_bands
 from vsr.jobs.picture_files import NPY, PictureFiles, holds_bands
 from vsr.jobs.predicting import Predictor, predicts
@@ -138,8 +138,6 @@ class RestoreJob:
         """Note that an input has proved readable, and that work on it begins."""
         if self.choice:
             self.choice.record()
-        if self._probe:
-            self._probe.stored()  # now, and not in a thread that writes results while the networks run
 
     @functools.cached_property
     def clip_hash(self) -> JobHash:
@@ -158,12 +156,11 @@ class RestoreJob:
             of_inputs["prediction"] = [predictor.trained.test_type, predictor.trained.size, *counts]
         if self.options.extra:
             of_inputs["extra"] = self.extras.identity
-        digests = [each.identity.digest for each in self.networks]
-        return JobHash(hash_job(digests, changed | of_inputs), self._probe)
+        return JobHash(hash_job([each.identity for each in self.networks], changed | of_inputs), self._record)
 
     @functools.cached_property
-    def _probe(self) -> JobProbe | None:
-        return JobProbe.of([each.network for each in self.networks])
+    def _record(self) -> JobRecord:
+        return JobRecord([each.network for each in self.networks], keep=self.options.keep)
 
 
 def leading_spec(specs: Iterable[NetworkSpec]) -> NetworkSpec:

@@ -8,7 +8,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from vsr.jobs.job_probe import JobProbe, StoredProbe
+from vsr.inference.identity import NetworkIdentity, hash_parts
+from vsr.jobs.job_record import JobRecord
 from vsr.utils.provenance import short_digest
 
 EXCERPT = "-excerpt"  # ends the hash of a result that has only some seconds of its source
@@ -20,11 +21,11 @@ class JobHash:
 
     Args:
         value: What is recorded with new results.
-        probe: Detects an edit of vsr's own networks, which does not change the value; None: the job runs none of them.
+        record: That of its networks. It shows an edit of their code, which does not change the value.
     """
 
     value: str
-    probe: JobProbe | None = None
+    record: JobRecord | None = None
 
     @classmethod
     def of(cls, given: "JobHash | str") -> "JobHash":
@@ -34,23 +35,19 @@ class JobHash:
     def is_excerpt(self) -> bool:
         return EXCERPT in self.value
 
-    def matches(self, recorded: str, probe: StoredProbe | None = None) -> bool:
-        """Return whether the job that has recorded this value and this probe gives the results of this one."""
-        return recorded == self.value and (self.probe is None or self.probe.agrees_with(probe))
-
     def extended(self, word: object) -> "JobHash":
         """Return the hash of the same job with one more option."""
         return replace(self, value=f"{self.value} {word}")
 
 
-def hash_job(digests: Sequence[str], changed: Mapping[str, Any]) -> str:
+def hash_job(networks: Sequence[NetworkIdentity], changed: Mapping[str, Any]) -> str:
     """Return the hash of a job.
 
     Args:
-        digests: Those of the identities of its networks.
+        networks: The identities of its networks, whose code does not count here.
         changed: Its options that are not at their default, so that new options may be added.
     """
-    first, *further = digests
+    first, *further = (replace(each, code=hash_parts([])).digest for each in networks)
     options = {name: _normalized(value) for name, value in changed.items()}
     rest = json.dumps([further, options], sort_keys=True, default=str)
     ending = EXCERPT if changed.get("start") or changed.get("duration") else ""

@@ -34,6 +34,7 @@ class FileOptions:
         alpha: The treatment of a photo's alpha channel; see ``restore_photo``.
         quality: The quality of JPEG and WebP, 1 to 100.
         overwrite: See ``ResultFolder``.
+        keep: Go on although a network was edited since its training, or since the job has begun.
         compare: Write a page that compares the results with bicubic enlargement, and of a video a second video.
         weights: The name of the network's weights, for advice.
         bands, range, lq_range, axes, clip: Replace those of the network's ``ArraySettings``.
@@ -59,6 +60,7 @@ class FileOptions:
     alpha: str = "network"
     quality: int = QUALITY
     overwrite: bool = False
+    keep: bool = False
     compare: bool = False
     weights: str | Path | None = None
     bands: bool = False

@@ -8,13 +8,13 @@ import tempfile
 import threading
 import time
 from collections.abc import Callable, Container, Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
 from vsr.jobs.job_hash import EXCERPT, JobHash
-from vsr.jobs.job_probe import StoredProbe
 from vsr.jobs.origins import PIPE, Origin, StoredOrigin
+from vsr.utils.command import with_flag
 from vsr.utils.files import atomic_write, file_id, same_file, sha256, temporary_beside
 from vsr.utils.own_files import RECORD, UNKNOWN_JOB, append_line, parse_line
 from vsr.utils.provenance import current_sha256
@@ -23,7 +23,9 @@ from vsr.utils.trash import remove
 log = logging.getLogger(__name__)
 
 _TEMPORARY = f".*.{'[0-9a-f]' * 8}.tmp"  # the names that ``atomic_write`` gives
-OF_OTHER_JOB = "a result of other weights or options, or of an edited network"  # and of the same source
+OF_OTHER_JOB = "a result of other weights or options"  # and of the same source
+OF_EDITED_JOB = "a result of the network before an edit"
+OF_UNKNOWN_JOB = "a result whose record does not show its network and options"
 
 
 @dataclass(frozen=True)
@@ -35,7 +37,7 @@ class Entry:
         job_hash: That of the job that has written it, or ``UNKNOWN_JOB``.
         modified: The time of the last change, in nanoseconds.
         origins: The sources; None: unknown.
-        probe: The 'code' of the job's probe, which has a line of its own.
+        networks: The digest of the record of the job's networks, which has a line of its own.
     """
 
     size: int
@@ -43,7 +45,7 @@ class Entry:
     modified: int | None
     sha256: str | None
     origins: list[StoredOrigin] | None
-    probe: str | None
+    networks: str | None
 
     @classmethod
     def of_line(cls, line: dict[str, Any]) -> "Entry":
@@ -53,7 +55,7 @@ class Entry:
             modified=line["modified"],
             sha256=line["sha256"],
             origins=line["from"],
-            probe=line.get("probe"),
+            networks=line.get("networks"),
         )
 
     def line(self, name: str) -> dict[str, Any]:
@@ -64,7 +66,7 @@ class Entry:
             "sha256": self.sha256,
             "made_by": self.job_hash,
             "from": self.origins,
-            "probe": self.probe,
+            "networks": self.networks,
         }
 
     def has_content_of(self, origins: Sequence[Origin]) -> bool:
@@ -91,9 +93,11 @@ class OccupiedError(ValueError):
     def __init__(self, path: Path, found: str) -> None:
         self.path = path
         self.found = found
+        may_count = found.startswith((OF_EDITED_JOB, OF_UNKNOWN_JOB))
+        going_on = f"\nTo count it as done, and go on: {with_flag('--keep')}" if may_count else ""
         super().__init__(
             f"{path}: expected no such file, got {found}. Choose another output, or move the file away; "
-            "--overwrite replaces it for good."
+            f"--overwrite replaces it for good.{going_on}"
         )
 
 
@@ -126,7 +130,7 @@ class ResultFolder:
         self._replaces_sources = overwrite and in_place
         self._known: dict[str, list[Entry]] = {}  # by file, newest last
         self._default_weights: dict[str, str] = {}  # by command
-        self._probes: dict[str | None, StoredProbe] = {}  # by their 'code'
+        self._networks: dict[str | None, Any] = {}  # stored records, by their digests
         self._read = 0  # bytes of the record that are in these three
         self._reading = threading.Lock()
         self._began = time.time()
@@ -143,9 +147,17 @@ class ResultFolder:
         if entry is None:
             return False
         origins = list(map(self.origin, sources))
-        if _is_among(self.folder / name, origins):  # the original is gone, and a result must not be restored again
-            return entry.job_hash == UNKNOWN_JOB or self._is_of_this_job(entry)
-        return self._is_of_this_job(entry) and entry.has_content_of(origins)
+        is_in_place = _is_among(self.folder / name, origins)  # the original is gone: no result is restored again
+        if not (is_in_place or entry.has_content_of(origins)):
+            return False
+        if self._is_of_this_job(entry) or (is_in_place and entry.job_hash == UNKNOWN_JOB):
+            return True
+        record = self.job_hash.record
+        may_count = entry.job_hash in (UNKNOWN_JOB, self.job_hash.value) and (is_in_place or not self.overwrite)
+        if is_kept := bool(may_count and record and record.keep):
+            accepted = replace(entry, job_hash=self.job_hash.value, networks=self._record_networks())
+            append_line(self.folder, accepted.line(name) | {"kept": True})
+        return is_kept
 
     def has_replaced_its_source(self, name: str) -> bool:
         """Return whether a file is the untouched result of any job that worked in place."""
@@ -247,19 +259,19 @@ class ResultFolder:
     def _admit(self, name: str, sources: Sequence[Path], status: os.stat_result, digest: str) -> None:
         """Record a file: without a record it is the user's."""
         origins = [self.origin(source).stored() for source in sources]
-        probe = self._record_probe()
-        entry = Entry(status.st_size, self.job_hash.value, status.st_mtime_ns, digest, origins, probe)
+        networks = self._record_networks()
+        entry = Entry(status.st_size, self.job_hash.value, status.st_mtime_ns, digest, origins, networks)
         append_line(self.folder, entry.line(name))
 
-    def _record_probe(self) -> str | None:
-        """Record the job's probe, once for all its files; return its 'code', or None if the job has no probe."""
-        probe = self.job_hash.probe
-        if probe is None:
+    def _record_networks(self) -> str | None:
+        """Store the record of the job's networks, once for all its files; return its digest."""
+        record = self.job_hash.record
+        if record is None:
             return None
         self._read_records()
-        if probe.code not in self._probes:
-            append_line(self.folder, {"file": "", "probe": probe.stored()})
-        return probe.code
+        if record.digest not in self._networks:
+            append_line(self.folder, {"file": "", "networks": record.digest, "record": record.stored})
+        return record.digest
 
     def _foreign(self, name: str, origins: Sequence[Origin], *, of_any_job: bool = False) -> str:
         """Describe an existing file if it is not an untouched result that this job replaces; else return ''."""
@@ -271,17 +283,21 @@ class ResultFolder:
         if entry is None:
             return "one that vsr restore did not write"
         if entry.job_hash == UNKNOWN_JOB and not of_any_job:
-            return "a result whose record does not show its network and options"
+            return OF_UNKNOWN_JOB
         if not entry.has_sources(origins):
             return f"the result of {self._sources_text(entry)}"
         if self.job_hash.is_excerpt and EXCERPT not in entry.job_hash:
             return "the result of a whole input, not of an excerpt"
-        if not of_any_job and not self._is_of_this_job(entry):
-            return OF_OTHER_JOB
-        return ""
+        if of_any_job or self._is_of_this_job(entry):
+            return ""
+        return f"{OF_EDITED_JOB}: {self._edits(entry)}" if entry.job_hash == self.job_hash.value else OF_OTHER_JOB
 
     def _is_of_this_job(self, entry: Entry) -> bool:
-        return self.job_hash.matches(entry.job_hash, self._probes.get(entry.probe))
+        return entry.job_hash == self.job_hash.value and not self._edits(entry)
+
+    def _edits(self, entry: Entry) -> str:
+        record = self.job_hash.record
+        return record.edits(self._networks.get(entry.networks)) if record else ""
 
     def _sources_text(self, entry: Entry) -> str:
         ways = [stored["path"] for stored in entry.origins or ()]
@@ -334,13 +350,14 @@ class ResultFolder:
                     log.debug("%s: skipped a damaged line", self.folder / RECORD)
 
     def _add_line(self, text: bytes) -> None:
-        line = parse_line(text)  # default weights and probes have the file ''
+        line = parse_line(text)  # default weights and the records of networks have the file ''
         if line["file"]:
-            entry = Entry.of_line(line)
-            self._known.setdefault(line["file"], []).append(entry)
-        elif "probe" in line:
-            self._probes[line["probe"]["code"]] = line["probe"]
-        else:
+            if "probe" in line and line["made_by"] != self.job_hash.value:  # 0.4.0 hashed a user's network otherwise
+                line["made_by"] = UNKNOWN_JOB
+            self._known.setdefault(line["file"], []).append(Entry.of_line(line))
+        elif "record" in line:
+            self._networks[line["networks"]] = line["record"]
+        elif "job" in line:
             self._default_weights[line["job"]] = line["weights"]
 
 

@@ -109,8 +109,10 @@ def restore(
         ValueError: The network does not restore images, a frame has another type or shape, an extra input is missing,
             or an option is invalid.
     """
-    loaded = _load_if_name(network, device)
+    keep = more.get("keep", False)
+    loaded = _load_if_name(network, device, keep)
     if not isinstance(frames, str | Path):
+        more.pop("keep", None)
         if output is not None:
             raise ValueError(f"output: expected none for frames in memory, got {output}. Name the input's file, too.")
         of_arrays = {name: more.pop(name) for name in OF_ARRAYS if name in more and name not in extra_inputs_of(loaded)}
@@ -149,13 +151,13 @@ def restore(
         then = [then]
     if loaded is not network:
         more["weights"] = network if isinstance(network, str) else Path(cast(Path, network))
-    job = RestoreJob.of(loaded, settings, then=[_load_if_name(further, device) for further in then], **more)
+    job = RestoreJob.of(loaded, settings, then=[_load_if_name(further, device, keep) for further in then], **more)
     return run_job(job, Inputs([frames], output))
 
 
-def _load_if_name(network: NetworkOrName, device: torch.device | str | None) -> AnyNetwork:
+def _load_if_name(network: NetworkOrName, device: torch.device | str | None, keep: bool) -> AnyNetwork:
     if isinstance(network, str | os.PathLike):
-        return load_network(find_weights(network), device=choose_device(device))
+        return load_network(find_weights(network), device=choose_device(device), keep=keep)
     return network
 
 

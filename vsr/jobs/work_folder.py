@@ -14,13 +14,14 @@ from filelock import FileLock, Timeout
 from vsr.jobs.job_hash import JobHash
 from vsr.jobs.names import lengthened
 from vsr.jobs.origins import Origin, StoredOrigin, short_hash
+from vsr.utils.command import with_flag
 from vsr.utils.files import atomic_write, read_json
 from vsr.utils.trash import remove_tree
 
 log = logging.getLogger(__name__)
 
 SOURCE = "source.json"  # in the folder of a job: its StoredOrigin, and its hash as 'job'
-NETWORKS = "networks.json"  # in the folder of a job: its StoredProbe
+NETWORKS = "networks.json"  # in the folder of a job: the record of its networks
 PROBE = 0.5  # seconds for which a lock must be held by a running job; others only hold it to test it
 _OF_A_JOB = re.compile(r"[0-9a-f]{16}")
 
@@ -44,7 +45,7 @@ class WorkFolder:
         root: Has a folder for each job. Other files in it are the user's.
         identity: 16 hexadecimal digits that identify the source, the weights and the options.
         origin: The source, if it is known.
-        job_hash: After an edit that changes the output of its probe, the job gets another folder.
+        job_hash: After an edit of its networks, the job gets another folder.
         overwrite: The finished result also replaces the segments of other weights and options.
     """
 
@@ -54,10 +55,11 @@ class WorkFolder:
         self.root = root
         self._origin = origin
         self._job_hash = job_hash
-        self._probe = job_hash.probe
+        self._record = job_hash.record
         self._overwrite = overwrite
         self.path = root / identity
         while self._is_of_other_code(self.path):
+            log.info("%s: its segments do not count. To continue with them: %s", self.path, with_flag("--keep"))
             self.path = root / short_hash(self.path.name)
 
     @contextlib.contextmanager
@@ -74,9 +76,9 @@ class WorkFolder:
             if self._origin and not (self.path / SOURCE).exists():
                 with contextlib.suppress(FileNotFoundError), atomic_write(self.path / SOURCE, "w") as file:
                     json.dump({**self._origin.stored(), "job": self._job_hash.value}, file)
-            if self._probe and not (self.path / NETWORKS).exists():
+            if self._record and not (self.path / NETWORKS).exists():
                 with contextlib.suppress(FileNotFoundError), atomic_write(self.path / NETWORKS, "w") as file:
-                    json.dump(self._probe.stored(), file)
+                    json.dump(self._record.stored, file)
             yield
 
     def others(self) -> list[Path]:
@@ -114,16 +116,10 @@ class WorkFolder:
             self.root.rmdir()
 
     def _is_of_other_code(self, folder: Path) -> bool:
-        """Return whether the work in a folder was done by networks that computed something else."""
-        if self._probe is None:
+        """Return whether the work in a folder was done by networks that were edited since."""
+        if self._record is None or (self._record.keep and not self._overwrite):
             return False
-        try:
-            stored = json.loads((folder / NETWORKS).read_bytes())
-        except OSError:  # no job has begun there
-            return False
-        except ValueError:
-            return True
-        return not self._probe.agrees_with(stored)
+        return bool(self._record.edits(read_json(folder / NETWORKS, dict)))
 
     def _locked(self) -> contextlib.AbstractContextManager[object]:
         lock = FileLock(self.path / f"running-{uuid.uuid4().hex}.lock")

@@ -2,6 +2,7 @@
 
 import io
 import shutil
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -10,9 +11,25 @@ from torch import Tensor
 from torch import distributed as torch_dist
 
 from vsr.processes import dist
+from vsr.processes.rendezvous import SharedError
 from vsr.utils.files import atomic_write
 
 PART = 1 << 26  # bytes in one exchange, which has to end within dist.timeout
+
+
+def on_rank_0(decide: Callable[[], Any]) -> Any:
+    """Let rank 0 alone call a function; return its plain result on every process, or raise its ValueError on all."""
+    result = refusal = None
+    try:
+        if dist.is_main():
+            result = decide()
+    except ValueError as error:
+        refusal = str(error)
+    dist.wait_for_all()
+    result, refusal = dist.broadcast_json([result, refusal])
+    if refusal:
+        raise SharedError(refusal)
+    return result
 
 
 def broadcast_bytes(content: bytes | memoryview) -> bytearray:

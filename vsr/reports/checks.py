@@ -1,26 +1,21 @@
 """Check that stored results belong to the weights that they are shown for, and that those of several runs compare."""
 
-import itertools
 import logging
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path, PureWindowsPath
 
 from vsr.reports.comparable import all_pairs, of_measurement, of_training
 from vsr.reports.measured import Measured
 from vsr.reports.runs import Run, bests_of, read_run, test_folder
-from vsr.reports.trainings import Training
 from vsr.runs.checkpoints import checkpoint_digests
-from vsr.runs.code import edited_files, read_sources
+from vsr.runs.conflicts import edits_before_test
 from vsr.runs.folder import best_weights, newest_weights
-from vsr.runs.names import ACCEPTED_SOURCE, BEST_WEIGHTS, EARLIER_SOURCE, MODELS, SOURCE
-from vsr.runs.probe import CodeEdits
+from vsr.runs.names import BEST_WEIGHTS, MODELS
 from vsr.utils.text import and_more
 from vsr.weights.of_run import trades_metric_for_texture
 
 log = logging.getLogger(__name__)
-
-NO_PROOF = "found no effect, and cannot rule one out"
 
 
 def differences(runs: Sequence[Run], set_name: str, metric: str) -> list[str]:
@@ -66,65 +61,31 @@ def caveats(runs: Sequence[Run], metrics: Iterable[tuple[str, str]], *, compare:
 
 
 def _of_code(runs: Sequence[Run]) -> list[str]:
-    """Return a line for each edit since the training, and for each decision of the user's about one."""
-    has_own_code = any(each.code for run in runs for each in run.trained.versions)
+    """Return a line for each difference that the user has accepted, and for what the records leave open."""
+    sources = [run.trained.record.source or {} for run in runs]
+    has_own_code = any(not label.startswith("vsr.") for source in sources for label in source)
     names: dict[str, list[str]] = {}
     for run in runs:
-        trained = run.trained
-        checks = trained.checks
-        accepted = _accepted_edits(trained)
-        edits = run.identity.measuring.edits if run.identity.measuring else CodeEdits()
-        is_covered = not (edits.changed or edits.unchecked) and set(edits.files) <= set(accepted)
-        remarks = [] if is_covered else [remark_on_edits(edits)]
-        if checks.overruled:
-            remarks.append(f"counted by --keep, although {and_more(checks.overruled, 3)}")
-        elif trained.identity.code is None:
-            if has_own_code and not run.restored_by:
-                remarks.append("code unchecked, as the run has no record of the code that trained it")
-        elif accepted:
-            remarks.append(f"{and_more(accepted, 4)} changed after the training; a short trial {NO_PROOF}")
-        if checks.retrained:
-            remarks.append("trained again by --retrain, in place of an earlier run")
-        for remark in filter(None, remarks):
+        for remark in _remarks(run, among_own_code=has_own_code):
             names.setdefault(remark, []).append(run.name)
-    return [*(f"{and_more(each, 3)}: {remark}" for remark, each in names.items()), *_of_vsr(runs)]
+    lines = [f"{and_more(each, 3)}: {remark}" for remark, each in names.items()]
+    if len(versions := {run.trained.record.version for run in runs if run.trained.record.options}) > 1:
+        lines.append(f"trained with several versions of vsr: {', '.join(sorted(v or 'unknown' for v in versions))}")
+    return lines
 
 
-def remark_on_edits(edits: CodeEdits) -> str:
-    """Return what is known of the edits between a training and a measurement; '' if there were none."""
-    files = and_more(edits.files, 4) or "the code"
-    if edits.changed:
-        return f"edited: not the results of the run, as its network computed something else after a change of {files}"
-    if edits.unchecked:
-        return f"unchecked: measured after an edit of {files}, whose effect is unknown"
-    return f"measured after an edit of {files}; a short trial of the network {NO_PROOF}" if edits.files else ""
-
-
-def _accepted_edits(trained: Training) -> list[str]:
-    """Return the files that were edited after a training or during it, and for which a sweep has counted the run."""
-    if trained.root is None:
-        return []
-    copy = read_sources(trained.root / SOURCE)
-    accepted = read_sources(trained.root / ACCEPTED_SOURCE)
-    files = edited_files(copy, accepted)
-    files += [name for name in accepted if name not in copy and not name.startswith("vsr/")]
-    for earlier in sorted(trained.root.glob(f"{EARLIER_SOURCE}*")) if not trained.identity.edits else ():
-        files += edited_files(read_sources(earlier), copy)
-    is_other_code = trained.checks.accepted and trained.checks.accepted[0].code != trained.identity.code
-    return list(dict.fromkeys(files)) or (["the code"] if is_other_code and not copy else [])  # the copy may be private
-
-
-def _of_vsr(runs: Sequence[Run]) -> list[str]:
-    """Return a line if no sweep has checked all runs with one version of vsr."""
-    probes = [[each.probe or each.network for each in run.trained.versions] for run in runs]
-    versions = [{probe.basis.vsr for probe in of_run if probe} for of_run in probes]
-    if not any(versions) or set.intersection(*filter(None, versions)):
-        return []
-    copies = [read_sources(run.trained.root / SOURCE) for run in runs if run.trained.root]
-    files = {name for pair in itertools.combinations(copies, 2) for name in edited_files(*pair)}
-    named = and_more(sorted(name for name in files if name.startswith("vsr/")), 4)
-    what = f"{named} changed" if named else "the code of vsr or PyTorch has changed"
-    return [f"{what} between these runs; a sweep of them checks the effect"]
+def _remarks(run: Run, *, among_own_code: bool) -> Iterator[str]:
+    trained = run.trained.record
+    if run.is_of_edited_network:
+        yield "edited: not the results of the run, as its network computed something else. Tested by --keep"
+    elif run.is_test and (edits := edits_before_test(run.record, trained)):
+        yield f"{and_more(edits, 3)} between the training and the test"
+    if accepted := dict.fromkeys([*trained.accepted, *(() if run.is_of_edited_network else run.record.overruled)]):
+        yield f"counted by --keep, although {and_more(accepted, 3)}"
+    elif trained.source is None and among_own_code and not run.restored_by:
+        yield "code unchecked, as the run has no record of the code that trained it"
+    if trained.retrained:
+        yield "trained again by --retrain, in place of an earlier run"
 
 
 def _budgets(runs: Sequence[Run]) -> list[str]:

@@ -17,12 +17,12 @@ from vsr.reports.measured import Measured, finite, read_about, read_measured
 from vsr.reports.results import decimals_of
 from vsr.reports.saved_frames import SUFFIXES
 from vsr.reports.trainings import Training, budget_note, training_of_run, training_of_test, unchanged_run
-from vsr.runs.differences import differences
+from vsr.runs.differences import EDITED_OUTPUT, differences
 from vsr.runs.folder import has_started, is_test, read_log, root_of
-from vsr.runs.identity import Identity, read_identity
 from vsr.runs.membership import Membership, read_membership
 from vsr.runs.names import LOG, PICTURES, VALIDATION, values_name
 from vsr.runs.origin import read_origin
+from vsr.runs.record import Record, read_record
 from vsr.runs.status import Status, status_of
 from vsr.utils.log_names import IN_LOG
 from vsr.utils.text import and_more
@@ -57,7 +57,7 @@ class Run:
     Args:
         name: Label among the other runs.
         root: The run folder.
-        options: All those of its identity, as dicts and lists; empty if they are unknown.
+        options: All those of its record, as dicts and lists; empty if they are unknown.
         training: Logged values of training steps, by name: losses, 'lr', 'time' (seconds per step) ...
         validation: Validation curves by set and metric.
         measured: Values of each frame, by set, from the test or the newest validation.
@@ -70,7 +70,7 @@ class Run:
         cost: The cost of the measured network; None: it is not recorded.
         restored_by: The place of the frames, for a test of another program's frames.
         budget_note: How the length of the training differs from its recipe's; '': it does not.
-        identity: What the run is, as far as its folder has recorded it.
+        record: What the run is, as far as its folder has recorded it.
         membership: The run's place in a sweep; for a test, that of the run whose weights it has measured.
         trained_by: The training run that a test stands for.
     """
@@ -90,7 +90,7 @@ class Run:
     cost: Cost | None = None
     restored_by: str = ""
     budget_note: str = ""
-    identity: Identity = field(default_factory=lambda: Identity(options={}))
+    record: Record = field(default_factory=lambda: Record(options={}))
     membership: Membership | None = None
     trained_by: "Run | None" = None
 
@@ -127,7 +127,7 @@ class Run:
     @property
     def is_of_edited_network(self) -> bool:
         """Whether its newest results are those of a network that computes something else than in the training."""
-        return self.identity.measuring is not None and self.identity.measuring.edits.changed
+        return self.is_test and any(EDITED_OUTPUT in words for words in self.record.overruled)
 
     @property
     def weights(self) -> Path | None:
@@ -140,15 +140,15 @@ class Run:
         if self.trained_by:
             return self.trained_by.trained
         if self.is_test:
-            return training_of_test(self.identity, self.weights, self.membership)
-        return training_of_run(self.root, self.identity, self.status, self.membership)
+            return training_of_test(self.record, self.weights, self.membership)
+        return training_of_run(self.root, self.record, self.status, self.membership)
 
     @property
     def training_hours(self) -> float | None:
         """The time that the measured weights were trained for, without earlier stages; None: unknown."""
         if self.trained_by:
             return self.trained_by.training_hours
-        if root := self.is_test and unchanged_run(self.identity, self.weights):
+        if root := self.is_test and unchanged_run(self.record, self.weights):
             return read_run(root).training_hours
         return self.hours.values[-1] if self.hours.values else None
 
@@ -278,8 +278,8 @@ def read_run(root: Path, name: str | None = None) -> Run:
                 training.setdefault(key, Curve()).add(step, value)
             else:
                 validation.setdefault((str(val), IN_LOG.stated(key)), Curve()).add(step, value)
-    identity = read_identity(root, level=logging.WARNING)
-    options = identity.options
+    record = read_record(root, level=logging.WARNING)
+    options = record.options
     pooled = (options.get("val") or {}).get("totals") == "frames"
     where = root / VALIDATION if (root / VALIDATION).is_dir() else root
     measured = read_measured(where, pooled=pooled)
@@ -295,7 +295,7 @@ def read_run(root: Path, name: str | None = None) -> Run:
         name=name or root.resolve().name,
         root=root,
         options=options,
-        identity=identity,
+        record=record,
         training=training,
         validation=validation,
         measured=measured,
@@ -362,13 +362,13 @@ def distinct_names(roots: Sequence[Path]) -> list[str]:
 
 def different_options(runs: Sequence[Run]) -> list[tuple[str, list[str]]]:
     """Return the options that differ between runs: key path and the value of each run; '' if a run lacks the key."""
-    identities = [Identity(options=run.options) for run in runs if run.options]
-    found = [difference for other in identities[1:] for difference in differences(identities[0], other)]
+    records = [Record(options=run.options) for run in runs if run.options]
+    found = [difference for other in records[1:] for difference in differences(records[0], other)]
     changed = {difference.key for difference in found if difference.affects != "place"}
     if all(run.name.endswith(f"seed={run.seed}") for run in runs):
         changed.discard("manual_seed")
     # An argument that is newer than a run has the value with which a sweep has accepted it.
-    later = [run.trained.checks.accepted[0].options if run.trained.checks.accepted else {} for run in runs]
+    later = [run.trained.record.kept[0].options if run.trained.record.kept else {} for run in runs]
     flat = [dict(flatten(more)) | dict(flatten(run.options)) for run, more in zip(runs, later, strict=True)]
     keys = dict.fromkeys(key for options in flat for key in options)
     rows = [(key, [options.get(key, "") for options in flat]) for key in keys if overlaps(key, changed)]

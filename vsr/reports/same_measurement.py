@@ -6,14 +6,13 @@ from typing import Any
 
 from vsr.config.effects import differences as option_differences
 from vsr.config.traits import trait_at
-from vsr.registry import DATASETS, METRICS, MODELS
 from vsr.reports.measured import Measured
 from vsr.reports.runs import Run
 from vsr.reports.same_training import Obstacle
-from vsr.runs.differences import unprobed_edits
+from vsr.runs.differences import differences
 from vsr.runs.names import BEST_WEIGHTS
 from vsr.runs.origin import Origin, listed
-from vsr.runs.probe import changed_topics
+from vsr.runs.record import Record
 
 SOURCE = "the measured weights"
 
@@ -28,31 +27,14 @@ def task_obstacles(one: Run, other: Run, set_name: str, metric: str) -> list[Obs
     are_exact = bool(one.definition(set_name, metric) and other.definition(set_name, metric))
     ours = _task(one, first, set_name, metric, exact=are_exact)
     theirs = _task(other, second, set_name, metric, exact=are_exact)
-    return [*_unlike(ours, theirs), *_of_set(one, other, set_name)] or _of_code(one, other, set_name, metric)
+    return [*_unlike(ours, theirs), *_of_set(one, other, set_name)] or _of_code(one, other)
 
 
-def _of_code(one: Run, other: Run, set_name: str, metric: str) -> list[Obstacle]:
-    """Return the metric or the set if an edit between the two measurements has changed what its code computes."""
-    ours = one.identity.measuring
-    theirs = other.identity.measuring
-    if ours is None or theirs is None or (ours.basis.code, ours.basis.vsr) == (theirs.basis.code, theirs.basis.vsr):
-        return []
-    key, section = _section(one, set_name)
-    topics = [f"val.metrics.{metric}"]
-    if section == _section(other, set_name)[1]:
-        topics.append(f"datasets.{key}")
-    changed = [topic for topic in changed_topics(ours.readings, theirs.readings) if topic in topics]
-    if ours.basis.device != theirs.basis.device:
-        changed = []
-    if not changed and _has_own_code(one, section, metric):
-        changed = unprobed_edits(ours, theirs, same_options=False)
-    return [Obstacle(f"the code of {topic}", "one version", "another") for topic in changed]
-
-
-def _has_own_code(run: Run, section: Mapping[str, Any], metric: str) -> bool:
-    """Return whether the user's code has a part in the values of a metric on a set."""
-    is_built_in = run.option(f"val.metrics.{metric}.type") in METRICS.table and section.get("type") in DATASETS.table
-    return not (is_built_in and run.option("model_type") in MODELS.table)
+def _of_code(one: Run, other: Run) -> list[Obstacle]:
+    """Return the code of metrics and sets that was edited between the two measurements."""
+    ours = Record(options={}, measuring=one.record.measuring, version=one.record.version)
+    theirs = Record(options=other.options, measuring=other.record.measuring, version=other.record.version)
+    return [Obstacle(each.key, each.before, each.now) for each in differences(ours, theirs)]
 
 
 def method_obstacles(one: Run, other: Run, set_name: str, metric: str) -> list[Obstacle]:
@@ -123,8 +105,8 @@ def _of_set(one: Run, other: Run, set_name: str) -> Iterator[Obstacle]:
     if not ours or not theirs:
         return
     if ours == theirs:
-        first = one.identity.data.get(key)
-        second = other.identity.data.get(other_key)
+        first = one.record.data.get(key)
+        second = other.record.data.get(other_key)
         if first and second and not first.has_same_content(second):
             yield Obstacle(f"the content of datasets.{key}", str(first), str(second))
         return

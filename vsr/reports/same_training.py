@@ -11,12 +11,10 @@ from vsr.config import DatasetOptions
 from vsr.config.traits import keys_that_decide
 from vsr.reports.runs import Run, overlaps
 from vsr.reports.trainings import Training
-from vsr.runs.code import edited_files, read_sources
 from vsr.runs.differences import STARTING_WEIGHTS, Difference, differences
-from vsr.runs.identity import NO_WEIGHTS, TRAINING, Identity, Start
-from vsr.runs.names import BEST_WEIGHTS, SOURCE
+from vsr.runs.names import BEST_WEIGHTS
 from vsr.runs.origin import listed
-from vsr.utils.text import and_more
+from vsr.runs.record import NO_WEIGHTS, TRAINING, Record, Start
 
 STEPS = "the steps of training"
 EARLY_STOP = "val.early_stop"
@@ -68,33 +66,21 @@ def training_obstacles(one: Run, other: Run, *, same_row: bool) -> list[Obstacle
     if any(edited):
         words = ["edited since the training" if is_edited else "as in the training" for is_edited in edited]
         found.append(Obstacle("the code of network_g", *words))
-    if (one.is_test or other.is_test) and not (one.identity.measuring and other.identity.measuring):
-        # A test runs the code of its own day, and has not compared it with that of a training.
-        found += [_obstacle(each) for each in differences(_code_of(one), _code_of(other)) if each.part == "code"]
-    is_kept = one.trained.checks.overruled or other.trained.checks.overruled
-    if not is_kept and not any(each.key.startswith("the code of") for each in found):
-        found += _of_parameters(one, other)
+    if one.is_test and other.is_test and not (one.trained.record.options and other.trained.record.options):
+        # The weights are from elsewhere, and each test has run the code of its own day.
+        found += [_obstacle(each) for each in differences(_code_of(one), _code_of(other)) if each.part == "source"]
     return found
 
 
-def _code_of(run: Run) -> Identity:
+def _code_of(run: Run) -> Record:
     options = {key: run.options.get(key) for key in NETWORK}
-    return Identity(options=options, code=run.identity.code)
-
-
-def _of_parameters(one: Run, other: Run) -> Iterator[Obstacle]:
-    """Yield an edit of the network that its size shows, for runs whose code is unchecked."""
-    if not (one.cost and other.cost and one.options) or one.cost.parameters == other.cost.parameters:
-        return
-    if _code_of(one).options == _code_of(other).options:
-        sizes = (f"{one.cost.parameters:,} parameters", f"{other.cost.parameters:,} parameters")
-        yield Obstacle("the code of network_g", *sizes)
+    return Record(options=options, source=run.record.source, version=run.record.version)
 
 
 @functools.lru_cache(maxsize=2**14)  # each column of a table asks again
 def _of_trainings(one: Training, other: Training, same_row: bool) -> Sequence[Obstacle]:
     intent = _intent(one, other, same_row=same_row)
-    # Runs that were trained with other code compare if a sweep has accepted both for the same code.
+    # Runs that were trained with other code compare if the user has accepted both for the same code.
     found: list[Obstacle] | None = None
     for ours, theirs in itertools.product(one.versions, other.versions):
         of_pair = list(_of_stage(ours, theirs, intent))
@@ -102,15 +88,7 @@ def _of_trainings(one: Training, other: Training, same_row: bool) -> Sequence[Ob
             found = of_pair
         if not found:
             break
-    return [*_of_progress(one, other), *(_with_files(each, one, other) for each in found or ())]
-
-
-def _with_files(obstacle: Obstacle, one: Training, other: Training) -> Obstacle:
-    """Name the files in which the stored sources differ. Their lines stay out: tables and pages are passed on."""
-    if not obstacle.key.startswith("the code of") or one.root is None or other.root is None:
-        return obstacle
-    files = edited_files(read_sources(one.root / SOURCE), read_sources(other.root / SOURCE))
-    return obstacle._replace(key=f"{obstacle.key}, in {and_more(files, 4)}") if files else obstacle
+    return [*_of_progress(one, other), *(found or ())]
 
 
 def _intent(one: Training, other: Training, *, same_row: bool) -> _Intent:
@@ -130,16 +108,16 @@ def _of_progress(one: Training, other: Training) -> Iterator[Obstacle]:
     if is_cut and one.step and other.step and (one.step, one.cut_by) != (other.step, other.cut_by):
         yield Obstacle(STEPS, one.progress, other.progress)
 
-    rules = [(each.identity.options.get("val") or {}).get("early_stop") for each in (one, other)]
+    rules = [(each.record.options.get("val") or {}).get("early_stop") for each in (one, other)]
     is_varied = any(each.membership and overlaps(EARLY_STOP, each.membership.varied or ()) for each in (one, other))
-    is_known = one.identity.options and other.identity.options
+    is_known = one.record.options and other.record.options
     if (one.stopped_at or other.stopped_at) and is_known and rules[0] != rules[1] and not is_varied:
         yield Obstacle(EARLY_STOP, _text(rules[0]), _text(rules[1]))
 
 
-def _of_stage(one: Identity, other: Identity, intent: _Intent) -> Iterator[Obstacle]:
+def _of_stage(one: Record, other: Record, intent: _Intent) -> Iterator[Obstacle]:
     """Yield the differences of two runs, and those of the stages before them."""
-    found = differences(replace(one, start=None, measured={}), replace(other, start=None, measured={}), TRAINING)
+    found = differences(replace(one, start=None), replace(other, start=None), TRAINING)
     options = [each for each in found if each.part == "options" and each.affects != "seed"]
     chosen = [each.key for each in options if not overlaps(each.key, (*LENGTH, *LOADING, EARLY_STOP))]
 
@@ -147,11 +125,9 @@ def _of_stage(one: Identity, other: Identity, intent: _Intent) -> Iterator[Obsta
     if not intent.any_option:
         yield from (_obstacle(each) for each in options if each.key in chosen and not intent.varies(each.key))
     for each in found:
-        if each.part == "code" and intent.varies("imports"):  # the variants are modules
+        if each.part in ("source", "output") and intent.varies("imports"):  # the variants are modules
             continue
-        if each.part in ("samples", "data", "code", "teacher", "edits") and not _follows_from(
-            each, chosen, (one, other)
-        ):
+        if each.part not in ("options", "steps") and not _follows_from(each, chosen, (one, other)):
             yield _obstacle(each)
 
     if intent.any_option:  # an earlier stage may differ only as this one does
@@ -161,7 +137,7 @@ def _of_stage(one: Identity, other: Identity, intent: _Intent) -> Iterator[Obsta
     yield from _of_start(one, other, intent, same_network=same_network)
 
 
-def _follows_from(difference: Difference, chosen: Collection[str], runs: Sequence[Identity]) -> bool:
+def _follows_from(difference: Difference, chosen: Collection[str], runs: Sequence[Record]) -> bool:
     """Return whether a difference is what one of these differing options asks for."""
     if difference.part == "samples":
         return any(overlaps(key, chosen) for run in runs for key in keys_that_decide("batch", run.options))
@@ -174,7 +150,7 @@ def _follows_from(difference: Difference, chosen: Collection[str], runs: Sequenc
     return False  # of runs with other options, only the code that both have was compared
 
 
-def _of_length(one: Identity, other: Identity, found: Sequence[Difference], intent: _Intent) -> Iterator[Obstacle]:
+def _of_length(one: Record, other: Record, found: Sequence[Difference], intent: _Intent) -> Iterator[Obstacle]:
     if intent.varies(*LENGTH):
         return
     options = [_obstacle(each) for each in found if each.key in LENGTH]
@@ -187,7 +163,7 @@ def _of_length(one: Identity, other: Identity, found: Sequence[Difference], inte
         yield from options
 
 
-def _see_equal_samples(one: Identity, other: Identity) -> bool:
+def _see_equal_samples(one: Record, other: Record) -> bool:
     """Return whether train.scale_iterations has turned other batches into other steps."""
     is_scaled = any(_train_option(each, "scale_iterations") for each in (one, other))
     if not (is_scaled and one.steps and one.samples and other.steps and other.samples):
@@ -195,8 +171,8 @@ def _see_equal_samples(one: Identity, other: Identity) -> bool:
     return abs(one.steps * one.samples - other.steps * other.samples) <= max(one.samples, other.samples)
 
 
-def _train_option(identity: Identity, name: str) -> Any:
-    return (identity.options.get("train") or {}).get(name)
+def _train_option(record: Record, name: str) -> Any:
+    return (record.options.get("train") or {}).get(name)
 
 
 def _of_fit(one: Start, other: Start, *, same_network: bool) -> Iterator[Obstacle]:
@@ -207,7 +183,7 @@ def _of_fit(one: Start, other: Start, *, same_network: bool) -> Iterator[Obstacl
         yield Obstacle(f"whether {STARTING_WEIGHTS} fitted network_g", words[one.fits], words[other.fits])
 
 
-def _of_start(one: Identity, other: Identity, intent: _Intent, *, same_network: bool) -> Iterator[Obstacle]:
+def _of_start(one: Record, other: Record, intent: _Intent, *, same_network: bool) -> Iterator[Obstacle]:
     """Yield how the starting weights differ."""
     if one.start is None or other.start is None:
         return
@@ -242,8 +218,8 @@ def _of_start(one: Identity, other: Identity, intent: _Intent, *, same_network: 
         yield other_content
 
 
-def _start_option(identity: Identity) -> Any:
-    return (identity.options.get("path") or {}).get("pretrain_network_g")
+def _start_option(record: Record) -> Any:
+    return (record.options.get("path") or {}).get("pretrain_network_g")
 
 
 def _is_best(option: Any) -> bool:

@@ -1,1 +1,1 @@
-"""What a run is: the names of its files, its records, its status and its identity. Engine and reports build on it."""
+"""What a run is: the names of its files, its status, and its record. Engine and reports build on it."""

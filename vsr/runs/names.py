@@ -10,12 +10,10 @@ FOLDER_ID = ".id"  # by which a result in Python finds its folder again
 ARCHIVED = "_archived_"  # with a time, at the end of the name of a folder whose place a new one has taken
 
 # In a run folder.
-IDENTITY = "identity.json"
-CHECKS = "checks.json"  # what sweeps have found since the training, and what the user has decided
-PLANNED = "planned.json"  # the probe that a sweep has taken for the training that it is about to start
+RECORD = "identity.json"  # in a test folder, too
+CHECKS = "checks.json"  # up to vsr 0.4.0: the decisions of sweeps
 SOURCE = "source_code"  # a copy of the user's Python files, as the newest steps were trained with them
 EARLIER_SOURCE = "source_code_until_"  # with a step: the copy from before an edit with which the run was resumed
-ACCEPTED_SOURCE = "source_code_accepted"  # the newest later files for which the run counts, too
 BUDGET = "budget.json"
 MEMBERSHIP = "variant.json"
 VALIDATION_STATE = "validation.json"
@@ -45,7 +43,7 @@ ABANDONED = "abandoned_"  # with a time: a folder of states that the run has gon
 
 # In a test folder, and in VALIDATION.
 MEASURED = "measured.json"
-PROBE = "probe.json"  # what the code of the sets and the metrics has computed
+PROBE = "probe.json"  # up to vsr 0.4.0: the code of the sets and the metrics
 
 # In a test folder.
 TEST_LOG = "test.log"

@@ -20,7 +20,7 @@ from vsr.utils.hub import WEIGHTS
 from vsr.utils.provenance import FOLDER_RECORD, FolderRecord, current_sha256
 
 RECORD = ".vsr-results.jsonl"  # a line for each file that vsr has written into the folder or below it
-FORMAT = 3  # of its lines
+FORMAT = 4  # of its lines
 UNKNOWN_JOB = ""  # 'made_by' of a result that cannot be compared with any job
 PAGE_PICTURES = "_pictures"  # appended to the name of a page, for the folder of its pictures
 LARGE = 1 << 26  # bytes from which a file with the recorded size is not read: no other video has the very same size
@@ -83,11 +83,11 @@ def parse_line(text: bytes) -> Line:
 def _upgraded(line: Line) -> Line:
     """Return a line in today's format.
 
-    Format 3 is that of 0.4.0, which did not write its number. Format 2 has no 'probe', and hashed networks in another
-    way. Format 1 has no date, digest or sources, either.
+    Format 3 is that of 0.4.0, which did not write its number, and has a 'probe' in place of 'networks'. Format 2 has
+    neither, and hashed networks in another way. Format 1 has no date, digest or sources, either.
     """
     number = line.get("format", 3 if "probe" in line else 2)
-    if number == FORMAT or not line["file"]:
+    if number >= 3 or not line["file"]:
         return line
     return {"modified": None, "sha256": None, "from": None, **line, "made_by": UNKNOWN_JOB}
 

@@ -20,18 +20,19 @@ from vsr.utils.files import same_file
 from vsr.utils.meta import on_meta
 from vsr.utils.text import and_more
 from vsr.weights import fmanet_weights
+from vsr.weights.build import build_network
 from vsr.weights.channel_order import expects_bgr
 from vsr.weights.detect import deduce
+from vsr.weights.edited_network import check_network
 from vsr.weights.files import holds, read_file, write_file
-from vsr.weights.find import Named, find_checkpoint, is_download, local_path
+from vsr.weights.find import Named, find_checkpoint, local_path
 from vsr.weights.grey import folded_to_grey
-from vsr.weights.input_kind import state_size_multiple, state_temporal
+from vsr.weights.input_kind import state_size_multiple
 from vsr.weights.key_maps import red_first, translate, unwrap
 from vsr.weights.layouts import as_mapping, describe_state, find_discriminator, find_network, get_entry
 from vsr.weights.loaded_from import remember_checkpoint
 from vsr.weights.mismatch import compare, random_share
 from vsr.weights.model_class import base_of_vsr
-from vsr.weights.network_probe import warn_of_edited_network
 from vsr.weights.of_run import warn_of_starting_weights
 from vsr.weights.trained_network import warn_of_other_network, warn_of_unused_model_class
 from vsr.weights.trained_with import PARTS_FROM, TrainedWith, stored_with, trained_with
@@ -54,29 +55,6 @@ def for_inference(network: nn.Module) -> nn.Module:
     return network.eval()
 
 
-def build_network(option: Option) -> nn.Module:
-    """Build a network from ``{"type": "EDVR", "num_feat": 64, ...}``, or from ``network_g`` of loaded options.
-
-    It consists of PyTorch's own layers. For the speed of ``vsr.restore`` in a loop of your own, call
-    ``vsr.ops.accelerate`` on it.
-    """
-    arguments = _with_downloads(NETWORKS.named(option))
-    network: Any = NETWORKS.build(arguments)
-    if not isinstance(network, nn.Module):
-        raise ValueError(f"{type(network).__name__}: expected a network, a torch.nn.Module, got none. Inherit from it.")
-    if arguments["type"] not in NETWORKS.table:
-        state_temporal(network, arguments)
-    return network
-
-
-def _with_downloads(option: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the option with files instead of the published names and addresses of its pretrained parts."""
-    if torch.get_default_device().type == "meta":  # nothing is loaded
-        return dict(option)
-    named = {key: option[key] for key in PARTS_FROM if isinstance(option.get(key), str)}
-    return {**option, **{key: str(local_path(name)) for key, name in named.items() if is_download(name)}}
-
-
 def load_network(
     path: Named,
     options: Options | Mapping[str, Any] | str | Path | None = None,
@@ -84,6 +62,7 @@ def load_network(
     *,
     param_key: str | None = None,
     bgr: bool | None = None,
+    keep: bool = False,
 ) -> nn.Module:
     """Build a network and load a checkpoint, ready for inference; see also ``build_network``.
 
@@ -106,10 +85,11 @@ def load_network(
         bgr: Whether the network was trained on BGR images, like NAFSSR in NAFNet's code; it is then converted to RGB.
             None: RGB for files of vsr; else path.bgr_g of ``options``; else BGR for the files published by NAFNet or
             written by FMA-Net's code, and RGB with a warning for other files of these networks.
+        keep: Load the weights of a run although its network was edited, and computes something else now.
 
     Raises:
         FileNotFoundError: The checkpoint does not exist.
-        ValueError: The file is not a checkpoint, or belongs to another network.
+        ValueError: The file is not a checkpoint, or belongs to another network, or to one that was edited since.
     """
     path = local_path(path)
     options = _found_options(path, options)
@@ -119,7 +99,7 @@ def load_network(
     if isinstance(options, Options):
         warn_of_other_network(path, options)
         warn_of_unused_model_class(path, options)
-        warn_of_edited_network(path, options, build_network)
+        check_network(path, options, keep=keep)
         if options.color == "gray" and spec_of(network).channels is None:  # a user's class need not state them
             network.num_in_ch = 1  # type: ignore[assignment]
         if base_of_vsr(options.model_type) == "NoisyVideoModel" and spec_of(network).takes_photos:

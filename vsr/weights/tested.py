@@ -12,7 +12,7 @@ from typing import Any
 from vsr import registry
 from vsr.config import OptionError, Options, load_options
 from vsr.config.dialects.renames import is_own
-from vsr.config.dump import flatten, to_data
+from vsr.config.dump import flatten, is_within, key_in, to_data
 from vsr.config.load import Source
 from vsr.config.own_sections import own_sections
 from vsr.config.received import refuse_code
@@ -20,20 +20,20 @@ from vsr.config.schema import ArrayOptions
 from vsr.interfaces import spec_of
 from vsr.processes import logs
 from vsr.runs.folder import has_started, is_of_run, is_test, newest_weights, read_options, root_of, run_root
-from vsr.runs.identity import as_trained, read_identity
 from vsr.runs.names import MEASURED, MODELS, OPTIONS
 from vsr.runs.origin import listed
 from vsr.runs.places import refuse_lost
+from vsr.runs.record import as_trained, read_record
 from vsr.runs.status import status_of
 from vsr.utils.meta import on_meta
 from vsr.utils.text import and_more
+from vsr.weights.build import build_network
 from vsr.weights.find import Named, find_weights
-from vsr.weights.load import build_network, find_option, load_network, options_beside
+from vsr.weights.load import find_option, load_network, options_beside
 from vsr.weights.model_class import base_of_vsr, restores_in_own_way
 from vsr.weights.trained_network import (
     changes_since_run,
     described,
-    is_within,
     warn_of_other_network,
 )
 
@@ -43,6 +43,7 @@ _OF_THE_MODEL_CLASS = ("model_type", "basicsr", "extra")
 # A run's options that say what its weights compute. Data sets, metrics and tiles stay those of the test.
 OF_THE_RUN = (*_OF_THE_MODEL_CLASS, "color", "arrays")
 _OF_THE_RESULT = ("network_g", "scale", "prediction", *OF_THE_RUN)
+_OF_THE_TRAINING = ("train", "network_d", "datasets.train", "manual_seed")
 _FOR_ANY_IMAGE_NETWORK = {"ImageModel", "VideoModel", "StereoModel"}
 # What --weights replaces by definition, or with a line of its own.
 _OF_OTHER_WEIGHTS = (
@@ -92,14 +93,11 @@ def options_for_weights(source: Source, overrides: Sequence[str], weights: Named
         log.info("--weights: they replace path.pretrain_network_g of the options")
         data["path"] |= {"param_key_g": None, "bgr_g": None, "strict_load_g": True}  # these describe the replaced ones
     data["path"]["pretrain_network_g"] = str(checkpoint)
-    # The section train, and the training data, were written for another network.
-    data |= {"train": None, "network_d": None}
-    data["path"] |= {"pretrain_network_d": None}
-    data["datasets"].pop("train", None)
+    data = _without_training(data)
 
     stated = data["network_g"]
     has_own_class = is_own(registry.MODELS, of_test.model_type)  # now: the run may load a fork
-    overrides_class = "model_type" in map(_key_of, overrides)
+    overrides_class = "model_type" in map(key_in, overrides)
     of_run = _options_of_weights(checkpoint)
     if of_run is not None:
         if of_run.scale != of_test.scale:
@@ -154,8 +152,8 @@ def _differences(used: Options, other: Options, sections: Sequence[str]) -> str:
 def with_trained_network(options: Options, weights: Path, overrides: Sequence[str] = ()) -> Options:
     """Return the options of a test with the network that a run's weights were trained in, and log what that changes.
 
-    The file of the run itself gets that network, but for what ``overrides`` set on purpose, and for a model class of
-    the user's with its options. Any other file keeps its own network, with a warning.
+    The file of the run itself gets all options of its training, but for what ``overrides`` set on purpose, and for a
+    model class of the user's with its options. Any other file keeps its own network, with a warning.
     """
     if not is_of_run(weights):
         return options
@@ -163,27 +161,35 @@ def with_trained_network(options: Options, weights: Path, overrides: Sequence[st
     if not is_own_run:
         warn_of_other_network(weights, options)
         return options
-    changes = changes_since_run(weights, options, _OF_THE_RESULT)
-    of_result = [text for text in overrides if is_within(_key_of(text), _OF_THE_RESULT)]
-    asked = list(map(_key_of, of_result))
+    of_result = [text for text in overrides if is_within(key_in(text), (*_OF_THE_RESULT, "manual_seed"))]
+    asked = list(map(key_in, of_result))
     if is_own(registry.MODELS, options.model_type):
         asked += _OF_THE_MODEL_CLASS
+    changes = changes_since_run(weights, options, (*_OF_THE_RESULT, *_OF_THE_TRAINING))
     unasked = [change for change in changes if not is_within(change.key, asked)]
     if unasked:
         try:
             options = _as_in_run(options, root_of(weights), of_result)
-        except OptionError as error:  # an argument of the user's class may have been renamed
+        except OptionError as error:  # a class of the user's, or one of its arguments, may have been renamed
             log.debug("the options of the run cannot be loaded: %s", error)
+            options = load_options(_without_training(to_data(options)))
         else:
-            log.warning("%s: using the network of this run, which has %s", root_of(weights), described(unasked))
+            log.info("%s: using the options of this run, which has %s", root_of(weights), described(unasked))
     warn_of_other_network(weights, options, _OF_THE_RESULT)
     return options
+
+
+def _without_training(data: dict[str, Any]) -> dict[str, Any]:
+    """Return options without the training that they describe, which is not that of the tested weights."""
+    datasets = {key: section for key, section in data["datasets"].items() if key != "train"}
+    path = data["path"] | {"pretrain_network_d": None}
+    return data | {"train": None, "network_d": None, "datasets": datasets, "path": path}
 
 
 def _as_in_run(options: Options, root: Path, overrides: Sequence[str]) -> Options:
     stated = to_data(options)
     trained = _trained_options(root)
-    kept = ["path", "manual_seed"]  # which name the weights to test, and draw the test sets
+    kept = ["path"]  # which names the weights to test
     if is_own(registry.MODELS, options.model_type):
         kept += _OF_THE_MODEL_CLASS
     data = as_trained(trained, stated) | {key: stated[key] for key in kept}
@@ -197,14 +203,10 @@ def _as_in_run(options: Options, root: Path, overrides: Sequence[str]) -> Option
 
 
 def _trained_options(root: Path) -> Mapping[str, Any]:
-    """Return the options in the identity of a run, which may name other code than its options.yml."""
-    options = read_identity(root).options
+    """Return the options in the record of a run, which may name other code than its options.yml."""
+    options = read_record(root).options
     refuse_code(options, root)
     return options
-
-
-def _key_of(override: str) -> str:
-    return ".".join(key.strip() for key in re.split("[.:]", override.partition("=")[0]))
 
 
 def _in_words(network: Mapping[str, Any], stated: Mapping[str, Any]) -> str:

@@ -4,15 +4,15 @@ import contextlib
 import logging
 import shlex
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from pathlib import Path
 
 from vsr.config import Options
-from vsr.config.dump import to_data
-from vsr.runs.checks import read_checks
+from vsr.config.dump import is_within, to_data
 from vsr.runs.differences import Difference, differences
 from vsr.runs.folder import is_of_run, root_of
-from vsr.runs.identity import TRAINING, Identity, read_identity
 from vsr.runs.origin import listed
+from vsr.runs.record import TRAINING, Record, read_record
 from vsr.weights.model_class import restores_in_own_way
 from vsr.weights.trained_with import PARTS_FROM
 
@@ -54,15 +54,11 @@ def naming_other_network(weights: Path, options: Options) -> Iterator[None]:
 
 
 def changes_since_run(weights: Path, options: Options, keys: Sequence[str]) -> list[Difference]:
-    """Return the differences from the run, or from a later version for which a sweep has counted it."""
-    root = root_of(weights)
-    stated = Identity(options=to_data(options))
-    found = []
-    for version in read_checks(root).versions(read_identity(root)):
-        changes = [change for change in differences(version, stated, TRAINING) if is_within(change.key, keys)]
-        changes = [change for change in changes if change.key.removeprefix("network_g.") not in PARTS_FROM]
-        found.append([] if _differs_in_pooling(changes) else changes)
-    return min(found, key=len)
+    """Return the differences from the options that the run was trained with."""
+    found = differences(replace(read_record(root_of(weights)), kept=()), Record(options=to_data(options)), TRAINING)
+    changes = [each for each in found if is_within(each.key, keys)]
+    changes = [each for each in changes if each.key.removeprefix("network_g.") not in PARTS_FROM]
+    return [] if _differs_in_pooling(changes) else changes
 
 
 def _differs_in_pooling(changes: Sequence[Difference]) -> bool:
@@ -71,11 +67,6 @@ def _differs_in_pooling(changes: Sequence[Difference]) -> bool:
     if types is None or len({str(name).removesuffix("Local") for name in types}) > 1:
         return False
     return all(change.key == "network_g.type" or None in (change.before, change.now) for change in changes)
-
-
-def is_within(key: str, sections: Sequence[str]) -> bool:
-    """Return whether a key path is one of these, or lies below one."""
-    return any(f"{key}.".startswith(f"{section}.") for section in sections)
 
 
 def described(changes: Sequence[Difference]) -> str:

@@ -236,7 +236,7 @@ def test_a_run_started_from_another_runs_state_can_roll_back_to_it(
     before_step(ruin_once_at(5))
     state = tmp_path / "experiments" / "other" / "training_states" / "4.state"
     options = [*BACK, f"path.resume_state={state}", "logger.save_checkpoint_freq=8"]
-    assert train_main(["-opt", str(tiny), "--set", *options]) == 0
+    assert train_main(["-opt", str(tiny), "--keep", "--set", *options]) == 0
     assert "back to step 4" in capsys.readouterr().err
     assert logged_steps(tmp_path / "experiments" / "tiny") == [5, 6, 5, 6, 7, 8]
     assert "roll_backs" not in json.loads(state.with_suffix(".json").read_text()), "the other run's state is its own"

@@ -176,7 +176,7 @@ class FaultWatch:
             raise self._diverged(f"step {step}: {fault}.")
         raise self._diverged(
             f"step {step}: {fault}. Continue from an earlier state (path.resume_state) with a lower "
-            "train.optim_g.lr (--force), or set train.on_divergence: {action: roll_back} to do so automatically."
+            "train.optim_g.lr (--keep), or set train.on_divergence: {action: roll_back} to do so automatically."
         )
 
     def _diverged(self, text: str) -> RuntimeError:
@@ -251,7 +251,7 @@ class FaultWatch:
         before = self.model.roll_backs
         if len(before) >= options.max_roll_backs:
             times = f"{len(before)} times before (train.on_divergence.max_roll_backs: {options.max_roll_backs})"
-            advice = "Lower train.optim_g.lr, and continue with --force."
+            advice = "Lower train.optim_g.lr, and continue with --keep."
             raise self._diverged(f"step {step}: {fault}; the run was rolled back {times}. {advice}")
         target = dist.broadcast_json(self._target(first) if dist.is_main() else None)
         if target is None:

@@ -35,12 +35,12 @@ def judge_offsets(model: RestorationModel, states: Path, step: int) -> int:
     if options.action == "skip":
         dropped = "; these steps are skipped"
 
-    source = "from an earlier state (path.resume_state) by --force"
+    source = "from an earlier state (path.resume_state) by --keep"
     if options.action == "stop":  # only then, because checking the states reads all of them
         good = newest_valid(states, before=first)
         source = "again from the start (--fresh): there is no state from before that step"
         if good:
-            source = f"from {good} (path.resume_state) by --force"
+            source = f"from {good} (path.resume_state) by --keep"
     text = (
         f"step {step}: the offsets of {layer}{others} reach {value:.4g} pixels in the mean, more than "
         f"train.offset_watch.limit: {options.limit:g}, since step {first}{dropped}. Such a run mostly diverges: "

@@ -12,7 +12,7 @@ from vsr.engine.planning.scaling import curve_factor
 from vsr.models.restoration import RestorationModel
 from vsr.registry import NETWORKS
 from vsr.utils.text import and_more
-from vsr.weights.load import build_network
+from vsr.weights.build import build_network
 
 log = logging.getLogger(__name__)
 
@@ -28,8 +28,6 @@ def warn_of_idle_steps(model: RestorationModel, start: int) -> None:
     if start >= total:
         return
     advice = "Extend train.scheduler to train.total_iter"
-    if start:
-        advice += ", and continue with --force"
 
     idle = steps_at_rate_zero(model.rate, start + 1, total)
     if idle:

@@ -1,26 +1,33 @@
 """Check that all processes are about to compute the same run. Every process calls each function.
 
-Each process compares its copy with that of rank 0. Data and weights are compared only between machines, since that
-takes seconds.
+Each process compares its copy with that of rank 0. Data are compared only between machines, since that takes seconds.
 """
 
 import logging
 import socket
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Any
 
 import torch
+from torch import nn
 
 from vsr import __version__
 from vsr.config import Options
-from vsr.engine.machines.same_code import code_differences
-from vsr.engine.machines.same_data import data_differences, file_differences
+from vsr.data.file_list import FileList, group_of, marks_of
+from vsr.data.inventory import Inventory, compare_inventories, content_of
 from vsr.engine.machines.same_options import option_differences
-from vsr.engine.machines.same_weights import weight_differences
+from vsr.engine.records import record_of
 from vsr.models.restoration import RestorationModel
 from vsr.processes import dist, machines
 from vsr.processes.rendezvous import SharedError
+from vsr.processes.transfer import broadcast_state
+from vsr.runs.conflicts import lines_of
+from vsr.runs.differences import differences
+from vsr.runs.record import Record
+from vsr.runs.source import files_of_run
+from vsr.utils.command import with_flag
+from vsr.utils.source_files import vsr_digest
+from vsr.utils.text import and_more
 
 log = logging.getLogger(__name__)
 
@@ -28,8 +35,8 @@ MOST_LINES = 12  # differences that an error lists for one machine
 MOST_MACHINES = 4  # groups of machines with the same differences
 
 
-def check_start(options: Options, command: str) -> None:
-    """Compare the command, the version of vsr, the options and the imported files.
+def check_start(options: Options, command: str, *, keep: bool = False) -> list[str]:
+    """Compare the command, vsr, the options and the source; return the differences that ``keep`` accepts.
 
     Args:
         command: 'train' or 'test', and the flags that change its course.
@@ -38,35 +45,70 @@ def check_start(options: Options, command: str) -> None:
         SharedError: They differ.
     """
     if dist.world_size() == 1:
-        return
+        return []
     dist.wait_for_all()
     # Alone and first: with another command or version, the processes would not exchange the same things below.
-    _refuse(_differences({"the version of vsr": __version__, "the command": command}), "Start the same one everywhere")
-    found = option_differences(options, trains=command.startswith("train")) + code_differences(options)
-    _refuse(found, "Give all machines the same files and arguments")
+    facts = {"the version of vsr": __version__, "the command": f"{command} --keep" if keep else command}
+    _refuse(_differences(facts), "Start the same one everywhere")
     for machine, other_torch in machines.gather(_differences({"the version of PyTorch": str(torch.__version__)})):
         if other_torch:
             log.warning("%s: %s. The machines may round differently", machine, other_torch[0])
 
+    trains = command.startswith("train")
+    files = files_of_run(options)
+    own = record_of(options, files, {}, of_test=not trains)
+    first, first_files = dist.broadcast_json([own.to_json(), files if machines.are_several() else {}])
+    first = Record.from_json(first) or own
+    _refuse(option_differences(first, own, trains=trains), "Give all machines the same files and arguments")
 
-def check_data(datasets: Mapping[str, Any]) -> None:
-    """Compare the data sets, by their keys in ``datasets``; raise SharedError if they differ."""
-    if machines.are_several():
-        found = [f"datasets.{key} {text}" for key in datasets for text in data_differences(datasets[key], key)]
-        _refuse(found, "Copy the data again; their folder may have another path on each machine")
+    edits = [each for each in differences(first, own) if each.part == "source"]
+    found = [f"{each.key} is not that of rank 0{lines_of([each], first_files, files, ' ' * 6)}" for each in edits]
+    other_files = [key for key, mark in own.paths.items() if first.paths.get(key, mark) != mark]
+    found += [f"{key} names another file than on rank 0" for key in other_files]
+    if machines.are_several() and dist.broadcast_json(vsr_digest()) != vsr_digest():
+        found.append("vsr itself is of another commit, or was edited")
+    return _refuse(found, "Give all machines the same files", keep=keep)
+
+
+def check_data(data: Mapping[str, Inventory], *, keep: bool = False) -> list[str]:
+    """Compare the data sets, by their keys in ``datasets``; return the differences that ``keep`` accepts."""
+    if not machines.are_several():
+        return []
+    dist.wait_for_all()
+    first = dist.broadcast_json(data)
+    changes = {key: compare_inventories(first[key], own) for key, own in data.items()}
+    found = [f"datasets.{key} is not that of rank 0: {change}" for key, change in changes.items() if change]
+    # With other numbers of samples the processes would not share the work out.
+    is_resized = dist.any_process(any(content_of(first[key]).samples != content_of(data[key]).samples for key in data))
+    advice = "Copy the data again; their folder may have another path on each machine"
+    return _refuse(found, advice, keep=None if is_resized else keep)
 
 
 def check_restored(place: Path) -> None:
     """Compare the frames or the video of ``vsr test --restored``; raise SharedError if they differ."""
-    if machines.are_several():
-        _refuse([f"--restored {text}" for text in file_differences(place)], "Copy the frames again")
+    if not machines.are_several():
+        return
+    inside = (path for path in sorted(place.rglob("*")) if path.is_file() and not path.name.startswith("."))
+    paths = {path.relative_to(place).as_posix(): str(path) for path in inside} or {"the video": str(place)}
+    own = dict.fromkeys(paths, "") | marks_of(FileList([group_of(paths)]).sample())
+    dist.wait_for_all()
+    first = dist.broadcast_json(own)
+    others = [name for name in {**first, **own} if first.get(name) != own.get(name)]
+    _refuse([f"--restored is not that of rank 0: {and_more(others, 3)}"] if others else [], "Copy the frames again")
 
 
-def check_model(model: RestorationModel) -> None:
-    """Compare the weights that a model has loaded; raise SharedError if they differ."""
-    if machines.are_several():
-        dist.wait_for_all()
-        _refuse(weight_differences(model), "Give all machines the same checkpoints")
+def share_weights(model: RestorationModel) -> None:
+    """Give every machine all tensors of rank 0, whose record names them: its copies of files may be older."""
+    if not machines.are_several():
+        return
+    dist.wait_for_all()
+    modules: list[object] = [model.network_g]
+    if model.trains:
+        teacher = model.frozen_teacher and model.frozen_teacher.network
+        modules = [*model.trained_networks().values(), *model.criteria.values(), model.network_ema, teacher]
+    for module in modules:
+        if isinstance(module, nn.Module):
+            module.load_state_dict(broadcast_state(module.state_dict()))
 
 
 def _differences(values: dict[str, str]) -> list[str]:
@@ -74,20 +116,28 @@ def _differences(values: dict[str, str]) -> list[str]:
     return [f"{name} is {value}, but {first[name]} on rank 0" for name, value in values.items() if value != first[name]]
 
 
-def _refuse(found: list[str], advice: str) -> None:
-    """Raise SharedError on all processes if any of them has ``found`` a difference from rank 0."""
+def _refuse(found: list[str], advice: str, *, keep: bool | None = None) -> list[str]:
+    """Raise SharedError on all processes if any of them has ``found`` a difference from rank 0.
+
+    With ``keep`` it returns the differences of all instead, for the record; None: no flag accepts them.
+    """
     if len(found) > MOST_LINES:
         found = [*found[:MOST_LINES], f"and {len(found) - MOST_LINES} more"]
     by_lines: dict[tuple[str, ...], list[machines.Machine]] = {}
     for machine, lines in machines.gather(found):
         if lines:
             by_lines.setdefault(tuple(lines), []).append(machine)
-    if not by_lines:
-        return
+    if not by_lines or keep:
+        accepted = [f"on another machine {line.splitlines()[0]}" for lines in by_lines for line in lines]
+        if accepted:
+            log.warning("--keep: going on, although %s", and_more(accepted, 3))
+        return accepted
     first_host = dist.broadcast_json(socket.gethostname())
     text = [f"expected the same run in all processes, got differences from {first_host} (rank 0). {advice}."]
     for lines, differing in list(by_lines.items())[:MOST_MACHINES]:
         text += [f"  On {machines.named(differing)}:", *(f"    {line}" for line in lines)]
     if others := [machine for differing in list(by_lines.values())[MOST_MACHINES:] for machine in differing]:
         text.append(f"  There are further differences on {machines.named(others)}.")
+    if keep is not None:
+        text.append(f"If they do not matter: {with_flag('--keep')}")
     raise SharedError("\n".join(text))

@@ -17,6 +17,7 @@ from vsr.config.fields import EFFECTS
 from vsr.engine.planning.scaling import budget_by_fraction, recipe_steps, scaled
 from vsr.engine.planning.speed_trial import Timing, measure_speed
 from vsr.processes import dist
+from vsr.processes.transfer import on_rank_0
 from vsr.runs.budget import Budget, budget_from, read_budget, write_budget
 from vsr.runs.origin import digest_of
 from vsr.utils.memory import empty_cache
@@ -52,7 +53,8 @@ def stored_budget(stated: Options, root: Path, state: Mapping[str, Any] | None) 
 
     A run with a state keeps its steps, whatever else has changed. All processes call it.
     """
-    in_folder = _read_on_rank_0(root)
+    # On a shared disk the processes might see different files.
+    in_folder = budget_from(on_rank_0(lambda: (budget := read_budget(root)) and asdict(budget)))
     candidates = []
     if state is not None:
         candidates = [budget_from(state.get("budget")), in_folder]
@@ -70,14 +72,6 @@ def take_budget(stated: Options, root: Path, budget: Budget) -> None:
     write_budget(root, replace(budget, ended_at=None, measured_for=_digest(stated)))
 
 
-def _read_on_rank_0(root: Path) -> Budget | None:
-    """Return the budget in a run folder; on a shared disk the processes might see different files."""
-    budget = None
-    if dist.is_main():
-        budget = read_budget(root)
-    return budget_from(dist.broadcast_json(budget and asdict(budget)))
-
-
 def _digest(stated: Options) -> str:
     """Return a digest of all that the speed of a run may depend on."""
     effects = [effect for effect in EFFECTS if effect != "place"]
@@ -87,7 +81,7 @@ def _digest(stated: Options) -> str:
 def plan_hours(
     runs: Sequence[Unplanned], seconds: float, device: torch.device, *, began: float, shared_with: Sequence[str] = ()
 ) -> list[Budget]:
-    """Measure the runs, give all the same fraction of their recipes, and store that in their folders.
+    """Measure the runs, and give all the same fraction of their recipes.
 
     Args:
         runs: The runs, which train one after another.
@@ -126,8 +120,6 @@ def plan_hours(
             run.stated.name, budget.steps, duration_text(budget.seconds), timing.step, timing.validation,
         )  # fmt: skip
         _warn_of_cold_drive(timing, budget)
-        if dist.is_main():
-            write_budget(run.root, budget)
     return budgets
 
 

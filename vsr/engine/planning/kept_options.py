@@ -8,11 +8,10 @@ from dataclasses import replace
 from typing import Any
 
 from vsr.config import Options
-from vsr.config.dump import override, to_data
+from vsr.config.dump import override
 from vsr.config.traits import Setting, top_level
-from vsr.config.upgrade import PER_SAMPLE, SPLIT_SCENES, corrected_keys
-from vsr.runs.differences import Difference, differences
-from vsr.runs.identity import Identity
+from vsr.config.upgrade import PER_SAMPLE, SPLIT_SCENES
+from vsr.runs.differences import Difference
 
 DRAWS = f"network_g.{PER_SAMPLE}"
 
@@ -37,17 +36,6 @@ def with_kept(options: Options, kept: Mapping[str, Any]) -> Options:
     return replace(options, network_g=network, split_scenes=kept.get(SPLIT_SCENES, options.split_scenes))
 
 
-def check_corrected(options: Options, stored: Mapping[str, Any], source: str) -> None:
-    """Raise ValueError if a corrected recipe would change a run, although the user may have edited nothing."""
-    asked = Identity(options=to_data(options))
-    changes = differences(Identity(options=stored), asked, ("rates", "result", "measurement"))
-    if any(change.key in corrected_keys(stored) for change in changes):
-        raise ValueError(
-            f"{source}: expected the options that the run has begun with, but {'; '.join(map(str, changes))}. "
-            f"Continue with the new ones by --force.{how_to_keep(changes, stored)}"
-        )
-
-
 def how_to_keep(changes: Iterable[Difference], stored: Mapping[str, Any]) -> str:
     """Return a line with the ``--set`` that gives the changed options their stored values; '' if there are none."""
     overrides = {}
@@ -55,5 +43,9 @@ def how_to_keep(changes: Iterable[Difference], stored: Mapping[str, Any]) -> str
         if change.part == "options":
             path = itertools.takewhile(lambda name: not name.isdecimal(), change.key.split("."))  # lists are set whole
             setting = functools.reduce(Setting.child, path, top_level(stored))
-            overrides[setting.key] = override(setting.key, setting.value)
-    return f"\nTo keep the run's options, add: --set {shlex.join(overrides.values())}" if overrides else ""
+            overrides[setting.key] = setting.value
+    # These flags come after any --set.
+    words = [f"--{name} {value}" for name in ("fraction", "hours") if (value := overrides.pop(f"train.{name}", None))]
+    if overrides:
+        words.append(f"--set {shlex.join(itertools.starmap(override, overrides.items()))}")
+    return f"\nTo keep the run's options, add: {' '.join(words)}" if words else ""

@@ -12,17 +12,16 @@ import torch
 from vsr.config import Component, Options
 from vsr.config.dump import stored_options
 from vsr.config.effects import differences
-from vsr.config.upgrade import note_on_draws
 from vsr.engine.machines.run_files import starting_weights
 from vsr.engine.planning.early_finish import answer_request, ended_at
 from vsr.engine.planning.hours_to_steps import Unplanned, plan_hours, stored_budget
-from vsr.engine.planning.kept_options import DRAWS, check_corrected, kept_values, with_kept
+from vsr.engine.planning.kept_options import kept_values, with_kept
 from vsr.engine.planning.reference_batch import batch_factor, report_batch, samples_a_step
 from vsr.engine.planning.scaling import budget_by_fraction, describe_scaling, scaled
 from vsr.engine.validating.callback import CallbackFunction
 from vsr.processes import dist, logs
 from vsr.registry import SCHEDULERS
-from vsr.runs.budget import Budget, budget_from, read_budget
+from vsr.runs.budget import Budget, budget_from, read_budget, write_budget
 from vsr.runs.folder import run_root
 
 log = logging.getLogger(__name__)
@@ -36,11 +35,10 @@ class Launch:
     """How a run was started: the arguments of ``train``, and the device of this process."""
 
     device: torch.device
-    force: bool
+    keep: bool
     began: float
     earlier_stage: Options | None
     callback: CallbackFunction | None = None
-    of_sweep: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -84,9 +82,6 @@ def plan_run(stated: Options, root: Path, found: Found | None, launch: Launch) -
         stated: A checked option file with a section train.
         root: The run folder, which this process has locked. It may hold a measured budget, and a request of --finish.
         found: The state to resume from; None for a new run.
-
-    Raises:
-        ValueError: The run has begun with another budget.
     """
     state = None
     start = draw = 0
@@ -94,36 +89,16 @@ def plan_run(stated: Options, root: Path, found: Found | None, launch: Launch) -
         _, state = found
         start = int(state["step"])
         draw = int(state["draw"])
-        if not launch.of_sweep:  # a sweep decides for all its runs
-            stated = _as_begun(stated, found, force=launch.force)
-
-    check_same_budget(stated, found, force=launch.force)
+        stated = with_kept(stated, kept_values(stated, stored_options(state)))
     report_batch(stated)
     budget = _choose_budget(stated, root, state, launch)
     budget = _end_on_request(stated, budget, root, start)
 
     options = scaled(stated, budget)
     describe_scaling(stated, options, budget)
-    if state is not None and not launch.force:
+    if state is not None:
         options = _with_stored_schedule(options, stated, state)
     return RunPlan(options=options, stated=stated, budget=budget, start=start, draw=draw)
-
-
-def _as_begun(stated: Options, found: Found, *, force: bool) -> Options:
-    """Return the options with the values that the run keeps. With ``force`` it keeps only its clips."""
-    path, state = found
-    stored = stored_options(state)
-    kept = kept_values(stated, stored)
-    if force:
-        kept.pop(DRAWS, None)
-        return with_kept(stated, kept)
-    if DRAWS in kept:
-        log.warning("%s: stays true, as when the run began. --force changes it", DRAWS)
-    if note := note_on_draws(stated.network_g, stored):
-        log.warning("%s", note)
-    stated = with_kept(stated, kept)
-    check_corrected(stated, stored, path)
-    return stated
 
 
 def as_planned(stated: Options) -> Options:
@@ -150,22 +125,6 @@ def _planned_budget(stated: Options) -> Budget:
     return replace(budget, ended_at=ended_at(stated, root, budget.steps))
 
 
-def check_same_budget(stated: Options, found: Found | None, *, force: bool) -> None:
-    """Raise ValueError if a run would continue with another train.fraction or train.hours, unless ``force`` is set."""
-    if found is None or force:
-        return
-    path, state = found
-    now = replace(budget_by_fraction(stated), hours=stated.training.hours)
-    before = budget_from(state.get("budget")) or replace(now, fraction=None, hours=None)
-    if (before.fraction or 1, before.hours) == (now.fraction or 1, now.hours):
-        return
-    raise ValueError(
-        f"{path}: expected the budget that the run has begun with, {before.option or 'none'}, got "
-        f"{now.option or 'none'}. Give the same one (--fraction, --hours), continue to the end of the new one by "
-        "--force, give the new run another name, or start over with --fresh."
-    )
-
-
 def _choose_budget(stated: Options, root: Path, state: State | None, launch: Launch) -> Budget:
     """Return the budget of train.fraction or train.hours. Hours are measured only once in a run's life."""
     hours = stated.training.hours
@@ -180,6 +139,8 @@ def _choose_budget(stated: Options, root: Path, state: State | None, launch: Lau
         with logs.muted(logging.WARNING):  # the run logs this again
             weights = starting_weights(stated, launch.earlier_stage)
     (budget,) = plan_hours([Unplanned(stated, root, weights)], 3600 * hours, launch.device, began=launch.began)
+    if state is None and dist.is_main():  # a run that has begun may still be refused
+        write_budget(root, budget)
     return budget
 
 
@@ -207,10 +168,6 @@ def _with_stored_schedule(options: Options, stated: Options, state: State) -> Op
     same_reference = before.get("train", {}).get("reference_batch") == stated.training.reference_batch
     if not same_reference or course["samples"] != samples_a_step(stated) or differences(before, stated, ["rates"]):
         return options
-    log.warning(
-        "train.scheduler: keeps the rates that the run began with; in new runs %s follows train.scale_iterations. "
-        "--force changes it",
-        scheduler.type,
-    )
+    log.info("train.scheduler: keeps the rates that the run began with; in new runs it follows train.scale_iterations")
     arguments = {key: value for key, value in stored.items() if key != "type"}
     return replace(options, train=replace(options.training, scheduler=Component(type=stored["type"], args=arguments)))

@@ -9,8 +9,8 @@ from vsr.config import Options
 from vsr.processes import logs
 from vsr.processes.rendezvous import SharedError
 from vsr.utils.meta import on_meta
+from vsr.weights.build import build_network
 from vsr.weights.grey import folded_to_grey
-from vsr.weights.load import build_network
 from vsr.weights.mismatch import compare
 from vsr.weights.trained_with import PARTS_FROM
 

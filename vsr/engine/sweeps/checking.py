@@ -1,35 +1,26 @@
-"""Check the stored runs of a sweep before it trains: record what counts, and refuse, keep or archive the rest."""
+"""Check the stored runs of a sweep before it trains, and refuse, keep or archive those that differ."""
 
-import contextlib
 import logging
-from collections.abc import Collection, Iterator, Sequence
-from dataclasses import replace
+from collections.abc import Collection, Sequence
 from pathlib import Path
 
 from vsr.config import StageOptions
-from vsr.engine.probing.measuring import measuring_changes
-from vsr.engine.probing.recording import expire_validations
 from vsr.engine.run_folder import RunFolder
 from vsr.engine.stages import starting_weights
-from vsr.engine.sweeps.sweep_run import Comparison, SweepRun, numbered, trained_identity
+from vsr.engine.sweeps.sweep_run import SweepRun, numbered, trained_record
 from vsr.processes import logs
 from vsr.runs import names
-from vsr.runs.checks import Checks, last_good_sources, read_checks, write_checks
-from vsr.runs.code import changed_lines, edited_definitions, edited_files, read_sources
-from vsr.runs.identity import read_identity, write_identity, write_measuring
-from vsr.runs.origin import digest_of
-from vsr.runs.probe import CodeEdits, Probe
+from vsr.runs.conflicts import lines_of
+from vsr.runs.differences import Difference
+from vsr.runs.record import Record, write_record
+from vsr.utils.command import with_flag
 from vsr.utils.text import and_more
 
 log = logging.getLogger(__name__)
 
 WAYS_OUT = (
-    "Undo the change, or run the sweep with --fresh, which archives these runs and trains them again. If you know that "
-    "the change does not matter, --keep counts them, and tables say so. --set name=NAME trains into other folders."
-)
-UNEXPLAINED = (
-    "\n    No imported file has changed. So vsr, a library or a file that the code reads has, or a set lists its "
-    "samples in another order."
+    "Undo the change, or run the sweep with --fresh, which archives these runs and trains them again. "
+    "--set name=NAME trains into other folders."
 )
 
 
@@ -41,7 +32,7 @@ def check_runs(
     retrain: Collection[str] = (),
     others: Sequence[SweepRun] = (),
 ) -> None:
-    """Check that the existing folders of runs and their stages hold what the sweep asks for, and record the result.
+    """Check that the existing folders of runs and their stages hold what the sweep asks for.
 
     Args:
         fresh: Archive those that do not.
@@ -55,31 +46,23 @@ def check_runs(
     kept = _roots_of(runs, keep) if keep is not None else set()
     needed = {stage.root for run in (*runs, *others) if not run.is_named(retrain) for stage in run.stages}
     again = _roots_of(runs, retrain) - needed if retrain else set()
-    stale = []
-    for run in numbered(runs):
-        comparison = None if run.root in again else run.compare()
-        if comparison is None:
-            continue
-        if comparison.conflicts and run.root not in kept:
-            stale.append((run, comparison))
-        record(run, comparison, keep=run.root in kept)
-    chosen = {run.root for run in numbered(runs)}
-    for run in others:  # a table may follow without another sweep
-        if run.root not in chosen and run.finished() and (comparison := run.compare()):
-            record(run, comparison)
-    if not fresh:
-        _refuse([(run, comparison) for run, comparison in stale if not _resumes(run, comparison)])
-        stale = []
+    differing = [(run, changes) for run in numbered(runs) if run.root not in again and (changes := run.conflicts())]
+    stale = [(run, changes) for run, changes in differing if run.root not in kept]
+    if stale and not fresh:
+        raise ValueError(_refusal(stale))
+    for run, changes in differing:
+        if run.root in kept:
+            _keep(run, changes)
 
-    archived = {run.root for run, _ in stale} | {root for root in again if trained_identity(root)}
+    archived = {run.root for run, _ in stale} | {root for root in again if trained_record(root)}
     for run in runs:
-        if run.earlier is None and (run.root in archived or not trained_identity(run.root)):
+        if run.earlier is None and (run.root in archived or not trained_record(run.root)):
             _check_named_stage(run)
     for run in numbered(runs):
         if run.root in archived:
             RunFolder(run.options, fresh=True).close()
             if run.root in again:
-                write_checks(run.root, Checks(retrained=True))
+                write_record(run.root, Record(options={}, retrained=True))
 
 
 def check_names(runs: Sequence[SweepRun], flag: str, named: Collection[str] | None) -> None:
@@ -94,117 +77,25 @@ def _roots_of(runs: Sequence[SweepRun], named: Collection[str]) -> set[Path]:
     return {stage.root for run in runs if not named or run.is_named(named) for stage in run.stages}
 
 
-def record(run: SweepRun, comparison: Comparison, *, keep: bool = False) -> None:
-    """Store the result of a comparison in the run folder: tables read it, and the next sweep need not repeat it."""
-    checks = read_checks(run.root)
-    with _unless_read_only(run):
-        if comparison.conflicts and not keep:
-            refused = tuple(str(change) for change in comparison.conflicts if change.of_code)
-            now = replace(checks, refused=refused, refused_code=digest_of(comparison.asked.code) if refused else "")
-            if now != checks:
-                write_checks(run.root, now)
-            return
-        overruled = list(map(str, comparison.conflicts))
-        if overruled:
-            log.warning("--keep: %s counts, although %s", run.root, and_more(overruled, 3))
-        if overruled or comparison.is_new:
-            write_checks(run.root, checks.accepting(comparison.restated(), overruled), run.present.sources(run.options))
-        elif checks.refused:
-            write_checks(run.root, replace(checks, refused=(), refused_code=""))
-        results = [folder for folder in (run.root / names.VALIDATION, run.results) if _has_results(folder)]
-        for folder in results:
-            of_test = folder == run.results
-            if not (run.outdated_test() if of_test else run.outdated_measurement()):
-                record_measuring(run, of_test=of_test)
+def _keep(run: SweepRun, changes: Sequence[Difference]) -> None:
+    """Store in the record of a run that it counts for what the sweep asks for."""
+    log.warning("--keep: %s counts, although %s", run.root, and_more(changes, 3))
+    trained = trained_record(run.root)
+    assert trained is not None
+    write_record(run.root, trained.keeping(run.asked(trained), changes))
 
 
-def _has_results(folder: Path) -> bool:
-    return (folder / names.MEASURED).is_file()
-
-
-def _measuring(run: SweepRun, *, of_test: bool) -> tuple[Probe | None, Probe]:
-    """Return the stored and the present probe of a run's test, or of its validations."""
-    stored = read_identity(run.results if of_test else run.root).measuring
-    return stored, run.present.measuring(run.options, run.measured_keys(of_test=of_test), stored)
-
-
-def record_measuring(run: SweepRun, *, of_test: bool, is_new: bool = False) -> None:
-    """Store the present probe with results that still hold, or that are new, if they were measured with its text."""
-    stored, now = _measuring(run, of_test=of_test)
-    if is_new and (stored is None or stored.basis.code != now.basis.code):
-        return
-    if now.data and (stored is None or now.basis != stored.basis):
-        with _unless_read_only(run):
-            write_measuring(run.results if of_test else run.root / names.VALIDATION, now)
-
-
-def probe_before(run: SweepRun, *, of_test: bool) -> None:
-    """Take the probes of a training or a test before it starts: it must be the last to write the user's files."""
-    stored, now = _measuring(run, of_test=of_test)
-    if of_test:  # its folder is made anew
-        return
-    with _unless_read_only(run):
-        if not run.finished() and (planned := run.present.planned(run.options, run.root)).data:
-            run.root.mkdir(parents=True, exist_ok=True)
-            write_identity(run.root, planned, names.PLANNED)
-        results = run.root / names.VALIDATION
-        is_kept = bool(read_checks(run.root).overruled)
-        if stored and _has_results(results) and measuring_changes(stored, now, is_kept=is_kept):
-            with contextlib.suppress(ValueError):  # then the run validates again anyway
-                expire_validations(run.root)
-        elif now.data and not _has_results(results):
-            write_measuring(results, replace(now, edits=CodeEdits()))
-
-
-@contextlib.contextmanager
-def _unless_read_only(run: SweepRun) -> Iterator[None]:
-    try:
-        yield
-    except OSError as error:
-        log.warning("%s: could not record its check, so tables do not know of it: %s", run.root, error)
-
-
-def _resumes(run: SweepRun, comparison: Comparison) -> bool:
-    """Return whether an unfinished run continues after an edit that cannot be checked: people mend a crash."""
-    if run.finished() or not all(change.is_unchecked for change in comparison.conflicts):
-        return False
-    log.warning("%s: continues, but will count only with --keep: %s", run.root, comparison.conflicts[0])
-    return True
-
-
-def _refuse(stale: Sequence[tuple[SweepRun, Comparison]]) -> None:
+def _refusal(stale: Sequence[tuple[SweepRun, Sequence[Difference]]]) -> str:
     by_cause: dict[str, list[str]] = {}
-    for run, comparison in stale:
-        cause = and_more(comparison.conflicts, 3)
-        if any(change.of_code for change in comparison.conflicts):
-            cause += changed_lines(last_good_sources(run.root), run.present.sources(run.options), " " * 6) or (
-                UNEXPLAINED if (run.root / names.SOURCE).is_dir() else ""
-            )
+    for run, changes in stale:
+        cause = and_more(changes, 3) + lines_of(changes, run.root, run.present.files(run.options), " " * 6)
         by_cause.setdefault(cause, []).append(str(run.root))
-    if by_cause:
-        lines = "".join(f"\n  {and_more(roots, 3)}:\n    {cause}" for cause, roots in by_cause.items())
-        has_copies = all((run.root / names.SOURCE).is_dir() for run, _ in stale)
-        copies = f" Each run has a copy of your files in {names.SOURCE}/." if has_copies else ""
-        raise ValueError(
-            f"expected the runs that this sweep asks for, got {len(stale)} that were trained in another way:{lines}\n"
-            f"{WAYS_OUT}{copies}"
-        )
-
-
-def unchecked_files(run: SweepRun) -> list[str]:
-    """Return the files that were edited since a sweep has last checked the run."""
-    trained = trained_identity(run.root)
-    if trained is None:
-        return []
-    versions = read_checks(run.root).versions(trained)
-    code = run.present.code(run.options)
-    sources = run.present.sources(run.options)
-    if not edited_files(read_sources(run.root / names.SOURCE), sources) and trained.code == code:
-        return []
-    files = edited_files(last_good_sources(run.root), sources)
-    if any(version.code in (code, None) for version in versions):  # which leaves out vsr's own networks
-        return [name for name in files if name.startswith("vsr/")]
-    return files or edited_definitions(versions[0].code or {}, code, same_options=True)
+    lines = "".join(f"\n  {and_more(roots, 3)}:\n    {cause}" for cause, roots in by_cause.items())
+    return (
+        f"expected the runs that this sweep asks for, got {len(stale)} that were trained in another way:{lines}\n"
+        f"{WAYS_OUT} Each run has a copy of your files in {names.SOURCE}/.\n"
+        f"To count them all the same, which tables then say: {with_flag('--keep')}"
+    )
 
 
 def _check_named_stage(run: SweepRun) -> None:

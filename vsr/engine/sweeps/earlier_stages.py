@@ -5,14 +5,14 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from vsr.config import Options, StageOptions
-from vsr.config.dump import override
+from vsr.config.dump import is_within, key_in, override
 from vsr.config.effects import differences
 from vsr.config.fields import Effect
 from vsr.engine.all_stages import RecipeStage, read_stages
 from vsr.engine.planning.scaling import recipe_steps
-from vsr.engine.sweeps.sweep_file import PlannedRun, is_within, key_of
+from vsr.engine.sweeps.sweep_file import PlannedRun
 from vsr.engine.sweeps.sweep_run import SweepRun
-from vsr.runs.identity import TRAINING
+from vsr.runs.record import TRAINING
 
 BUDGET = ("fraction", "hours", "fit_batch")  # options of train that all stages take from the last one
 
@@ -21,7 +21,7 @@ def with_earlier_stages(
     run: SweepRun, planned: PlannedRun, last_stage_only: Sequence[str], known: list[SweepRun]
 ) -> SweepRun:
     """Return a run with its stages. ``known`` has the stages of the runs before it, and gets the new ones."""
-    passed_on = [text for text in planned.overrides if not is_within(key_of(text), last_stage_only)]
+    passed_on = [text for text in planned.overrides if not is_within(key_in(text), last_stage_only)]
     stages = read_stages(RecipeStage(planned.option_file, run.options), passed_on)
     if len(stages) == 1:
         return run

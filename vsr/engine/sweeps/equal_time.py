@@ -6,7 +6,7 @@ from pathlib import Path
 
 from vsr.config.effects import chosen_values
 from vsr.engine.planning.hours_to_steps import take_budget
-from vsr.engine.sweeps.sweep_run import STAGE_FILE, SweepRun, trained_identity
+from vsr.engine.sweeps.sweep_run import STAGE_FILE, SweepRun, trained_record
 from vsr.runs.budget import Budget, read_budget
 
 
@@ -34,7 +34,7 @@ def _group(run: SweepRun) -> str:
 
 def share_steps(run: SweepRun) -> bool:
     """Give a new run the steps of another seed of its variant; return False if it would have to measure its speed."""
-    if not run.seeds or trained_identity(run.root):
+    if not run.seeds or trained_record(run.root):
         return True
     budget = _measured_budget(run)
     if budget is not None:
@@ -46,6 +46,6 @@ def _measured_budget(run: SweepRun) -> Budget | None:
     for root in run.seeds:
         budget = read_budget(root)
         # Without a state it may be left from a start with other options.
-        if budget is not None and budget.hours == run.options.training.hours and trained_identity(root):
+        if budget is not None and budget.hours == run.options.training.hours and trained_record(root):
             return budget
     return None

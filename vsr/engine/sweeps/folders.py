@@ -9,16 +9,14 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from vsr.config import StageOptions
-from vsr.config.dump import override
+from vsr.config.dump import is_within, override
 from vsr.engine.planning.reference_batch import samples_a_step
-from vsr.engine.sweeps.sweep_file import is_within
-from vsr.engine.sweeps.sweep_run import STAGE_FILE, SweepRun, trained_identity
-from vsr.runs.checks import read_checks
+from vsr.engine.sweeps.sweep_run import STAGE_FILE, SweepRun, trained_record
 from vsr.runs.differences import STARTING_WEIGHTS, differences
 from vsr.runs.folder import has_started, is_test
-from vsr.runs.identity import Identity
 from vsr.runs.membership import read_membership
 from vsr.runs.names import OPTIONS
+from vsr.runs.record import Record
 from vsr.utils.formats import UnknownFormatError
 
 log = logging.getLogger(__name__)
@@ -31,7 +29,7 @@ class _Stored:
     """A folder with a trained run; ``variant`` is the one that it was last part of, or else its name."""
 
     root: Path
-    identity: Identity
+    record: Record
     variant: str
     is_of_sweep: bool
 
@@ -42,7 +40,7 @@ def in_their_folders(runs: Sequence[SweepRun]) -> list[SweepRun]:
     A run that no folder holds keeps its name, unless that folder holds another run of the sweep.
     """
     wanted = list({stage.root: stage for run in runs for stage in run.stages}.values())
-    roots = {run.root: run.root for run in wanted if trained_identity(run.root) and _fits_its_folder(run)}
+    roots = {run.root: run.root for run in wanted if trained_record(run.root) and _fits_its_folder(run)}
     lacking = [run for run in wanted if run.root not in roots]
     stated_names = {run.stated_name for run in runs if run.stated_name}
     stored = _stored_runs({run.root.parent for run in lacking}, without=roots)
@@ -66,14 +64,14 @@ def _stored_runs(parents: Collection[Path], without: Collection[Path]) -> list[_
         if root in without or _ARCHIVED.search(root.name):
             continue
         try:
-            identity = trained_identity(root) if has_started(root) and not is_test(root) else None
+            record = trained_record(root) if has_started(root) and not is_test(root) else None
         except (OSError, ValueError, UnknownFormatError) as error:  # a colleague's folder, or a damaged one
             log.debug("%s: skipped, as it cannot be read: %s", root, error)
             continue
-        if identity and identity.options:
+        if record and record.options:
             membership = read_membership(root)
             variant = membership.variant if membership else root.name
-            found.append(_Stored(root, identity, variant, is_of_sweep=membership is not None))
+            found.append(_Stored(root, record, variant, is_of_sweep=membership is not None))
     return found
 
 
@@ -84,7 +82,7 @@ def _may_take(run: SweepRun, stored: _Stored, stated_names: Collection[str]) -> 
     owners = [name for name in stated_names if re.fullmatch(rf"{re.escape(name)}(_[^=]+=.*)?", stored.variant)]
     if owners and not _is_stage_folder(stored):  # named variants keep their own runs
         return max(owners, key=len) == run.stated_name
-    if stored.identity.code is not None or _is_same_variant(run, stored):
+    if stored.record.source is not None or _is_same_variant(run, stored):
         return True
     # Without a record of the code only a name shows an edit, unless the name followed from the overrides.
     return run.stated_name is None and "=" in stored.variant
@@ -105,7 +103,7 @@ def _holds(stored: _Stored, run: SweepRun) -> bool:
     """
     varied = (run.membership.varied if run.membership else None) or ()
     is_own = _is_same_variant(run, stored)
-    newest = read_checks(stored.root).versions(stored.identity)[0]
+    newest = stored.record.versions[0]
     for change in differences(newest, run.stated):  # first what needs no network and no data
         if change.affects == "place" or change.key.startswith(STARTING_WEIGHTS):
             continue
@@ -114,13 +112,13 @@ def _holds(stored: _Stored, run: SweepRun) -> bool:
         is_harmless |= change.affects in ("length", "result") and is_own  # ``conflicts`` judges the latter
         if not is_harmless or (is_within(change.key, varied) and not is_own):
             return False
-    if not is_own and stored.identity.samples not in (None, samples_a_step(run.options)):
+    if not is_own and stored.record.samples not in (None, samples_a_step(run.options)):
         return False  # it was trained by several processes
     return _fits_its_folder(_renamed(run, stored.root.name))
 
 
 def _fits_its_folder(run: SweepRun) -> bool:
-    trained = trained_identity(run.root)
+    trained = trained_record(run.root)
     return trained is None or not run.keeping(trained.options).conflicts()
 
 
@@ -128,7 +126,7 @@ def _free_root(root: Path, taken: Collection[Path]) -> Path:
     if root not in taken:
         return root
     numbered = (root.with_name(f"{root.name}_{number}") for number in itertools.count(2))
-    return next(other for other in numbered if other not in taken and trained_identity(other) is None)
+    return next(other for other in numbered if other not in taken and trained_record(other) is None)
 
 
 def _renamed(run: SweepRun, name: str) -> SweepRun:

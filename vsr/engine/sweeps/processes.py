@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from typing import IO
 
 from vsr.engine.guards.stopping import StopRequest
-from vsr.engine.sweeps.free_gpus import VISIBLE, ask_gpus, gpu_names
+from vsr.engine.sweeps.free_gpus import VISIBLE, ask_gpus
 from vsr.processes.orphans import stop_with_parent
 from vsr.utils.cores import RUNS_AT_ONCE
 
@@ -114,12 +114,11 @@ def run_on_gpus(
     commands: Mapping[str, Sequence[str]],
     gpus: Sequence[str],
     is_ready: Callable[[str], bool] = lambda _: True,
-    prepare: Callable[[str], None] = lambda _: None,
 ) -> Generator[Ended, None, None]:
     """Run commands, by their labels, each on a GPU that has room at that moment; yield them as they end.
 
     With several GPUs the output of the runs is not shown. A command waits until ``is_ready`` accepts its label; it is
-    dropped if that has not happened when all others have ended. ``prepare`` gets the label just before its start.
+    dropped if that has not happened when all others have ended.
     """
     waiting = list(commands)
     usable = list(gpus)
@@ -130,7 +129,6 @@ def run_on_gpus(
             for label, gpu in zip(ready, chosen, strict=False):
                 waiting.remove(label)
                 log.info("%s, on GPU %s", label, gpu)
-                prepare(label)
                 processes.start(label, commands[label], gpu, quiet=len(gpus) > 1)
             if not processes.active and not has_logged_wait:
                 log.warning("no GPU has room (%s); the sweep asks again every %g s", ", ".join(usable), ASK_AGAIN)
@@ -141,13 +139,6 @@ def run_on_gpus(
                     log.warning("GPU %s: has failed although it is free; it gets no further run", ended.gpu)
                     usable = [gpu for gpu in usable if gpu != ended.gpu]
                 yield ended
-
-
-def variables_of_free_gpu() -> dict[str, str]:
-    """Return the environment variables that give a process the GPU with most room; empty if there is no choice."""
-    gpus = gpu_names()
-    chosen = _choose(gpus, set()) if len(gpus) > 1 else []
-    return {VISIBLE: chosen[0]} if chosen else {}
 
 
 def _choose(usable: Sequence[str], ours: set[str | None]) -> list[str]:

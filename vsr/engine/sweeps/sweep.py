@@ -9,22 +9,28 @@ from contextlib import closing
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+import torch
+
 from vsr.config import OptionError, Options, load_options
 from vsr.config.dump import override
 from vsr.config.effects import differences
-from vsr.engine.sweeps.checking import WAYS_OUT, probe_before, record, record_measuring, unchecked_files
+from vsr.engine.present import Present
+from vsr.engine.records import record_of
+from vsr.engine.sweeps.checking import WAYS_OUT
 from vsr.engine.sweeps.earlier_stages import with_earlier_stages
 from vsr.engine.sweeps.equal_time import share_steps, with_seeds
 from vsr.engine.sweeps.flags import NO_FLAGS, Flags, stored_flags
 from vsr.engine.sweeps.folders import in_their_folders
 from vsr.engine.sweeps.free_gpus import gpu_names
-from vsr.engine.sweeps.present import Present
 from vsr.engine.sweeps.processes import RunProcesses, run_on_gpus
 from vsr.engine.sweeps.sweep_file import read_sweep_file
-from vsr.engine.sweeps.sweep_run import SweepRun, numbered, trained_identity
+from vsr.engine.sweeps.sweep_run import SweepRun, numbered, trained_record
 from vsr.processes import logs
 from vsr.runs import names
+from vsr.runs.conflicts import conflicts
+from vsr.runs.differences import Difference
 from vsr.runs.folder import has_started
+from vsr.runs.record import read_record
 from vsr.utils.text import and_more
 
 log = logging.getLogger(__name__)
@@ -34,7 +40,7 @@ TEST = (sys.executable, "-m", "vsr", "test")
 _NAMES_WEIGHTS = re.compile(r"^[^=]*(pretrain_(network|model)_g|param_key_g|strict_load_g)", re.IGNORECASE)
 
 
-def read_sweep(path: Path, flags: Flags = NO_FLAGS, *, probes: bool = True) -> list[SweepRun]:
+def read_sweep(path: Path, flags: Flags = NO_FLAGS, *, with_code: bool = True) -> list[SweepRun]:
     """Read a sweep file, check the options of each run, and find the folder that holds it. Nothing is written.
 
     ``opt`` names the option file or recipe; ``grid`` has lists of values by key path, and every combination is
@@ -42,7 +48,7 @@ def read_sweep(path: Path, flags: Flags = NO_FLAGS, *, probes: bool = True) -> l
     Each of these variants is trained with each of ``seeds``; ``baseline`` is the name or the overrides of one.
 
     Args:
-        probes: Run the code of stored runs if it has changed; otherwise go by what sweeps have recorded.
+        with_code: Compare the code of stored runs, too.
 
     Raises:
         OptionError: The file or an option of a run is invalid.
@@ -52,7 +58,7 @@ def read_sweep(path: Path, flags: Flags = NO_FLAGS, *, probes: bool = True) -> l
     all_stages = file.all_stages or flags.all_stages
     if file.last_stage_only and not all_stages:
         raise OptionError([f"{path}: expected all_stages: true for last_stage_only, got none. Add it."])
-    present = Present(probes=probes)
+    present = Present(with_code=with_code, device=torch.device("cpu"))  # a GPU in use would look taken to the runs
     runs: list[SweepRun] = []
     stages: list[SweepRun] = []
     stated: list[Options] = []  # with the hours of all stages
@@ -73,10 +79,11 @@ def read_sweep(path: Path, flags: Flags = NO_FLAGS, *, probes: bool = True) -> l
     roots = [run.root for run in (*runs, *stages)]
     if twice := [root.name for root in roots if roots.count(root) > 1]:
         raise OptionError([f"{path}: expected distinct names of runs, got {twice[0]} twice. Rename or remove one."])
-    present.roots = roots
+    for run in (*runs, *stages):  # now: the user may edit them while the sweep trains
+        present.files(run.options)
     runs = in_their_folders(_with_comparison(runs, stated))
     for run in numbered(runs):  # new runs get what a stored one keeps, so that all compare
-        trained = trained_identity(run.root)
+        trained = trained_record(run.root)
         if trained and run.keeping(trained.options).arguments != run.arguments:
             runs = [each.keeping(trained.options) for each in runs]
     return with_seeds(runs)
@@ -107,12 +114,12 @@ def counted_runs(path: Path) -> tuple[list[SweepRun], list[str]]:
     flags = stored_flags(path)
     if flags.arguments():
         log.info("%s: as it was last started, with %s", path, shlex.join(flags.arguments()))
-    counted, lines = split_counted(read_sweep(path, flags, probes=False))
+    counted, lines = split_counted(read_sweep(path, flags, with_code=False))
     by_remark: dict[str, list[str]] = {}
     for run in counted:
         remarks = []
-        if files := unchecked_files(run):
-            remarks.append(f"unchecked since the edit of {and_more(files, 4)}; `vsr sweep` checks whether it matters")
+        if edits := _edits_since(run):
+            remarks.append(f"{and_more(edits, 3)} since the training; `vsr sweep` shows the lines")
         if (run.results / names.REPORT).is_file() and (changes := run.outdated_test()):
             remarks.append(f"the test is outdated, as {and_more(changes, 3)}; `vsr sweep --test` repeats it")
         for remark in remarks:
@@ -120,12 +127,18 @@ def counted_runs(path: Path) -> tuple[list[SweepRun], list[str]]:
     return counted, [*lines, *(f"{and_more(runs, 3)}: {remark}" for remark, runs in by_remark.items())]
 
 
+def _edits_since(run: SweepRun) -> list[Difference]:
+    now = record_of(run.options, run.present.files(run.options), {})
+    found = conflicts(read_record(run.root), now, 0, finished=False)
+    return [each for each in found if each.part == "source"]
+
+
 def how_to_finish(path: Path) -> str:
     """Return the advice for a sweep file of which no run counts."""
     with logs.muted(logging.WARNING):
-        runs = read_sweep(path, stored_flags(path), probes=False)
+        runs = read_sweep(path, stored_flags(path), with_code=False)
     if any(run.conflicts() for run in runs):
-        return f"`vsr sweep` checks these runs, and shows the edits for which it refuses them. {WAYS_OUT}"
+        return f"{WAYS_OUT} `vsr sweep --keep` counts them all the same."
     if all(run.status().diverged for run in runs):
         return f"The {names.TRAIN_LOG} of each run says where it has diverged."
     return "Run `vsr sweep` first."
@@ -147,8 +160,8 @@ def _why_not_counted(run: SweepRun) -> str:
     if not has_started(run.root):
         return "it has not started"
     status = run.status()
-    if conflicts := run.conflicts():
-        return and_more(conflicts, 3)
+    if changes := run.conflicts():
+        return and_more(changes, 3)
     if not status.finished:
         return status.why_unfinished
     return and_more(run.outdated_measurement(), 3)
@@ -174,22 +187,14 @@ class Job:
     @property
     def command(self) -> list[str]:
         """The command line of its process."""
-        return [*TEST, *self.arguments] if self.is_test else [*TRAIN, "--of-sweep", *self.arguments]
-
-    def probe(self) -> None:
-        """Take the probes that the job needs, before it starts."""
-        probe_before(self.run, of_test=self.is_test)
-
-    def record(self) -> None:
-        """Store the probe of its results, after it has succeeded."""
-        record_measuring(self.run, of_test=self.is_test, is_new=True)
+        return [*(TEST if self.is_test else TRAIN), *self.arguments]
 
 
 def jobs_of(run: SweepRun) -> list[Job]:
     """Return what is left to do for a run, in order."""
     jobs = []
     if run.has_work():
-        needs_weights = run.earlier is not None and not trained_identity(run.root)
+        needs_weights = run.earlier is not None and not trained_record(run.root)
         jobs = [*jobs_of(run.earlier), Job(run)] if run.earlier and needs_weights else [Job(run)]
     if run.tests and (jobs or not run.is_tested()):
         jobs.append(Job(run, is_test=True))
@@ -228,21 +233,12 @@ class _Schedule:
         seeds = [self._trainings[root] for root in job.run.seeds if root in self._trainings]
         return label == next(seed for seed in seeds if seed not in self._ended)
 
-    def prepare(self, label: str) -> None:
-        """Probe the code that the process of a job is about to import."""
-        job = self.jobs[label]
-        job.run.present.release()
-        job.run.present.read_again()
-        job.probe()
-        job.run.present.release()
-
     def end(self, label: str, status: int) -> None:
         """Record the exit status of a job; warn unless it has done its work."""
         job = self.jobs[label]
         self._ended.add(label)
         if status == 0 and (job.run.has_test() if job.is_test else job.run.finished()):
             self._succeeded.add(label)
-            job.record()
             return
         what = "failed" if status else "stopped before its end"
         if not job.is_test and job.run.status().diverged:
@@ -271,8 +267,6 @@ def train_all(runs: Sequence[SweepRun]) -> list[SweepRun]:
         KeyboardInterrupt: A signal has stopped the sweep, after the active runs have saved their states.
     """
     schedule = _Schedule(runs)
-    for run in runs:
-        run.present.release()  # its GPU would look taken
     if gpus := gpu_names():
         _run_on_gpus(schedule, gpus)
     else:
@@ -280,11 +274,7 @@ def train_all(runs: Sequence[SweepRun]) -> list[SweepRun]:
         while label := next(filter(schedule.is_ready, waiting), None):
             job = waiting.pop(label)
             log.info("%s", label)
-            schedule.prepare(label)
             schedule.end(label, _execute(job) if job.is_test else _train(job.run))
-    for run in runs:  # the user may have edited the code while the sweep trained
-        if any(job.run is run for job in schedule.jobs.values()) and (comparison := run.compare()):
-            record(run, comparison)
     unfinished = set(schedule.unfinished_roots())
     return [run for run in runs if run.root in unfinished]
 
@@ -292,7 +282,7 @@ def train_all(runs: Sequence[SweepRun]) -> list[SweepRun]:
 def _run_on_gpus(schedule: _Schedule, gpus: Sequence[str]) -> None:
     """Give each GPU the next job as soon as it is free."""
     commands: Mapping[str, list[str]] = {label: job.command for label, job in schedule.jobs.items()}
-    with closing(run_on_gpus(commands, gpus, schedule.is_ready, schedule.prepare)) as as_they_end:
+    with closing(run_on_gpus(commands, gpus, schedule.is_ready)) as as_they_end:
         for ended in as_they_end:
             if ended.status and ended.output:
                 log.warning("%s:\n%s", schedule.jobs[ended.label].run.root, ended.output)

@@ -3,7 +3,7 @@
 import itertools
 import logging
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -11,7 +11,7 @@ from typing import Any
 import yaml
 
 from vsr.config import OptionError, load_options
-from vsr.config.dump import override, value_text
+from vsr.config.dump import is_within, key_in, override, value_text
 from vsr.config.reader import plain, read_file
 from vsr.config.rules import MAX_NAME
 from vsr.runs.membership import Membership
@@ -85,16 +85,6 @@ def read_sweep_file(path: Path, common: Sequence[str] = ()) -> SweepFile:
     )
 
 
-def key_of(argument: str) -> str:
-    """Return the key path of an argument of ``--set``."""
-    return ".".join(key.strip() for key in re.split("[.:]", argument.partition("=")[0]))
-
-
-def is_within(key: str, sections: Iterable[str]) -> bool:
-    """Return whether a key path is one of these, or lies below one."""
-    return any(f"{key}.".startswith(f"{section}.") for section in sections)
-
-
 def _runs(given: Mapping[str, Any], path: Path, common: Sequence[str]) -> list[PlannedRun]:
     variants = _variants(given, path)
     seeds = None if given.get("seeds") is None else _seeds(given["seeds"], variants, path)
@@ -109,8 +99,8 @@ def _runs(given: Mapping[str, Any], path: Path, common: Sequence[str]) -> list[P
     base = load_options(given["opt"], common, kind="train").name
     names = _names(base, variants, given.get("grid") or {})
     baseline_number = _baseline_number(baseline, variants, names, path)
-    prefix = f"{base}_" if "name" in map(key_of, common) else ""  # derived names begin with it anyway
-    keys = dict.fromkeys(key_of(key) for overrides in variants for key in overrides)
+    prefix = f"{base}_" if "name" in map(key_in, common) else ""  # derived names begin with it anyway
+    keys = dict.fromkeys(key_in(key) for overrides in variants for key in overrides)
     varied = tuple(key for key in keys if key != "name")
 
     planned = []
@@ -131,10 +121,10 @@ def _runs(given: Mapping[str, Any], path: Path, common: Sequence[str]) -> list[P
 
 def _check_common(common: Sequence[str], variants: Sequence[Overrides], path: Path, *, has_seeds: bool) -> None:
     """Raise OptionError if an override of the command would make variants or seeds equal."""
-    differing = [key_of(key) for key in _differing_keys(variants) if key != "name"]
+    differing = [key_in(key) for key in _differing_keys(variants) if key != "name"]
     if has_seeds:
         differing.append("manual_seed")
-    for key in map(key_of, common):
+    for key in map(key_in, common):
         if lost := [other for other in differing if is_within(other, [key])]:
             raise OptionError([
                 f"{path}: expected the command to set options that all runs share, got {lost[0]}, which the file "

@@ -101,12 +101,15 @@ class BestWeights:
     def note_changed_files(self, state: ValidationState) -> None:
         """Count a revision of each set whose files have changed; its fingerprint only covers some of them."""
         for val_set in self.sets:
-            now = self.folder.data.get(val_set.key)
-            before = state.files.get(val_set.name)
-            if now and before and compare_inventories(before, now):
+            if self._has_other_files(state, val_set):
                 state.revisions[val_set.name] = state.revisions.get(val_set.name, 0) + 1
                 state.uncounted.pop(val_set.name, None)
-            state.files[val_set.name] = now
+            state.files[val_set.name] = self.folder.data.get(val_set.key)
+
+    def _has_other_files(self, state: ValidationState, val_set: LoadedSet) -> bool:
+        now = self.folder.data.get(val_set.key)
+        before = state.files.get(val_set.name)
+        return bool(now and before and compare_inventories(before, now))
 
     def comparable(self, state: ValidationState, val_set: LoadedSet, results: Results) -> Results:
         """Return the results with their origin, and without the values of frames that were infinite before.
@@ -139,6 +142,7 @@ class BestWeights:
             return True
         return any(
             state.definitions.get(val_set.name) != self._definitions(self._origin(state, val_set, ""))
+            or self._has_other_files(state, val_set)
             for val_set in self.sets
         )
 

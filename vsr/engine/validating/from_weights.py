@@ -2,75 +2,89 @@
 
 import logging
 from contextlib import closing
-
-import torch
+from dataclasses import replace
 
 from vsr.config import Options
-from vsr.config.dump import to_data
 from vsr.config.sections.datasets import validation_keys
 from vsr.data.inventory import inventories
 from vsr.engine.evaluation.sets import LoadedSet
 from vsr.engine.guards.stopping import StopRequest
-from vsr.engine.machines.checks import check_data, check_model
+from vsr.engine.machines.checks import check_data, share_weights
 from vsr.engine.machines.run_files import weights_of_rank_0
-from vsr.engine.planning.plan import as_planned, as_planned_on_rank_0
-from vsr.engine.probing.recording import RunRecorder
+from vsr.engine.planning.plan import Launch, as_planned, as_planned_on_rank_0
+from vsr.engine.present import Present
+from vsr.engine.records import record_of
 from vsr.engine.run_folder import RunFolder, write_options
+from vsr.engine.same_run import expire_validations, refusal_of, take_measuring
 from vsr.engine.validating.checks import check_validation
 from vsr.engine.validating.validation import Validation
 from vsr.models.restoration import RestorationModel
 from vsr.processes import dist
+from vsr.processes.transfer import on_rank_0
 from vsr.registry import MODELS
 from vsr.reports.tracking.log import TrainLog
 from vsr.runs import names
 from vsr.runs.checkpoints import checkpoint_entries
-from vsr.runs.differences import differences
+from vsr.runs.conflicts import conflicts
 from vsr.runs.folder import by_step, numbered_weights
-from vsr.runs.identity import Identity, read_identity
+from vsr.runs.record import read_record
+from vsr.runs.source import files_of_run
 from vsr.runs.status import status_of
 from vsr.weights.load import fill
 
 log = logging.getLogger(__name__)
 
 
-def validate_from_weights(stated: Options, folder: RunFolder, device: torch.device) -> bool:
-    """Validate a finished run without states, if it is to be measured in another way; return whether it was so."""
-    step = _last_step(stated, folder)
+def validate_from_weights(stated: Options, folder: RunFolder, launch: Launch) -> bool:
+    """Take a finished run without states, and validate it if that is asked for; return whether the run is such a one.
+
+    Raises:
+        SharedError: It was trained in another way, and ``launch.keep`` is not set.
+    """
+    step = on_rank_0(lambda: _last_step(stated, folder))
     if step is None:
         return False
-    recorder = RunRecorder(stated, folder)
-    asked = Identity(options=to_data(stated))
-    has_other_options = dist.is_main() and bool(differences(read_identity(folder.root), asked, ["measurement"]))
-    _validate(as_planned_on_rank_0(stated), folder, step, device, recorder)
-    if not dist.any_process(has_other_options or (dist.is_main() and recorder.has_validated())):
-        return False
+    folder.files = files_of_run(stated)
+    on_rank_0(lambda: _check_run(stated, folder, step, keep=launch.keep))
+    _validate(as_planned_on_rank_0(stated), folder, step, launch)
     if dist.is_main():
+        folder.record = record_of(stated, folder.files, folder.data)
+        take_measuring(folder)
+        folder.write_record(step)
         write_options(folder.root, stated)
-        recorder.end_measuring()
     log.info("this run is already finished. It has no training state, so it can be measured, but not continued")
     return True
 
 
+def _check_run(stated: Options, folder: RunFolder, step: int, *, keep: bool) -> None:
+    """Give the folder the record of the run, or refuse it."""
+    before = read_record(folder.root)
+    present = Present()
+    now = replace(present.training(stated, before), start=present.start(stated))
+    changes = conflicts(before, now, step, finished=True)
+    if changes and not keep:
+        raise refusal_of(changes, before, folder, has_steps=False)
+    folder.resumed = (step, before.keeping(now, changes) if changes else before)
+    expire_validations(before, now, folder.root)
+
+
 def _last_step(options: Options, folder: RunFolder) -> int | None:
     """Return the last step of a run that has no step left, and has its weights but no state; otherwise None."""
-    step = None
-    if dist.is_main() and (folder.root / names.IDENTITY).is_file() and not options.path.resume_state:
-        weights = {} if by_step(folder.states) else numbered_weights(folder.models)
-        status = weights and status_of(folder.root, options, last_step=as_planned(options).training.total_iter)
-        if status and (status.stopped_early or max(weights) == status.last_step):
-            step = max(weights)
-    shared: int | None = dist.broadcast_json(step)
-    return shared
+    step = max(numbered_weights(folder.models), default=None)
+    if step is None or by_step(folder.states) or options.path.resume_state or not (folder.root / names.RECORD).exists():
+        return None
+    status = status_of(folder.root, options, last_step=as_planned(options).training.total_iter)
+    return step if status.stopped_early or step == status.last_step else None
 
 
-def _validate(options: Options, folder: RunFolder, step: int, device: torch.device, recorder: RunRecorder) -> None:
+def _validate(options: Options, folder: RunFolder, step: int, launch: Launch) -> None:
     """Validate the weights of ``step`` and the best ones, unless their stored results still hold."""
     sets = [LoadedSet(key, options) for key in validation_keys(options.datasets)]
     datasets = {val_set.key: val_set.dataset for val_set in sets}
-    check_data(datasets)
     folder.data = inventories(datasets)
+    check_data(folder.data, keep=launch.keep)
 
-    model: RestorationModel = MODELS.build({"type": options.model_type}, options=options, device=device)
+    model: RestorationModel = MODELS.build({"type": options.model_type}, options=options, device=launch.device)
     model.take_added_layers()
     weights = folder.models / names.weights_name(step)
     entries = checkpoint_entries(weights_of_rank_0(weights))
@@ -79,14 +93,11 @@ def _validate(options: Options, folder: RunFolder, step: int, device: torch.devi
     fill(model.network_g, entries["params"], source=str(weights))
     if model.network_ema is not None:
         fill(model.network_ema, entries.get("params_ema") or entries["params"], source=str(weights))
-    check_model(model)
+    share_weights(model)
     for val_set in sets:
         model.check_sample(val_set.first_sample(model), f"datasets.{val_set.key}", train=False)
     check_validation(model, sets, folder, is_finished=True)
 
-    if dist.is_main():
-        recorder.notice_measuring(has_steps=False)
-    dist.wait_for_all()
     with StopRequest() as stop, closing(TrainLog(options.logger, folder.root, step, step)) as progress:
         Validation(options, model, sets, folder, progress, stop).catch_up(step)
         if stop.asked():

@@ -154,10 +154,10 @@ class Validation:
 
     # ---------------------------------------------------------------- start and end of a run
 
-    def catch_up(self, start: int, *, force: bool = False) -> None:
+    def catch_up(self, start: int, *, keep: bool = False) -> None:
         """Validate now if the validation of ``start`` was interrupted, or a finished run is measured in another way.
 
-        With ``force``, a run that a callback has finished continues.
+        With ``keep``, a run that a callback has finished continues.
         """
         state = self._load_state()
         stored = state.to_json()
@@ -176,7 +176,7 @@ class Validation:
         if state.step is not None and state.step > start:  # the run was rolled back, or resumes from an earlier state
             state.step = start
             state.history = [(step, value) for step, value in state.history if step <= start]
-        state.by_callback = state.by_callback and not force
+        state.by_callback = state.by_callback and not keep
         self._decide_stop(state, start)
         if dist.is_main() and state.to_json() != stored:
             self._store_state(state)
@@ -235,7 +235,7 @@ class Validation:
         rule = self.options.val.early_stop
         if self.stopped_at and self._state.by_callback:
             log.info(
-                "stopped early at step %d by a callback. To continue, add --force, or force=True in Python",
+                "stopped early at step %d by a callback. To continue, add --keep, or keep=True in Python",
                 self.stopped_at,
             )
         elif self.stopped_at and rule:

@@ -16,7 +16,8 @@ from vsr.models.support.parallel import averaging, parallel
 from vsr.ops import accelerate
 from vsr.optim import build_optimizer, build_schedule, load_by_name, take_step
 from vsr.processes import dist
-from vsr.weights.load import build_network, fill, read_discriminator
+from vsr.weights.build import build_network
+from vsr.weights.load import fill, read_discriminator
 
 
 class Adversary:

@@ -16,6 +16,7 @@ from vsr.interfaces import has_frames, spec_of
 from vsr.media.array_settings import array_settings_of
 from vsr.models.support.extra_inputs import DefaultInputs, is_image, per_view, take_extra_inputs
 from vsr.utils.frame_indices import generate_frame_indices
+from vsr.weights.edited_network import EditedNetworkError
 from vsr.weights.load import load_network
 from vsr.weights.trained_with import TrainedWith, warn_of_other_settings
 
@@ -42,9 +43,13 @@ class Teacher:
         assert train.teacher is not None
         network = train.teacher.network and train.teacher.network.as_option()
         with prefixed("train.teacher"):
-            self.network = load_network(
-                train.teacher.weights, network or None, device, param_key=train.teacher.param_key
-            )
+            try:
+                self.network = load_network(
+                    train.teacher.weights, network or None, device, param_key=train.teacher.param_key
+                )
+            except EditedNetworkError as error:
+                advice = "To use the weights in the edited network, state that in train.teacher.network."
+                raise ValueError(f"{error.cause}\n{advice}") from error
             self._spec = spec_of(self.network.requires_grad_(False))
             self._check_network()
         warn_of_other_settings("train.teacher", TrainedWith(arrays=array_settings_of(self.network)), options)

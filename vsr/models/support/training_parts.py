@@ -38,8 +38,9 @@ from vsr.optim.optional import ScheduleFree
 from vsr.processes import dist, logs
 from vsr.runs.folder import is_of_run
 from vsr.utils.records import Record
+from vsr.weights.build import build_network
 from vsr.weights.find import find_checkpoint
-from vsr.weights.load import build_network, fill, for_inference, read_weights
+from vsr.weights.load import fill, for_inference, read_weights
 from vsr.weights.trained_with import trained_with, warn_of_other_settings
 
 log = logging.getLogger(__name__)

@@ -15,8 +15,9 @@ from vsr.ops import accelerated
 from vsr.processes import logs
 from vsr.utils.memory import free_memory
 from vsr.utils.seeds import keeping_random_state
+from vsr.weights.build import build_network
 from vsr.weights.find import find_weights
-from vsr.weights.load import build_network, find_option, load_network
+from vsr.weights.load import find_option, load_network
 from vsr.weights.published import TABLE, BuiltIn
 
 USED = 0.6  # share of the free memory to plan for; the rest is for losses, workspaces and fragmentation

@@ -23,7 +23,7 @@ from vsr.prepare.recipe.sections import Types, dataset_lines, optimisation_lines
 from vsr.prepare.recipe.split import Aside, divided, whole_test_set
 from vsr.prepare.recipe.taken import taken_lines, unused_lists
 from vsr.utils.text import amount
-from vsr.weights.load import build_network
+from vsr.weights.build import build_network
 
 
 class Settings(NamedTuple):

@@ -206,7 +206,7 @@ def _method(variants: Sequence[Variant]) -> list[str]:
     if runs and all(run.membership and run.membership.equal_time for run in runs):
         steps = (f"{variant.name}: {_steps(variant)}" for variant in variants if variant.runs)
         lines.append(f"The variants had the same time, not the same steps ({'; '.join(steps)})")
-    if any(run.trained.identity.start and run.trained.identity.start.run for run in runs):
+    if any(run.trained.record.start and run.trained.record.start.run for run in runs):
         lines.append("The time of training is that of the last stage")
     if len(variants) > 2:
         lines.append("Each interval holds by itself: of 20 variants without effect, about one seems to differ")

@@ -22,7 +22,8 @@ from vsr.reports.tables.table_text import MACS, PARAMETERS, SPEED, Row, Table, a
 from vsr.reports.tables.variants import Variant, variants_of
 from vsr.utils.devices import device_name
 from vsr.utils.text import and_more
-from vsr.weights.load import build_network, for_inference
+from vsr.weights.build import build_network
+from vsr.weights.load import for_inference
 
 log = logging.getLogger(__name__)
 

@@ -9,12 +9,12 @@ from typing import Any
 from vsr.config.fields import Effect
 from vsr.reports.runs import Run
 from vsr.runs.differences import Part, differences
-from vsr.runs.identity import Identity
+from vsr.runs.record import Record
 from vsr.utils.text import and_more
 
 OF_A_VARIANT: tuple[Effect, ...] = ("rates", "result", "length", "measurement")
 # What a user chooses makes another variant. What befalls a run, such as its steps within train.hours, does not.
-CHOSEN: tuple[Part, ...] = ("options", "code", "start")
+CHOSEN: tuple[Part, ...] = ("options", "source", "output", "start")
 
 
 @dataclass(frozen=True)
@@ -74,7 +74,7 @@ class _Candidate:
     """A run, and what decides its variant."""
 
     run: Run
-    identity: Identity
+    record: Record
 
     def agrees_with(self, other: "_Candidate") -> bool:
         """Return whether both runs are seeds of one variant."""
@@ -87,14 +87,15 @@ class _Candidate:
         # In runs whose code is unchecked only the cost shows an edit of the code.
         if self.run.cost and other.run.cost and self.run.cost != other.run.cost:
             return False
-        found = differences(self.identity, other.identity, OF_A_VARIANT)
-        if self.identity.measuring and other.identity.measuring and self.run.is_test:
-            found = [each for each in found if each.part != "code"]  # the tests have compared it with their runs'
+        found = differences(self.record, other.record, OF_A_VARIANT)
+        if self.run.is_test and self.run.trained.record.options:  # the code of their runs decides
+            found = [each for each in found if each.part != "source"]
+        found = [each for each in found if each.part != "source" or each.affects != "measurement"]
         return not any(difference.part in CHOSEN for difference in found)
 
 
-def _without_own_name(run: Run) -> Identity:
-    """Return the identity of a run without its name in paths, such as in that of the tested weights."""
+def _without_own_name(run: Run) -> Record:
+    """Return the record of a run without its name in paths, such as in that of the tested weights."""
     own_folder = re.compile(rf"(?<=[/\\]){re.escape(run.root.name)}(?=[/\\])")
 
     def without_name(value: Any) -> Any:
@@ -102,10 +103,10 @@ def _without_own_name(run: Run) -> Identity:
             return {key: without_name(entry) for key, entry in value.items()}
         return own_folder.sub("", value) if isinstance(value, str) else value
 
-    identity = run.identity
-    if identity.start and identity.start.run is None and own_folder.search(str(run.weights)):
-        identity = replace(identity, start=None)  # weights of its own, of which nothing more is known
-    return replace(identity, options=without_name(identity.options))
+    record = run.record
+    if record.start and record.start.run is None and own_folder.search(str(run.weights)):
+        record = replace(record, start=None)  # weights of its own, of which nothing more is known
+    return replace(record, options=without_name(record.options))
 
 
 def _with_distinct_seeds(group: list[Run]) -> list[list[Run]]:

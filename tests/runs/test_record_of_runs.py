@@ -8,6 +8,7 @@ import pytest
 from edits import edit_window_net
 
 from vsr.config import load_options
+from vsr.engine.records import record_of_state
 from vsr.engine.stages import is_finished
 from vsr.engine.sweeps.sweep import SweepRun
 from vsr.engine.test import test as run_test
@@ -19,15 +20,15 @@ from vsr.reports.tables.variants import variants_of
 from vsr.runs.data_record import DataRecord
 from vsr.runs.differences import differences
 from vsr.runs.folder import run_root
-from vsr.runs.identity import Edit, Identity, Start, identity_of_state, read_identity
+from vsr.runs.record import Edit, Record, Start, read_record
 
 SHORT = ["train.total_iter=1", "val.metrics.ssim=null", "val.compare_bicubic=false"]
 WEIGHTY = ("rates", "result", "length", "measurement")
 
 
-def trained(tiny, *overrides, force=False):
+def trained(tiny, *overrides, keep=False):
     options = load_options(tiny, [*SHORT, *overrides])
-    train(options, force=force)
+    train(options, keep=keep)
     return run_root(options)
 
 
@@ -37,11 +38,11 @@ def found(before, now, effects=WEIGHTY):
 
 def test_unknown_parts_differ_from_nothing():
     data = {"train": DataRecord(samples=9, names="a", sized=9, sizes="b")}
-    known = Identity(options={"scale": 2}, steps=5, samples=2, data=data, code={"a.B": "1"}, start=Start(digest="c"))
+    known = Record(options={"scale": 2}, steps=5, samples=2, data=data, source={"a.B": "1"}, start=Start(digest="c"))
     known = replace(known, edits=(Edit(3, "scale was 4 and is 2 now"),), teacher="d")
-    assert differences(known, Identity(options={})) == differences(Identity(options={}), known) == []
-    assert Identity.from_json(json.loads(json.dumps(known.to_json()))) == known
-    assert Identity.from_json({"steps": 5}) is None
+    assert differences(known, Record(options={})) == differences(Record(options={}), known) == []
+    assert Record.from_json(json.loads(json.dumps(known.to_json()))) == known
+    assert Record.from_json({"steps": 5}) is None
     slow_drive = {"train": DataRecord(samples=9, names="a", sized=4, sizes="e")}
     assert differences(known, replace(known, data=slow_drive)) == []
     other_sizes = {"train": DataRecord(samples=9, names="a", sized=9, sizes="e")}
@@ -49,24 +50,16 @@ def test_unknown_parts_differ_from_nothing():
 
 
 def test_a_key_that_a_state_lacks_counts_as_its_default():
-    before = identity_of_state({"options": "train: {total_iter: 8}"})
-    assert differences(before, Identity(options={"train": {"total_iter": 8, "accumulate": 1}})) == []
-    (change,) = differences(before, Identity(options={"train": {"total_iter": 8, "accumulate": 4}}))
+    before = record_of_state({"options": "train: {total_iter: 8}"})
+    assert differences(before, Record(options={"train": {"total_iter": 8, "accumulate": 1}})) == []
+    (change,) = differences(before, Record(options={"train": {"total_iter": 8, "accumulate": 4}}))
     assert str(change) == "train.accumulate was 1 and is 4 now"
-
-
-def test_unrelated_runs_are_compared_without_a_walk_through_all_options_for_each_argument(monkeypatch):
-    """A sweep compares each new run with every run in experiments/."""
-    monkeypatch.setattr("vsr.config.effects.chosen_values", lambda *_: pytest.fail("walked through all options"))
-    before = Identity(options={"network_g": {"type": "EDVR", "with_tsa": False}}, code={"a.B": "1"})
-    now = Identity(options={"network_g": {"type": "LKVSR", "num_block": 2}}, code={"a.C": "2"})
-    assert {"network_g.type", "network_g.num_block"} <= set(found(before, now))
 
 
 def test_starting_weights_differ_as_the_runs_that_trained_them():
     def second_stage(folder, digest, **first):
         options = {"path": {"pretrain_network_g": f"{folder}/models/net_g_best.pth"}}
-        return Identity(options=options, start=Start(digest=digest, run=Identity(options={"scale": 4, **first})))
+        return Record(options=options, start=Start(digest=digest, run=Record(options={"scale": 4, **first})))
 
     one = second_stage("a", "1")
     assert found(one, second_stage("moved", "1")) == {}
@@ -88,31 +81,27 @@ def test_seeds_that_differ_in_their_workers_form_one_variant_and_so_do_their_tes
 
 
 @pytest.mark.slow
-def test_an_edit_counts_from_the_first_step_that_is_trained_with_it(tiny, monkeypatch, caplog):
+def test_an_edit_counts_from_the_first_step_that_is_trained_with_it(tiny, monkeypatch):
     root = trained(tiny)
-    first = read_identity(root)
+    first = read_record(root)
     assert (first.steps, first.samples, first.edits, first.data["train"].samples) == (1, 2, (), 11)
-    edited = edit_window_net(monkeypatch, first.code)
+    edit_window_net(monkeypatch)
 
-    trained(tiny, "train.ema_decay=0.5", "val.metrics.psnr.crop_border=1", force=True)  # it only validates
-    assert "was trained with other code" in caplog.text
-    assert set(found(first, read_identity(root)).values()) == {"measurement"}
+    trained(tiny, "train.ema_decay=0.5", "val.metrics.psnr.crop_border=1", keep=True)  # it only validates
+    assert set(found(first, read_record(root)).values()) == {"measurement"}
     shown = read_run(root)  # by tables and pages
     assert (shown.option("train.ema_decay"), shown.option("val.metrics.psnr.crop_border")) == ("0.9", "1")
-    assert shown.is_of_edited_network
+    assert (shown.record.source, shown.record.edits) == (first.source, ())
 
     trained(tiny, "train.total_iter=2")
-    now = read_identity(root)
-    assert now.code == edited
-    assert [(edit.step, edit.text) for edit in now.edits] == [(1, "the code of network_g computes something else now")]
-    assert not read_run(root).is_of_edited_network
-    fresh = read_identity(trained(tiny, "name=fresh", "train.total_iter=2"))
-    assert found(fresh, now) == {"what was changed during the run": "result"}
+    now = read_record(root)
+    assert now.source != first.source
+    assert {edit.step for edit in now.edits} == {1}
+    assert "the code of tiny_networks.WindowNet was edited" in now.overruled
 
 
 @pytest.mark.slow
 def test_tiles_that_a_lack_of_memory_has_forced_are_recorded(tiny, monkeypatch):
-    plain = trained(tiny)
     begin = Runner.__init__
 
     def short_of_memory(self, network, settings):
@@ -121,8 +110,6 @@ def test_tiles_that_a_lack_of_memory_has_forced_are_recorded(tiny, monkeypatch):
 
     monkeypatch.setattr(Runner, "__init__", short_of_memory)
     tiled = trained(tiny, "name=tiled")
-    (change,) = differences(read_identity(plain), read_identity(tiled), WEIGHTY)
-    assert str(change) == "the tile size that val.auto_tile chose on val was none and is 20 now"
     assert sources([read_run(tiled)])[0].endswith("tiles of 20 pixels by val.auto_tile")
 
 
@@ -142,4 +129,4 @@ def test_stages_sweeps_and_tables_agree_on_whether_a_run_is_finished(tiny):
     shutil.rmtree(root / "training_states")  # to save space
     assert answers() == {True}
     wider = load_options(tiny, [*SHORT, "network_g.width=4", "datasets.train.num_worker_per_gpu=1"])
-    assert SweepRun(wider, []).conflicts() == ["network_g.width was 8 and is 4 now"]
+    assert list(map(str, SweepRun(wider, []).conflicts())) == ["network_g.width was 8 and is 4 now"]

@@ -10,11 +10,10 @@ from vsr.archs.local import LocalAvgPool2d
 from vsr.inference.complexity import input_shapes
 from vsr.inference.inputs import frames_first
 from vsr.interfaces import example_extras, outputs_of, spec_of
-from vsr.ops.twins import with_weights
-from vsr.runs.probe import FORWARD, Reading, noise, sketch
+from vsr.jobs.job_record import _plain_copy
+from vsr.runs.output import Reading, noise, sketch
 from vsr.torch_private import tree_leaves
-from vsr.utils.seeds import keeping_random_state
-from vsr.weights.network_probe import unnoticed
+from vsr.utils.seeds import keeping_random_state, seeded
 
 SIDE = 16  # pixels of the square input, unless the network needs more
 # The other input is so much higher and wider. Its sides are odd and differ, so that a network pads it.
@@ -28,7 +27,7 @@ def small_output(network: nn.Module) -> Reading:
     Raises:
         Exception: Whatever the network raises for the square input; ValueError if an output is not finite.
     """
-    with keeping_random_state(), unnoticed(), torch.inference_mode(False), torch.no_grad():
+    with keeping_random_state(), seeded(0), torch.inference_mode(False), torch.no_grad():
         copy = _plain_copy(network)
         if not hasattr(copy, "input_shapes"):
             copy = frames_first(copy)
@@ -40,7 +39,7 @@ def small_output(network: nn.Module) -> Reading:
                 outputs += _outputs(copy, [spec.valid_side(side + more) for more in LARGER_BY])
         if any(isinstance(layer, LocalAvgPool2d) for layer in copy.modules()):
             outputs += _local_means()
-    return sketch(outputs, FORWARD)
+    return sketch(outputs)
 
 
 def _outputs(network: nn.Module, size: Sequence[int]) -> list[Tensor]:
@@ -62,22 +61,3 @@ def _local_means() -> list[Tensor]:
     """Return what local pooling gives with a small window. A network's own windows cover all of a small input."""
     features = torch.from_numpy(noise((1, 2, 20, 24)))
     return [LocalAvgPool2d(window=(6, 9), max_stride=stride)(features) for stride in (None, (2, 3))]
-
-
-def _plain_copy(network: nn.Module) -> nn.Module:
-    """Return a copy in eval mode, without a user's hooks: these may count the calls, or run the original."""
-    network = getattr(network, "_orig_mod", network)  # of torch.compile
-    copy = with_weights(network, _in_float32).eval()
-    for layer in copy.modules():
-        vars(layer).pop("forward", None)
-        for hooks in (layer._forward_pre_hooks, layer._forward_hooks):
-            for key, hook in list(hooks.items()):
-                if not type(hook).__module__.startswith("torch."):  # those of PyTorch compute weights
-                    del hooks[key]
-    return copy
-
-
-def _in_float32(weight: Tensor) -> Tensor:
-    """Share a parameter if it is in float32. Copy a buffer, which ``forward`` may change."""
-    dtype = torch.float32 if weight.is_floating_point() else weight.dtype
-    return weight.detach().to(dtype, copy=not isinstance(weight, nn.Parameter))

@@ -54,11 +54,6 @@ def text_of(name: str, path: Path) -> str:
     return text
 
 
-def read_texts_again() -> None:
-    """Forget the texts of the loaded modules, in a process that lets new processes run them."""
-    _loaded.clear()
-
-
 def _read(path: Path) -> str:
     with contextlib.suppress(OSError, SyntaxError, ValueError):
         return importlib.util.decode_source(path.read_bytes())

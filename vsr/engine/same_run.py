@@ -1,0 +1,217 @@
+"""Hold a start of a run against its stored record: refuse another experiment, and keep the record true."""
+
+import contextlib
+import functools
+import logging
+import shutil
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+from vsr.config.dump import to_data
+from vsr.data.inventory import compare_inventories
+from vsr.engine import checkpoint
+from vsr.engine.finished import has_steps_left, warn_of_no_training
+from vsr.engine.planning.kept_options import how_to_keep
+from vsr.engine.planning.plan import Launch, RunPlan
+from vsr.engine.planning.reference_batch import samples_a_step
+from vsr.engine.present import Present
+from vsr.engine.records import input_shapes, record_of, record_of_state
+from vsr.engine.run_folder import RunFolder
+from vsr.models.restoration import RestorationModel
+from vsr.optim import build_schedule
+from vsr.processes import dist
+from vsr.processes.transfer import on_rank_0
+from vsr.runs import names
+from vsr.runs.conflicts import BUDGET_KEYS, conflicts, described, is_of_length, lines_of
+from vsr.runs.differences import STARTING_WEIGHTS, Difference, differences
+from vsr.runs.record import TRAINING, Edit, Record, read_record
+from vsr.runs.source import changed_lines, read_copy, write_copy
+from vsr.runs.status import status_of
+from vsr.runs.validations import read_state, write_state
+from vsr.utils.command import with_flag
+from vsr.utils.source_files import Files
+from vsr.weights.noise_output import output_like, output_of
+
+log = logging.getLogger(__name__)
+
+State = Mapping[str, Any]  # the content of a training state
+Sample = Mapping[str, Any]
+
+
+def begin_record(
+    model: RestorationModel, plan: RunPlan, folder: RunFolder, launch: Launch, sample: Sample, state: State | None
+) -> None:
+    """Give the folder the record of this start, and the one up to its state. All processes call it.
+
+    Raises:
+        SharedError: The state is that of another experiment, and ``launch.keep`` is not set.
+    """
+    shared = on_rank_0(lambda: _begin(model, plan, folder, launch, sample, state))
+    if not dist.is_main():  # any process may have to save a state
+        folder.record, before = map(Record.from_json, shared)
+        folder.resumed = (plan.start, before) if before else None
+
+
+def _begin(
+    model: RestorationModel, plan: RunPlan, folder: RunFolder, launch: Launch, sample: Sample, state: State | None
+) -> list[Any]:
+    now = replace(
+        record_of(plan.stated, folder.files, folder.data).overruling(folder.accepted),
+        steps=plan.last_step,
+        samples=samples_a_step(plan.options),
+        teacher=checkpoint.teacher_digest(model),
+    )
+    if state is None:
+        folder.record = replace(now, edits=(), retrained=read_record(folder.root).retrained)
+    else:
+        _continue(now, state, plan, folder, launch)
+    if plan.start < plan.last_step:
+        _add_output(model, folder, sample, trained=False)
+    return [each and each.to_json() for each in (folder.record, folder.resumed and folder.resumed[1])]
+
+
+def _continue(now: Record, state: State, plan: RunPlan, folder: RunFolder, launch: Launch) -> None:
+    """Set the records of a run that has a state, or refuse it."""
+    step = plan.start
+    before = _record_until(state, folder.root)
+    has_steps = has_steps_left(before, plan.stated, plan.last_step, keep=launch.keep)
+    asked = replace(
+        now,
+        samples=now.samples if has_steps else None,  # any number of processes may measure it
+        start=Present().start(plan.stated, launch.earlier_stage),
+        output=output_like(before, folder.root, plan.stated, device=launch.device),
+    )
+    changes = conflicts(before, asked, step, finished=status_of(folder.root).finished and not has_steps)
+    if step == 0:  # nothing was trained, but the state holds the starting weights
+        changes = [change for change in changes if STARTING_WEIGHTS in change.key]
+    changes = [_with_files(change, state, folder) for change in changes]
+    if changes and not launch.keep:
+        raise refusal_of(changes, before, folder, has_steps=has_steps)
+    _log_changes(changes, before, now)
+
+    if has_steps:
+        folder.record = _continued(before, asked, state, plan, changes)
+        folder.resumed = (step, before)
+        folder.after_new_steps = functools.partial(_replace_copy, folder.root, folder.files, step)
+    else:
+        folder.record = now
+        folder.resumed = (step, before.keeping(asked, changes) if changes else before)
+        if not launch.keep:
+            warn_of_no_training(before, plan.stated)
+    expire_validations(before, now, folder.root)
+    if has_steps:  # otherwise after the validation, which a sweep repeats until then
+        take_measuring(folder)
+
+
+def _record_until(state: State, root: Path) -> Record:
+    """Return the record of a state, with what the run folder has learned of the same training since."""
+    of_state = record_of_state(state)
+    stored = read_record(root)
+    if (stored.source, stored.edits) != (of_state.source, of_state.edits):
+        return of_state
+    later = replace(of_state, overruled=stored.overruled, kept=stored.kept, output=stored.output or of_state.output)
+    return later.measured_like(stored)
+
+
+def _with_files(change: Difference, state: State, folder: RunFolder) -> Difference:
+    """Name the files of the training set that have changed."""
+    before = state["data"].get("train") if change.part == "data" else None
+    files = before and compare_inventories(before, folder.data["train"])
+    return replace(change, words=f"has changed ({files})") if files else change
+
+
+def refusal_of(changes: Sequence[Difference], before: Record, folder: RunFolder, *, has_steps: bool) -> ValueError:
+    """Return the error for a run that was trained in another way."""
+    kind = "finished" if status_of(folder.root).finished else "stopped"
+    goes_on = "continue this run with the change" if has_steps else "take it as it is"
+    return ValueError(
+        f"{folder.root}: expected the experiment that this {kind} run was trained as, but {described(changes)}."
+        f"{lines_of(changes, folder.root, folder.files)}\n"
+        "Give the new experiment another name (--set name=NAME), or start over with --fresh, which archives this run."
+        f"{how_to_keep(changes, before.options)}\nTo {goes_on}: {with_flag('--keep')}"
+    )
+
+
+def _log_changes(changes: Sequence[Difference], before: Record, now: Record) -> None:
+    if changes:
+        log.warning("--keep: going on, although %s. The record and tables say so", described(changes))
+    keys = {change.key for change in changes}
+    if others := [each for each in differences(before, now) if each.key not in keys]:
+        log.info("since the state: %s", described(others))
+    if before.version != now.version:
+        log.info("the run was trained with %s, and vsr is %s now", before.version or "an earlier version", now.version)
+
+
+def _continued(before: Record, now: Record, state: State, plan: RunPlan, accepted: Sequence[Difference]) -> Record:
+    """Return the record of a run that had ``before`` up to its state, and trains on as ``now``."""
+    record = replace(now, start=before.start, edits=before.edits, retrained=before.retrained)
+    record = record.overruling(before.overruled)
+    if plan.start == 0:
+        return record
+    found = differences(replace(before, kept=()), now, TRAINING)
+    of_length = [each for each in found if is_of_length(each, before, now)]
+    changes: list[object] = [*accepted] or [each for each in found if each not in of_length]
+    # A longer run equals one that had this length from the start, unless that would have had other rates so far.
+    if any(each.key in BUDGET_KEYS for each in of_length) or _has_other_rates(state.get("course"), plan):
+        changes += [each for each in of_length if each not in changes]
+    if not changes:
+        return record  # unknown edits stay unknown
+    edits = [Edit(plan.start, str(change)) for change in changes]
+    return replace(record.overruling(accepted), edits=(*(before.edits or ()), *edits))
+
+
+def _has_other_rates(before: Any, plan: RunPlan) -> bool:
+    """Return whether the rates up to the state differ from those of its ``checkpoint.course``."""
+    now = checkpoint.course(plan.options)
+    if not before or before == now:
+        return False
+    try:
+        was, is_ = (build_schedule(each["scheduler"], each["lr_g"], each["warmup_iter"]) for each in (before, now))
+    except ValueError:  # a class of the user's that no longer exists
+        return True
+    return any(was(step) != is_(step) for step in range(plan.start, 0, -1))
+
+
+def _replace_copy(root: Path, files: Files, step: int) -> None:
+    """Replace the copy of the source, which was that of the steps up to ``step``."""
+    copy = root / names.SOURCE
+    earlier = root / f"{names.EARLIER_SOURCE}{step}"
+    if changed_lines(read_copy(copy), files) and not earlier.exists():
+        shutil.move(copy, earlier)
+    write_copy(copy, files)
+
+
+def expire_validations(before: Record, now: Record, root: Path) -> None:
+    """Count a revision of each set if the code of sets or metrics was edited: the run then validates again."""
+    if edits := [each for each in differences(before, now, ["measurement"]) if each.part == "source"]:
+        log.info("the earlier validations no longer count: %s", described(edits))
+        with contextlib.suppress(ValueError):  # a damaged file: the run validates again anyway
+            state = read_state(root)
+            state.revisions = {name: state.revisions.get(name, 0) + 1 for name in state.definitions}
+            write_state(root, state)
+
+
+def take_measuring(folder: RunFolder) -> None:
+    """Note that the steps before this start are measured as this start does it."""
+    if folder.resumed is not None and folder.record is not None:
+        step, before = folder.resumed
+        folder.resumed = (step, before.measured_like(folder.record))
+
+
+def end_record(model: RestorationModel, folder: RunFolder, sample: Sample, step: int) -> None:
+    """Complete the record of a run that has finished after ``step``. All processes call it."""
+    if dist.is_main():
+        if folder.record_at(step) is folder.record:
+            _add_output(model, folder, sample, trained=True)
+        take_measuring(folder)
+        checkpoint.renew_record(folder, step)
+    dist.wait_for_all()
+
+
+def _add_output(model: RestorationModel, folder: RunFolder, sample: Sample, *, trained: bool) -> None:
+    assert folder.record is not None
+    network = to_data(model.options.network_g)
+    output = output_of(network, input_shapes(model, sample), model.device, folder.root if trained else None)
+    folder.record = replace(folder.record, output=output)

@@ -1,0 +1,234 @@
+"""``Record``: what makes two runs the same experiment. ``vsr.runs.differences`` compares two of them."""
+
+import json
+import logging
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict, dataclass, field, fields, replace
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+from vsr.config.dump import TextDumper, stored_options
+from vsr.config.effects import effect_of
+from vsr.config.fields import Effect
+from vsr.runs import names
+from vsr.runs.checkpoints import checkpoint_digests
+from vsr.runs.data_record import DataRecord
+from vsr.runs.folder import is_of_run, is_test, numbered_weights, read_options, root_of
+from vsr.runs.older_records import FORMAT, NO_RECORD, upgraded
+from vsr.runs.origin import DIGITS, digest_of
+from vsr.runs.output import Output
+from vsr.runs.status import status_of
+from vsr.utils.files import atomic_write, read_json, sha256
+from vsr.utils.logins import without_logins
+from vsr.utils.source_files import Source
+
+log = logging.getLogger(__name__)
+
+TRAINING: tuple[Effect, ...] = ("rates", "result", "length", "seed")  # the effects that change the weights
+NO_WEIGHTS = "none"  # in place of a digest
+FOLDER = "folder"  # likewise
+MOST_KEPT = 4  # the newest versions; after a sweep all its runs share the last
+
+
+@dataclass(frozen=True, kw_only=True)
+class Start:
+    """The weights that a run started from, or that a test measured.
+
+    Args:
+        digest: The digest of the weights; NO_WEIGHTS: the run started from random ones; '': unknown.
+        run: The record of the run that trained them, such as a first stage; None: they lie in no run folder.
+        cut_at: The step of the weights, if that run had not finished, or they are a checkpoint from before its end.
+        fits: Whether a training has loaded all of them, but for whole parts as stages add and drop them; None: unknown.
+    """
+
+    digest: str
+    run: "Record | None" = None
+    cut_at: int | None = None
+    fits: bool | None = None
+
+
+@dataclass(frozen=True)
+class Edit:
+    """A change with which a run was resumed after ``step``, in words."""
+
+    step: int
+    text: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class Record:
+    """What a run, a test or the networks of a restore job are. A part that is None or empty is unknown.
+
+    Args:
+        options: The options with which the newest steps were trained, and its results measured, as plain data.
+        steps: The last step, after every scaling.
+        samples: The samples per step, over all processes.
+        data: The record of each data set, by its key.
+        paths: For each option that names a file, a digest of that; FOLDER for a folder.
+        source: The definitions that train; in a test or a job, those that restore.
+        measuring: The definitions of the metrics, and of the sets that they measure.
+        version: That of vsr.
+        output: What network_g makes of noise.
+        start: The weights in path.pretrain_network_g.
+        teacher: The digest of the weights of train.teacher.
+        edits: The changes of its training since its first step; (): there were none.
+        overruled: The differences that the user has accepted with --keep, in words.
+        kept: Later records for which the run counts, too, by that decision; the newest first.
+        retrained: ``vsr sweep --retrain`` has replaced an earlier run by this one.
+    """
+
+    options: Mapping[str, Any]
+    steps: int | None = None
+    samples: int | None = None
+    data: Mapping[str, DataRecord] = field(default_factory=dict)
+    paths: Mapping[str, str] = field(default_factory=dict)
+    source: Source | None = None
+    measuring: Source | None = None
+    version: str = ""
+    output: Output | None = None
+    start: Start | None = None
+    teacher: str | None = None
+    edits: Sequence[Edit] | None = None
+    overruled: Sequence[str] = ()
+    kept: Sequence["Record"] = ()
+    retrained: bool = False
+
+    @property
+    def versions(self) -> list["Record"]:
+        """All that the run counts for, the newest first."""
+        if self.kept and self.source is None:  # it would agree with any code
+            return list(self.kept)
+        return [*self.kept, replace(self, kept=())]
+
+    @property
+    def accepted(self) -> list[str]:
+        """``overruled`` of the run and of its earlier stages."""
+        earlier = self.start.run.accepted if self.start and self.start.run else ()
+        return [*self.overruled, *(f"in an earlier stage, {words}" for words in earlier)]
+
+    def overruling(self, differences: Sequence[object]) -> "Record":
+        """Return the record with the words of more accepted differences."""
+        return replace(self, overruled=tuple(dict.fromkeys([*self.overruled, *map(str, differences)])))
+
+    def keeping(self, now: "Record", differences: Sequence[object]) -> "Record":
+        """Return the record of a run that also counts for ``now``, in spite of these differences."""
+        version = replace(
+            now,
+            samples=now.samples or self.samples,
+            data={**self.data, **now.data},
+            start=now.start or self.start,
+            teacher=now.teacher or self.teacher,
+            edits=self.edits,
+        )
+        return replace(self.overruling(differences), kept=(version, *self.kept)[:MOST_KEPT])
+
+    def measured_like(self, now: "Record") -> "Record":
+        """Return the record of the same training, with the validation sets and the metrics of ``now``."""
+        data = {key: record for key, record in now.data.items() if key != "train"}
+        return replace(self, data={**self.data, **data}, measuring=now.measuring)
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the record as plain data."""
+        start = self.start and {**vars(self.start), "run": self.start.run and self.start.run.to_json()}
+        return {
+            "format": FORMAT,
+            **vars(self),
+            "data": {key: asdict(record) for key, record in self.data.items()},
+            "output": self.output and asdict(self.output),
+            "start": start,
+            "edits": None if self.edits is None else [asdict(edit) for edit in self.edits],
+            "kept": [version.to_json() for version in self.kept],
+            # As text, since JSON would turn keys that are numbers into strings.
+            "options": yaml.dump(without_logins(self.options), Dumper=TextDumper, sort_keys=False),
+        }
+
+    @classmethod
+    def from_json(cls, content: Any, root: Path | None = None) -> "Record | None":
+        """Read what ``to_json`` has returned, and was stored in the folder ``root``; None: missing or damaged."""
+        if not content:
+            return None
+        try:
+            content = upgraded(content, root)
+            start = content["start"]
+            edits = content["edits"]
+            parts = {
+                "options": stored_options(content),
+                "data": {key: DataRecord(**record) for key, record in content["data"].items()},
+                "output": content["output"] and Output(**content["output"]),
+                "start": start and Start(**{**start, "run": cls.from_json(start["run"])}),
+                "edits": None if edits is None else tuple(Edit(**edit) for edit in edits),
+                "overruled": tuple(content["overruled"]),
+                "kept": tuple(filter(None, map(cls.from_json, content["kept"]))),
+            }
+            return cls(**{part.name: content[part.name] for part in fields(cls)} | parts)
+        except (AttributeError, KeyError, TypeError, ValueError) as error:
+            log.debug("a stored record is damaged: %r", error)
+            return None
+
+
+def write_record(root: Path, record: Record) -> None:
+    """Write the record into the folder of a run or a test; call on rank 0 alone."""
+    with atomic_write(root / names.RECORD, "w") as file:
+        json.dump(record.to_json(), file, indent=1)
+
+
+def read_record(root: Path, *, level: int = logging.DEBUG) -> Record:
+    """Return all that the folder of a run or a test says about it.
+
+    ``level`` is that of the log line about a damaged options.yml.
+    """
+    latest = read_options(root, level=level)
+    content = read_json(root / names.RECORD, dict) or NO_RECORD
+    stored = Record.from_json(content, root) or Record(options=latest)
+    options = latest or stored.options
+    if stored.options and latest:  # BasicSR's states hold none
+        options = as_trained(stored.options, latest)
+    if is_test(root):
+        return replace(stored, options=options)
+    status = status_of(root)
+    steps = status.last_step and max(status.last_step, status.step or 0)  # a smaller budget takes back no step
+    return replace(stored, options=options, steps=steps)
+
+
+def as_trained(
+    trained: Mapping[str, Any], latest: Mapping[str, Any], prefix: str = "", options: Any = None
+) -> dict[str, Any]:
+    """Return the ``latest`` options, but with the options of training as they were when the run was ``trained``."""
+    options = options or latest  # of which the two are the sections at ``prefix``
+    section = {}
+    for name in {**latest, **trained}:
+        old = trained.get(name)
+        new = latest.get(name)
+        if old != new and isinstance(old, Mapping) and isinstance(new, Mapping):
+            section[name] = as_trained(old, new, f"{prefix}{name}.", options)
+            continue
+        is_untrained_change = old != new and effect_of(f"{prefix}{name}", options) in TRAINING
+        source = trained if is_untrained_change else latest
+        if name in source:
+            section[name] = source[name]
+    return section
+
+
+def start_of(weights: Path | None) -> Start | None:
+    """Return the record of a checkpoint, or of a start from random weights; None if it is no single file."""
+    if weights is None:
+        return Start(digest=NO_WEIGHTS)
+    if not weights.is_file():
+        return None
+    # By the tensors, where the format allows it: the bytes of two files with the same weights may differ.
+    digests = checkpoint_digests(weights)
+    digest = digest_of(sorted(digests)) if digests else sha256(weights)[:DIGITS]
+    if not is_of_run(weights):
+        return Start(digest=digest)
+    return Start(digest=digest, run=read_record(root_of(weights)), cut_at=_cut_at(weights))
+
+
+def _cut_at(weights: Path) -> int | None:
+    """Return the step of a run's checkpoint, unless it is the best or the last one of a finished run."""
+    root = root_of(weights)
+    status = status_of(root)
+    steps = {path.name: step for step, path in numbered_weights(root / names.MODELS).items()}
+    step = steps.get(weights.name, status.step)
+    return None if status.finished and step == status.step else step
