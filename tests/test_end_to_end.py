@@ -202,7 +202,7 @@ def test_the_launch_line_of_earlier_torch_versions_works(tiny: Path) -> None:
 def test_one_process_continues_the_samples_of_two(tiny: Path, tmp_path: Path) -> None:
     status, output = run("train.py", "-opt", str(tiny), "--set", "train.total_iter=4", world=2)
     assert status == 0, output
-    train(options_of(tiny))
+    train(options_of(tiny), keep=True)  # a step has half the samples now
     # 11 samples an epoch; 4 steps of 2 processes x 2 took 16 draws, so these are draws 16 to 23.
     options = options_of(tiny)
     sampler = TrainSampler(length=11, batch_size=2, seed=options.manual_seed, start_draw=16, num_batches=4)

@@ -179,8 +179,8 @@ def test_a_changed_variable_is_noticed_and_prints_are_not_hidden(tiny, lab, log,
 
     lab.GAIN = 0.5
     capsys.readouterr()
-    vsr.load_network(run)
-    assert "network_g computes something else now" in log.text
+    with pytest.raises(ValueError, match="network_g computes something else now"):
+        vsr.load_network(run)
     assert "running network_g on noise" in log.text
     assert "in forward" in capsys.readouterr().out
 

@@ -128,9 +128,9 @@ def test_an_identity_of_d0204c47_has_its_earlier_stage_and_unchecked_code() -> N
 def test_a_network_gives_the_outputs_that_its_run_has_stored(
     lab: Path, commit: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    options = load_options("base.yml")
     root = RUNS[commit]
     record = read_record(root)
+    options = load_options("base.yml", [f"network_g.width={record.options['network_g']['width']}"])
     assert not record.output.differs_from(output_like(record, root, options))
     monkeypatch.setattr(sys.modules["lab"], "activation", torch.tanh)
     assert record.output.differs_from(output_like(record, root, options))

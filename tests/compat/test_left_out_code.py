@@ -106,9 +106,10 @@ def test_tuples_reach_the_classes_also_in_a_resumed_run(lab: Path, caplog: pytes
     text = OPTIONS.replace("num_worker_per_gpu: 0", f"num_worker_per_gpu: 0, {sizes}")
     Path("lab.yml").write_text(f"{text}{sizes}\n", encoding="utf-8")
     train(load_options("lab.yml", [*OF_COPY, "train.total_iter=1"]))
+    caplog.set_level("INFO", "vsr")
     train(load_options(lab / "options.yml", ["train.total_iter=2"]))
-    changes = [message for message in caplog.messages if "the options differ" in message]
-    assert changes == ["the options differ from the state's: train.total_iter was 1 and is 2 now"]
+    changes = [message for message in caplog.messages if "since the state" in message]
+    assert changes == ["since the state: train.total_iter was 1 and is 2 now; the last step was 1 and is 2 now"]
 
 
 def test_a_copy_keeps_its_methods_and_their_arguments(lab: Path, caplog: pytest.LogCaptureFixture) -> None:

@@ -74,7 +74,7 @@ def test_the_next_step_is_basicsrs_and_its_files_stay(third_step: dict) -> None:
     before = files()
     train(load_options("mine.yml"))
     torch.testing.assert_close(torch.load(RUN / "models/net_g_3.pth"), third_step)
-    train(load_options("mine.yml", ["train.total_iter=6", "train.on_divergence.action=roll_back"]))
+    train(load_options("mine.yml", ["train.total_iter=6", "train.on_divergence.action=roll_back"]), keep=True)
     assert list(history(RUN)) == [3, 4, 5, 6]
     assert before.items() <= files().items()
     assert sorted(path.stem for path in RUN.glob("training_states/*.state")) == ["1", "2", "5", "6"]

@@ -38,7 +38,5 @@ def test_a_data_set_may_declare_no_files_or_only_their_paths(base: Any) -> None:
     assert fingerprint(Silent()) is fingerprint(Named()) is None
     assert shared_frames(Silent(), Named()) == ""
     assert shared_frames(Named(), Named()) == "2, such as /data/1.png"
-    assert compare_inventories(inventory(Silent()), inventory(Silent())) is None
-    change = compare_inventories(inventory(Silent()), inventory(Named()))
-    assert change is not None
-    assert change.text == "2 files are new (a.png, b.png)"
+    assert compare_inventories(inventory(Silent()), inventory(Silent())) == ""
+    assert compare_inventories(inventory(Silent()), inventory(Named())) == "2 files are new (a.png, b.png)"

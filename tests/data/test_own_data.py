@@ -173,7 +173,7 @@ def test_a_resumed_run_notices_a_changed_mask():
         write(root + "/{}", "ab")
     before = inventory(build(extra={"mask": "masks"}))
     cv2.imwrite("masks/b.png", np.zeros((16, 16, 3), np.uint8))
-    assert "extra/mask/b.png" in compare_inventories(before, inventory(build(extra={"mask": "masks"}))).text
+    assert "extra/mask/b.png" in compare_inventories(before, inventory(build(extra={"mask": "masks"})))
 
 
 # --- advice ---------------------------------------------------------------------------------------

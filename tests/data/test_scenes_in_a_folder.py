@@ -108,11 +108,11 @@ def test_runs_and_sweeps_keep_the_clips_that_they_began_with(tmp_path, monkeypat
     assert ("split_scenes" in caplog.text) == (dataset_of(now, "train").clip_names != clips)
 
     Path("sweep.yml").write_text("opt: walk.yml\nseeds: [0, 1]\n")
-    old, _ = read_sweep(Path("sweep.yml"), probes=False)
+    old, _ = read_sweep(Path("sweep.yml"), with_code=False)
     assert old.options.split_scenes == "auto"
     (old.root / "models").mkdir(parents=True)
     (old.root / "models/net_g_2.pth").touch()
     (old.root / "options.yml").write_text(as_stored_by(version, old.options))
-    for run in read_sweep(Path("sweep.yml"), probes=False):
+    for run in read_sweep(Path("sweep.yml"), with_code=False):
         assert dataset_of(run.options, "train").clip_names == clips
         assert load_options("walk.yml", run.arguments[3:]) == run.options

@@ -52,7 +52,7 @@ def sharpening_gt():
 
 
 def printed_overrides(refusal):
-    return shlex.split(str(refusal).rpartition("add: --set ")[2].splitlines()[0])
+    return shlex.split(str(refusal).rpartition("add: --set ")[2])
 
 
 @pytest.mark.parametrize(

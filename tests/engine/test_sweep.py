@@ -42,13 +42,13 @@ def test_a_run_is_finished_when_its_state_and_validation_say_so(
     first, second = sweep.read_sweep(file)
     started: list[Path] = []
 
-    def train_here(run: sweep.SweepRun) -> int:
-        started.append(run.root)
+    def train_here(job: sweep.Job) -> int:
+        started.append(job.run.root)
         if len(started) > 1:  # the first one exits with status 0, as after SIGTERM
-            train(run.options)
+            train(job.run.options)
         return 0
 
-    monkeypatch.setattr(sweep, "_train", train_here)
+    monkeypatch.setattr(sweep, "_execute", train_here)
     assert [main(["sweep", str(file)]) for _ in range(2)] == [1, 0]
     assert started == [first.root, second.root, first.root]
     assert file.with_suffix(".html").is_file()
@@ -139,11 +139,11 @@ def test_the_table_of_a_sweep_has_a_row_for_each_variant(
     grid = "{train.total_iter: [2], network_g.width: [4, 8]}"
     file.write_text(f"opt: {tiny}\ngrid: {grid}\nseeds: [0, 1]\nbaseline: width=8\n", encoding="utf-8")
 
-    def train_here(run: sweep.SweepRun) -> int:
-        train(run.options)
+    def train_here(job: sweep.Job) -> int:
+        train(job.run.options)
         return 0
 
-    monkeypatch.setattr(sweep, "_train", train_here)
+    monkeypatch.setattr(sweep, "_execute", train_here)
     assert main(["sweep", str(file)]) == 0
     assert "<h2>Variants</h2>" in file.with_suffix(".html").read_text(encoding="utf-8")
     capsys.readouterr()

@@ -51,7 +51,7 @@ def before_step(monkeypatch: pytest.MonkeyPatch) -> Callable[[int, Callable[[], 
 def test_a_full_log_disk_loses_only_the_logs(
     tiny: Path, tmp_path: Path, before_step: Any, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    with tmpfs(tmp_path / "logs", "256k") as disk:
+    with tmpfs(tmp_path / "logs", "1m") as disk:
         for name in ("models", "training_states"):
             (tmp_path / name).mkdir()
             (disk / "tiny").mkdir(exist_ok=True)

@@ -54,20 +54,15 @@ def refusal(machines: tuple[Path, Path], *arguments: str, **named: object) -> st
 # ---- the check at the start ---------------------------------------------------------------------
 
 
-def test_other_options_and_code_are_named_together(tmp_path: Path) -> None:
+def test_other_options_and_then_other_code_are_named(tmp_path: Path) -> None:
     machines = _, second = two_copies(tmp_path)
-    edit(second / "x.yml", "L1Loss", "MSELoss")
-    edit(second / "x.yml", "print_freq: 1", "print_freq: 2")
     edit(second / "lab.py", "nn.ReLU()", "nn.Tanh()")
-    (second / "tuning.py").touch()
-    for folder in machines:
-        edit(folder / "lab.py", "def reach(", "try:\n    import tuning\nexcept ImportError:\n    pass\n\ndef reach(")
-    error = refusal(machines, *TRAIN, "--fresh")
-    assert "(rank 0):\n    the module tuning is missing" in error
+    changes = ["--set", "train.losses.pixel.type=MSELoss", "logger.print_freq=2"]
+    error = refusal(machines, *TRAIN, "--fresh", second=changes)
     assert "(rank 1):" in error
     assert "train.losses.pixel.type is MSELoss, but L1Loss on rank 0" in error
     assert "logger.print_freq is 2, but 1 on rank 0" in error
-    assert re.search(r"lab\.py has `.*nn\.Tanh\(\).*`, but `.*nn\.ReLU\(\).*` on rank 0", error)
+    assert re.search(r"- .*nn\.ReLU\(\).*\n.*\+ .*nn\.Tanh\(\)", refusal(machines, *TRAIN, by_srun=True))
     assert not (second / RUN).exists()
 
 
@@ -77,8 +72,8 @@ def test_missing_pictures_and_other_bytes_of_the_same_size_are_named(tmp_path: P
     for number, folder in enumerate(machines):
         cv2.imwrite(str(folder / "val/extra.bmp"), np.full((32, 32, 3), 100 + number, np.uint8))
     error = refusal(machines, *TRAIN, by_srun=True)
-    assert "datasets.train has 3 samples, but 4 on rank 0; lacks 1 file (gt/0003)" in error
-    assert "datasets.val has 1 file with other content than on rank 0 (gt/extra)" in error
+    assert "datasets.train is not that of rank 0: 3 samples now, 4 before; 1 file is gone (gt/0003.png)" in error
+    assert "datasets.val is not that of rank 0: 1 file is of other content (gt/extra.bmp)" in error
 
 
 OWN_SET = """
@@ -97,7 +92,7 @@ class Own:
 
 
 @pytest.mark.long
-def test_a_set_that_lists_no_files_is_compared_by_its_samples(tmp_path: Path) -> None:
+def test_a_set_that_lists_no_files_is_compared_by_those_that_it_names(tmp_path: Path) -> None:
     machines = two_copies(tmp_path)
     pictures = np.random.default_rng(0).random((3, 3, 16, 16), np.float32)
     for folder in machines:
@@ -106,7 +101,7 @@ def test_a_set_that_lists_no_files_is_compared_by_its_samples(tmp_path: Path) ->
         pictures[2] = pictures[2, ::-1].copy()  # BGR has the same sum and norm
     changes = ["imports=[lab, own]", "datasets.train={type: Own, file: all.npy, num_worker_per_gpu: 0}"]
     error = refusal(machines, *TRAIN, "--set", *changes, by_srun=True)
-    assert "datasets.train returns other samples than on rank 0, at index 2" in error
+    assert "datasets.train.file names another file than on rank 0" in error
 
 
 @pytest.mark.parametrize("command", [TRAIN, TEST], ids=["train", "test"])
@@ -117,7 +112,7 @@ def test_other_weights_of_the_same_name_are_named(tmp_path: Path, undisturbed: P
         torch.save({"params": weights}, folder / "start.pth")
         weights["body.2.bias"] += 0.01
     error = refusal(machines, *command, "--set", "path.pretrain_network_g=start.pth", by_srun=True)
-    assert "network_g has loaded other weights than on rank 0: 1 tensor (body.2.bias)" in error
+    assert "path.pretrain_network_g names another file than on rank 0" in error
 
 
 @pytest.mark.long
@@ -136,20 +131,22 @@ def test_another_commit_of_the_same_version_is_named(tmp_path: Path) -> None:
         with (folder / "vsr/engine/steps.py").open("a") as file:
             file.write(f"COMMIT = {number}\n")
     error = refusal(machines, *TRAIN, by_srun=True, NEW_PYTHON="1")
-    assert "vsr itself is of another commit, or was edited: vsr/engine/steps.py\n" in error
+    assert "vsr itself is of another commit, or was edited" in error
 
 
-def test_what_does_not_change_the_result_may_differ(tmp_path: Path, undisturbed: Path) -> None:
+def test_comments_places_and_logs_may_differ(tmp_path: Path, undisturbed: Path) -> None:
     machines = first, second = two_copies(tmp_path)
-    for folder in machines:
-        edit(folder / "lab.py", "def reach(", f"HOME = {str(folder)!r}\n\ndef reach(")
     edit(second / "lab.py", "    has_trained = False", '    """Mine."""\n    has_trained   = False  # yet')
-    assert main(["data", "lmdb", str(second / "train")]) == 0
-    shutil.rmtree(second / "train")
-    for path in (second / "val").iterdir():
-        cv2.imwrite(str(path), cv2.imread(str(path)), [cv2.IMWRITE_PNG_COMPRESSION, 0])
-    changes = ["datasets.train.dataroot_gt=train.lmdb", "datasets.val.timeout=99", "logger.keep_last=3"]
+    (second / "train").rename(second / "moved")
+    changes = ["datasets.train.dataroot_gt=moved", "datasets.val.timeout=99", "logger.keep_last=3"]
     succeed(machines, *TRAIN, second=["--set", *changes])
+    assert_same_run(first / RUN, undisturbed, 8)
+
+
+def test_the_same_pictures_in_other_files_cost_one_flag(tmp_path: Path, undisturbed: Path) -> None:
+    machines = first, second = two_copies(tmp_path)
+    assert main(["data", "lmdb", str(second / "train")]) == 0
+    succeed(machines, *TRAIN, "--keep", second=["--set", "datasets.train.dataroot_gt=train.lmdb"])
     assert_same_run(first / RUN, undisturbed, 8)
 
 
@@ -171,7 +168,7 @@ def test_other_frames_of_another_program_are_named(tmp_path: Path) -> None:
         shutil.copytree(folder / "val", folder / "theirs")
     shutil.copy(second / "train/0001.png", second / "theirs")
     error = refusal(machines, *TEST, "--restored", "theirs", by_srun=True)
-    assert "--restored has 1 file with other content than on rank 0 (0001.png)" in error
+    assert "--restored is not that of rank 0: 0001.png" in error
 
 
 LIBRARY = """

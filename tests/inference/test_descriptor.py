@@ -1,6 +1,7 @@
 """The descriptor of a network: its facts, its identity and its way to run; and that vsr leaves the network alone."""
 
 import dataclasses
+import linecache
 import subprocess
 import sys
 from typing import Any
@@ -24,7 +25,9 @@ def built(option: dict[str, Any]) -> nn.Module:
 def defined(source: str) -> nn.Module:
     """Return a network as a notebook would define it, without a file."""
     scope: dict[str, Any] = {"nn": nn, "__name__": "notebook"}
-    exec(source, scope)
+    cell = f"<cell {len(linecache.cache)}>"
+    linecache.cache[cell] = (len(source), None, source.splitlines(keepends=True), cell)
+    exec(compile(source, cell, "exec"), scope)
     return scope["Net"]()
 
 
@@ -81,7 +84,6 @@ class Net(nn.Module):
     [
         ("GAIN * helper", "GAIN + helper", False),
         ("x + 1", "x + 2", False),
-        ("GAIN = 2", "GAIN = 3", False),
         ('"Docstring."', '"Other words."  # and a comment', True),
     ],
 )

@@ -7,6 +7,7 @@ import numpy as np
 import pytest
 
 from vsr.jobs.frame_files import FrameFolder, FrameSequence
+from vsr.jobs.job_hash import JobHash
 from vsr.media.photo_files import Photo, read_photo, write_photo
 
 
@@ -50,32 +51,32 @@ def test_a_frame_of_another_size_is_named_at_the_start(tmp_path: Path) -> None:
 def test_a_sequence_has_the_names_of_its_source_and_continues(tmp_path: Path) -> None:
     source = FrameFolder(write_frames(tmp_path / "in", ["a1.png", "a2.png", "a10.png"], np.uint16))
     parts, frames = [range(2), range(2, 3)], list(source.read())
-    FrameSequence(tmp_path / "out", source, "x4").write(parts[0], frames[:2])
-    sequence = FrameSequence(tmp_path / "out", source, "x4")
+    FrameSequence(tmp_path / "out", source, JobHash("x4")).write(parts[0], frames[:2])
+    sequence = FrameSequence(tmp_path / "out", source, JobHash("x4"))
     assert [sequence.has(part) for part in parts] == [True, False]
     assert list(sequence.free(parts)) == parts[1:]
     sequence.write(parts[1], frames[2:])
     result = read_photo(tmp_path / "out" / "a10.png")
     np.testing.assert_array_equal(result.pixels, frames[2])
     assert (result.pixels.dtype, result.icc_profile) == (np.uint16, b"profile")
-    assert list(FrameSequence(tmp_path / "out", source, "other weights", overwrite=True).free(parts)) == parts
+    assert list(FrameSequence(tmp_path / "out", source, JobHash("other weights"), overwrite=True).free(parts)) == parts
     os.utime(tmp_path / "in" / "a1.png", (1, 1))
-    assert list(FrameSequence(tmp_path / "out", source, "x4").free(parts)) == []
+    assert list(FrameSequence(tmp_path / "out", source, JobHash("x4")).free(parts)) == []
     write_photo(tmp_path / "in" / "a1.png", Photo(frames[1]))
-    assert list(FrameSequence(tmp_path / "out", source, "x4").free(parts)) == parts
+    assert list(FrameSequence(tmp_path / "out", source, JobHash("x4")).free(parts)) == parts
 
 
 def test_a_sequence_is_named_by_a_pattern_or_numbered(tmp_path: Path) -> None:
     frame = np.zeros((4, 6, 3), np.uint8)
-    FrameSequence(tmp_path / "a" / "f_%03d.jpg", 12, "").write(range(10, 12), [frame, frame])
-    FrameSequence(tmp_path / "b", 12, "").write(range(1), [frame])
+    FrameSequence(tmp_path / "a" / "f_%03d.jpg", 12, JobHash("")).write(range(10, 12), [frame, frame])
+    FrameSequence(tmp_path / "b", 12, JobHash("")).write(range(1), [frame])
     assert {path.name for path in tmp_path.glob("*/[!.]*")} == {"f_011.jpg", "f_012.jpg", "frame_000001.png"}
     for pattern in ("%d_%d.png", "%s.png", "%5d.gif"):
         with pytest.raises(ValueError, match="expected"):
-            FrameSequence(tmp_path / pattern, 2, "")
+            FrameSequence(tmp_path / pattern, 2, JobHash(""))
 
 
 def test_a_sequence_never_replaces_its_source(tmp_path: Path) -> None:
     source = FrameFolder(write_frames(tmp_path / "in", ["0.png"]))
     with pytest.raises(ValueError, match=r"0.png: .* an input file"):
-        FrameSequence(tmp_path / "in", source, "")
+        FrameSequence(tmp_path / "in", source, JobHash(""))

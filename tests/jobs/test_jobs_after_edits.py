@@ -162,7 +162,8 @@ def test_a_hook_or_a_function_of_the_user_changes_the_identity():
     hooked, patched = built(edvr.EDVR), built(edvr.EDVR)
     hooked.conv_last.register_forward_hook(lambda _, __, out: 2 * out)
     patched.conv_last.forward = lambda x: x[:, :3]
-    assert len({identity_of(network) for network in (built(edvr.EDVR), hooked, patched)}) == 3
+    assert len({record(network).digest for network in (built(edvr.EDVR), hooked, patched)}) == 3
+    assert identity_of(built(edvr.EDVR)) not in (identity_of(hooked), identity_of(patched))
 
 
 def test_the_identity_does_not_depend_on_other_networks():

@@ -20,6 +20,7 @@ from vsr.jobs.chain import Chain
 from vsr.jobs.clips import restore_segments
 from vsr.jobs.inputs import Inputs
 from vsr.jobs.job import RestoreJob
+from vsr.jobs.job_hash import JobHash
 from vsr.jobs.output_folder import ResultFolder
 from vsr.jobs.video import Segments
 from vsr.media.encoding.writer import plan_output
@@ -70,7 +71,7 @@ class VideoJob:
     def __init__(self, network, source, target, *, made_by, scale):
         self.network = network
         self.plan = plan_output(source, target, scale=scale)
-        self.segments = Segments(self.plan, ResultFolder(target.parent, made_by))
+        self.segments = Segments(self.plan, ResultFolder(target.parent, JobHash(made_by)))
 
     def run(self):
         job = RestoreJob.of(self.network)

@@ -17,6 +17,7 @@ import vsr
 from vsr.interfaces import Network
 from vsr.jobs import clips
 from vsr.jobs.frame_files import FrameFolder, FrameSequence
+from vsr.jobs.job_hash import JobHash
 from vsr.jobs.output_folder import ResultFolder
 from vsr.media.source import VideoSource
 from vsr.processes import work_queue
@@ -78,7 +79,7 @@ def test_folders_of_frames_are_shared_out(lengths, tmp_path):
 
 def test_a_late_process_takes_what_is_left_and_then_the_part_of_a_killed_one(tmp_path):
     parts, frame = [range(i, i + 1) for i in range(4)], np.zeros((4, 6, 3), np.uint8)
-    early, late = (FrameSequence(tmp_path / "out", 4, "same") for _ in range(2))
+    early, late = (FrameSequence(tmp_path / "out", 4, JobHash("same")) for _ in range(2))
     of_early, of_late = early.free(parts), late.free(parts)
     early.write(next(of_early), [frame])
     assert [next(of_early), next(of_late), next(of_late)] == parts[1:]
@@ -87,21 +88,21 @@ def test_a_late_process_takes_what_is_left_and_then_the_part_of_a_killed_one(tmp
 
 
 def test_a_record_is_read_when_it_is_complete_and_after_a_damaged_one(tmp_path):
-    reader, record = ResultFolder(tmp_path, "same"), tmp_path / ".vsr-results.jsonl"
-    ResultFolder(tmp_path, "same").write("a.png", b"a")
+    reader, record = ResultFolder(tmp_path, JobHash("same")), tmp_path / ".vsr-results.jsonl"
+    ResultFolder(tmp_path, JobHash("same")).write("a.png", b"a")
     line = record.read_bytes()
     record.write_bytes(line[:20])
     assert not reader.has("a.png", ())
     record.write_bytes(line + line[:20])
     assert reader.has("a.png", ())
-    ResultFolder(tmp_path, "same").write("b.png", b"b")
+    ResultFolder(tmp_path, JobHash("same")).write("b.png", b"b")
     assert reader.has("b.png", ())
 
 
 def test_temporary_files_of_running_processes_are_kept(tmp_path):
     old, new = tmp_path / ".a.png.0000000a.tmp", tmp_path / ".a.png.0000000b.tmp"
     old.touch()
-    results = ResultFolder(tmp_path, "same")
+    results = ResultFolder(tmp_path, JobHash("same"))
     new.touch()
     for path, seconds in ((old, -5), (new, 5)):
         os.utime(path, (time.time() + seconds,) * 2)

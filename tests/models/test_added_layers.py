@@ -43,5 +43,5 @@ def test_a_layer_that_nothing_trains_is_refused(tiny, model, name):
 def test_a_run_that_began_with_a_fixed_layer_continues_with_a_warning(tiny, caplog, monkeypatch):
     interrupted(monkeypatch, load_options(tiny, [IMPORTS, "model_type=FixedHead"]), before=6)
     assert "neither trains" not in caplog.text
-    assert train(load_options(tiny, [IMPORTS, "model_type=HeadBeside"])) is Outcome.FINISHED
+    assert train(load_options(tiny, [IMPORTS, "model_type=HeadBeside"]), keep=True) is Outcome.FINISHED
     assert caplog.text.count("neither trains") == 1

@@ -75,18 +75,17 @@ def test_named_losses_compare_with_the_teacher_and_the_others_with_gt(tiny: Path
 
 
 @pytest.mark.slow
-def test_a_run_without_gt_resumes_exactly_and_warns_of_another_teacher(
-    tiny: Path, clips: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+def test_a_run_without_gt_resumes_exactly_and_refuses_another_teacher(
+    tiny: Path, clips: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     settings = (teacher_of(tiny, NETWORKS["clip"])[1], *without_gt(clips), "train.batch_augment=[{type: Mixup}]")
     train(options_of(tiny, *settings, name="whole"))
     interrupted(monkeypatch, options_of(tiny, *settings, name="parts"), before=7)
     train(options_of(tiny, *settings, name="parts"))
     assert_same_run(tmp_path / "experiments/whole", tmp_path / "experiments/parts", 8)
-    assert "its weights differ" not in caplog.text
     teacher_of(tiny, NETWORKS["clip"], seed=2)
-    train(options_of(tiny, *settings, name="parts"))
-    assert "train.teacher: its weights differ" in caplog.text
+    with pytest.raises(ValueError, match=r"the digest of train\.teacher\.weights was"):
+        train(options_of(tiny, *settings, name="parts"))
 
 
 def test_photos_without_gt_learn_from_a_run_folder(tiny: Path, clips: Path, tmp_path: Path) -> None:

@@ -147,7 +147,7 @@ def test_a_resumed_run_notices_a_changed_clip_array():
     np.save("clip.npy", np.zeros((2, 8, 8, 5), np.float32))
     before = clips()
     np.save("clip.npy", np.zeros((2, 8, 8, 4), np.float32))
-    assert compare_inventories(before, clips()).text == "1 file is of another size (gt/clip)"
+    assert compare_inventories(before, clips()) == "1 file is of another size (gt/clip)"
 
 
 def test_big_endian_float64_of_an_own_set_becomes_float32():

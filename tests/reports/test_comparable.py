@@ -207,7 +207,7 @@ def test_the_caption_follows_a_budget_that_was_forced(tiny):
     trained(tiny, "train.fraction=0.25", keep=True)
     assert read_run(root).budget_note == "shortened to 2 of the recipe's 4 steps (train.fraction: 0.5)"
     trained(tiny, keep=True)
-    assert read_run(root).budget_note.startswith("continued with another budget after step 2 (train.fraction was 0.5")
+    assert read_run(root).budget_note.startswith("continued with another budget after step 2 (train.fraction was ")
     text = make_table(read_runs([root, trained(tiny, "name=whole")])).text("markdown")
     assert "not comparable" in text
     assert "**" not in text

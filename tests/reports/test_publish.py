@@ -1,6 +1,7 @@
 """Published folders: they open as networks, and contain no paths of the author's machine."""
 
 import shutil
+import sys
 from pathlib import Path
 
 import pytest
@@ -11,6 +12,7 @@ from run_folders import write_run
 
 import vsr
 from vsr.cli.main import main
+from vsr.registry import LOSSES
 from vsr.reports.private import FileNames
 from vsr.reports.publish import model_card, shared
 from vsr.reports.runs import read_run
@@ -20,10 +22,17 @@ pytest.importorskip("safetensors")
 STORED = Path(__file__).parents[1] / "compat" / "stored" / "experiments" / "edvr"
 
 
-def test_a_published_folder_opens_as_the_same_network(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.syspath_prepend(str(STORED.parents[1]))  # its option file imports a module there
+@pytest.fixture
+def own_loss(monkeypatch):
+    """Let the stored option file import its module, and forget that afterwards."""
+    monkeypatch.syspath_prepend(str(STORED.parents[1]))
+    yield
+    sys.modules.pop("compat_parts", None)
+    LOSSES._entries.pop("OwnLoss", None)
+
+
+@pytest.mark.usefixtures("own_loss")
+def test_a_published_folder_opens_as_the_same_network(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     run = tmp_path / "experiments" / "edvr"
     shutil.copytree(STORED, run)
     target = tmp_path / "shared" / "edvr"

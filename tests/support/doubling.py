@@ -11,6 +11,12 @@ from vsr.media.photo_files import Photo, read_photo, write_photo
 from vsr.media.source import VideoSource
 
 
+class Script(SimpleNamespace):
+    def __deepcopy__(self, _):
+        """Nothing happens in the copy that a job runs on noise."""
+        return Script(calls=0, breaks_at=None, events={})
+
+
 class Doubled(Network):
     """Repeats each pixel 2x2 times, times a weight. It raises KeyboardInterrupt at one call, and runs ``events``."""
 
@@ -20,7 +26,7 @@ class Doubled(Network):
         super().__init__()
         self.weight = torch.nn.Parameter(torch.full((1,), weight))
         # In an object that is no part of the network's identity: a job that breaks is continued by one that does not.
-        self.script = SimpleNamespace(calls=0, breaks_at=breaks_at, events=events or {})
+        self.script = Script(calls=0, breaks_at=breaks_at, events=events or {})
 
     @property
     def calls(self):

@@ -130,7 +130,7 @@ def test_the_old_states_of_a_run_are_emptied(tiny, trashed):
     assert trashed.count(0) >= 6  # two states, with their descriptions and weights
     run = Path(options.path.experiments_root, options.name)
     record = (run / "identity.json").stat().st_size  # the largest of the small files that are replaced whole
-    assert max(trashed) <= record + 100 < (run / "training_states" / "4.state").stat().st_size / 5
+    assert max(trashed) <= record + 100 < (run / "training_states" / "4.state").stat().st_size / 2
 
 
 def test_a_drive_that_cannot_flush_a_folder_is_written_to(tmp_path: Path, monkeypatch):

@@ -1,4 +1,4 @@
-"""The weights of a run get a warning in a network that computes something else than in their training."""
+"""The weights of a run are refused in a network that computes something else than in their training."""
 
 import sys
 
@@ -11,10 +11,10 @@ from vsr.cli.main import main
 
 
 @pytest.mark.slow
-def test_restore_warns_of_an_edit_that_matters_and_needs_no_data_for_it(tmp_path, monkeypatch, capsys):
-    def restore(name):
+def test_restore_refuses_an_edit_that_matters_and_needs_no_data_for_it(tmp_path, monkeypatch, capsys):
+    def restore(name, *flags, status=0):
         capsys.readouterr()
-        assert main(["restore", "in.png", name, "--weights", "experiments/run"]) == 0
+        assert main(["restore", "in.png", name, "--weights", "experiments/run", *flags]) == status
         return capsys.readouterr().err
 
     monkeypatch.chdir(tmp_path)
@@ -26,10 +26,12 @@ def test_restore_warns_of_an_edit_that_matters_and_needs_no_data_for_it(tmp_path
         assert main(["train", "-opt", "x.yml"]) == 0
         (tmp_path / "train").rename("gone")
         researcher.HARMLESS["new switch"]()
-        assert "other code" not in restore("a.png")
+        assert "something else" not in restore("a.png")
         researcher.HARMFUL["helper"][0]()
-        warning = restore("b.png")
+        refusal = restore("b.png", status=1)
+        assert not (tmp_path / "b.png").exists()
+        restore("b.png", "--keep")
     finally:
         researcher.forget()
-    assert "was trained with other code" in warning
-    assert "+     return F.gelu(x)" in warning
+    assert "computes something else now" in refusal
+    assert "+     return F.gelu(x)" in refusal

@@ -14,7 +14,6 @@ from torch import nn
 import vsr
 from vsr.config import StageOptions, load_options
 from vsr.registry import NETWORKS
-from vsr.weights import load
 from vsr.weights.find import find_weights
 from vsr.weights.load import convert, fill, read_discriminator, read_weights
 from vsr.weights.mismatch import compare
@@ -174,5 +173,5 @@ def test_a_constructor_that_loads_a_part_causes_no_warning_of_the_meta_device(tm
 @pytest.mark.parametrize(("named", "expected"), [("hf://lab/flow/spynet.pth", "fetched.pth"), ("./my.pth", "./my.pth")])
 def test_a_pretrained_part_may_be_an_address(monkeypatch, named, expected):
     monkeypatch.setitem(NETWORKS._entries, "LoadsItsPart", LoadsItsPart)
-    monkeypatch.setattr(load, "local_path", lambda _: Path("fetched.pth"))
+    monkeypatch.setattr("vsr.weights.build.local_path", lambda _: Path("fetched.pth"))
     assert vsr.build_network({"type": "LoadsItsPart", "spynet_path": named}).path == expected

@@ -28,7 +28,7 @@ def of_images(tiny, clips):
 def test_the_file_of_a_run_takes_the_network_that_overrides_have_trained(of_images, change, capsys):
     run = vsr.train(of_images, SHORT | change)
     assert vsr.test(of_images).metrics["val"] == pytest.approx(run.metrics["val"])
-    assert f"using the network of this run, which has {next(iter(change))}" in capsys.readouterr().err
+    assert f"using the options of this run, which has {next(iter(change))}" in capsys.readouterr().err
 
 
 def test_the_windows_of_the_test_follow_the_network(tiny):

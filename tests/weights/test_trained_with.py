@@ -94,7 +94,7 @@ def test_a_test_takes_the_range_of_its_checkpoint_and_warns_of_another(caplog):
 
 
 def test_weights_keep_their_range_when_the_run_resumes_with_another(caplog):
-    vsr.train({**OPTIONS, "arrays": {"range": [0, 8191]}, "train": {**OPTIONS["train"], "total_iter": 3}})
+    vsr.train({**OPTIONS, "arrays": {"range": [0, 8191]}, "train": {**OPTIONS["train"], "total_iter": 3}}, keep=True)
     assert vsr.load_network(CHECKPOINT).array_settings.range == (0, 4095)
     assert vsr.load_network("experiments/run/models/net_g_3.pth").array_settings.range == (0, 8191)
     assert "[0, 4095], not [0, 8191]" in caplog.text

@@ -31,13 +31,9 @@ def to_data(value: Any) -> Any:
     return [to_data(entry) for entry in value] if isinstance(value, list | tuple) else value
 
 
-def dump_options(options: Options, *, logins: bool = False) -> str:
-    """Return YAML with every default written out, which ``load_options`` reads to equal options.
-
-    Args:
-        logins: Keep the passwords and tokens in addresses: only for a text that is neither stored nor shown.
-    """
-    data = to_data(options) if logins else without_logins(to_data(options))
+def dump_options(options: Options) -> str:
+    """Return YAML with every default written out and no login, which ``load_options`` reads to equal options."""
+    data = without_logins(to_data(options))
     text: str = yaml.dump(data, Dumper=TextDumper, sort_keys=False, allow_unicode=True, width=120)
     return text
 

@@ -212,6 +212,8 @@ def end_record(model: RestorationModel, folder: RunFolder, sample: Sample, step:
 
 def _add_output(model: RestorationModel, folder: RunFolder, sample: Sample, *, trained: bool) -> None:
     assert folder.record is not None
+    if "lq" not in sample:  # only a fork's model class knows what its network gets
+        return
     network = to_data(model.options.network_g)
     output = output_of(network, input_shapes(model, sample), model.device, folder.root if trained else None)
     folder.record = replace(folder.record, output=output)

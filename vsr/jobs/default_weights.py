@@ -59,7 +59,7 @@ def choose_weights(default: str, inputs: Inputs, *, insist: bool = False) -> Wei
     if inputs.has_pipe:
         return WeightsChoice(default if insist else available(default))
     target = inputs.target(inputs.find(NetworkSpec()))
-    results = ResultFolder(target.parent if is_one_file(target) else target, "")
+    results = ResultFolder(target.parent if is_one_file(target) else target)
     command = short_hash(([Path(name).name for name in inputs.names], target.name))  # the same after a move
     recorded = results.default_weights(command)
     if insist:

@@ -43,7 +43,7 @@ class Extras:
     ) -> None:
         first = lengthened(beside, f"{ending}.html")
         shown = short_hash(([job.value for job in jobs], way_to(source, first.parent)))
-        self._results = ResultFolder(first.parent, f"{ending} {shown}", overwrite=overwrite, inputs=inputs)
+        self._results = ResultFolder(first.parent, JobHash(f"{ending} {shown}"), overwrite=overwrite, inputs=inputs)
         self._results.create()
         for number in itertools.chain([""], (f"_{number}" for number in itertools.count(2))):
             self.page = lengthened(beside, f"{ending}{number}.html")

@@ -170,7 +170,7 @@ class FrameSequence:
         self,
         target: str | Path,
         source: FrameFolder | VideoSource | int,
-        job_hash: JobHash | str,
+        job_hash: JobHash,
         *,
         quality: int = QUALITY,
         overwrite: bool = False,
@@ -203,7 +203,7 @@ class FrameSequence:
         if self._array:
             self.bits = FLOAT_BITS
 
-        self._results = ResultFolder(folder, JobHash.of(job_hash).extended(quality), overwrite=overwrite, inputs=inputs)
+        self._results = ResultFolder(folder, job_hash.extended(quality), overwrite=overwrite, inputs=inputs)
         self._has_work = self._check_missing()
         self._results.create()
 

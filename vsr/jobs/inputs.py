@@ -356,7 +356,7 @@ class _Output:
     def __init__(self, output: str | Path | None) -> None:
         self._path = None if output is None else Path(os.path.realpath(output))
         self._real = functools.cache(lambda folder: Path(os.path.realpath(folder)))
-        self._records = functools.cache(lambda folder: ResultFolder(folder, ""))
+        self._records = functools.cache(ResultFolder)
         self.skipped: list[Path] = []
 
     def without_results(self, named: list[Path]) -> list[Path]:

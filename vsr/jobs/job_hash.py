@@ -27,10 +27,6 @@ class JobHash:
     value: str
     record: JobRecord | None = None
 
-    @classmethod
-    def of(cls, given: "JobHash | str") -> "JobHash":
-        return given if isinstance(given, JobHash) else cls(given)
-
     @property
     def is_excerpt(self) -> bool:
         return EXCERPT in self.value

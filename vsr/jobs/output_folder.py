@@ -109,6 +109,7 @@ class ResultFolder:
 
     Args:
         folder: Created with the first file.
+        job_hash: None: no result is written.
         overwrite: Also replace the user's files, and the results of other sources, weights or options.
         inputs: The ``file_id`` of all files that the job reads. None of them is replaced by the result of another.
         in_place: With ``overwrite``, a result may replace its own source; see ``PhotosInPlace``.
@@ -117,14 +118,14 @@ class ResultFolder:
     def __init__(
         self,
         folder: str | Path,
-        job_hash: JobHash | str,
+        job_hash: JobHash | None = None,
         *,
         overwrite: bool = False,
         inputs: Container[object] = (),
         in_place: bool = False,
     ) -> None:
         self.folder = Path(folder)
-        self.job_hash = JobHash.of(job_hash)
+        self.job_hash = job_hash or JobHash("")
         self.overwrite = overwrite
         self.inputs = inputs
         self._replaces_sources = overwrite and in_place

@@ -31,11 +31,7 @@ from vsr.weights.build import build_network
 from vsr.weights.find import Named, find_weights
 from vsr.weights.load import find_option, load_network, options_beside
 from vsr.weights.model_class import base_of_vsr, restores_in_own_way
-from vsr.weights.trained_network import (
-    changes_since_run,
-    described,
-    warn_of_other_network,
-)
+from vsr.weights.trained_network import changes_since_run, described, warn_of_other_network
 
 log = logging.getLogger(__name__)
 
@@ -170,7 +166,7 @@ def with_trained_network(options: Options, weights: Path, overrides: Sequence[st
     if unasked:
         try:
             options = _as_in_run(options, root_of(weights), of_result)
-        except OptionError as error:  # a class of the user's, or one of its arguments, may have been renamed
+        except ValueError as error:  # a class of the user's, or one of its arguments, may have been renamed
             log.debug("the options of the run cannot be loaded: %s", error)
             options = load_options(_without_training(to_data(options)))
         else:

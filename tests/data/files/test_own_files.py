@@ -14,6 +14,7 @@ from vsr.data.files.images import DiskStorage
 from vsr.data.named_files import _files_below
 from vsr.data.sets.paired_image import PairedImageDataset
 from vsr.data.sets.single_image import SingleImageDataset
+from vsr.jobs.job_hash import JobHash
 from vsr.jobs.output_folder import ResultFolder
 from vsr.prepare.jobs import target_folder
 from vsr.prepare.lmdb_sources import find_sources
@@ -39,7 +40,8 @@ def put(*names):
 
 def restore(source, folder, name, content=None):
     """Write a result and its record, as `vsr restore` does."""
-    ResultFolder(folder, "job", overwrite=True, in_place=True).write(name, content or png(9), [Path(source).absolute()])
+    results = ResultFolder(folder, JobHash("job"), overwrite=True, in_place=True)
+    results.write(name, content or png(9), [Path(source).absolute()])
 
 
 def images(root="data"):

@@ -176,7 +176,7 @@ class FaultWatch:
             raise self._diverged(f"step {step}: {fault}.")
         raise self._diverged(
             f"step {step}: {fault}. Continue from an earlier state (path.resume_state) with a lower "
-            "train.optim_g.lr (--keep), or set train.on_divergence: {action: roll_back} to do so automatically."
+            "train.optim_g.lr, or set train.on_divergence: {action: roll_back} to do so automatically. Add --keep."
         )
 
     def _diverged(self, text: str) -> RuntimeError:

@@ -274,7 +274,7 @@ def train_all(runs: Sequence[SweepRun]) -> list[SweepRun]:
         while label := next(filter(schedule.is_ready, waiting), None):
             job = waiting.pop(label)
             log.info("%s", label)
-            schedule.end(label, _execute(job) if job.is_test else _train(job.run))
+            schedule.end(label, _execute(job))
     unfinished = set(schedule.unfinished_roots())
     return [run for run in runs if run.root in unfinished]
 
@@ -287,10 +287,6 @@ def _run_on_gpus(schedule: _Schedule, gpus: Sequence[str]) -> None:
             if ended.status and ended.output:
                 log.warning("%s:\n%s", schedule.jobs[ended.label].run.root, ended.output)
             schedule.end(ended.label, ended.status)
-
-
-def _train(run: SweepRun) -> int:
-    return _execute(Job(run))
 
 
 def _execute(job: Job) -> int:
