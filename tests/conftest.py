@@ -178,7 +178,7 @@ train:
   total_iter: 8
   pixel_opt: {{type: CharbonnierLoss, reduction: mean}}
   optim_g: {{type: Adam, lr: 1e-3}}
-  scheduler: {{type: CosineAnnealingRestartLR, periods: [8], restart_weights: [1], eta_min: 1e-7}}
+  scheduler: {{type: CosineAnnealingRestartLR, periods: [8], restart_weights: [1], eta_min: 2e-5}}
   ema_decay: 0.9
 val:
   val_freq: 4

@@ -9,7 +9,8 @@ import yaml
 from kit import ROOT
 
 import vsr
-from vsr.config.doubtful import warn_of_doubtful
+from vsr.config.doubtful import check_units, warn_of_doubtful
+from vsr.config.dump import to_data
 from vsr.config.reader import read_file
 from vsr.data import degrade
 from vsr.inference.identity import identity_of
@@ -29,12 +30,12 @@ def log(caplog, monkeypatch):
 @pytest.mark.parametrize(
     ("stage", "warning"),
     [
-        ("{type: Noise, noise_range: [15, 15]}", f"no effect. For plain Gaussian noise write {PLAIN}"),
-        ("{type: Noise, poisson_scale_range: [1, 2]}", "half of the samples get Gaussian noise"),
+        ("{type: Noise, noise_range: [15, 15]}", ""),
+        ("{type: Noise, poisson_scale_range: [1, 2]}", ""),
         ("{type: Noise, gaussian_noise_prob: 1}", "40% of the samples get grey noise"),
         (PLAIN.replace("15", "0.2"), "so 0.2 is tiny. Did you mean 51?"),
         ("{type: VideoCompression, bitrate: [500, 2000]}", "is in bits per second"),
-        ("{type: Shuffle, groups: [[{type: JPEG}], [{type: Noise, noise_range: [5, 9]}]]}", "Poisson noise"),
+        ("{type: Shuffle, groups: [[{type: JPEG}], [{type: Noise, noise_range: [5, 9]}]]}", ""),
         ("{type: RandomBlur, blur_sigma: [2, 2]}", "use GaussianBlur"),
         ("{type: VideoCompression, crf_range: [20, 25], bitrate: [1e5, 1e6]}", "crf_range has no effect"),
         ("{type: VideoCompression, crf_range: [18, 35], bitrate: [1e5, 1e6]}", ""),
@@ -47,7 +48,8 @@ def log(caplog, monkeypatch):
     ],
 )
 def test_doubtful_degradations_get_a_warning(tiny, log, stage, warning):
-    vsr.load_options(tiny, [f"datasets.train.degradations=[{stage}]"])
+    options = vsr.load_options(tiny, [f"datasets.train.degradations=[{stage}]"])
+    check_units(to_data(options), options.color)  # outside of a run it only warns
     assert warning in log.text
     assert len(log.records) == bool(warning)
 

@@ -113,7 +113,7 @@ train:
   optim_g: {{type: Adam, lr: 1e-3}}
   optim_d: {{type: Adam, lr: 1e-3}}
   losses: {{pixel: {{type: PlainLoss}}, called: {{type: CalledLoss}}, gan: {{type: GANLoss, gan_type: vanilla}}}}
-val: {{val_freq: 1, metrics: {{error: {{type: PlainError}}, bias: {{type: bias, crop_border: 2}}}}}}
+val: {{val_freq: 1, metrics: {{error: {{type: PlainError, better: higher}}, bias: {{type: bias, crop_border: 2}}}}}}
 logger: {{print_freq: 1, use_tb_logger: false}}
 """
 

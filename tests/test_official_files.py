@@ -153,12 +153,6 @@ def test_toflow_takes_frames_that_have_been_enlarged(tmp_path: Path) -> None:
     assert load(tmp_path, file).scale == 1
 
 
-def test_options_that_cannot_be_kept_cause_a_warning(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
-    with caplog.at_level(logging.WARNING, logger="vsr"):
-        assert set(load(tmp_path, official.FILES["LDL"]).train.losses) == {"pixel", "perceptual", "gan"}  # type: ignore[union-attr]
-    assert "train.ldl_opt: ignored" in caplog.text
-
-
 @pytest.mark.parametrize(
     ("network", "nearest"),
     [

@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 import torch
-from kit import build_on_meta, history, validations
+from kit import build_on_meta, history, save_as_vsr, validations
 from parameter_counts import COUNTS, memory_edvr
 from recipe_data import COUNTS as IMAGES
 from recipe_data import make_tree
@@ -367,7 +367,7 @@ def save_weights(network: dict[str, Any], path: str) -> dict[str, Tensor]:
     """Save random weights of a network like a training run; return them."""
     weights = untrained(network, seed=99)
     Path(path).parent.mkdir(parents=True, exist_ok=True)
-    torch.save({"params": weights}, path)
+    save_as_vsr({"params": weights}, path)
     return weights
 
 

@@ -8,6 +8,7 @@ import subprocess
 import sys
 from pathlib import Path
 
+import cv2
 import pytest
 import yaml
 from kit import ROOT, write_frames
@@ -83,6 +84,8 @@ def download_gopro():
     for seed, clip in enumerate(("train/GOPR0372_07_00", "test/GOPR0384_11_00")):
         for kind in ("sharp", "blur"):
             write_frames(Path("gopro", clip, kind), 2, (32, 48), seed=seed, name="{:06d}")
+        for file in Path("gopro", clip, "blur").iterdir():
+            cv2.imwrite(str(file), cv2.blur(cv2.imread(str(file)), (3, 3)))
     zipped("gopro", "GOPRO_Large")
 
 

@@ -1,5 +1,6 @@
 """What the user states is used, and a result stays the one that it was."""
 
+import contextlib
 import logging
 import pickle
 import shutil
@@ -256,18 +257,18 @@ def test_more_steps_after_an_early_stop_are_not_ignored_silently(tiny, log):
     assert "train.total_iter: nothing is trained, as the run has stopped early at step 1" in log.text
 
 
-@pytest.mark.parametrize(("stated", "warns"), [({}, True), ({"better": "lower"}, False)])
-def test_a_metric_without_a_direction_selects_with_a_warning(tiny, log, stated, warns):
+@pytest.mark.parametrize(("stated", "refused"), [({}, True), ({"better": "lower"}, False)])
+def test_a_metric_without_a_direction_does_not_select(tiny, stated, refused):
     def mean_error(restored, target):
         return float(abs(restored.astype(float) - target).mean())
 
     try:
         metrics = {"error": {"type": mean_error, **stated}}
         data = yaml.safe_load(tiny.read_text())
-        vsr.train({**data, "val": {"metrics": metrics}}, SHORT)
+        with pytest.raises(ValueError, match="error: states no direction") if refused else contextlib.nullcontext():
+            vsr.train({**data, "val": {"metrics": metrics}}, SHORT)
     finally:
         METRICS.remove("mean_error")
-    assert ("val.metrics.error: states no direction" in log.text) == warns
 
 
 def test_the_fading_of_a_long_video_is_logged(log):

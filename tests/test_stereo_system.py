@@ -216,8 +216,8 @@ def test_the_same_command_resumes_after_a_sigterm_with_twice_the_steps_for_half_
     status, output = run("train.py", *arguments, *half)
     assert status == 0, output
     assert logged_steps(tmp_path / "parts") == list(range(1, 13))  # each once: it neither began anew nor repeated any
-    whole = [*arguments[3:], "train.total_iter=12", "train.scheduler.T_max=12", "name=whole"]
-    with caplog.at_level(logging.WARNING, logger="vsr"):
+    whole = [*arguments[3:], "train.total_iter=12", "train.scheduler.T_max=12", "name=whole", "train.fit_batch=false"]
+    with caplog.at_level(logging.INFO, logger="vsr"):
         train(load_options(arguments[1], whole))
     assert "takes more steps (total_iter: 24)" in caplog.text  # and it is not done
     assert_same_run(tmp_path / "whole", tmp_path / "parts", 12)

@@ -20,6 +20,7 @@ def weights(root: Path, name: str, step: int) -> dict[str, torch.Tensor]:
 
 
 PLAIN = ["train.optim_g={type: SGD, lr: 0.1}", "train.scheduler=null", "train.ema_decay=0", "network_g.dropout=0.0"]
+PLAIN.append("accept=[random_frozen]")
 
 
 def test_accumulated_batches_make_the_step_of_one_large_batch(tiny: Path, tmp_path: Path) -> None:

@@ -57,6 +57,7 @@ def _write_options(key: str, steps: int) -> Path:
     recipe = RECIPES[key]
     file = _shipped_options(recipe)
     file["name"] = key
+    file["accept"] = ["long_average", "random_frozen"]  # the authors' code has the decay and the parts as they are
     file["train"] = recipes.scaled(file["train"], file["train"]["total_iter"], steps)
     recipes.changed(file, {**recipes.changes_of_both(recipe, steps), **recipe.our_changes})
     file["train"]["reference_batch"] = recipe.processes * file["datasets"]["train"]["batch_size_per_gpu"]

@@ -2,6 +2,7 @@
 # docs/builtin-weights.md lists the material and the commands.
 base: live_x2_stage1.yml
 name: builtin_live_x2_stage3
+accept: [long_average] # its results were measured with this ema_decay
 manual_seed: 3
 
 datasets:

@@ -3,6 +3,7 @@
 #   python train.py -opt options/demo/edvr_bunny_stage2.yml
 # 200 steps each only demonstrate the stages; for visible results use edvr_bunny_x4.yml.
 name: edvr_bunny_stage1
+accept: [long_average] # its results were measured with this ema_decay
 model_type: VideoModel
 scale: 4
 manual_seed: 0

@@ -1,6 +1,7 @@
 # EDVR trained in two stages: stage 2, with TSA, starts from the final weights of edvr_bunny_stage1.yml.
 #   python train.py -opt options/demo/edvr_bunny_stage2.yml
 name: edvr_bunny_stage2
+accept: [long_average] # its results were measured with this ema_decay
 model_type: VideoModel
 scale: 4
 manual_seed: 0

@@ -4,6 +4,7 @@
 # options/train/RRDBNet/esrgan_x4_div2k.yml. 200 steps show that both networks train and what is saved; good images take
 # a hundred times as many.
 name: esrgan_bunny
+accept: [long_average] # its results were measured with this ema_decay
 model_type: VideoModel # also for image networks, which restore each frame separately
 scale: 4
 manual_seed: 0

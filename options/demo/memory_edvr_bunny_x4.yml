@@ -4,6 +4,7 @@
 # The validation before the first step equals that of EDVR, as a new memory has no effect. The best weights are never
 # worse. Such a short run brings no notable gain; examples/studies/alignment has a memory that does.
 name: memory_edvr_bunny_x4
+accept: [long_average] # its results were measured with this ema_decay
 model_type: VideoModel
 scale: 4
 manual_seed: 0

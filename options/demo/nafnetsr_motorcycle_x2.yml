@@ -6,6 +6,7 @@
 # nafssr_motorcycle_x2.yml differs only in the network, and shows the gain from the second view. Takes minutes on two
 # CPU cores.
 name: nafnetsr_motorcycle_x2
+accept: [long_average] # its results were measured with this ema_decay
 model_type: StereoModel
 scale: 2
 manual_seed: 0

@@ -6,6 +6,7 @@
 # nafnetsr_motorcycle_x4.yml differs only in the network, and shows the gain from the second view. Takes minutes on two
 # CPU cores.
 name: nafssr_motorcycle_x4
+accept: [long_average] # its results were measured with this ema_decay
 model_type: StereoModel
 scale: 4
 manual_seed: 0

@@ -6,6 +6,7 @@
 # Sized for minutes on two CPU cores: 56x32 pixels, few channels. Pictures of predictions and of the memories' weights
 # are in experiments/prediction_bunny/Results.
 name: prediction_bunny
+accept: [long_average] # its results were measured with this ema_decay
 model_type: PredictionModel
 manual_seed: 0
 

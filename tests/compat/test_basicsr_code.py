@@ -62,7 +62,7 @@ def test_a_model_class_trains_and_resumes_exactly(lab: Path, changes: list[str])
 
 
 def test_the_average_is_basicsrs_and_a_broken_step_changes_nothing(lab: Path) -> None:
-    train(load_options("lab.yml", ["train.ema_decay=0.9", "extra={broken_step: 3}"]))
+    train(load_options("lab.yml", ["train.ema_decay=0.9", "accept=[long_average]", "extra={broken_step: 3}"]))
     after = {step: final_state(lab, step) for step in (2, 3, 4)} if (lab / "training_states/2.state").exists() else {}
     weights, average = (f".model.{network}.conv.weight" for network in ("network_g", "network_ema"))
     assert torch.equal(after[2][weights], after[3][weights])

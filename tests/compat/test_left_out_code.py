@@ -129,7 +129,7 @@ def test_a_copy_keeps_its_methods_and_their_arguments(lab: Path, caplog: pytest.
         torch.save({"own": current_iter}, self.opt["path"]["models"] + "/net_g_best.pth")
 """
     write_copy({BASE: methods, MODEL: saving})
-    with caplog.at_level(logging.WARNING):
+    with caplog.at_level(logging.INFO):
         train(load_options("lab.yml", [*OF_COPY, "train.total_iter=2", "val.val_freq=1"]))
     assert history(lab)[2]["layers"] == 3
     assert "print_network failed: ModuleNotFoundError" in caplog.text

@@ -51,6 +51,7 @@ def test_the_dump_is_complete_and_in_the_order_of_the_schema(case: "Case") -> No
             "manual_seed",
             "imports",
             "basicsr",
+            "accept",
             "find_unused_parameters",
             "datasets",
             "split_scenes",

@@ -156,17 +156,19 @@ def test_a_run_warns_of_faulty_pairs_and_survives_a_failure_of_the_check(
         "train": PairedImageDataset(dataroot_gt=gt, dataroot_lq=lq, scale=1, gt_size=32),
         "val": PairedImageDataset(dataroot_gt=gt, scale=2),
     }
-    with caplog.at_level(logging.WARNING):
-        report.warn_of_faulty_pairs(sets)
+    with caplog.at_level(logging.INFO):
+        report.check_pairs(sets)
         monkeypatch.setattr(report, "find_faults", lambda *_, reach: 1 / 0)
-        report.warn_of_faulty_pairs(sets)
+        report.check_pairs(sets)
     assert len(caplog.messages) == 2
-    assert caplog.messages[0].startswith("datasets.train: LQ is shifted against GT by x +6.0, y +0.0 LQ pixels")
+    assert caplog.messages[0].startswith(
+        "datasets.train: the pairs do not match: LQ is shifted against GT by x +6.0, y +0.0 LQ pixels"
+    )
     assert caplog.messages[1].startswith("datasets.train: could not compare LQ with GT: ZeroDivisionError")
 
 
 @pytest.mark.slow
-def test_training_and_testing_log_faulty_pairs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_training_and_testing_refuse_faulty_pairs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     for seed, key in enumerate(("train", "val")):
         write_folder(tmp_path / key / "gt", shot(seed)[:2])
@@ -186,8 +188,11 @@ def test_training_and_testing_log_faulty_pairs(tmp_path: Path, monkeypatch: pyte
         """
     )
     for command, log, key in (("train", "experiments/x/train.log", "train"), ("test", "results/x/test.log", "val")):
-        assert main([command, "-opt", "x.yml"]) == 0
-        assert f"datasets.{key}: red and blue are exchanged" in Path(log).read_text(encoding="utf-8")
+        assert main([command, "-opt", "x.yml"]) == 1
+        assert main([command, "-opt", "x.yml", "--set", "accept=[swapped_colours]"]) == 0
+        assert f"accepted: datasets.{key}: the pairs do not match: red and blue are exchanged" in Path(log).read_text(
+            encoding="utf-8"
+        )
 
 
 @pytest.mark.parametrize(("keys", "is_warned"), [(["test"], True), (["train", "val"], False)])
@@ -195,7 +200,7 @@ def test_the_lq_of_duf_is_named_unless_the_network_trains_on_it(tmp_path, caplog
     write_folder(tmp_path / "gt", shot(0))
     write_folder(tmp_path / "lq", (cv2.GaussianBlur(frame, (13, 13), 1.6)[::4, ::4] for frame in shot(0)))
     dataset = PairedImageDataset(dataroot_gt=str(tmp_path / "gt"), dataroot_lq=str(tmp_path / "lq"), scale=4)
-    report.warn_of_faulty_pairs(dict.fromkeys(keys, dataset))
+    report.check_pairs(dict.fromkeys(keys, dataset))
     assert ("UDM10's blur4" in caplog.text) == is_warned
     assert report.keeps_first_pixel(dataset)
     problems, (note,) = report.describe(list(report.compare_pairs(dataset, None)))

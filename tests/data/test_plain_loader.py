@@ -20,7 +20,7 @@ SETS = {
 
 @pytest.mark.parametrize("bad", ["stop", "skip"])
 @pytest.mark.parametrize("kind", SETS)
-def test_a_number_alone_is_draw_0_of_that_sample(clips: Path, kind: str, bad: Any) -> None:
+def test_a_number_alone_draws_from_the_generator_of_torch(clips: Path, kind: str, bad: Any) -> None:
     part = {"dataroot_gt": str(clips / "train"), "gt_size": 16}
     arguments = part | (SETS[kind] or {})
     if kind == "MixedDataset":
@@ -30,5 +30,10 @@ def test_a_number_alone_is_draw_0_of_that_sample(clips: Path, kind: str, bad: An
     torch.manual_seed(0)
     batches = list(DataLoader(dataset, batch_size=4, shuffle=True))
     assert sum(len(batch["key"]) for batch in batches) == len(dataset) == 11  # frames 6 + 5 of the two clips
-    expected = sorted(dataset[index, 0]["lq"].numpy().tobytes() for index in range(11))
-    assert sorted(lq.numpy().tobytes() for batch in batches for lq in batch["lq"]) == expected
+
+    def crops(seed):
+        torch.manual_seed(seed)
+        return [dataset[0]["lq"].numpy().tobytes() for _ in range(8)]
+
+    assert crops(1) == crops(1)
+    assert len(set(crops(1))) > 4

@@ -9,7 +9,7 @@ import pytest
 from stereo_pairs import photographed_pair
 
 from vsr.config.schema import Component, DatasetOptions, Options
-from vsr.data.pairing.report import warn_of_faulty_pairs
+from vsr.data.pairing.report import check_pairs
 from vsr.data.pairing.rows import row_faults
 from vsr.data.sets.paired_stereo_image import PairedStereoImageDataset
 from vsr.media.images import write_image
@@ -117,6 +117,6 @@ def test_data_check_says_that_rows_correspond(tmp_path):
 def test_a_run_warns_of_rows_that_do_not_correspond(tmp_path, caplog):
     write_pairs(tmp_path, 6)
     with caplog.at_level(logging.WARNING):
-        warn_of_faulty_pairs({"train": PairedStereoImageDataset(dataroot_gt=str(tmp_path), scale=2, gt_size=32)})
+        check_pairs({"train": PairedStereoImageDataset(dataroot_gt=str(tmp_path), scale=2, gt_size=32)})
     [message] = caplog.messages
     assert message.startswith("datasets.train: the rows of the two views do not correspond")

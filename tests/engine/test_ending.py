@@ -12,6 +12,7 @@ from vsr.optim.schedules import WarmupStableDecayLR
 from vsr.runs.budget import read_budget
 
 OPEN = ["train.scheduler={type: WarmupStableDecayLR, decay: 0.4}", "train.warmup_iter=2", "train.total_iter=1000"]
+OPEN.append("accept=[long_average]")  # else the decay of the average follows the planned length
 
 
 def after_step(step, action, monkeypatch):

@@ -113,7 +113,7 @@ def test_the_sizes_are_tried_uncompiled(tiny, memory, monkeypatch, mode, compile
 
 def test_mixup_is_named_only_if_the_batch_differs(tiny, memory, caplog):
     mixup = [*FIT, "train.batch_augment=[{type: Mixup}]", "train.total_iter=1", "datasets.val=null"]
-    with caplog.at_level(logging.WARNING):
+    with caplog.at_level(logging.INFO):
         train(load_options(tiny, mixup))
         assert "cannot equal" not in caplog.text
         memory.most = 2
@@ -132,7 +132,7 @@ def test_a_drop_path_that_is_drawn_once_a_batch_depends_on_its_size(rate, tiny, 
 
     monkeypatch.setattr(WindowNet, "__init__", with_drop_path)
     memory.most = 2
-    with caplog.at_level(logging.WARNING):
+    with caplog.at_level(logging.INFO):
         train(load_options(tiny, [*FIT, "train.total_iter=1", "datasets.val=null"]))
     assert ("batches of 2 instead of 4 change the drop path of network_g" in caplog.text) == (rate > 0)
 

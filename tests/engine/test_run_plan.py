@@ -8,7 +8,7 @@ import torch
 from kit import history
 
 from vsr.config import Trait, load_options
-from vsr.engine.guards.unreached import warn_of_unreached
+from vsr.engine.guards.unreached import log_unreached
 from vsr.engine.outcome import Ending, Outcome
 from vsr.engine.planning.plan import as_planned
 from vsr.engine.train import train
@@ -18,6 +18,7 @@ from vsr.registry import LOSSES, SCHEDULERS
 
 QUARTER_BATCH = ["train.reference_batch=8", "train.scale_iterations=true"]  # the tiny file takes 2 samples
 RAMP = ["train.scheduler={type: RampLR, decay_steps: 2}", "train.total_iter=2", "datasets.val=", *QUARTER_BATCH]
+RAMP.append("accept=[idle_steps]")
 
 
 @pytest.fixture(autouse=True)
@@ -95,8 +96,9 @@ def test_scale_iterations_warns_of_the_numbers_of_steps_that_it_does_not_know(ti
 
 
 def test_annotated_arguments_beyond_the_last_step_cause_warnings(tiny, caplog):
+    caplog.set_level("INFO", "vsr")
     own = ["train.losses.late={type: LateLoss, begin: 20}", "train.scheduler={type: AnnotatedRampLR, decay_steps: 12}"]
-    warn_of_unreached(as_planned(load_options(tiny, [*own, "train.fraction=0.5"])))
+    log_unreached(as_planned(load_options(tiny, [*own, "train.fraction=0.5"])))
     assert "ends at step 4: train.losses.late.begin is 10" in caplog.text
     assert "ends at step 4: train.scheduler.decay_steps reaches to step 6" in caplog.text
 

@@ -52,8 +52,8 @@ def test_step_numbers_with_a_special_meaning_are_not_scaled(tiny: Path) -> None:
     assert (train.scheduler.args["milestones"], train.scheduler.args["restarts"]) == ([50, 100], [0])
 
 
-def test_by_default_the_factor_is_logged_and_nothing_changes(tiny: Path, caplog: pytest.LogCaptureFixture) -> None:
-    given = recipe(tiny, batch=8)
+def test_without_fitting_the_factor_is_logged_and_nothing_changes(tiny: Path, caplog: pytest.LogCaptureFixture) -> None:
+    given = recipe(tiny, "train.fit_batch=false", batch=8)
     report_batch(given)
     assert as_planned(given) == given
     assert "takes more steps (total_iter: 1600)" in caplog.text
@@ -63,7 +63,7 @@ def test_by_default_the_factor_is_logged_and_nothing_changes(tiny: Path, caplog:
 def test_each_advice_about_the_reference_batch_gives_it(tiny, caplog, monkeypatch, batch, processes):
     monkeypatch.setattr("vsr.processes.dist.world_size", lambda: processes)
     size = f"datasets.train.batch_size_per_gpu={batch}"
-    report_batch(recipe(tiny, size))
+    report_batch(recipe(tiny, size, "train.fit_batch=false"))
     ways = caplog.messages[-1].partition("training use ")[2].partition(". ")[0].split(", or ")
     assert len(ways) == (1 if processes == 3 else 2)
     for way in ways:
@@ -88,7 +88,7 @@ def test_nafssr_at_half_its_batch_is_reported_and_scaled(caplog: pytest.LogCaptu
     file = ROOT / "options" / "train" / "NAFSSR" / "nafssr_t_x4.yml"
     half = ["datasets.train.batch_size_per_gpu=16"]
     with caplog.at_level(logging.INFO, logger="vsr"):
-        given = load_options(file, half)
+        given = load_options(file, [*half, "train.fit_batch=false"])
         with_scaling = load_options(file, [*half, "train.scale_iterations=true"])
         report_batch(given)
         report_batch(with_scaling)

@@ -61,7 +61,7 @@ def test_a_stage_that_has_not_run_or_not_ended_is_named_with_what_to_do(
 ) -> None:
     with pytest.raises(FileNotFoundError, match=r"found none\. Run that stage first: train\.py -opt"):
         starting_weights(load_options(tiny, second(tiny)))
-    train(load_options(tiny, ["train.total_iter=4"]))
+    train(load_options(tiny, ["train.total_iter=4", "accept=[long_average]"]))
     assert "net_g_4.pth" in str(starting_weights(load_options(tiny, second(tiny))))
     assert "train.total_iter was 4 and is 8 now" in caplog.text
     assert "its weights are the moving average (EMA) of step 4, which is still 66%" in caplog.text

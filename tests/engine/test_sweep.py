@@ -42,11 +42,11 @@ def test_a_run_is_finished_when_its_state_and_validation_say_so(
     first, second = sweep.read_sweep(file)
     started: list[Path] = []
 
-    def train_here(job: sweep.Job) -> int:
+    def train_here(job: sweep.Job) -> sweep.Ended:
         started.append(job.run.root)
         if len(started) > 1:  # the first one exits with status 0, as after SIGTERM
             train(job.run.options)
-        return 0
+        return sweep.Ended("", None, 0)
 
     monkeypatch.setattr(sweep, "_execute", train_here)
     assert [main(["sweep", str(file)]) for _ in range(2)] == [1, 0]
@@ -139,9 +139,9 @@ def test_the_table_of_a_sweep_has_a_row_for_each_variant(
     grid = "{train.total_iter: [2], network_g.width: [4, 8]}"
     file.write_text(f"opt: {tiny}\ngrid: {grid}\nseeds: [0, 1]\nbaseline: width=8\n", encoding="utf-8")
 
-    def train_here(job: sweep.Job) -> int:
+    def train_here(job: sweep.Job) -> sweep.Ended:
         train(job.run.options)
-        return 0
+        return sweep.Ended("", None, 0)
 
     monkeypatch.setattr(sweep, "_execute", train_here)
     assert main(["sweep", str(file)]) == 0

@@ -94,7 +94,7 @@ def done(tmp_path, monkeypatch):
 
     def execute_here(job):
         names.append(f"test {job.run.root.name}" if job.is_test else job.run.root.name)
-        return run_command("test" if job.is_test else "train", job.arguments)
+        return sweep.Ended("", None, run_command("test" if job.is_test else "train", job.arguments))
 
     monkeypatch.setattr(sweep, "_execute", execute_here)
     monkeypatch.setattr(sweep, "gpu_names", list)

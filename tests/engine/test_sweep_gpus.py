@@ -124,7 +124,7 @@ def test_the_run_of_a_killed_sweep_stops(tmp_path):
     program = "from vsr.engine.sweeps.processes import RunProcesses; runs = RunProcesses()\n"
     program += f"runs.start('a', {signalling_run('KILL')}); runs.wait()"
     environment = {**os.environ, "PYTHONPATH": str(ROOT)}
-    done = subprocess.run(
-        [sys.executable, "-c", program], cwd=tmp_path, env=environment, capture_output=True, timeout=120
-    )
-    assert (done.returncode, done.stdout) == (-signal.SIGKILL, b"saved\n")
+    os.mkfifo(tmp_path / "log")  # reading it waits for the run
+    with subprocess.Popen([sys.executable, "-c", program], cwd=tmp_path, env=environment) as sweep_process:
+        assert (tmp_path / "log").read_text() == "saved\n"
+    assert sweep_process.returncode == -signal.SIGKILL

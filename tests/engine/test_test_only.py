@@ -38,12 +38,12 @@ def test_a_run_without_a_validation_set_finishes_and_needs_no_test_data(tiny, tm
     assert "Training does not need datasets.test" in caplog.text
 
 
-def test_frames_of_the_training_are_refused_and_those_of_the_validation_reported(tiny, clips, tmp_path, caplog):
+def test_frames_of_the_training_and_of_the_validation_are_refused(tiny, clips, tmp_path):
     with pytest.raises(ValueError, match=r"datasets\.test: expected frames that datasets\.train does not hold"):
         train(load_options(tiny, held_out(clips / "train")))
     options = load_options(tiny, held_out(shutil.copytree(clips / "val", tmp_path / "copy")))
-    train(options)
-    assert "has test_only, but the run validates on its frames" in caplog.text
+    with pytest.raises(ValueError, match="has test_only, but the run validates on its frames"):
+        train(options)
     assert "shares images with datasets.val" in " ".join(check_data(options, full=True)[-1].notes)
 
 

@@ -14,8 +14,8 @@ from kit import write_frames
 
 from vsr.config import dump_options, load_options
 from vsr.engine.run_folder import ResultsFolder
+from vsr.engine.test import check_pooling
 from vsr.engine.test import test as run_test
-from vsr.engine.test import warn_of_other_pooling
 from vsr.engine.train import train
 from vsr.weights.load import build_network
 
@@ -24,7 +24,7 @@ SMALL = ["network_g.width=8", "network_g.enc_blk_nums=[1]", "network_g.dec_blk_n
 PLAIN = "network_g={type: NAFNet, width: 8, enc_blk_nums: [1], dec_blk_nums: [1], middle_blk_num: 1}"
 
 
-def test_published_weights_tested_without_local_pooling_cause_a_warning(
+def test_published_weights_tested_without_local_pooling_are_refused(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     write_frames(tmp_path / "gt", 1, (32, 32), seed=0)
@@ -41,9 +41,9 @@ def test_published_weights_tested_without_local_pooling_cause_a_warning(
     torch.save({"params": build_network(plain.network_g.as_option()).state_dict()}, weights)
     run_test(local)
     assert "averages over whole images" not in caplog.text
-    run_test(plain)
-    assert f"{weights} was trained or published as NAFNetLocal, but is tested as NAFNet" in caplog.text
-    assert "Set network_g.type: NAFNetLocal" in caplog.text
+    with pytest.raises(ValueError, match=r"Set network_g\.type: NAFNetLocal") as refusal:
+        run_test(plain)
+    assert f"{weights} was trained or published as NAFNetLocal, but is tested as NAFNet" in str(refusal.value)
 
 
 @pytest.mark.parametrize(
@@ -59,7 +59,7 @@ def test_published_weights_tested_without_local_pooling_cause_a_warning(
 def test_the_published_pooling_applies_to_published_files(
     network: str, file: str, warns: bool, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
-    warn_of_other_pooling(network, tmp_path / file)
+    check_pooling(network, tmp_path / file)
     assert bool(caplog.records) is warns
 
 
@@ -68,16 +68,16 @@ def test_the_run_decides_for_its_own_weights(tmp_path: Path, caplog: pytest.LogC
     weights.parent.mkdir(parents=True)
     options = tmp_path / "run" / "options.yml"
     options.write_text(dump_options(load_options(RECIPE, SMALL)), encoding="utf-8")
-    warn_of_other_pooling("NAFNetLocal", weights)
-    warn_of_other_pooling("BaselineLocal", weights)
+    check_pooling("NAFNetLocal", weights)
+    check_pooling("BaselineLocal", weights)
     assert not caplog.records
-    warn_of_other_pooling("NAFNet", weights)
+    check_pooling("NAFNet", weights)
     assert "published as NAFNetLocal" in caplog.text
     caplog.clear()
     # Unreadable files are ignored and stop nothing.
     for content in (b"name: [", b"\xff\xfea", b"", b"3", b"network_g: 5", b"network_g: {type: [a]}", b"network_g: {}"):
         options.write_bytes(content)
-        warn_of_other_pooling("NAFNet", weights)
+        check_pooling("NAFNet", weights)
         assert not [record for record in caplog.records if record.levelname != "DEBUG"]
 
 

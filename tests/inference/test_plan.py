@@ -1,5 +1,6 @@
 """Frames that do not fit into memory are restored in tiles; what comes out is what those tiles give when asked for."""
 
+from logging import INFO
 from typing import Any
 
 import pytest
@@ -50,8 +51,8 @@ class LimitedWindow(WindowNetwork, Limited):
 @pytest.fixture
 def warnings(monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture) -> Any:
     monkeypatch.setattr("logging.Logger.propagate", True, raising=False)
-    caplog.set_level("WARNING", logger="vsr")
-    return lambda: [record.getMessage() for record in caplog.records]
+    caplog.set_level("INFO", logger="vsr")
+    return lambda: [each.message for each in caplog.records if each.levelno > INFO or "tiles of" in each.message]
 
 
 @pytest.mark.slow

@@ -160,14 +160,15 @@ def test_every_container_keeps_the_shape_of_the_pixels(tmp_path: Path, target: s
 
 
 @pytest.mark.parametrize(
-    ("size", "rate", "codec", "warned"),
-    [((4096, 2304), 50, None, False), ((5120, 2880), 25, None, True), ((3840, 2160), 100, None, True),
-     ((8800, 64), 25, None, True), ((5120, 2880), 25, "hevc", False)],
+    ("size", "rate", "codec", "used"),
+    [((4096, 2304), 50, None, "h264"), ((5120, 2880), 25, None, "hevc"), ((3840, 2160), 100, None, "hevc"),
+     ((8800, 64), 25, None, "hevc"), ((5120, 2880), 25, "h264", "h264")],
 )  # fmt: skip
-def test_a_result_beyond_level_5_2_is_named(tmp_path: Path, size: tuple, rate: int, codec: str, warned: bool) -> None:
+def test_a_result_beyond_level_5_2_is_hevc_unless_h264_is_asked_for(tmp_path, size, rate, codec, used):
     source = VideoSource(write_video(tmp_path / "a.mp4", counting(2), rate=rate))
     plan = draft_plan(source, tmp_path / "b.mp4", size, codec=codec, crf=None, pix_fmt=None, lossless=False)
-    assert any("beyond H.264 level 5.2" in note and "--codec hevc" in note for note in plan.notes) is warned
+    assert plan.encoding.codec == used
+    assert any("beyond H.264 level 5.2" in note for note in plan.notes) == (codec == "h264")
 
 
 def hdr_video(path: Path, transfer: int) -> Path:
@@ -227,7 +228,7 @@ def test_hdr_becomes_bt709_otherwise(tmp_path: Path) -> None:
      ("b.mp4", {"codec": "av1", "lossless": True}, "lossless: expected one of the codecs h264, hevc, vp9, ffv1"),
      ("b.mp4", {"pix_fmt": "rgb24"}, "pix_fmt: expected one of yuv420p, .* for h264, got 'rgb24'"),
      ("a.mp4", {}, r"a\.mp4: expected another file than the input"),
-     ("b.mp4", {"size": (20000, 64)}, r"b\.mp4: libx264 or the mp4 file rejects frames of 20000x64")],
+     ("b.mp4", {"size": (20000, 64), "codec": "h264"}, r"b\.mp4: libx264 or the mp4 file rejects frames of 20000x64")],
 )  # fmt: skip
 def test_what_does_not_fit_is_refused_before_the_first_frame(
     tmp_path: Path, target: str, options: dict[str, Any], message: str

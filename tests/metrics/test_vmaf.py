@@ -89,6 +89,7 @@ def file(tmp_path: Path) -> Path:
     torch.save({name: 0 * value for name, value in build_network(network).state_dict().items()}, tmp_path / "w.pth")
     (tmp_path / "a.yml").write_text(f"""
 name: a
+accept: [shifted_pairs]
 model_type: VideoModel
 scale: 1
 datasets:

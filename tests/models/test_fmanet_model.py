@@ -9,6 +9,7 @@ import pytest
 import torch
 from golden.fmanet_recipe import case, fill, make_input
 from inferring import infer
+from kit import save_as_vsr
 from torch import Tensor
 
 from vsr.archs.fmanet import FMANet
@@ -212,7 +213,7 @@ def test_without_flow_the_step_is_that_with_a_weight_of_0(tmp_path: Path, caplog
 def test_stage_2_starts_from_stage_1_s_weights_of_net_d_alone(tmp_path: Path) -> None:
     first = build(write_options(tmp_path, 1, TINY, "manual_seed=5"))
     first.train_step([made_batch()], 1)
-    torch.save(first.weights(), tmp_path / "net_g_best.pth")
+    save_as_vsr(first.weights(), tmp_path / "net_g_best.pth")
     second = build(write_options(tmp_path, 2, TINY, "path.strict_load_g=false"))
     before = {name: value.clone() for name, value in second.network_g.state_dict().items()}
     second.load_pretrained(str(tmp_path / "net_g_best.pth"))
@@ -225,7 +226,7 @@ def test_stage_2_starts_from_stage_1_s_weights_of_net_d_alone(tmp_path: Path) ->
 
 def test_weights_of_stage_1_restore_nothing(tmp_path: Path) -> None:
     path = str(tmp_path / "net_g_best.pth")
-    torch.save({"params": build(write_options(tmp_path, 1, TINY)).network_g.state_dict()}, path)
+    save_as_vsr({"params": build(write_options(tmp_path, 1, TINY)).network_g.state_dict()}, path)
     options = write_options(tmp_path, 2, TINY, "path.strict_load_g=false")
     with pytest.raises(ValueError, match=r"net_g_best.pth: expected the weights of a stage 2 .* without Net\^R"):
         build(options, train=False).load_pretrained(path)
@@ -238,11 +239,11 @@ def test_stage_2_does_not_start_from_a_part_of_net_d(tmp_path: Path) -> None:
     path = str(tmp_path / "net_g_best.pth")
     second = build(write_options(tmp_path, 2, TINY, "path.strict_load_g=false"))
     for changed in ({k: v for k, v in weights.items() if k != name}, weights | {name: torch.zeros(7)}):
-        torch.save({"params": changed}, path)
+        save_as_vsr({"params": changed}, path)
         with pytest.raises(ValueError, match=rf"all \d+ tensors of Net\^D .* {name} is missing or has another shape"):
             second.load_pretrained(path)
     whole = second.network_g.state_dict()
-    torch.save({"params": {k: v for k, v in whole.items() if k != name}}, path)
+    save_as_vsr({"params": {k: v for k, v in whole.items() if k != name}}, path)
     assert second.load_pretrained(path) == whole.keys() - {name}  # no file of stage 1: what fits, as was asked for
 
 

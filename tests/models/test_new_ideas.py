@@ -183,7 +183,13 @@ def test_a_run_with_extra_inputs_and_a_gan_resumes_exactly(file, monkeypatch) ->
 
 
 def test_losses_that_train_less_than_they_seem_to_are_named(file, caplog) -> None:
-    train(load_options(file, ["train.losses={pixel: {type: Learned}, cut: {type: Detached}}", "network_g.start=0.5"]))
+    losses = ["train.losses={pixel: {type: Learned}, cut: {type: Detached}}", "network_g.start=0.5"]
+    for accepted, finding in (("", "untrained_loss"), ("untrained_loss", "loss_without_gradient")):
+        with pytest.raises(ValueError, match=finding):
+            train(load_options(file, [*losses, f"accept=[{accepted}]"]))
+    caplog.set_level("INFO", "vsr")
+    caplog.clear()
+    train(load_options(file, [*losses, "accept=[untrained_loss, loss_without_gradient]"]))
     assert caplog.text.count("the loss cut has no gradient in step 1") == 1
     assert caplog.text.count("train.losses.pixel: its 2 parameters are not trained") == 1
     logged = history(file.parent / "run")[2]

@@ -165,7 +165,7 @@ def test_an_incomplete_custom_network_gets_an_error_with_the_requirements(
 @pytest.mark.parametrize(
     ("overrides", "message"),
     [
-        (["model_type=VideoModel"], "prediction: expected this section only with model_type PredictionModel"),
+        (["model_type=VideoModel"], "prediction: expected this section only with model_type .*PredictionModel"),
         (["prediction.wsupervised=1", "network_g.memory_size=1"], "expected 0 beside network_g.memory_size: 1"),
         (["prediction.wsupervised=1", "network_g.input_size=1"], "expected 0 beside network_g.input_size: 1"),
         (["prediction.wsupervised=1", "network_g.hops=0"], "expected 0 beside network_g.hops: 0"),

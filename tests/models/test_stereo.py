@@ -10,6 +10,7 @@ import numpy as np
 import pytest
 import torch
 import yaml
+from kit import save_as_vsr
 from stereo_pairs import made_pair, write_pair
 from torch import Tensor, nn
 
@@ -187,7 +188,7 @@ def test_pairs_are_measured_as_a_whole_with_their_true_disparity(official: Path,
         np.save(official.parent / "disparity" / f"{key}.npy", np.full((40, 120), 5))
     given = [f"datasets.val.dataroot_disparity={official.parent}/disparity"] if known else []
     metric = [f"val.metrics.{name}.type={kind}" for name, kind in CONSISTENCY.items()]
-    torch.save({"params": model_of(official).network_g.state_dict()}, official.parent / "net.pth")
+    save_as_vsr({"params": model_of(official).network_g.state_dict()}, official.parent / "net.pth")
     weights = f"path.pretrain_network_g={official.parent}/net.pth"
     options = options_of(official, *given, *metric, weights, "val.compare_bicubic=true", "val.save_img=true")
     records = run_test(options)["val"]
@@ -219,7 +220,7 @@ def test_a_pair_without_a_value_is_left_out_of_the_mean_and_each_set_reports_its
     given = [f"datasets.val.dataroot_disparity={official.parent}/disparity"]
     given += [f"datasets.val_2={{name: other, type: PairedStereoImageDataset, {roots}}}"]
     given += [f"val.metrics.{name}.type={kind}" for name, kind in CONSISTENCY.items()]
-    torch.save({"params": model_of(official).network_g.state_dict()}, official.parent / "net.pth")
+    save_as_vsr({"params": model_of(official).network_g.state_dict()}, official.parent / "net.pth")
     options = options_of(official, *given, f"path.pretrain_network_g={official.parent}/net.pth")
     with caplog.at_level("INFO", logger="vsr"):
         results = run_test(options)

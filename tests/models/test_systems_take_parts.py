@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 import torch
 import yaml
+from kit import save_as_vsr
 from prediction_sets import write_humaneva
 from test_fmanet_model import TINY, WEIGHTS
 from torch import Tensor, nn
@@ -113,7 +114,7 @@ def teacher(folder: Path, name: str, losses: str = "") -> str:
     run_folder = folder / name
     run_folder.mkdir(exist_ok=True)
     (run_folder / "options.yml").write_text(dump_options(options), encoding="utf-8")
-    torch.save(build_model(options, torch.device("cpu")).weights(), run_folder / "teacher.pth")
+    save_as_vsr(build_model(options, torch.device("cpu")).weights(), run_folder / "teacher.pth")
     return f"train.teacher={{weights: '{run_folder / 'teacher.pth'}', losses: [{losses}]}}"
 
 

@@ -17,7 +17,7 @@ from vsr.data.files import array_parts
 from vsr.data.fingerprint import fingerprint
 from vsr.data.inventory import compare_inventories, inventory
 from vsr.data.overlap import shared_frames
-from vsr.data.pairing.report import warn_of_faulty_pairs
+from vsr.data.pairing.report import check_pairs
 from vsr.data.plain import completed
 from vsr.prepare.check import check_data
 from vsr.utils.resize import imresize
@@ -120,7 +120,7 @@ def test_neither_the_start_nor_a_crop_holds_a_large_array(monkeypatch, caplog):
     tracemalloc.start()
     train, val = dataset_of(loaded, "train"), dataset_of(loaded, "val")
     with caplog.at_level(logging.WARNING):
-        warn_of_faulty_pairs({"train": train})
+        check_pairs({"train": train})
     assert not shared_frames(train, val)
     assert fingerprint(train)
     assert train[0, 0]["gt"].shape == (5, 16, 16)

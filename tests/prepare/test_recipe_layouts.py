@@ -235,7 +235,7 @@ def test_a_run_warns_of_lq_as_gt_and_of_metrics_without_a_validation_set(caplog)
     write("blur/{frame}", [0])
     train = {"total_iter": 1, "losses": {"pixel": {"type": "L1Loss"}}, "optim_g": {"type": "Adam", "lr": 1e-4}}
     changes = {"train": train, "val.metrics.psnr.type": "calculate_psnr", "model_type": "ImageModel"}
-    with caplog.at_level(logging.WARNING, "vsr"):
+    with caplog.at_level(logging.INFO, "vsr"):
         vsr.train(hand_written("PairedImageDataset"), {**changes, "datasets.train.num_worker_per_gpu": 0})
     assert "but blur is named like LQ" in caplog.text
     assert "val.metrics: nothing is measured" in caplog.text

@@ -319,7 +319,7 @@ def test_gt_that_is_its_own_lq_gets_a_warning(caplog):
     assert "warning: the LQ files are the GT files" in said
     assert "warning: datasets.train: the LQ files are the GT files" in " ".join(check_data(options)[0].notes)
     assert verdict(check_data(options), full=False).startswith("no errors, but see 2 warnings above: checked")
-    with caplog.at_level(logging.WARNING):
+    with caplog.at_level(logging.INFO):
         dataset_of(new()[1], "val")
         assert "the LQ files are the GT files" not in caplog.text
         dataset_of(options, "val")

@@ -54,5 +54,5 @@ def test_the_device_comes_first_warnings_are_marked_and_the_file_keeps_its_inter
     run = vsr.train(tiny, {"logger.print_freq": 100})
     shown = capsys.readouterr().err
     assert shown.index("training on the CPU") < shown.index("datasets.train") < shown.index("step 1/8  lr")
-    assert re.search(r"(?m)^[\d:]+ warning: validation has measured the moving average", shown)
+    assert re.search(r"(?m)^[\d:]+ warning: the last weights are far WORSE", shown)
     assert [entry["step"] for entry in run.history if "pixel" in entry] == [8]

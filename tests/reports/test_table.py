@@ -79,7 +79,7 @@ def test_costs_are_those_of_the_network(tmp_path: Path, tiny: Path, monkeypatch:
 
 def test_a_run_without_a_test_shows_its_newest_validation(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     run = write_run(tmp_path / "experiments" / "a", [20.0], frames={"x/0": 22.0})
-    with caplog.at_level(logging.WARNING, logger="vsr"):
+    with caplog.at_level(logging.INFO, logger="vsr"):
         assert make_table(read_runs([run])).rows[-1].values == {("Set", "psnr"): 22.0}
     assert any("its validation at step 30" in record.getMessage() for record in caplog.records)
     write_frames(tmp_path / "results" / "a", {"x/0": 23.0})

@@ -17,6 +17,7 @@ Pair = tuple[tuple[str, str], tuple[str, str]]
 Row = dict[str, str]
 
 # The state is saved after step 4; the run ends abruptly before step 7 and is continued to step 8.
+RANDOM = "accept=[random_frozen]"
 SETTINGS: dict[str, dict[str, tuple[str, ...]]] = {
     "processes": {"1": (), "2": ()},
     "workers": {"0": (), "2": ("datasets.train.num_worker_per_gpu=2", "datasets.val.num_worker_per_gpu=1")},
@@ -25,9 +26,9 @@ SETTINGS: dict[str, dict[str, tuple[str, ...]]] = {
     "average": {"kept": (), "none": ("train.ema_decay=0",)},
     "freeze": {
         "never": (),
-        "ended before the state": ("train.freeze={parts: [first], until: 3}",),
-        "ends in the steps that are repeated": ("train.freeze={parts: [first], until: 6}",),
-        "interrupted": ("train.freeze={except: [last], until: 8}",),
+        "ended before the state": ("train.freeze={parts: [first], until: 3}", RANDOM),
+        "ends in the steps that are repeated": ("train.freeze={parts: [first], until: 6}", RANDOM),
+        "interrupted": ("train.freeze={except: [last], until: 8}", RANDOM),
     },
     "adversary": {
         "none": (),

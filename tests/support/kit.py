@@ -161,7 +161,8 @@ def tensors(value: Any, prefix: str = "") -> dict[str, Tensor]:
 def final_state(root: Path, step: int) -> dict[str, Tensor]:
     """Return all tensors and numbers of a run's training state."""
     state = torch.load(root / "training_states" / f"{step}.state", weights_only=True)
-    return tensors({k: v for k, v in state.items() if k not in ("options", "identity")})  # which has the options
+    of_the_plan = ("options", "identity", "budget")
+    return tensors({key: value for key, value in state.items() if key not in of_the_plan})
 
 
 def assert_same_run(first: Path, second: Path, step: int) -> None:
@@ -222,3 +223,9 @@ def build_on_meta(option: dict[str, Any]) -> Any:
     draws = dict.fromkeys(("uniform_", "normal_", "trunc_normal_", "kaiming_uniform_", "kaiming_normal_"), same)
     with torch.device("meta"), mock.patch.multiple(torch.nn.init, **draws), mock.patch("torch.layer_norm", same):
         return vsr.build_network(option)
+
+
+def save_as_vsr(entries: dict[str, Any], path: str | Path) -> None:
+    """Save a checkpoint in the form that shows vsr as its writer, and so RGB as its order of colours."""
+    with open(path, "wb") as file:
+        torch.save({name: dict(weights) for name, weights in entries.items()}, file)

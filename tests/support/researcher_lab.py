@@ -21,7 +21,7 @@ class Lab:
 
     def execute(self, job):
         self.jobs.append(f"test {job.run.root.name}" if job.is_test else job.run.root.name)
-        return run_command("test" if job.is_test else "train", job.arguments)
+        return sweep.Ended("", None, run_command("test" if job.is_test else "train", job.arguments))
 
     def run(self, *arguments):
         self.jobs = []

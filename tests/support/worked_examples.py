@@ -6,6 +6,8 @@ import shutil
 import sys
 from pathlib import Path
 
+import cv2
+import numpy as np
 import pytest
 from kit import ROOT, write_frames
 from runs_in_parts import interrupted
@@ -24,8 +26,13 @@ def prepare(folder: Path) -> None:
     """Copy the examples into a folder, with the data that they name."""
     shutil.copytree(FOLDER, folder, dirs_exist_ok=True)
     for seed, part in enumerate(("train", "val")):
-        for offset, kind in enumerate(("photos", "noisy", "blurred")):
-            write_frames(folder / kind / part, 3, (32, 32), seed=10 * seed + offset)
+        for kind in ("photos", "noisy", "blurred"):
+            write_frames(folder / kind / part, 3, (32, 32), seed=10 * seed)
+        for file in (folder / "noisy" / part).iterdir():
+            noise = np.random.default_rng(seed).normal(0, 10, (32, 32, 3))
+            cv2.imwrite(str(file), (cv2.imread(str(file)) + noise).clip(0, 255).astype(np.uint8))
+        for file in (folder / "blurred" / part).iterdir():
+            cv2.imwrite(str(file), cv2.blur(cv2.imread(str(file)), (3, 3)))
         write_frames(folder / "clips" / part / "a", 4 if part == "train" else 2, (64, 64), seed=20 + seed)
 
 

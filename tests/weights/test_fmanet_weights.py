@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 import torch
 from differences import assert_identical
+from kit import save_as_vsr
 from torch import Tensor, nn
 
 import vsr
@@ -95,7 +96,7 @@ def test_the_colours_stay_if_bgr_is_false(tmp_path: Path) -> None:
         f"{R}.a_conv.2.weight",
         f"{R}.res_conv2.weight",
     }
-    torch.save({"params": found}, tmp_path / "ours.pth")
+    save_as_vsr({"params": found}, tmp_path / "ours.pth")
     for output, wanted in ((True, turned), (None, found)):
         ours = read_weights(tmp_path / "ours.pth", bgr=output)
         assert_identical(ours, wanted)

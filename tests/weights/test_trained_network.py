@@ -79,10 +79,10 @@ def test_a_tensor_of_another_shape_is_named_before_the_first_stage_trains(tiny, 
     assert not (tmp_path / "experiments/tiny").exists()
 
 
-def test_a_stage_that_loads_what_fits_warns_of_it_first(tiny, capsys):
-    vsr.train(second_stage(tiny, {"width": 4}, strict_load_g=False), SHORT, all_stages=True)
-    shown = capsys.readouterr().err
-    assert shown.index("another shape") < shown.index("stage 1 of 2")
+def test_a_stage_that_would_load_only_what_fits_is_refused_first(tiny, capsys):
+    with pytest.raises(ValueError, match=r"(?s)another shape.*unfitting_weights"):
+        vsr.train(second_stage(tiny, {"width": 4}, strict_load_g=False), SHORT, all_stages=True)
+    assert "stage 1 of 2" not in capsys.readouterr().err
 
 
 def test_weights_of_another_width_are_explained_by_the_option(of_images):

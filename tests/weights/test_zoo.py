@@ -196,7 +196,7 @@ def test_a_file_without_a_recorded_hash_is_kept_and_its_hash_is_reported(
 ) -> None:
     monkeypatch.setitem(pretrained.TABLE, "new", Weights("EDVR", "new.pth", Url("https://host/new.pth"), "", 0, "", ""))
     monkeypatch.setattr(pretrained, "download", lambda url, target, **_: target.write_bytes(b"weights"))
-    caplog.set_level(logging.WARNING, logger="vsr")
+    caplog.set_level(logging.INFO, logger="vsr")
     fetch("new", tmp_path)
     assert f"Its SHA-256 is {hashlib.sha256(b'weights').hexdigest()}" in caplog.text
 

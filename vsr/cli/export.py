@@ -74,6 +74,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="with --layout players: let the recurrent features fade, as `vsr restore` does in long videos",
     )  # fmt: skip
     parser.add_argument(
+        "--bare", action="store_true", help="use the network alone, although its model class restores in its own way"
+    )
+    parser.add_argument(
         "--keep", action="store_true",
         help="export the weights of a run although its network computes something else now",
     )  # fmt: skip
@@ -92,7 +95,7 @@ def run(given: argparse.Namespace) -> int:
     from vsr.processes import logs
     from vsr.utils.files import atomic_write, sha256
     from vsr.weights.files import ENTRY
-    from vsr.weights.find import find_weights
+    from vsr.weights.find import weights_to_hand_out
     from vsr.weights.load import load_network, options_beside
     from vsr.weights.tested import names_weights, with_trained_network
     from vsr.weights.trained_with import TrainedWith
@@ -108,7 +111,7 @@ def run(given: argparse.Namespace) -> int:
         path = for_test(options, named=names_weights(given.opt, given.overrides)).path
         checkpoint = path.pretrain_network_g
         param_key = param_key or path.param_key_g
-    source = find_weights(checkpoint)
+    source = weights_to_hand_out(checkpoint)
     target = Path(given.file)
     files = sorted(source.glob("*.pt")) if source.is_dir() else [source]  # FMA-Net has two
     weights = _digest("".join(map(sha256, files)).encode())
@@ -119,7 +122,7 @@ def run(given: argparse.Namespace) -> int:
     options = options or options_beside(source)
     origin = _digest(_settings(given, options, param_key).encode()) + b" " + weights
     _check_target(target, origin, overwrite=given.overwrite)
-    network = load_network(source, options, param_key=param_key, keep=given.keep)
+    network = load_network(source, options, param_key=param_key, keep=given.keep, bare=given.bare)
     trained = TrainedWith(arrays=array_settings_of(network), prediction=getattr(network, "prediction_settings", None))
     form = {key: vars(given)[key] for key in ("batch", "num_frame", "dynamic")}
     with tempfile.TemporaryDirectory() as folder:

@@ -15,7 +15,7 @@ from traceback import walk_tb
 from vsr.cli.main import START_AGAIN
 from vsr.config import Options, load_options
 from vsr.processes import dist, failures, hangs, logs, machines, slurm
-from vsr.processes.rendezvous import SharedError
+from vsr.processes.errors import SharedError
 
 log = logging.getLogger(__name__)
 

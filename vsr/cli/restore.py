@@ -77,6 +77,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="replace existing files, even your own files and the results of other inputs, weights or options",
     )  # fmt: skip
     parser.add_argument(
+        "--bare", action="store_true", help="use the network alone, although its model class restores in its own way"
+    )
+    parser.add_argument(
         "--keep", action="store_true",
         help="go on although the network was edited since its training, or since this job has begun",
     )  # fmt: skip
@@ -313,15 +316,15 @@ def _load_networks(
 ) -> dict[str, "torch.nn.Module"]:
     """Load the weights of ``names``, which the option file describes, and those of ``--then``."""
     from vsr.jobs.pooling import set_pooling, training_crop
-    from vsr.weights.find import find_weights
+    from vsr.weights.find import weights_to_hand_out
     from vsr.weights.load import load_network
 
     networks, crops = {}, {}
     for name in dict.fromkeys([*names, *(given.then or [])]):
-        file = find_weights(name)
+        file = weights_to_hand_out(name)
         options = option_file if name in names else None
         param_key = options.path.param_key_g if options and not given.weights else None
-        networks[name] = load_network(file, options, device, param_key=param_key, keep=given.keep)
+        networks[name] = load_network(file, options, device, param_key=param_key, keep=given.keep, bare=given.bare)
         if given.pooling:
             crops[name] = training_crop(file, options)
     if given.pooling:

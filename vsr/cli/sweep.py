@@ -95,7 +95,7 @@ def run(given: argparse.Namespace) -> int:
     flags = Flags(overrides=(*given.overrides, *overrides_of_flags(given)), all_stages=given.all_stages)
     before = stored_flags(file).without_logins().arguments()
     if before and before != flags.without_logins().arguments():
-        log.warning("%s: was last started with other flags: %s", file, shlex.join(before))
+        log.info("%s: was last started with other flags: %s", file, shlex.join(before))
     return _sweep(given, flags)
 
 
@@ -169,6 +169,7 @@ def _summarize(file: Path, runs: "Sequence[SweepRun]", page: Path, curves: Path 
     from vsr.cli.compare import show
     from vsr.cli.main import run_command
     from vsr.engine.sweeps.sweep import split_counted
+    from vsr.reports.checks import below_baseline
     from vsr.reports.runs import read_runs
 
     counted, others = split_counted(runs)
@@ -176,7 +177,10 @@ def _summarize(file: Path, runs: "Sequence[SweepRun]", page: Path, curves: Path 
         log.warning("%s", line)
     if not counted:
         return 0
-    show(read_runs([each.root for each in counted]), page, curves=curves)
+    finished = read_runs([each.root for each in counted])
+    show(finished, page, curves=curves)
+    for line in below_baseline(finished):
+        print(line)
     if not any(each.tests for each in counted):
         return 0
     print()

@@ -59,7 +59,7 @@ def run(given: argparse.Namespace) -> int:
     runs, left_out = _read(given.runs)
     variants = variants_of(runs, given.baseline)
     if given.baseline and not variants:
-        log.warning("ignored: --baseline, as no two runs differ only in their seed")
+        log.info("ignored: --baseline, as no two runs differ only in their seed")
     if given.names and variants and len(given.names) != len(runs):
         variants = renamed(variants, given.names, "variant, the baseline first")
     elif given.names:  # a row for each run

@@ -63,7 +63,7 @@ def _print_network(self: Any, *args: Any, **kwargs: Any) -> Any:
         with logs.muted(logging.INFO):
             return super(type(self), self).print_network(*args, **kwargs)
     except Exception as error:  # forks count operations there, with packages that may be missing
-        log.warning("%s.print_network failed: %s: %s", type(self).__name__, type(error).__name__, error)
+        log.info("%s.print_network failed: %s: %s", type(self).__name__, type(error).__name__, error)
         return None
 
 

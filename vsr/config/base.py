@@ -77,7 +77,7 @@ def _drop_empty_sections(layer: Node, below: Node) -> None:
         there = _counterpart(key, below)
         if isinstance(there, Node) and layer.where(key).empty:
             _, mark = layer.take(key)
-            log.warning("%s: is empty, so the section of the base is kept. To remove it, write null", mark)
+            log.info("%s: is empty, so the section of the base is kept. To remove it, write null", mark)
         elif isinstance(there, Node) and isinstance(value, Node) and _fit_together(value, there):
             _drop_empty_sections(value, there)
 
@@ -122,7 +122,7 @@ def _log_loss(old: Any, old_mark: Mark, new: Any, mark: Mark) -> None:
     if old is None or plain(old) == plain(new):
         return
     if old_mark.is_override:
-        log.warning("%s: overruled by %s", old_mark, mark)
+        log.info("%s: overruled by %s", old_mark, mark)
     elif isinstance(old, Node):
         lost = [key for key in old if old[key] is not None and not (isinstance(new, Node) and key in new)]
         if lost:

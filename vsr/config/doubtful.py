@@ -1,10 +1,10 @@
-"""Warn of valid options that hardly anybody means: a number in another unit, or a default that dilutes a value."""
+"""Valid options that hardly anybody means: a number in another unit, or a default that dilutes a value."""
 
 import logging
 from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
-from vsr.config.dialects.hints import gaussian_noise
+from vsr.config.findings import found
 from vsr.config.reader import Mark, Node
 
 log = logging.getLogger(__name__)
@@ -53,8 +53,12 @@ def warn_of_doubtful(root: Node) -> None:
 def doubts_about(component: Mapping[str, Any], color: str = "rgb") -> Iterator[str]:
     """Yield the warnings for ``{"type": ..., **arguments}``, which holds only what the user has written."""
     kind = component.get("type")
-    if kind == "Noise":
-        yield from _of_noise(component, color)
+    is_one_kind = kind == "Noise" and component.get("gaussian_noise_prob") in (0, 1)
+    if is_one_kind and "gray_noise_prob" not in component and color != "gray":
+        yield (
+            "40% of the samples get grey noise, which is the same in all channels. For noise in each channel add "
+            "gray_noise_prob: 0, and to keep the mixture gray_noise_prob: 0.4"
+        )
     if kind == "RandomBlur" and "sinc_prob" not in component and _is_one_value(component.get("blur_sigma")):
         yield (
             "RandomBlur also draws kernels of other shapes, and sinc filters, on which blur_sigma has no effect. For "
@@ -63,34 +67,39 @@ def doubts_about(component: Mapping[str, Any], color: str = "rgb") -> Iterator[s
     crf = component.get("crf_range") if kind == "VideoCompression" else None
     if isinstance(crf, list | tuple) and list(crf) != DEFAULT_CRF and component.get("bitrate"):
         yield "crf_range has no effect, as bitrate replaces it. Remove one of them"
-    for name, value in component.items():
-        unit = _UNITS.get((str(kind), name))
+
+
+def check_units(options: Any, color: str) -> None:
+    """Refuse a number that is in another unit, at any depth of plain options."""
+    entries = options.items() if isinstance(options, Mapping) else enumerate(options if type(options) is list else ())
+    kind = options.get("type") if isinstance(options, Mapping) else None
+    for name, value in entries:
+        check_units(value, color)
+        unit = _UNITS.get((str(kind), str(name)))
         largest = _largest(value)
         is_faint_on_purpose = unit is _LEVELS and color == "bands"  # such data have more than 8 bits
         if unit and 0 < largest < unit.least and not is_faint_on_purpose:
             meant = largest * unit.factor
-            yield f"{name} of {kind} is in {unit.words}, so {largest:g} is tiny. Did you mean {meant:.10g}?"
+            found(
+                "wrong_unit", f"{name} of {kind} is in {unit.words}, so {largest:g} is tiny. Did you mean {meant:.10g}?"
+            )
 
 
-def _of_noise(noise: Mapping[str, Any], color: str) -> Iterator[str]:
-    """Yield where Real-ESRGAN's defaults mix other noise into the stated one."""
-    has_sigma = "noise_range" in noise
-    has_factor = "poisson_scale_range" in noise
-    if "gaussian_noise_prob" not in noise and has_sigma and not has_factor:
-        yield (
-            "half of the samples get Poisson noise, on which noise_range has no effect. For plain Gaussian noise write "
-            f"{gaussian_noise(noise['noise_range'])}. To keep the mixture, add gaussian_noise_prob: 0.5"
-        )
-    elif "gaussian_noise_prob" not in noise and has_factor and not has_sigma:
-        yield (
-            "half of the samples get Gaussian noise, on which poisson_scale_range has no effect. For Poisson noise "
-            "alone add gaussian_noise_prob: 0, and to keep the mixture gaussian_noise_prob: 0.5"
-        )
-    elif noise.get("gaussian_noise_prob") in (0, 1) and "gray_noise_prob" not in noise and color != "gray":
-        yield (
-            "40% of the samples get grey noise, which is the same in all channels. For noise in each channel add "
-            "gray_noise_prob: 0, and to keep the mixture gray_noise_prob: 0.4"
-        )
+def of_noise_alone(component: Mapping[str, Any]) -> dict[str, float]:
+    """Return the arguments that a Noise lacks to add only the kind of noise that it states, in each channel."""
+    has_sigma = "noise_range" in component
+    is_one_kind = has_sigma != ("poisson_scale_range" in component)
+    if component.get("type") != "Noise" or not is_one_kind or "gaussian_noise_prob" in component:
+        return {}
+    alone = {"gaussian_noise_prob": float(has_sigma), "gray_noise_prob": 0.0}
+    return {name: value for name, value in alone.items() if name not in component}
+
+
+def use_noise_alone(root: Node) -> None:
+    """Put ``of_noise_alone`` into each Noise of a file, before its defaults are filled in."""
+    for mark, component in list(_components(root, root.mark)):
+        for name, value in of_noise_alone(component).items():
+            component.put(name, value, mark)
 
 
 def _is_one_value(ends: Any) -> bool:

@@ -13,7 +13,7 @@ from vsr.config.dialects.basicsr import MODEL_TYPES, refuse_absent, translate
 from vsr.config.dialects.dependent import move_down
 from vsr.config.dialects.edvr_2019 import gpus_of_2019
 from vsr.config.dialects.fmanet_cfg import CFG_ADVICE, is_cfg
-from vsr.config.doubtful import warn_of_doubtful
+from vsr.config.doubtful import use_noise_alone, warn_of_doubtful
 from vsr.config.dump import to_data
 from vsr.config.from_python import Overrides, override_texts, read_dict
 from vsr.config.missing_sets import requiring_named_roots, without_missing_sets
@@ -23,6 +23,7 @@ from vsr.config.packaged import find_demo_data, option_file
 from vsr.config.protocols import expand_protocol
 from vsr.config.reader import Node, OptionError, read_override
 from vsr.config.rules import check_rules
+from vsr.config.schedule_length import fill_schedule_length
 from vsr.config.schema import Options
 from vsr.processes import hangs
 
@@ -73,6 +74,8 @@ def read_options(
     received.check_stages(root)
     refuse_absent(root)
     expand_protocol(root)
+    use_noise_alone(root)
+    fill_schedule_length(root)
     options = checker.options(root)
     check_rules(options, root, checker)
     problems = [*checker.lines(), *problems]

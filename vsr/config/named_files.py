@@ -67,7 +67,7 @@ def find_stage(root: Node) -> None:
     own = _own_stage(name, file)
     if os.path.exists(os.path.expanduser(name)):
         if own is not None and not _is_same(own, Path(name).expanduser()):
-            log.warning("%s: using %s, not %s, which lies beside this file. To use that, name it", mark, name, own)
+            log.info("%s: using %s, not %s, which lies beside this file. To use that, name it", mark, name, own)
     elif own is not None:
         log.info("%s: using %s, which lies beside this file", mark, own)
         start["stage"] = str(own)

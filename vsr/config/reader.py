@@ -379,7 +379,7 @@ class _Converter:
             at = at.below(key)
             _warn_of_pasted(key, at)
             if key in result.marks and self.of_fork:
-                log.warning("%s: overruled by %s", result.marks[key], at)
+                log.info("%s: overruled by %s", result.marks[key], at)
             elif key in result.marks:
                 first = "" if self.at else f" (first in line {result.marks[key].line})"
                 self.problems.append(f"{at}: expected each key once, got it twice{first}. Remove one of them.")

@@ -17,6 +17,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Literal
 
 from vsr.config.fields import REQUIRED, Component, Trait, component, key_of, named, of_models, option
+from vsr.config.findings import Finding
 from vsr.config.sections.datasets import ArrayOptions, DatasetOptions, DatasetPart, ScheduleEntry
 from vsr.config.sections.logger import LoggerOptions, MlflowOptions, TrackioOptions, VisdomOptions, WandbOptions
 from vsr.config.sections.train import (
@@ -181,6 +182,8 @@ class Options:
     # Folder of a fork of BasicSR. vsr runs the fork's code, and the fork's classes replace vsr's classes of the same
     # name.
     basicsr: str | None = option(None, "result", basicsr=True, locates="recorded")
+    # Findings for which vsr would refuse the run, and that are meant so. The captions of tables name them.
+    accept: list[Finding] = option(list, "logs", in_step=True)
     # Allow parameters that get no gradient. This makes training with several processes (DDP) slower.
     find_unused_parameters: bool = option(False, "speed", basicsr=True, in_step=True)
     # Data sets: train, val, val_2, test ...

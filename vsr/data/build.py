@@ -121,7 +121,7 @@ def dataset_of(options: Options, key: str, section: DatasetOptions | None = None
             flows=flow_inputs_of(NETWORKS.get(network)) if network in NETWORKS.names() else (),
         )
     if text := own_lq_warning(options, key, section, dataset):
-        note_change(f"datasets.{key}: {text}", is_warning=True)
+        note_change(f"datasets.{key}: {text}", is_warning=False)
     return dataset
 
 

@@ -21,6 +21,7 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
+from vsr.config import findings
 from vsr.data.augment import Region
 from vsr.data.files.array_parts import strips
 from vsr.data.files.clips import ClipSet
@@ -155,10 +156,10 @@ def _add_pixels(digest: Any, storage: Storage, path: str) -> str:
 
 
 def compared(dataset: Any, expected: str | None, key: str) -> str | None:
-    """Return a set's fingerprint; warn if its section, ``datasets.<key>``, expects a different one."""
+    """Return a set's fingerprint; refuse it if its section, ``datasets.<key>``, expects a different one."""
     found = fingerprint(dataset)
     if text := differs(found, expected):
-        log.warning("datasets.%s: %s", key, text)
+        findings.found("other_fingerprint", f"datasets.{key}: {text}")
     return found
 
 

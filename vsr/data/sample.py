@@ -58,15 +58,15 @@ class Sample(TypedDict, total=False):
 
 
 def index_and_draw(item: Item, *, is_train: bool = True) -> tuple[int, int]:
-    """Return (index, draw) for an item of a data set. A single number, as in all test sets, means draw 0.
+    """Return (index, draw) for an item of a data set. For a test set a single number means draw 0.
 
-    With a plain ``DataLoader(train_set, shuffle=True)``, a sample therefore has the same crop in each epoch.
+    For a training set it means a new draw from PyTorch's generator, so a plain ``DataLoader`` gets new crops.
 
     Raises:
         TypeError: A test set was given a draw.
     """
     if not isinstance(item, tuple):
-        return item, 0
+        return item, int(torch.randint(2**31, ())) if is_train else 0
     if not is_train:
         raise TypeError(f"item: expected a number, got {item!r}")
     return item

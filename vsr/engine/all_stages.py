@@ -244,7 +244,7 @@ def _compare_skipped(stages: Sequence[RecipeStage], first: int, *, keep: bool) -
                 f"--set path.experiments_root=FOLDER.\nTo build on {root} as it is: {with_flag('--keep')}"
             )
         if changes:
-            log.warning("--keep: building on it, although %s", text)
+            log.info("--keep: building on it, although %s", text)
         if changes and root.is_dir():
             write_record(root, read_record(root).keeping(asked, changes))
         trained = _started_from(trained)

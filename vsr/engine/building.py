@@ -8,7 +8,7 @@ import torch
 from vsr.config import Options
 from vsr.engine.guards.memory import try_largest
 from vsr.engine.planning.batch_fitting import fit_batches
-from vsr.engine.planning.reference_batch import has_own_step
+from vsr.engine.planning.reference_batch import fits_batch, has_own_step
 from vsr.engine.steps import StepBatches
 from vsr.models.restoration import RestorationModel
 from vsr.models.support.build import build_model
@@ -44,7 +44,7 @@ def plan_memory(
     def build() -> RestorationModel:
         return checked_model(options, data, device)
 
-    if not options.training.fit_batch:
+    if not fits_batch(options):
         try_largest(data.remaining, build)
         return None
     if has_own_step(options):

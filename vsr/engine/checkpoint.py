@@ -68,7 +68,7 @@ def save(folder: RunFolder, model: RestorationModel, options: Options, *, step: 
         "resumed_from": folder.resumed_from,
         "teacher": teacher_digest(model),
         "fit_batch": folder.fitted,
-        "budget": asdict(folder.budget) if folder.budget and folder.budget.option else None,
+        "budget": asdict(folder.budget) if folder.budget else None,
         "identity": record.to_json() if record else None,
     }
     path = folder.states / names.state_name(step)
@@ -124,7 +124,7 @@ def finish_save(folder: RunFolder) -> Path | None:
     if adversary is not None:
         _write(folder.models / names.weights_name(step, "d"), {"params": adversary["network"]})
     _describe(path, {"step": step, "resumed_from": content["resumed_from"]})
-    log.warning("%s: the process was killed while it saved this state; it is intact, and the save was completed", path)
+    log.info("%s: the process was killed while it saved this state; it is intact, and the save was completed", path)
     return path
 
 
@@ -166,7 +166,7 @@ class Saver:
             self.saved = step
             self._in_a_row = 0
             if last and self._failed:
-                log.warning("%d saves of this run failed; this one did not", self._failed)
+                log.info("%d saves of this run failed; this one did not", self._failed)
             return
         self._in_a_row += 1
         self._failed += 1
@@ -234,7 +234,7 @@ def name_latest(folder: RunFolder, step: int) -> None:
             if not last.is_file() or (latest.is_file() and filecmp.cmp(last, latest, shallow=False)):
                 continue
             if latest.is_file():  # not from this run: see ``drop_latest``
-                log.warning("%s: is kept as %s", latest, latest.rename(archived_name(latest, suffix=".pth")))
+                log.info("%s: is kept as %s", latest, latest.rename(archived_name(latest, suffix=".pth")))
             with last.open("rb") as source, atomic_write(latest) as file:
                 shutil.copyfileobj(source, file)
         except OSError as error:

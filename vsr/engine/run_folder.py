@@ -253,7 +253,7 @@ def write_options(folder: Path, options: Options) -> None:
     """Write the complete options, which reproduce the run or test; call on rank 0 alone."""
     path = folder / names.OPTIONS
     if path.is_file() and _by_hand(path.read_text(encoding="utf-8", errors="replace")):
-        log.warning("%s: was written by hand, and is kept as %s", path, path.rename(archived_name(path, suffix=".yml")))
+        log.info("%s: was written by hand, and is kept as %s", path, path.rename(archived_name(path, suffix=".yml")))
     with atomic_write(path, "w") as file:
         file.write(dump_options(options))
 

@@ -136,7 +136,7 @@ def refusal_of(changes: Sequence[Difference], before: Record, folder: RunFolder,
 
 def _log_changes(changes: Sequence[Difference], before: Record, now: Record) -> None:
     if changes:
-        log.warning("--keep: going on, although %s. The record and tables say so", described(changes))
+        log.info("--keep: going on, although %s. The record and tables say so", described(changes))
     keys = {change.key for change in changes}
     if others := [each for each in differences(before, now) if each.key not in keys]:
         log.info("since the state: %s", described(others))

@@ -7,7 +7,7 @@ from pathlib import Path
 from vsr.config import Options, StageOptions, load_options
 from vsr.config.dump import flatten
 from vsr.engine.records import record_of
-from vsr.reports.ema_lag import decay_of_run, warn_of_lagging_average
+from vsr.reports.ema_lag import decay_of_run, log_lagging_average
 from vsr.runs.checkpoints import step_of
 from vsr.runs.conflicts import described
 from vsr.runs.differences import differences
@@ -54,7 +54,7 @@ def starting_weights(options: Options, earlier_stage: Options | None = None) -> 
     if options.path.param_key_g != "params":
         root = run_root(before)
         decay = decay_of_run(root, float(run_options(root).get("train.ema_decay", 0)))
-        warn_of_lagging_average(decay, step_of(weights) or 0, "path.pretrain_network_g.stage: its weights are")
+        log_lagging_average(decay, step_of(weights) or 0, "path.pretrain_network_g.stage: its weights are")
     log.info("path.pretrain_network_g: using %s of the stage %s", weights, named.stage)
     return str(weights)
 
@@ -77,7 +77,7 @@ def with_budget_of(options: Options, last: Options) -> Options:
     """Return the options of an earlier stage with the budget of the last one."""
     if last.train is None:
         return options
-    section = replace(options.training, fit_batch=options.training.fit_batch or last.train.fit_batch)
+    section = replace(options.training, fit_batch=last.train.fit_batch or options.training.fit_batch)
     if last.train.hours is not None or last.train.fraction is not None:
         section = replace(section, hours=last.train.hours, fraction=last.train.fraction)
     return replace(options, train=section)
@@ -99,7 +99,7 @@ def _check_finished(named: StageOptions, before: Options, weights: Path) -> None
     total = status.last_step or done
     text = f"expected {named.stage} to be finished at step {total}, found step {done}"
     if done < total and named.weights == "best":
-        log.warning("path.pretrain_network_g.stage: %s. Using its best weights so far", text)
+        log.info("path.pretrain_network_g.stage: %s. Using its best weights so far", text)
     elif done < total:
         raise ValueError(
             f"path.pretrain_network_g.stage: {text}. Continue that run, or name a checkpoint: "

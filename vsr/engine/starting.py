@@ -2,23 +2,16 @@
 
 import logging
 from dataclasses import dataclass
-from typing import Any
 
 from vsr.config import Options
 from vsr.config.sections.datasets import validation_keys
-from vsr.config.traits import keys_that_decide
 from vsr.data.files.listing import quick_start
 from vsr.data.inventory import inventories
 from vsr.data.loading.bad_samples import with_advice_on_bad_files
-from vsr.data.overlap import shared_frames
-from vsr.data.pairing.misnamed import warn_of_misnamed_truth
-from vsr.data.pairing.noisy_truth import warn_of_noisy_truth
-from vsr.data.pairing.report import warn_of_faulty_pairs
 from vsr.engine import checkpoint
 from vsr.engine.building import checked_model, plan_memory
+from vsr.engine.checks import check_sets, check_steps
 from vsr.engine.evaluation.sets import LoadedSet
-from vsr.engine.guards.sanity_checks import warn_of_idle_steps, warn_of_random_frozen
-from vsr.engine.guards.unreached import warn_of_unreached
 from vsr.engine.machines.checks import check_data, share_weights
 from vsr.engine.planning.plan import Launch, RunPlan, plan_run
 from vsr.engine.resume import find_state, start_from
@@ -68,6 +61,8 @@ def start_run(options: Options, folder: RunFolder, launch: Launch) -> StartedRun
     begin_record(run.model, plan, folder, launch, run.data.remaining[-1].sample, state)
     start_from(run.model, plan.stated, folder, found, launch.earlier_stage)
     share_weights(run.model)
+    if plan.start < plan.last_step:
+        check_steps(run.model, plan.start, is_longer=bool(folder.resumed and folder.resumed[1].steps != plan.last_step))
     with with_advice_on_bad_files():
         check_validation(run.model, run.val_sets, folder, is_finished=plan.start >= plan.last_step)
     _record_start(plan, folder)
@@ -86,49 +81,14 @@ def _build(plan: RunPlan, folder: RunFolder, launch: Launch) -> StartedRun:
     first = data.dataset if is_first_phase else data.phases[0].dataset(options, cached=False)
     folder.data = inventories({**datasets, "train": first})
     folder.accepted += check_data(folder.data, keep=launch.keep)
-    warn_of_faulty_pairs(datasets)
-    warn_of_noisy_truth(options, data.dataset)
-    warn_of_misnamed_truth(options, data.dataset)
+    check_sets(options, datasets)
 
     folder.fitted = plan_memory(options, data, launch.device, folder.fitted)
     model = checked_model(options, data, launch.device)
     for val_set in val_sets:
         model.check_sample(val_set.first_sample(model), f"datasets.{val_set.key}", train=False)
-        _check_disjoint(data.dataset, val_set, options)
-    _check_held_out(data.dataset, val_sets, options)
     dist.wait_for_all()
     return StartedRun(plan=plan, model=model, data=data, val_sets=val_sets)
-
-
-def _check_held_out(train_set: Any, val_sets: list[LoadedSet], options: Options) -> None:
-    """Check that the sets with test_only are untouched: now, not after the training. Their data may be missing yet."""
-    for key in [key for key, section in options.datasets.items() if section.test_only]:
-        try:
-            test_set = LoadedSet(key, options)
-        except (ValueError, OSError) as error:
-            log.warning("%s. Training does not need datasets.%s, but `vsr test` will", str(error).rstrip("."), key)
-            continue
-        _check_disjoint(train_set, test_set, options)
-        for val_set in () if test_set.section.allow_val_overlap else val_sets:
-            if shared := shared_frames(val_set.dataset, test_set.dataset):
-                log.warning(
-                    "datasets.%s: has test_only, but the run validates on its frames: it and datasets.%s share %s",
-                    key, val_set.key, shared,
-                )  # fmt: skip
-
-
-def _check_disjoint(train_set: Any, val_set: LoadedSet, options: Options) -> None:
-    """Raise ValueError if validation and training share frames."""
-    shared = shared_frames(train_set, val_set.dataset)
-    if not shared:
-        return
-    advice = "Put them into separate folders"
-    keys = [key.rpartition(".")[2] for key in keys_that_decide("files", options)]
-    if keys:
-        advice += f", or select others in datasets.train by {', '.join(keys)}"
-    raise ValueError(
-        f"datasets.{val_set.key}: expected frames that datasets.train does not hold, but they share {shared}. {advice}."
-    )
 
 
 def _record_start(plan: RunPlan, folder: RunFolder) -> None:
@@ -149,7 +109,7 @@ def _record_start(plan: RunPlan, folder: RunFolder) -> None:
 
 
 def _describe(run: StartedRun, folder: RunFolder) -> None:
-    """Log network, data and schedule, and warn of what the run will not achieve."""
+    """Log network, data and schedule."""
     plan = run.plan
     model = run.model
     parameters = sum(parameter.numel() for parameter in model.network_g.parameters())
@@ -163,10 +123,7 @@ def _describe(run: StartedRun, folder: RunFolder) -> None:
     if len(run.data.phases) > 1:
         for phase, sample in run.data.remaining:
             log.info("schedule: %s", phase.describe(sample))
-    warn_of_unreached(plan.options)
-    warn_of_idle_steps(model, plan.start)
     if dist.is_main():
-        warn_of_random_frozen(model, plan.start)
         checkpoint.announce_space(folder, model, plan.saves_left)
 
 

@@ -96,7 +96,7 @@ def _patiently(read: Callable[[], Result], path: Path) -> Result:
         except PermissionError:
             raise
         except OSError as error:
-            log.warning("%s: could not be read (%s); trying again in %g s", path, error, pause)
+            log.info("%s: could not be read (%s); trying again in %g s", path, error, pause)
             time.sleep(pause)
     return read_again(read, path)
 
@@ -264,7 +264,7 @@ def set_aside(folder: RunFolder, step: int) -> None:
         for file in (names.description_of(state), *weights, state):
             if file.exists():
                 file.rename(target / file.name)
-    log.warning("the files of %s after step %d were moved to %s", amount(len(later), "save"), step, target)
+    log.info("the files of %s after step %d were moved to %s", amount(len(later), "save"), step, target)
 
 
 def abandoned(folder: RunFolder) -> Path:

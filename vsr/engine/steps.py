@@ -15,6 +15,7 @@ from vsr.data.loading.loader import batch_bytes, build_train_loader
 from vsr.data.loading.sampler import TrainSampler
 from vsr.data.loading.worker_count import advice_for_slow_data, describe_auto
 from vsr.data.sample import prefixed
+from vsr.engine.planning.reference_batch import fits_batch
 from vsr.engine.planning.size_schedule import Phase, phases_of, values_of
 from vsr.models.restoration import Batch, RestorationModel
 from vsr.processes import dist, logs
@@ -56,7 +57,7 @@ class StepBatches:
         self.summed_terms: list[str] = []
         self._options = options
         self._draw = draw
-        self._fits_batch = options.training.fit_batch
+        self._fits_batch = fits_batch(options)
         self.phases = phases_of(options)
         remaining = [phase for phase in self.phases if phase.last > start]
         current, *later_phases = remaining or self.phases[-1:]

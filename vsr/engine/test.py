@@ -8,10 +8,11 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from vsr.config import Options
+from vsr.config.findings import found, refusing
 from vsr.config.missing_sets import without_missing_sets
 from vsr.config.schema import ValOptions
 from vsr.data.inventory import inventories
-from vsr.data.pairing.report import warn_of_faulty_pairs
+from vsr.engine.checks import check_sets
 from vsr.engine.evaluation.evaluate import evaluate, save_outputs
 from vsr.engine.evaluation.methods import NETWORK, Method, network_of
 from vsr.engine.evaluation.restored_frames import find_restored
@@ -28,7 +29,7 @@ from vsr.models.restoration import RestorationModel
 from vsr.models.support.build import build_model
 from vsr.processes import dist, hangs, logs
 from vsr.processes.transfer import on_rank_0
-from vsr.reports.ema_lag import decay_of_run, warn_of_lagging_average
+from vsr.reports.ema_lag import decay_of_run, log_lagging_average
 from vsr.reports.summary import Results
 from vsr.reports.tracking.signs_of_life import breaking_silence
 from vsr.runs.folder import is_of_run, read_options, root_of
@@ -92,11 +93,15 @@ def run_test(
     if edits:  # the run's true results stay
         options = replace(options, name=options.name.removesuffix(EDITED) + EDITED)
 
-    with contextlib.closing(ResultsFolder(options)) as folder, breaking_silence(lambda: "the test is still working"):
+    with (
+        refusing(options.accept),
+        contextlib.closing(ResultsFolder(options)) as folder,
+        breaking_silence(lambda: "the test is still working"),
+    ):
         model = build_model(options, device, train=False)
         with naming_other_network(weights, options):
             model.load_pretrained(str(weights))
-        warn_of_other_pooling(options.network_g.type, weights)
+        check_pooling(options.network_g.type, weights)
         with _explaining_relative_paths(options, weights):
             test_sets = [LoadedSet(key, options) for key in keys]
         for test_set in test_sets:
@@ -138,7 +143,7 @@ def measure_restored(options: Options, restored: Path) -> dict[str, list[Record]
     # The stored options must not name weights or methods that had no part in these frames.
     val = replace(options.val, self_ensemble=False, flip_seq=False, tile=ValOptions().tile, save_img=True)
     options = replace(options, val=val, path=replace(options.path, pretrain_network_g=None))
-    with contextlib.closing(ResultsFolder(options)) as folder:
+    with refusing(options.accept), contextlib.closing(ResultsFolder(options)) as folder:
         if restored.resolve().is_relative_to(folder.root.resolve()):
             raise ValueError(
                 f"--restored: expected frames outside {folder.root}, which this test replaces, got {restored}. "
@@ -225,7 +230,9 @@ def _begin(
     root = folder.root
     for test_set in test_sets:
         network_of(model).check(test_set)
-    data = inventories({test_set.key: test_set.dataset for test_set in test_sets})
+    datasets = {test_set.key: test_set.dataset for test_set in test_sets}
+    check_sets(options, datasets)
+    data = inventories(datasets)
     accepted = [*subject.accepted, *check_data(data, keep=keep)]
     if subject.weights:
         share_weights(model)
@@ -237,7 +244,6 @@ def _begin(
         record = replace(record, start=start_of(subject.weights)) if subject.weights else replace(record, source=None)
         write_record(root, record)
     dist.wait_for_all()
-    warn_of_faulty_pairs({test_set.key: test_set.dataset for test_set in test_sets})
     if subject.budget:
         log.info("the training of these weights was %s", subject.budget)
     return Report(model, subject, root)
@@ -255,11 +261,11 @@ def _warn_of_lag(options: Options, weights: Path, step: int | None) -> None:
     if step is not None and options.val.weights == "ema" and options.path.param_key_g != "params":
         root = root_of(weights)
         decay = decay_of_run(root, float(run_options(root).get("train.ema_decay", 0)))
-        warn_of_lagging_average(decay, step, "this test has measured")
+        log_lagging_average(decay, step, "this test has measured")
 
 
-def warn_of_other_pooling(network: str, weights: Path) -> None:
-    """Warn if the weights belong to a network with local pooling, such as NAFNetLocal, but NAFNet is tested.
+def check_pooling(network: str, weights: Path) -> None:
+    """Refuse weights that belong to a network with local pooling, such as NAFNetLocal, if NAFNet is tested.
 
     The two have the same tensors, so nothing else shows the mistake. On GoPro, whose images are larger than the
     training crops, plain NAFNet is 0.6 dB worse.
@@ -267,8 +273,8 @@ def warn_of_other_pooling(network: str, weights: Path) -> None:
     trained = next((entry.measured_as for entry in TABLE.values() if Path(entry.file).name == weights.name), "")
     trained = run_options(weights.parent.parent).get("network_g.type", trained)
     if trained == f"{network}Local":
-        log.warning(
-            "network_g.type: %s was trained or published as %s, but is tested as %s, which averages over whole images: "
-            "expect lower values on images larger than the training crops. Set network_g.type: %s",
-            weights, trained, network, trained,
-        )  # fmt: skip
+        found(
+            "other_pooling",
+            f"network_g.type: {weights} was trained or published as {trained}, but is tested as {network}, which "
+            f"averages over whole images: that lowers the values on large ones. Set network_g.type: {trained}",
+        )

@@ -7,6 +7,7 @@ from contextlib import ExitStack, closing
 
 from vsr.config import Options
 from vsr.config.dialects.forks import warn_of_left_out
+from vsr.config.findings import refusing
 from vsr.config.missing_sets import without_missing_sets
 from vsr.data.loading.bad_samples import BadSamples
 from vsr.engine import checkpoint
@@ -14,7 +15,7 @@ from vsr.engine.finished import as_finished
 from vsr.engine.guards.diverged import FaultWatch
 from vsr.engine.guards.memory import memory_advice
 from vsr.engine.guards.stopping import StopRequest
-from vsr.engine.guards.unreached import warn_of_early_stop
+from vsr.engine.guards.unreached import log_early_stop
 from vsr.engine.machines.checks import check_start
 from vsr.engine.machines.folders import check_run_folder
 from vsr.engine.machines.restarts import starts_over
@@ -32,10 +33,12 @@ from vsr.models.support.algorithms import deterministic
 from vsr.models.support.own_code import as_scalars, replaces
 from vsr.models.support.showing import logging_to
 from vsr.processes import dist, hangs, logs
-from vsr.reports.ema_lag import warn_of_lagging_average
+from vsr.processes.transfer import on_rank_0
+from vsr.reports.ema_lag import log_lagging_average
 from vsr.reports.tracking.log import TrainLog
 from vsr.reports.tracking.signs_of_life import breaking_silence
 from vsr.runs.names import BAD_SAMPLES, TRAIN_LOG
+from vsr.runs.status import status_of
 from vsr.utils.devices import describe_device
 
 __all__ = ["Outcome", "train"]
@@ -88,6 +91,7 @@ def train(
         folder.accepted = accepted
         options = as_finished(options, keep=keep)
         warn_of_left_out(options)
+        opened.enter_context(refusing(options.accept, has_begun=on_rank_0(lambda: bool(status_of(folder.root).step))))
         if validate_from_weights(options, folder, launch):
             return Outcome.FINISHED
         while True:
@@ -165,7 +169,7 @@ def _finish(run: StartedRun, folder: RunFolder, step: int) -> None:
         checkpoint.name_latest(folder, step)
         drop_open_request(folder.root)
     if not run.val_sets or options.val.weights == "raw":  # otherwise validation has warned
-        warn_of_lagging_average(options.training.ema_decay, step, "params_ema, which other commands load, is")
+        log_lagging_average(options.training.ema_decay, step, "params_ema, which other commands load, is")
     if step < run.plan.last_step:
-        warn_of_early_stop(options, step)
+        log_early_stop(options, step)
     log.info("finished: %d steps. Weights, logs and states: %s", step, folder.root)

@@ -103,7 +103,7 @@ def windows(frames: Iterable[T], num_frame: int, padding: str, *, first: int = 0
         if index == read:
             return
         if read < shortest_clip(num_frame, padding):  # the length is only known here
-            log.warning(
+            log.info(
                 "a clip of %d frame(s) is too short for padding '%s' of windows of %d: using 'replicate' instead, "
                 "which repeats the end frames",
                 read,

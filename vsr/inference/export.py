@@ -380,7 +380,7 @@ def _onnx_runner(content: bytes) -> tuple[Run, str]:
             names = [value.name for value in session.get_inputs()]
             return _by_name(session, names), f"onnxruntime {onnxruntime.__version__}"
         except Exception as error:  # pybind types, for an operator that this version lacks
-            log.warning("onnxruntime cannot run the model; using the slow reference evaluator: %s", _first_words(error))
+            log.info("onnxruntime cannot run the model; using the slow reference evaluator: %s", _first_words(error))
     from onnx.reference import ReferenceEvaluator
 
     model = onnx.load_from_string(content)

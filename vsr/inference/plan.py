@@ -212,7 +212,7 @@ class Planner:
         if plan.tile == asked.tile:
             log.info("%s", text)
         else:
-            log.warning("%s. Set %s to choose the tiles", text, self.tiling.option)
+            log.info("%s. Set %s to choose the tiles", text, self.tiling.option)
 
     # ---------------------------------------------------------------- when memory has run out
 
@@ -247,7 +247,7 @@ class Planner:
         if loops and not self.offload and self._make_room_on_host(x, tiling.tile):
             self.offload = True
             action = "features now wait in CPU memory" if has_own_memory(x.device) else "trying again"
-            log.warning("not enough memory for frames of %s; %s (%s)", shape, action, reason)
+            log.info("not enough memory for frames of %s; %s (%s)", shape, action, reason)
             return
 
         side = self._present_side(x)
@@ -260,7 +260,7 @@ class Planner:
                 f"{tiling.option}: expected memory for {size} of {shape} frames, the least that is useful, "
                 f"but it ran out. {advice} ({reason})"
             ) from error
-        log.warning(
+        log.info(
             "not enough memory for %s of frames of %s; continuing with tiles of %d pixels. Set %s: %d to start with "
             "them (%s)", size, shape, half, tiling.option, half, reason,
         )  # fmt: skip

@@ -244,7 +244,7 @@ def export_for_players(
     except UntraceableError as error:
         if size is None:
             raise
-        log.warning("the model is for %dx%d only. %s", size[1], size[0], error.reason)
+        log.info("the model is for %dx%d only. %s", size[1], size[0], error.reason)
     return write(Form, [])
 
 

@@ -71,7 +71,7 @@ def on_device(network: AnyNetwork, device: torch.device | str | None) -> AnyNetw
         return network
     own = _copy_of(network)
     if own is None:
-        log.warning("%s: moved to %s, because it cannot be copied", type(network).__name__, device)
+        log.info("%s: moved to %s, because it cannot be copied", type(network).__name__, device)
         return network.to(device)
     return own.to(device)
 

@@ -99,7 +99,7 @@ def restore_source(
             try:
                 is_complete = restore_segments(chain, clip, sink, size, quicker=_quicker_weights(job, source))
             except DamagedSegmentError as error:
-                log.warning("%s; restoring these frames again", error)
+                log.info("%s; restoring these frames again", error)
                 is_complete = restore_segments(chain, clip, sink, size)
 
     if is_complete and options.compare and dist.is_main():
@@ -138,7 +138,7 @@ def _is_restored(source: Path, target: Path, results: ResultFolder) -> bool:
         return True
     results.check([target.name], [source])
     if results.is_outdated(target.name, [source]):
-        log.warning("%s: replacing the result of an earlier content of %s", target, source)
+        log.info("%s: replacing the result of an earlier content of %s", target, source)
     return False
 
 

@@ -225,7 +225,7 @@ class FrameSequence:
         missing = [name for name in self.names if not results.has(name, self._sources)]
         results.check(missing, self._sources)
         if missing and results.is_outdated(missing[0], self._sources):
-            log.warning("%s: replacing the frames of an earlier content of %s", self.name, self._sources[0])
+            log.info("%s: replacing the frames of an earlier content of %s", self.name, self._sources[0])
         return bool(missing)
 
     @contextlib.contextmanager
@@ -269,7 +269,7 @@ class FrameSequence:
         self._is_finished = True
         leftovers = self._remove_surplus(count) if isinstance(self.names, NumberedNames) else self._other_results()
         if leftovers:
-            log.warning("%s: also holds %s, which this job did not write", self._results.folder, listed(leftovers))
+            log.info("%s: also holds %s, which this job did not write", self._results.folder, listed(leftovers))
         return True
 
     def _encode(self, numbered: tuple[int, Pixels]) -> tuple[str, bytes]:

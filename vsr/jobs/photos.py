@@ -189,7 +189,7 @@ def _missing(tasks: Iterable[PhotoTask], results: ResultFolder) -> list[PhotoTas
         results.check(task.names, task.sources)
     outdated = [task.names[0] for task in there if results.is_outdated(task.names[0], task.sources)]
     if outdated:
-        log.warning("%s: replacing the result of an earlier content of its source", listed(outdated))
+        log.info("%s: replacing the result of an earlier content of its source", listed(outdated))
     return todo
 
 

@@ -56,7 +56,7 @@ def preview_jobs(jobs: Mapping[str, RestoreJob], inputs: Inputs) -> Path:
     options.warn_of_other_ranges([each.network for each in first_job.networks])
     ignored = [name for name, is_set in (("exact", first_job.settings.exact), ("compare", options.compare)) if is_set]
     if ignored:
-        log.warning("--%s is ignored in a preview", " and --".join(ignored))
+        log.info("--%s is ignored in a preview", " and --".join(ignored))
 
     clips = [*found.videos, *found.clips]
     settings = dataclasses.replace(first_job.settings, exact=False)

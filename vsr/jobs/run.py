@@ -37,7 +37,7 @@ from vsr.network_spec import extra_inputs_of
 from vsr.processes import dist
 from vsr.reports.pages.comparison import page_of_photos
 from vsr.utils.devices import choose_device
-from vsr.weights.find import find_weights
+from vsr.weights.find import weights_to_hand_out
 from vsr.weights.load import load_network
 
 log = logging.getLogger(__name__)
@@ -109,8 +109,8 @@ def restore(
         ValueError: The network does not restore images, a frame has another type or shape, an extra input is missing,
             or an option is invalid.
     """
-    keep = more.get("keep", False)
-    loaded = _load_if_name(network, device, keep)
+    flags = {"keep": more.get("keep", False), "bare": more.pop("bare", False)}
+    loaded = _load_if_name(network, device, flags)
     if not isinstance(frames, str | Path):
         more.pop("keep", None)
         if output is not None:
@@ -151,13 +151,13 @@ def restore(
         then = [then]
     if loaded is not network:
         more["weights"] = network if isinstance(network, str) else Path(cast(Path, network))
-    job = RestoreJob.of(loaded, settings, then=[_load_if_name(further, device, keep) for further in then], **more)
+    job = RestoreJob.of(loaded, settings, then=[_load_if_name(further, device, flags) for further in then], **more)
     return run_job(job, Inputs([frames], output))
 
 
-def _load_if_name(network: NetworkOrName, device: torch.device | str | None, keep: bool) -> AnyNetwork:
+def _load_if_name(network: NetworkOrName, device: torch.device | str | None, flags: dict[str, Any]) -> AnyNetwork:
     if isinstance(network, str | os.PathLike):
-        return load_network(find_weights(network), device=choose_device(device), keep=keep)
+        return load_network(weights_to_hand_out(network), device=choose_device(device), **flags)
     return network
 
 

@@ -71,7 +71,7 @@ class Segments:
         except BaseException:
             if self._origin.is_pipe:  # no job can continue these segments
                 if has_segments(self.folder):
-                    log.warning("%s: the frames so far are kept in %s, as playable videos", self.name, self.folder)
+                    log.info("%s: the frames so far are kept in %s, as playable videos", self.name, self.folder)
                 else:
                     self.work.remove(others=False)
             raise

@@ -36,7 +36,7 @@ def _find(asked: str) -> HWAccel | None:
         else:
             log.info("decoding videos with %s", kind)
             return decoder
-    log.warning(
+    log.info(
         "%s=%s: found no such decoder on this machine (PyAV supports %s); decoding videos on the CPU",
         VARIABLE, asked, ", ".join(hwdevices_available()) or "none",
     )  # fmt: skip

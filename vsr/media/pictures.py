@@ -188,7 +188,7 @@ class Pictures:
     def _first(self, frame: VideoFrame) -> None:
         self._shape = self._shape or Shape.of(frame)
         if not self._quiet and (wide := Colour.of(frame).beyond_bt709):
-            log.warning("%s: converting %s to BT.709", self._name, wide)
+            log.info("%s: converting %s to BT.709", self._name, wide)
 
     def _graph(self, frame: VideoFrame) -> tuple[Graph, str]:
         """Return a graph that converts frames like this one, and its key."""

@@ -232,7 +232,7 @@ def with_hardware(
             return
         except (ValueError, RuntimeError, av.error.FFmpegError):  # the CPU will show whether the file is damaged
             _cpu_only.add(path)
-            log.warning("%s: the hardware decoder failed at frame %d; decoding on the CPU", path, start)
+            log.info("%s: the hardware decoder failed at frame %d; decoding on the CPU", path, start)
     yield from take(start, None)
 
 

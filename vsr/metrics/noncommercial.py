@@ -55,7 +55,7 @@ def _measure(name: str, device: str) -> _Remembering:
 
 @functools.cache
 def _name_licence() -> None:
-    log.warning("val.metrics: pyiqa is for non-commercial use only (PolyForm Noncommercial License 1.0.0)")
+    log.info("val.metrics: pyiqa is for non-commercial use only (PolyForm Noncommercial License 1.0.0)")
 
 
 @METRICS.register

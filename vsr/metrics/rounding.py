@@ -9,6 +9,7 @@ import numpy as np
 import torch
 from torch import Tensor
 
+from vsr.config.findings import found
 from vsr.interfaces import Metric
 from vsr.media.images import to_uint8
 from vsr.utils.levels import to_levels
@@ -16,6 +17,7 @@ from vsr.utils.levels import to_levels
 log = logging.getLogger(__name__)
 
 TOLERANCE = 1e-6  # in [0, 1]: a few roundings of float32
+OVERSHOOT = 0.25  # beyond [0, 1], which resizing or sharpening may explain
 MANY_LEVELS = 16  # a frame with fewer values, such as a black one, may lie on the grid of 8 bits by chance
 
 
@@ -59,10 +61,11 @@ class Rounding:
         lowest, highest = (float(value) for value in gt.aminmax())
         if not self._has_warned and (lowest < -TOLERANCE or highest > 1 + TOLERANCE):
             self._has_warned = True
-            log.warning(
-                "GT has values from %g to %g, and is clamped to [0, 1] for the metrics. Scale it in the data set",
-                lowest, highest,
-            )  # fmt: skip
+            text = f"GT has values from {lowest:g} to {highest:g}, and is clamped to [0, 1] for the metrics"
+            if lowest < -OVERSHOOT or highest > 1 + OVERSHOOT:
+                found("clamped_gt", f"{text}. Scale it in the data set")
+            else:
+                log.info("%s", text)
 
 
 def rounding_of(targets: Iterable[Tensor]) -> Rounding:

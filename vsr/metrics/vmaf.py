@@ -132,7 +132,7 @@ def _usable(width: int) -> int:
     while any(math.ceil(columns / step) in range(5, 22, 4) for step in (4, 8, 16)):
         columns -= 1
     if columns < width:
-        log.warning("VMAF: libvmaf is unreliable for a width of %d; measuring the first %d columns", width, columns)
+        log.info("VMAF: libvmaf is unreliable for a width of %d; measuring the first %d columns", width, columns)
     return columns
 
 

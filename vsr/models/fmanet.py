@@ -11,6 +11,7 @@ from torch import Tensor, nn
 
 from vsr.archs.fmanet import channels_first
 from vsr.config import Options
+from vsr.config.findings import found
 from vsr.interfaces import Loss, with_defaults
 from vsr.models.restoration import Batch, RestorationModel
 from vsr.models.support.fmanet_options import FMANET_LOSSES, check_fmanet
@@ -179,10 +180,11 @@ class FMANetModel(RestorationModel):
                 "without. Use FMANetTestDataset with gt_frames: all and dataroot_gt."
             )
         if train and "flow" in self.criteria and "flow" not in sample:
-            log.warning(
-                "train.losses.flow: disabled, since %s has no flow. Compute it with `vsr data flow` and set "
-                "dataroot_flow, or set find_flow: true, or remove the loss", where,
-            )  # fmt: skip
+            found(
+                "missing_flow",
+                f"train.losses.flow: cannot be computed, since {where} has no flow. Compute it with `vsr data flow` "
+                "and set dataroot_flow, or set find_flow: true, or remove the loss",
+            )
         if train:  # the entries that ``arranged`` gives to further losses and to a discriminator
             measured = sample["lq"] if self.stage == 1 else sample["gt"]
             sample = {**sample, "gt_frames": sample["gt"], "real": measured[len(measured) // 2]}

@@ -349,7 +349,6 @@ class RestorationModel(TrainingParts):
             ValueError: The processes have different weights.
         """
         if step == start + 1:
-            criteria.warn_of_parameters(self.criteria)
             warn_of_unknown_augments(self.batch_augments, self.network_spec.extra_inputs)
             if not self._has_augmented:
                 warn_of_own_step(self, self._train_options)

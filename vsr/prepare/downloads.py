@@ -105,7 +105,7 @@ def _fetch(archive: Archive, target: Path, server: str) -> None:
             idle = 0 if gone_on else idle + 1
             if not part.is_file() or idle >= PATIENCE:
                 raise
-            log.warning("%s Retrying.", error)
+            log.info("%s Retrying.", error)
             time.sleep(PAUSE)
     if not zipfile.is_zipfile(target):
         with target.open("rb") as file:

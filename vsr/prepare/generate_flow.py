@@ -221,7 +221,7 @@ def _missing(window: Window) -> list[tuple[str, Path]]:
                 read_flow(output, window.size)
                 continue
             except ValueError as error:
-                log.warning("%s Computing it again.", error)
+                log.info("%s Computing it again.", error)
         missing.append((neighbour, output))
     return missing
 

@@ -30,7 +30,7 @@ def write_lines(file: Path, lines: Iterable[str]) -> None:
     """Write a text file, unless it already has this content, or has been edited since it was written."""
     content = "".join(f"{line}\n" for line in lines).encode()
     if not write_unless_edited(file, content):
-        log.warning("%s: has been edited, and is kept. Remove it to get a new list", file)
+        log.info("%s: has been edited, and is kept. Remove it to get a new list", file)
 
 
 def lmdb_of(recipe: Recipe, count: int, *, workers: int) -> Path:

@@ -129,7 +129,7 @@ def _download(root: Path, subsets: Sequence[str], server: str, *, dry_run: bool)
     """Download missing archives, or in a dry run log their addresses. Return whether all exist."""
     archives = [ARCHIVES[subset] for subset in subsets]
     if server == "snu":
-        log.warning("--server snu: the author of REDS no longer lists this server. If it fails, remove the flag")
+        log.info("--server snu: the author of REDS no longer lists this server. If it fails, remove the flag")
     if not dry_run:
         fetch_archives(archives, root, server=server, page=PAGE)
         return True
@@ -208,7 +208,7 @@ def _arranged(clips: Clips, *, regroup: bool, verbose: bool) -> dict[str, dict[s
     }
     lacking = sorted(kinds["train"] - kinds["val"])
     if regroup and kinds["val"] and lacking and verbose:
-        log.warning("val is kept separate: %s is missing", ", ".join(f"val_{kind}" for kind in lacking))
+        log.info("val is kept separate: %s is missing", ", ".join(f"val_{kind}" for kind in lacking))
     sets: dict[str, dict[str, Found]] = {}
     for subset, found in clips.items():
         split, _, kind = subset.partition("_")
@@ -293,7 +293,7 @@ def _place_reds4(folder: Path, sets: Mapping[str, Mapping[str, Found]], *, copy:
             target = folder / "REDS4" / ("GT" if kind == "sharp" else kind)
             _place(target, {clip: clips[clip] for clip in REDS4}, copy=copy, workers=workers)
         elif split == "train":
-            log.warning("%s: not added to the folder REDS4, which needs the clips %s", name, ", ".join(REDS4))
+            log.info("%s: not added to the folder REDS4, which needs the clips %s", name, ", ".join(REDS4))
 
 
 def _write_lists(folder: Path, sets: Mapping[str, Mapping[str, Found]]) -> None:

@@ -88,7 +88,7 @@ def find_marked(root: str | Path, argument: str = "root") -> list[StereoFiles]:
         )
     used = {left.parent.name for left, _ in pairs.values()}
     if others := [scene for scene in scenes if scene not in used]:
-        log.warning("%s: skipped %d folders without a pair: %s", folder, len(others), _some(others))
+        log.info("%s: skipped %d folders without a pair: %s", folder, len(others), _some(others))
     return _with_sizes(pairs, truths)
 
 
@@ -108,7 +108,7 @@ def _without_lq(folder: Path, names: Sequence[str], argument: str) -> list[str]:
     if holds_only_lq(folder):
         raise ValueError(f"{argument}: expected GT in '{folder}', got only {some(lq)}, named like LQ. Name the GT.")
     if lq:
-        log.warning("%s: skipped %s, named like LQ: vsr makes LQ from GT", folder, some(lq))
+        log.info("%s: skipped %s, named like LQ: vsr makes LQ from GT", folder, some(lq))
     return [name for name in names if name not in lq]
 
 

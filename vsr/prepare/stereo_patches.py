@@ -100,9 +100,7 @@ def plan_patches(sets: Sequence[PairSet], scale: int) -> list[_Patches]:
             f"{sets[0].root}: expected images of {size} pixels or more at scale {scale}, got smaller ones."
         )
     if small := [patches.files.name for patches in plan if not patches.windows]:
-        log.warning(
-            "%d pairs are too small for a patch at scale %d, and are left out: %s", len(small), scale, some(small)
-        )
+        log.info("%d pairs are too small for a patch at scale %d, and are left out: %s", len(small), scale, some(small))
     return plan
 
 

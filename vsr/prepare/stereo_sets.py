@@ -78,7 +78,7 @@ def prepare_flickr1024(
         name, published = FLICKR[part]
         folder = there[name.lower()]
         if not parts and len(chosen) > 1 and holds_only_lq(folder):
-            log.warning("%s: skipped, as it has only folders that are named like LQ", folder)
+            log.info("%s: skipped, as it has only folders that are named like LQ", folder)
             continue
         sets[part] = PairSet(folder, find_marked(folder))
         if len(sets[part].pairs) != published:

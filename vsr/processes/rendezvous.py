@@ -11,11 +11,9 @@ import uuid
 
 from torch.distributed.distributed_c10d import PrefixStore, Store
 
+from vsr.processes.errors import SharedError
+
 _POLL = 0.02  # seconds
-
-
-class SharedError(ValueError):
-    """An error that all processes raise alike, so that one report of it is enough."""
 
 
 class StartError(SharedError):

@@ -11,7 +11,7 @@ from torch import Tensor
 from torch import distributed as torch_dist
 
 from vsr.processes import dist
-from vsr.processes.rendezvous import SharedError
+from vsr.processes.errors import SharedError
 from vsr.utils.files import atomic_write
 
 PART = 1 << 26  # bytes in one exchange, which has to end within dist.timeout

@@ -4,10 +4,11 @@ import logging
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path, PureWindowsPath
+from statistics import fmean
 
 from vsr.reports.comparable import all_pairs, of_measurement, of_training
 from vsr.reports.measured import Measured
-from vsr.reports.runs import Run, bests_of, read_run, test_folder
+from vsr.reports.runs import Run, bests_of, higher_is_better, read_run, test_folder
 from vsr.runs.checkpoints import checkpoint_digests
 from vsr.runs.conflicts import edits_before_test
 from vsr.runs.folder import best_weights, newest_weights
@@ -60,6 +61,23 @@ def caveats(runs: Sequence[Run], metrics: Iterable[tuple[str, str]], *, compare:
     return list(dict.fromkeys([*lines, *_budgets(runs), *_of_code(runs)]))
 
 
+def below_baseline(runs: Sequence[Run]) -> list[str]:
+    """Return a line for each variant and set on which the network does worse than its unprocessed input."""
+    gains: dict[tuple[str, str, str, str], list[float]] = {}
+    for run in runs:
+        variant = run.membership.variant if run.membership else run.name
+        for set_name, part in run.measured.items():
+            if metric := next((name for name in part.totals if name in part.baseline), None):
+                sign = 1 if higher_is_better(runs, metric) else -1
+                gain = sign * (part.totals[metric] - part.baseline[metric])
+                gains.setdefault((variant, part.beside, metric, set_name), []).append(gain)
+    return [
+        f"{variant}: worse than {beside} by {-fmean(of_seeds):.4g} in {metric} on {set_name}"
+        for (variant, beside, metric, set_name), of_seeds in gains.items()
+        if fmean(of_seeds) < 0
+    ]
+
+
 def _of_code(runs: Sequence[Run]) -> list[str]:
     """Return a line for each difference that the user has accepted, and for what the records leave open."""
     sources = [run.trained.record.source or {} for run in runs]
@@ -84,6 +102,8 @@ def _remarks(run: Run, *, among_own_code: bool) -> Iterator[str]:
         yield f"counted by --keep, although {and_more(accepted, 3)}"
     elif trained.source is None and among_own_code and not run.restored_by:
         yield "code unchecked, as the run has no record of the code that trained it"
+    if findings := dict.fromkeys([*trained.options.get("accept", ()), *run.options.get("accept", ())]):
+        yield f"accepts {', '.join(findings)}"
     if trained.retrained:
         yield "trained again by --retrain, in place of an earlier run"
 

@@ -1,4 +1,4 @@
-"""Warn of results that show the initial weights rather than the trained ones."""
+"""Point out results that show the initial weights rather than the trained ones."""
 
 import logging
 from pathlib import Path
@@ -7,13 +7,13 @@ from vsr.runs.budget import read_budget
 
 log = logging.getLogger(__name__)
 
-LARGEST_LAG = 0.05  # share of the initial weights in the average that needs no warning
+LARGEST_LAG = 0.05  # share of the initial weights in the average that needs no remark
 
 
-def warn_of_lagging_average(decay: float, step: int, what: str) -> None:
-    """Warn if the moving average after ``step`` is still largely the initial weights; ``what`` uses the average."""
+def log_lagging_average(decay: float, step: int, what: str) -> None:
+    """Log it if the moving average after ``step`` is still largely the initial weights; ``what`` uses the average."""
     if step > 0 and (share := decay**step) > LARGEST_LAG:
-        log.warning(
+        log.info(
             "%s the moving average (EMA) of step %d, which is still %.0f%% the initial weights and shows little of "
             "what was learned. In a short run use train.ema_decay=0; val.weights=raw measures the trained weights",
             what, step, 100 * share,

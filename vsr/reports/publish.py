@@ -14,7 +14,7 @@ import yaml
 from vsr import __version__
 from vsr.config.dump import TextDumper
 from vsr.reports.checks import results_of
-from vsr.reports.ema_lag import decay_of_run, warn_of_lagging_average
+from vsr.reports.ema_lag import decay_of_run, log_lagging_average
 from vsr.reports.private import STAND_IN, FileNames, without_folders, without_folders_within
 from vsr.reports.runs import Run
 from vsr.reports.tables.markup import markdown, markdown_code
@@ -27,7 +27,7 @@ from vsr.utils.files import atomic_write, temporary_beside
 from vsr.utils.hub import WEIGHTS
 from vsr.utils.trash import remove_tree
 from vsr.weights.files import read_file
-from vsr.weights.find import find_weights
+from vsr.weights.find import weights_to_hand_out
 from vsr.weights.load import convert
 from vsr.weights.trained_with import TrainedWith, stored_with
 
@@ -68,14 +68,14 @@ def publish(run: Run, folder: Path, *, licence: str, weights: Path | None = None
     if not run.options or not has_started(run.root):
         raise ValueError(f"{run.root}: expected a run folder with options.yml, found none. Name a training run.")
     folder = folder.resolve()
-    source = find_weights(weights or run.root)
+    source = weights_to_hand_out(weights or run.root)
     is_own = source.parent.resolve() == (run.root / MODELS).resolve()
     step = step_of(source) if is_own else None
     entries = checkpoint_entries(source) if step is not None else {}
     raw = run.option("val.weights") == "raw" and "params" in entries  # publish the weights that were validated
     if "params_ema" in entries and not raw:
         decay = decay_of_run(run.root, float(run.option("train.ema_decay") or 0))
-        warn_of_lagging_average(decay, step or 0, "the published weights are")
+        log_lagging_average(decay, step or 0, "the published weights are")
     part = temporary_beside(folder)
     remove_tree(part, ignore_errors=True)  # left by a killed command
     part.mkdir(parents=True)
@@ -200,7 +200,7 @@ def _licences(run: Run, licence: str, names: FileNames) -> str:
 
 def _results(results: Run | None, names: FileNames) -> str:
     if results is None or not any(part.totals for part in results.measured.values()):
-        log.warning("published without results, as these weights were not measured. `vsr test` measures them")
+        log.info("published without results, as these weights were not measured. `vsr test` measures them")
         return "Not measured."
     table = make_table([replace(results, training={}, budget_note="")])
     caption = [names.hide_in_text(without_folders_within(line)) for line in table.caption]

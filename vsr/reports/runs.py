@@ -243,7 +243,7 @@ def without_archived(folders: Sequence[str | Path]) -> list[str | Path]:
     if len(archived) == len(folders):
         return list(folders)
     if archived:
-        log.warning("not counted, as archived: %s. Rename a folder to count it", and_more(list(map(str, archived))))
+        log.info("not counted, as archived: %s. Rename a folder to count it", and_more(list(map(str, archived))))
     return [folder for folder in folders if folder not in archived]
 
 

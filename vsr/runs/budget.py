@@ -1,6 +1,7 @@
 """``budget.json`` in a run folder: how many steps the run takes, and how that differs from its recipe."""
 
 import json
+import math
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass, fields
 from pathlib import Path
@@ -11,7 +12,7 @@ from vsr.utils.files import atomic_write, read_json
 from vsr.utils.formats import format_of
 
 FORMAT = 1
-EMA_SHARE = 0.1  # of a shortened run: its average looks back further only if the recipe's does
+EMA_SHARE = 0.1  # of a run, over which its average looks back at most
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -27,6 +28,8 @@ class Budget:
         seconds: The forecast of the run's time; set with hours.
         shared_with: The names of all stages that share the hours.
         measured_for: A digest of the options and processes whose speed was measured; set with hours.
+        limits_average: The average spans at most EMA_SHARE of the run. Otherwise it spans the share that it has in the
+            recipe, if that is more: with accept: [long_average], and in runs from before 0.5.0.
     """
 
     recipe_steps: int
@@ -39,6 +42,7 @@ class Budget:
     seconds: float = 0.0
     shared_with: Sequence[str] = ()
     measured_for: str = ""
+    limits_average: bool = False
 
     @property
     def last_step(self) -> int:
@@ -57,8 +61,9 @@ class Budget:
     def ema_decay(self, decay: float) -> float:
         """Return what the run uses for train.ema_decay: less, if the average would end near the first weights."""
         horizon = 1 / (1 - decay)  # steps over which it averages
-        longest = max(horizon * self.steps / self.recipe_steps, EMA_SHARE * self.steps, 2)
-        if self.steps >= self.recipe_steps or horizon <= longest:
+        in_recipe = 0 if self.limits_average else horizon * self.steps / self.recipe_steps
+        longest = max(in_recipe, EMA_SHARE * self.steps, 2)
+        if horizon <= longest or math.isclose(horizon, longest):
             return decay
         return 1 - 1 / longest
 

@@ -82,6 +82,8 @@ def _of_options(before: Record, now: Record) -> Iterator[Difference]:
     for each in option_effects.differences(before.options, now.options):
         if each.key == f"network_g.{PER_SAMPLE}" and not have_drop_path:  # it has no effect on one of them
             continue
+        if each.key == "train.fit_batch" and (each.before, each.now) == (False, None):  # a run keeps its value
+            continue
         is_whole_set = each.key.startswith("datasets.") and each.key.count(".") == 1
         words = ("was removed" if each.now is None else "was added") if is_whole_set else ""
         yield Difference(part="options", words=words, **vars(each))

@@ -101,7 +101,7 @@ def write_copy(folder: Path, files: Files) -> None:
     room = LARGEST_COPY
     for name, text in sorted(files.items(), key=lambda file: len(file[1])):
         if len(text) > min(room, LARGEST_FILE):
-            log.warning("%s: is too large for the run's copy of its source; edits are noticed, but not shown", name)
+            log.info("%s: is too large for the run's copy of its source; edits are noticed, but not shown", name)
             continue
         room -= len(text)
         (folder / name).parent.mkdir(parents=True, exist_ok=True)

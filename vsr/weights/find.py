@@ -13,7 +13,7 @@ from vsr.runs.names import MODELS
 from vsr.runs.places import refuse_lost
 from vsr.utils.files import cache_root, sha256
 from vsr.utils.hub import fetch_from_hub
-from vsr.weights.of_run import run_weights
+from vsr.weights.of_run import check_gain, run_weights
 from vsr.weights.published import TABLE, BuiltIn
 from vsr.weights.zoo import FOLDER, Report, advice, fetch, fetch_url, invisible
 
@@ -48,6 +48,13 @@ def find_weights(named: Named, *, report: Report | None = None) -> Path:
         f"{os.fspath(named)}: expected a checkpoint, a run folder or a published name, found nothing there. "
         f"{not_found(path, '`vsr weights list` lists all published ones.')}"
     )
+
+
+def weights_to_hand_out(named: Named) -> Path:
+    """Return ``find_weights`` for restoring, exporting or publishing, which refuse a run that has only done harm."""
+    weights = find_weights(named)
+    check_gain(os.fspath(named), weights)
+    return weights
 
 
 def find_checkpoint(named: Named) -> Path:
@@ -139,6 +146,9 @@ def _published(name: str, report: Report | None) -> Path:
         return entry.source.path
     if (here := Path(FOLDER) / entry.file).is_file():
         if entry.digest and not sha256(here).startswith(entry.digest):
-            log.warning("%s: is used, but is NOT the published %s: its SHA-256 differs. Move it away", here, name)
+            raise ValueError(
+                f"{here}: expected the published {name}, got a file with another SHA-256. Move it away, or name it by "
+                "its path."
+            )
         return here
     return fetch(name, cache_root() / "weights", report=report)

@@ -10,7 +10,7 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from vsr.config import Options, load_options
+from vsr.config import Options, findings, load_options
 from vsr.config.received import refuse_imports
 from vsr.interfaces import spec_of
 from vsr.media.array_settings import ArraySettings
@@ -34,7 +34,7 @@ from vsr.weights.loaded_from import remember_checkpoint
 from vsr.weights.mismatch import compare, random_share
 from vsr.weights.model_class import base_of_vsr
 from vsr.weights.of_run import warn_of_starting_weights
-from vsr.weights.trained_network import warn_of_other_network, warn_of_unused_model_class
+from vsr.weights.trained_network import check_model_class, warn_of_other_network
 from vsr.weights.trained_with import PARTS_FROM, TrainedWith, stored_with, trained_with
 
 log = logging.getLogger(__name__)
@@ -63,6 +63,7 @@ def load_network(
     param_key: str | None = None,
     bgr: bool | None = None,
     keep: bool = False,
+    bare: bool = True,
 ) -> nn.Module:
     """Build a network and load a checkpoint, ready for inference; see also ``build_network``.
 
@@ -84,8 +85,9 @@ def load_network(
             the option file, params come first.
         bgr: Whether the network was trained on BGR images, like NAFSSR in NAFNet's code; it is then converted to RGB.
             None: RGB for files of vsr; else path.bgr_g of ``options``; else BGR for the files published by NAFNet or
-            written by FMA-Net's code, and RGB with a warning for other files of these networks.
+            written by FMA-Net's code, and an error for other files of these networks.
         keep: Load the weights of a run although its network was edited, and computes something else now.
+        bare: Return the network although the user's model class restores in its own way; False: refuse that.
 
     Raises:
         FileNotFoundError: The checkpoint does not exist.
@@ -98,7 +100,7 @@ def load_network(
     fill(network, weights, source=str(path), fold_rgb=True)
     if isinstance(options, Options):
         warn_of_other_network(path, options)
-        warn_of_unused_model_class(path, options)
+        check_model_class(path, options, bare=bare)
         check_network(path, options, keep=keep)
         if options.color == "gray" and spec_of(network).channels is None:  # a user's class need not state them
             network.num_in_ch = 1  # type: ignore[assignment]
@@ -161,7 +163,7 @@ def _settings(path: Path, options: Options | Mapping[str, Any] | None) -> Traine
     if stored is None:
         return stated
     if differences := stored.differences(stated):
-        log.warning("%s: was trained with %s as the options say; using its own", path, "; ".join(differences))
+        log.info("%s: was trained with %s as the options say; using its own", path, "; ".join(differences))
     return stored.with_options(stated)
 
 
@@ -333,6 +335,7 @@ def fill(
     strict: bool = True,
     fold_rgb: bool = False,
     is_stage: bool = False,
+    must_fit: bool = False,
     option: str = "network_g",
 ) -> set[str]:
     """Copy ``weights`` into ``network``; return the names of the loaded tensors.
@@ -346,13 +349,21 @@ def fill(
             the others are logged.
         fold_rgb: Let a grey network start from the weights of its RGB form, see ``folded_to_grey``.
         is_stage: The weights are from an earlier stage, so further parts and another scale cause no warning.
+        must_fit: Refuse any other difference that leaves parameters random, although ``strict`` is not set.
         option: 'network_g' or 'network_d', for messages.
 
     Raises:
         ValueError: There is a difference and ``strict`` is set, or nothing matches.
     """
     fitting = _fitting(
-        network, weights, source=source, strict=strict, fold_rgb=fold_rgb, is_stage=is_stage, option=option
+        network,
+        weights,
+        source=source,
+        strict=strict,
+        fold_rgb=fold_rgb,
+        is_stage=is_stage,
+        must_fit=must_fit,
+        option=option,
     )
     network.load_state_dict(fitting, strict=False)
     return set(fitting)
@@ -373,6 +384,7 @@ def _fitting(
     strict: bool,
     fold_rgb: bool = False,
     is_stage: bool = False,
+    must_fit: bool = False,
     option: str = "network_g",
 ) -> dict[str, Tensor]:
     """Return those of ``weights`` that match ``network``, by its names; see ``fill``."""
@@ -395,6 +407,8 @@ def _fitting(
         loaded = f"{source}: {len(fitting)} of {len(own)} tensors loaded"
         if is_stage and mismatch.is_next_stage():
             log.info("%s. %s", loaded, mismatch.describe_stage())
+        elif must_fit and left:
+            findings.found("unfitting_weights", f"{loaded}{left}. {mismatch.report()} Give {option} their network")
         else:
             log.warning("%s%s. %s", loaded, left, mismatch.report())
     # Buffers may contain infinite values by design, such as attention masks.

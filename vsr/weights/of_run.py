@@ -43,12 +43,25 @@ def run_weights(models: Path) -> Path | None:
         )  # fmt: skip
         return newest
     if selected.get("step") == 0:
-        log.warning(
+        log.info(
             "%s: using the last weights, of step %d, although the starting weights have a better %s. Those are in %s",
             root, step, selected.get("metric"), best,
         )  # fmt: skip
         return newest
     return best
+
+
+def check_gain(named: str | Path, weights: Path) -> None:
+    """Raise ValueError if a run folder stands for weights that are worse than those that it has started from."""
+    root = root_of(weights)
+    selected = _selected(root) if Path(named).expanduser().is_dir() and is_of_run(weights) else {}
+    options = _read(root / names.OPTIONS) if selected.get("step") == 0 else {}
+    if _section(options, "path").get("pretrain_network_g") and not source_of_texture(options):
+        raise ValueError(
+            f"{named}: expected a fine-tuning that has gained, but its starting weights have a better "
+            f"{selected.get('metric')} than all later ones. Try a lower train.optim_g.lr, or name a file: "
+            f"{weights.with_name(names.BEST_WEIGHTS)} has the starting weights, and {weights} the last ones."
+        )
 
 
 def trades_metric_for_texture(options: Mapping[str, Any], metric: str | None) -> bool:

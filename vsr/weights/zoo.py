@@ -76,7 +76,7 @@ def fetch(name: str, folder: str | Path = FOLDER, *, report: Report | None = Non
             f"connection, {_by_hand(entry)} elsewhere, and save it as {target.absolute()}"
         ) from error
     if not entry.digest and not isinstance(source, Part):
-        log.warning("%s: not verified, as no SHA-256 is recorded. Its SHA-256 is %s", target, sha256(target))
+        log.info("%s: not verified, as no SHA-256 is recorded. Its SHA-256 is %s", target, sha256(target))
     return target
 
 

@@ -251,16 +251,14 @@ def test_wgan_gp_is_refused() -> None:
     assert "gan_type: expected gan, ragan or lsgan, got 'wgan-gp'" in problem(ESRGAN.replace("ragan", "wgan-gp"))
 
 
-@pytest.mark.parametrize(("word", "level"), [("true", "WARNING"), ("false", "INFO"), ("~", "INFO")])
+@pytest.mark.parametrize("word", ["true", "false", "~"])
 @pytest.mark.parametrize("text", [EDVR, ESRGAN.replace("lr_gamma: 0.5", "lr_gamma: 0.5\n  restarts: [60000]"), ESRGAN])
-def test_clear_state_is_logged_with_any_schedule(
-    text: str, word: str, level: str, caplog: pytest.LogCaptureFixture
-) -> None:
+def test_clear_state_is_logged_with_any_schedule(text: str, word: str, caplog: pytest.LogCaptureFixture) -> None:
     with caplog.at_level("INFO", logger="vsr"):
         file = translated(text.replace("train:\n  lr_G", f"train:\n  clear_state: {word}\n  lr_G"))
     assert "clear_state" not in file["train"] | file["train"]["scheduler"]
     (record,) = [record for record in caplog.records if "train.clear_state: ignored" in record.getMessage()]
-    assert record.levelname == level
+    assert record.levelname == "INFO"
 
 
 def test_memcached_is_read_as_disk() -> None:

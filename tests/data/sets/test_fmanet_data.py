@@ -258,7 +258,8 @@ def test_arguments_that_do_not_fit_are_refused(change: dict[str, Any], message: 
 def test_a_set_with_val_partition_can_be_sent_to_a_spawned_worker(flat: dict[str, str], kind: str) -> None:
     dataset = build(kind, dataroot_gt=flat["dataroot_gt"], dataroot_lq=flat["dataroot_lq"], val_partition="REDS4")
     received = pickle.loads(pickle.dumps(dataset))
-    assert torch.equal(received[1]["lq"], dataset[1]["lq"])
+    item = 1 if "Test" in kind else (1, 0)
+    assert torch.equal(received[item]["lq"], dataset[item]["lq"])
 
 
 def test_training_on_all_of_reds_causes_no_warning(

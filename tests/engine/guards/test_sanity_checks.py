@@ -10,11 +10,11 @@ import torch
 from torch import nn
 
 from vsr.config import load_options
-from vsr.engine.guards.sanity_checks import steps_at_rate_zero, warn_of_idle_steps, warn_of_random_frozen
+from vsr.engine.guards.sanity_checks import check_frozen, check_rates, steps_at_rate_zero
 from vsr.engine.train import train
 from vsr.optim import build_schedule
 from vsr.registry import MODELS, NETWORKS
-from vsr.reports.ema_lag import warn_of_lagging_average
+from vsr.reports.ema_lag import log_lagging_average
 
 
 @pytest.mark.parametrize(
@@ -33,10 +33,10 @@ def test_steps_at_rate_0_are_found(scheduler: dict[str, Any], last: int, expecte
     assert steps_at_rate_zero(build_schedule(scheduler, 1e-3), 1, last) == expected
 
 
-def test_a_run_warns_of_idle_steps_and_of_its_average(tiny: Path, caplog: pytest.LogCaptureFixture) -> None:
-    train(
-        load_options(tiny, ["train.total_iter=2", "train.scheduler={type: LinearLR, total_iter: 1}", "datasets.val="])
-    )
+def test_a_run_logs_the_idle_steps_and_the_average_that_it_accepts(tiny, caplog):
+    caplog.set_level("INFO", "vsr")
+    idle = ["train.total_iter=2", "train.scheduler={type: LinearLR, total_iter: 1}", "datasets.val="]
+    train(load_options(tiny, [*idle, "accept=[idle_steps, long_average]"]))
     assert "the learning rate is 0 in steps 2 to 2" in caplog.text
     assert "moving average (EMA) of step 2, which is still 81% the initial weights" in caplog.text  # 0.9 ** 2
 
@@ -44,24 +44,25 @@ def test_a_run_warns_of_idle_steps_and_of_its_average(tiny: Path, caplog: pytest
 @pytest.mark.parametrize(
     ("scheduler", "expected"),
     [
-        ("{type: TrueCosineAnnealingLR, T_max: 1}", "T_max: the schedule ends at step 1, .* rises again, up to 0.001"),
-        ("{type: OneCycleLR, total_iter: 2}", "total_iter: the schedule ends at step 2, .* stays constant at 4e-09"),
-        ("{type: CosineAnnealingRestartLR, periods: [2], eta_min: 1e-7}", "periods: .* stays constant at 1e-07"),
+        ("{type: TrueCosineAnnealingLR, T_max: 1}", "T_max: the schedule ends at step 1, .* is up to 0.001"),
+        ("{type: OneCycleLR, total_iter: 2}", "total_iter: the schedule ends at step 2, .* stays at 4e-09"),
+        ("{type: CosineAnnealingRestartLR, periods: [2], eta_min: 1e-7}", "periods: .* stays at 1e-07"),
         ("{type: TrueCosineAnnealingLR, T_max: 3}", None),
         ("{type: MultiStepLR, milestones: [1]}", None),
     ],
 )
 def test_a_schedule_that_ends_before_the_run_gets_a_warning(tiny, caplog, scheduler, expected):
+    caplog.set_level("INFO", "vsr")
     changes = ["train.total_iter=3", "train.optim_g.lr=1e-3", "train.warmup_iter=-1", f"train.scheduler={scheduler}"]
     options = load_options(tiny, changes)
     rate = build_schedule(options.train.scheduler.as_option(), 1e-3)
     caplog.clear()
-    warn_of_idle_steps(SimpleNamespace(options=options, rate=rate), 0)
+    check_rates(SimpleNamespace(options=options, rate=rate), 0, is_new=False)
     assert re.search(expected, caplog.text) if expected else not caplog.text
 
 
 def test_the_average_of_the_demo_needs_no_warning(caplog: pytest.LogCaptureFixture) -> None:
-    warn_of_lagging_average(0.99, 500, "validation has measured")
+    log_lagging_average(0.99, 500, "validation has measured")
     assert not caplog.records
 
 
@@ -69,6 +70,7 @@ class Parts(nn.Module):
     def __init__(self, *, flow_path: str | None = None, fixed: bool = False) -> None:
         super().__init__()
         self.flow, self.body = nn.Linear(2, 2).requires_grad_(not fixed), nn.Linear(2, 2)
+        self.projection = nn.Linear(2, 2).requires_grad_(False)
         self.constant = nn.Parameter(torch.ones(2), requires_grad=False)
         if flow_path:
             self.flow.load_state_dict({"weight": torch.eye(2), "bias": torch.ones(2)})
@@ -98,7 +100,7 @@ def test_frozen_parameters_that_are_random_cause_a_warning(
     if loaded:
         model.network_g.get_submodule(loaded).reset_parameters()
     state = torch.get_rng_state()
-    warn_of_random_frozen(model, 0)
+    check_frozen(model, 0)
     assert torch.equal(torch.get_rng_state(), state)
     assert ("2 frozen tensors of network_g are random and untrained, in flow." in caplog.text) == warns
     assert ("network_g.flow_path" in caplog.text) == warns

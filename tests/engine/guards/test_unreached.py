@@ -10,7 +10,7 @@ from kit import validations
 
 from vsr.config import load_options
 from vsr.engine.guards.below_input import warn_if_below_input
-from vsr.engine.guards.unreached import warn_of_unreached
+from vsr.engine.guards.unreached import log_unreached
 from vsr.engine.planning.plan import as_planned
 from vsr.engine.train import train
 from vsr.registry import MODELS
@@ -42,9 +42,10 @@ GAN = [
     ],
 )
 def test_a_phase_after_the_last_step_causes_a_warning(tiny, caplog, overrides, text):
+    caplog.set_level("INFO", "vsr")
     options = as_planned(load_options(tiny, overrides))
     caplog.clear()
-    warn_of_unreached(options)
+    log_unreached(options)
     assert text in caplog.text if text else not caplog.records
 
 
@@ -55,16 +56,18 @@ def frozen_until(tiny, step):
 
 
 def test_a_run_that_finish_ends_during_a_freeze_says_so(tiny, tmp_path, caplog):
+    caplog.set_level("INFO", "vsr")
     overrides = ["train.total_iter=100", "train.scheduler={type: WarmupStableDecayLR}", frozen_until(tiny, 50)]
     (tmp_path / "experiments/tiny").mkdir(parents=True)
     (tmp_path / "experiments/tiny/FINISH").write_text("2\n")  # the decay begins after step 2
-    train(load_options(tiny, [*overrides, "datasets.val="]))
+    train(load_options(tiny, [*overrides, "datasets.val=", "accept=[random_frozen]"]))
     assert "the run ends at step 3: train.freeze.until is 50" in caplog.text
 
 
 def test_a_run_that_stops_early_during_a_freeze_says_so(tiny, caplog):
+    caplog.set_level("INFO", "vsr")
     stop = ["val.val_freq=1", "val.early_stop={patience: 1, min_delta: 99}"]
-    train(load_options(tiny, [*stop, frozen_until(tiny, 6)]))
+    train(load_options(tiny, [*stop, frozen_until(tiny, 6), "accept=[random_frozen]"]))
     assert "stopped early, at step 2: train.freeze.until is 6" in caplog.text
 
 

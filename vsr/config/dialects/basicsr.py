@@ -271,7 +271,7 @@ def _translate_tiles(root: Node, problems: list[str]) -> None:
     if not isinstance(tile, Node):
         return
     for key in [key for key in tile if key not in ("tile_size", "tile_pad")]:
-        log.warning("%s: ignored: tile has only tile_size and tile_pad", tile.where(key))
+        log.info("%s: ignored: tile has only tile_size and tile_pad", tile.where(key))
     size, pad, (_, mark) = tile.get("tile_size"), tile.get("tile_pad", 0), root.take("tile")
     if type(size) is not int or type(pad) is not int or size < 1 or pad < 0:
         problems.append(f"{mark}: expected tile_size and tile_pad, in pixels, got {show(size)} and {show(pad)}.")
@@ -344,7 +344,7 @@ def _warn_of_unread(root: Node) -> None:
         unread = ["gan_opt", "ema_decay"]
     for key in unread:
         if find_paths(root, ["train", key]) and root["train"][key]:
-            log.warning("%s: vsr applies it, but the original %s does not read it", root["train"].where(key), model)
+            log.info("%s: vsr applies it, but the original %s does not read it", root["train"].where(key), model)
 
 
 def _drop_ignored(root: Node, *, ours: bool) -> None:
@@ -390,10 +390,6 @@ def _gather_rates(train: Node, below: Any, problems: list[str], *, logged: bool)
 def _gather_losses(train: Node, problems: list[str], *, logged: bool) -> None:
     """Translate ``pixel_opt: {...}`` to ``losses: {pixel: {...}}``; null means no loss."""
     slots = [key for key in train if re.fullmatch(r"\w+_opt", key)]
-    if "ldl_opt" in slots and train["ldl_opt"] is not None:
-        _, mark = train.take("ldl_opt")
-        log.warning("%s: ignored: vsr does not have LDL's loss, which is weighted by a map of artifacts", mark)
-        slots.remove("ldl_opt")
     for key in slots:
         if train[key] is None and not train.on_path:
             train.take(key)

@@ -257,7 +257,7 @@ def _schedule(train: Node, problems: list[str]) -> None:
     if "clear_state" in train:
         clears, mark = train.take("clear_state")
         if clears:
-            log.warning("%s: ignored: a restart keeps the state of the optimizer", mark)
+            log.info("%s: ignored: a restart keeps the state of the optimizer", mark)
         else:
             log.info("%s: ignored: a restart always keeps the state of the optimizer", mark)
     if "lr_scheme" not in train:

@@ -64,9 +64,7 @@ def translate_realesrgan(root: Node, over: Node | None = None) -> None:
     if "degradations" not in dataset:
         dataset.put("degradations", stages, dataset.mark)
     else:
-        log.warning(
-            "%s: replaces the degradations of Real-ESRGAN, whose keys are ignored", dataset.where("degradations")
-        )
+        log.info("%s: replaces the degradations of Real-ESRGAN, whose keys are ignored", dataset.where("degradations"))
     if "gt_size" in root:  # the size of the crop after the degradations, which replaces that of the data set
         size, mark = root.take("gt_size")
         log.info("%s: read as datasets.train.gt_size, instead of %s", mark, show(dataset.get("gt_size")))
@@ -100,7 +98,7 @@ def _has_pairs(root: Node, dataset: Node) -> bool:
         log.info("%s: RealESRGANDataset is read as PairedImageDataset, for pairs", dataset.where("type"))
         dataset["type"] = "PairedImageDataset"
     if degrades:
-        log.warning("%s: ignored: LQ is read from dataroot_lq. To make LQ from GT, remove dataroot_lq", mark)
+        log.info("%s: ignored: LQ is read from dataroot_lq. To make LQ from GT, remove dataroot_lq", mark)
     return True
 
 
@@ -120,7 +118,7 @@ def _keep_pairs(root: Node, over: Node | None, dataset: Node) -> None:
     if stages and "degradations" not in dataset:
         dataset.put("degradations", stages, dataset.mark)
     elif stages:
-        log.warning("%s: replaces the degradation USM", dataset.where("degradations"))
+        log.info("%s: replaces the degradation USM", dataset.where("degradations"))
 
 
 def _stage(
@@ -179,7 +177,7 @@ def _sharpening(root: Node, over: Node | None, *, pairs: bool = False, replaced:
         unsharpened.remove("gan_gt_usm")
         _add_sharpen_gt(root, over, mark)
     if sharpened and unsharpened:
-        log.warning("%s: vsr sharpens GT also for %s", mark, ", ".join(_USM[key] for key in unsharpened))
+        log.info("%s: vsr sharpens GT also for %s", mark, ", ".join(_USM[key] for key in unsharpened))
     if pairs and spares_real_images:
         return []
 

@@ -109,7 +109,7 @@ def overrule(root: Node, keys: Sequence[str], value: Any, mark: Mark) -> None:
     for path in find_paths(root, keys):
         old, there = functools.reduce(Node.__getitem__, path[:-1], root).take(path[-1])
         if old != value:
-            log.warning("%s: overruled by %s", there, mark)
+            log.info("%s: overruled by %s", there, mark)
     put(root, keys, value, mark, [])
 
 

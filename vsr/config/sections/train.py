@@ -129,8 +129,9 @@ class TrainOptions:
     reference_batch: int | None = option(None, "result", least=1, decides="batch")
     # Choose the batch size and the gradient accumulation for the number of processes and the available memory (VRAM). A
     # step then has the samples and the gradient of reference_batch. If reference_batch is null, a step has
-    # batch_size_per_gpu x accumulate samples, on any number of processes.
-    fit_batch: bool = option(False, "result")
+    # batch_size_per_gpu x accumulate samples, on any number of processes. null: true if a step would not have the
+    # samples of reference_batch otherwise.
+    fit_batch: bool | None = option(None, "result")
     # Multiply all numbers of steps (iterations) by reference_batch / actual samples per step. A smaller batch then
     # trains for more steps.
     scale_iterations: bool = option(False, "rates", decides="batch")

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from vsr.config.dialects.hints import advice_on_noise
-from vsr.config.doubtful import doubts_about
+from vsr.config.doubtful import check_units, doubts_about, of_noise_alone
 from vsr.data.degradations.base import Stage
 from vsr.registry import DEGRADATIONS
 
@@ -16,7 +16,7 @@ log = logging.getLogger(__name__)
 def build_stage(option: Mapping[str, Any]) -> Stage:
     """Build ``{"type": name, **arguments}``; raise ValueError if the type or an argument is wrong."""
     try:
-        stage: Stage = DEGRADATIONS.build(option)
+        stage: Stage = DEGRADATIONS.build({**option, **of_noise_alone(option)})
     except ValueError as error:
         if advice := advice_on_noise(option):
             raise ValueError(f"{error}{advice}") from error
@@ -28,6 +28,7 @@ def warn_of_doubtful_stages(options: Iterable[Any], color: str) -> None:
     """Give a program that passes degradations as dicts the warnings that an option file gets."""
     for option in options:
         if isinstance(option, Mapping):
+            check_units(option, color)
             for doubt in doubts_about(option, color):
                 _warn_once(doubt)
 

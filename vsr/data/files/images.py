@@ -324,7 +324,7 @@ class RootStorage:
         path = existing(root, argument)
         if not self.is_lmdb(root):
             if self._expects_lmdb:
-                log.warning("%s: io_backend is lmdb, but '%s' is not one; reading it as files", argument, root)
+                log.info("%s: io_backend is lmdb, but '%s' is not one; reading it as files", argument, root)
             return self.disk
         if self.keeps_bands:
             raise ValueError(

@@ -206,10 +206,10 @@ def reserve_videos(
     if root.is_dir():
         _check_disk(root, needed)
         if lack := lack_of_files(root, sum(map(estimated_frames, new.values()))):
-            log.warning("%s: each frame is a file, but %s. %s", root, lack, _FEWER_FRAMES)
+            log.info("%s: each frame is a file, but %s. %s", root, lack, _FEWER_FRAMES)
     limit = size_limit(root)
     if needed > limit:
-        log.warning(
+        log.info(
             "%s: the frames of %d videos take about %s, more than the limit of %s ($VSR_CACHE_GB). They are "
             "kept while in use, then replaced by other sets. %s", root, len(paths), size_text(needed),
             size_text(limit), _FEWER_FRAMES,
@@ -254,7 +254,7 @@ def read_cached(read: Callable[[], Result], path: str | Path) -> Result:
         if folder not in _asked:
             raise
     video, first, last, deinterlace, only, factor = _asked[folder]
-    log.warning("%s: frames are missing in the cache; decoding %s again", folder, video)
+    log.info("%s: frames are missing in the cache; decoding %s again", folder, video)
     found, _ = frames_of_video(video, first, last, deinterlace=deinterlace, only=only, factor=factor)
     if str(found) != folder:
         raise ValueError(f"{video}: expected the same video as at the start of the run, got another one. Restore it.")
@@ -352,7 +352,7 @@ def _missing(folder: Path, required: Collection[int]) -> Collection[int]:
     names = _names(folder, required)
     missing = [number for number, name in zip(required, names, strict=True) if name not in stored]
     if len(missing) < len(required):
-        log.warning("%s: %d of %d frames are missing in the cache", folder, len(missing), len(required))
+        log.info("%s: %d of %d frames are missing in the cache", folder, len(missing), len(required))
     return missing
 
 

@@ -209,7 +209,7 @@ def _exchanged(lq_frame: Frame, gt_frame: Frame) -> list[Fault]:
     edges = power[:, order[-len(order) // 20 :]].mean(1)
     flat = power[:, order[: len(order) // 2]].mean(1)
     lq_edges, gt_edges = edges - 16 * (flat - flat.min())  # less what noise may add to the strongest slopes
-    if lq_edges > 1.25 * gt_edges:
+    if lq_edges > 1.25 * gt_edges and edges[0] > edges[1]:  # a dense texture in GT counts as noise above
         return [Fault("sharper")]
     lq_is_blurred = lq_edges < 0.8 * gt_edges
     gt_has_blocks = _blocks(gt) > 1.3 * max(1, _blocks(lq))

@@ -1,14 +1,16 @@
 """Compare LQ with GT, and the views of stereo pairs, in samples of a data set; report faults and what to do."""
 
+import itertools
 import logging
 import time
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from functools import partial
 from typing import Any, NamedTuple
 
 import numpy as np
 
+from vsr.config import findings
 from vsr.data.files.clips import ClipSet
 from vsr.data.files.pairs import Pair, PairReader
 from vsr.data.known_files import known_files, parts_of
@@ -16,7 +18,6 @@ from vsr.data.pairing.faults import FIRST_PIXEL, Fault, find_faults
 from vsr.data.pairing.pictures import PairPictures
 from vsr.data.pairing.rows import row_faults
 from vsr.media.images import Frame
-from vsr.processes import dist
 from vsr.utils.text import some
 
 log = logging.getLogger(__name__)
@@ -61,6 +62,13 @@ FAULTS = {  # what was found, with the values of the fault, and what to do
     "row scale": (_ROWS + "the right view's content has {:.1f}% of the left one's height", f"{_RECTIFY}."),
     "row keystone": (_ROWS + "they are {:.1f} LQ pixels apart in the corners, as if cameras converge", f"{_RECTIFY}."),
 }  # fmt: skip
+# The faults that no training is meant to learn, unlike other colours.
+FINDINGS: Mapping[findings.Finding, Sequence[str]] = {
+    "shifted_pairs": ("time", "shift", "scale", "rotation"),
+    "exchanged_pairs": ("sharper", "cleaner", "views"),
+    "swapped_colours": ("red and blue",),
+    "unrelated_pairs": ("unrelated", "time"),  # of names that are off by one, the last has no partner
+}
 # The other faults need RGB.
 OF_ANY_BANDS = ("time", "shift", FIRST_PIXEL, "scale", "rotation", "views", "crossed", "unrelated")
 
@@ -188,24 +196,35 @@ def describe(compared: Sequence[Compared]) -> tuple[list[str], list[str]]:
     return problems, notes
 
 
-def warn_of_faulty_pairs(datasets: Mapping[str, Any]) -> None:
-    """Compare a few pairs of each data set, by its key, at the start of a run; this only logs, and on rank 0."""
+def check_pairs(datasets: Mapping[str, Any]) -> None:
+    """Compare a few pairs of each data set, by its key. Refuse a fault that all have; that of some is a suspicion."""
     begun = time.process_time()
     parts = [(key, part) for key, dataset in datasets.items() for part in parts_of(dataset).values()]
     shifted: dict[str, None] = {}
-    for key, part in parts if dist.is_main() else ():
+    for (key, part), compare in itertools.product(parts, (compare_pairs, compare_rows)):
         try:
-            for compare in (compare_pairs, compare_rows):
-                compared = _first_few(compare(part, AT_START_MOST, pixels=PIXELS), begun)
-                for problem in describe(compared)[0]:
-                    log.warning("datasets.%s: %s", key, problem)
-                if _mostly_first_pixel(compared):
-                    shifted[key] = None
+            compared = _first_few(compare(part, AT_START_MOST, pixels=PIXELS), begun)
         except Exception as error:  # a check must not stop a run that could train
-            log.warning("datasets.%s: could not compare LQ with GT: %r. The run continues", key, error)
+            log.info("datasets.%s: could not compare LQ with GT: %r. The run continues", key, error)
+            continue
+        for finding, kinds in FINDINGS.items():
+            of_kinds = _with_faults(compared, kinds)
+            if len(compared) > 1 and all(pair.faults for pair in of_kinds):
+                lines = itertools.chain(*describe(of_kinds))
+                findings.found(finding, f"datasets.{key}: the pairs do not match: {' '.join(lines)}")
+                compared = _with_faults(compared, FAULTS.keys() - kinds)
+        for problem in describe(compared)[0]:
+            log.warning("datasets.%s: %s", key, problem)
+        if _mostly_first_pixel(compared):
+            shifted[key] = None
     is_trained_on = "train" in shifted and len(shifted) == len(datasets)
     for key in () if is_trained_on else shifted:
         log.warning("datasets.%s: %s. %s", key, *FAULTS[FIRST_PIXEL])
+
+
+def _with_faults(compared: Sequence[Compared], kinds: Collection[str]) -> list[Compared]:
+    """Return the pairs with only their faults of these kinds."""
+    return [pair._replace(faults=[fault for fault in pair.faults if fault.kind in kinds]) for pair in compared]
 
 
 def keeps_first_pixel(dataset: Any) -> bool:

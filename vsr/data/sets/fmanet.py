@@ -271,7 +271,7 @@ def _warn_of_missing_train_clips(found: ClipSet, val_partition: Partition) -> No
     expected = ALL_REDS - len(PARTITIONS[val_partition])
     count = len({source_name(clip.name) for clip in found.clips})
     if count != expected:
-        log.warning(
+        log.info(
             "%d clips to train on: REDS has %d outside val_partition %s, including the clips of val as 240 to 269, "
             "as `vsr data prepare reds` arranges them",
             count, expected, val_partition,
@@ -283,7 +283,7 @@ def _warn_of_missing_val_clips(found: ClipSet, val_partition: Partition) -> None
     last_folders = {clip.name.rpartition("/")[2] for clip in found.clips}
     missing = [name for name in expected if name not in last_folders]
     if missing:
-        log.warning(
+        log.info(
             "%d clips to measure: val_partition %s has %d, and published results are means over all; missing: %s",
             len(found.clips), val_partition, len(expected), ", ".join(missing),
         )  # fmt: skip

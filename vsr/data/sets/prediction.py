@@ -313,7 +313,7 @@ class _NextFrames(Dataset[Sample]):
             )
         videos = [clip.folder for clip in chosen.values() if clip.is_video]
         if len(videos) > MANY_VIDEOS:
-            log.warning(
+            log.info(
                 "dataroot: %d videos are decoded at full size into the cache. Faster: `vsr data prepare charades` and "
                 "`vsr data prepare humaneva` extract their frames once, as JPEG, in several processes", len(videos),
             )  # fmt: skip

@@ -11,6 +11,7 @@ from typing import Any
 import numpy as np
 import torch
 
+from vsr.config import findings
 from vsr.data.augment import GtSize
 from vsr.data.degradations.pipeline import build_degradations
 from vsr.data.files.clip_flows import FLOW_BYTES
@@ -319,7 +320,11 @@ def _official_split(gt: Roots | None, lq: Roots | None, *, train: bool) -> Parti
             listed = {line for _, line in list_lines(str(file), "meta_info_file")}
             lists[roots.label] = listed, file.name == LISTS[train]
     if not lists:
-        log.warning("meta_info_file: found no %s in or beside the root; using all septuplets", LISTS[train])
+        findings.found(
+            "no_split_list",
+            f"meta_info_file: found no {LISTS[train]} in or beside the root, so the set would have all septuplets, of "
+            "training and test alike. Copy that list there, or name a list in meta_info_file",
+        )
         return None
 
     def uses(name: str) -> bool:

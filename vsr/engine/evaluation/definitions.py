@@ -5,7 +5,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import fields
 from typing import Any
 
-from vsr.config import Options
+from vsr.config import Options, findings
 from vsr.config.dump import to_data
 from vsr.config.fields import key_of, trait_of
 from vsr.config.sections.val import ValOptions
@@ -187,19 +187,18 @@ def higher_is_better(options: Options, model: RestorationModel, name: str) -> bo
     return bool(model.metrics[name].higher_is_better)
 
 
-def warn_of_assumed_directions(model: RestorationModel, selecting: str | None) -> None:
-    """Log the user's metrics that count as 'higher is better' only by default; warn if one selects the best weights."""
+def check_directions(model: RestorationModel, selecting: str | None) -> None:
+    """Log the user's metrics that count as 'higher is better' only by default; refuse one that selects weights."""
     for name, metric in model.metrics.items():
         option = model.options.val.metrics.get(name)
         is_stated = option is not None and (option.better is not None or option.metric.type in METRICS.table)
         if is_stated or _states_direction(viewed(metric)):
             continue
-        effect = ", and the best weights are those with the highest value" if name == selecting else ""
-        log.log(
-            logging.WARNING if name == selecting else logging.INFO,
-            "val.metrics.%s: states no direction, so a higher value counts as better%s. Add better: lower, or better: "
-            "higher", name, effect,
-        )  # fmt: skip
+        text = f"val.metrics.{name}: states no direction"
+        if name == selecting:
+            findings.found("undirected_metric", f"{text}, and selects the best weights. Add better: lower, or higher")
+        else:
+            log.info("%s, so a higher value counts as better. Add better: lower, or better: higher", text)
 
 
 def _states_direction(metric: object) -> bool:

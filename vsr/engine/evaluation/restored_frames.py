@@ -167,7 +167,7 @@ def find_restored(root: Path, test_sets: Sequence[LoadedSet], *, stereo: bool) -
         raise ValueError(f"{root}: expected a folder for at least one of the sets {names}, found none. Name it so.")
     sources = sources or {test_sets[0].key: root}
     if skipped := [test_set.name for test_set in test_sets if test_set.key not in sources]:
-        log.warning("%s: has no folder for %s; these sets are skipped", root, and_more(skipped, 8))
+        log.info("%s: has no folder for %s; these sets are skipped", root, and_more(skipped, 8))
     found = [test_set for test_set in test_sets if test_set.key in sources]
     return {test_set.key: RestoredFrames(sources[test_set.key], test_set, stereo=stereo) for test_set in found}
 

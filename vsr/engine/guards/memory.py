@@ -9,7 +9,7 @@ import torch
 from torch import Tensor
 
 from vsr.config import Options
-from vsr.engine.planning.reference_batch import has_own_step
+from vsr.engine.planning.reference_batch import fits_batch, has_own_step
 from vsr.engine.planning.size_schedule import Phase
 from vsr.interfaces import spec_of
 from vsr.models.restoration import Batch, RestorationModel
@@ -115,7 +115,7 @@ def _smaller_batches(options: Options) -> list[str]:
     section = options.datasets["train"]
     batch = section.batch_size_per_gpu
     has_phases = bool(section.schedule or section.iters)
-    if options.training.fit_batch or (batch == 1 and not has_phases):
+    if fits_batch(options) or (batch == 1 and not has_phases):
         return []
     ways = ["train.fit_batch: true (finds a batch that fits, and accumulates the recipe's)"]
     if has_phases:

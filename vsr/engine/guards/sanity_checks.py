@@ -1,4 +1,4 @@
-"""Warn of runs that cannot learn what their options suggest, or whose results hide what they have learned."""
+"""Refuse runs that cannot learn what their options suggest."""
 
 import logging
 import math
@@ -8,6 +8,7 @@ import torch
 from torch import Tensor
 
 from vsr.config import Options
+from vsr.config.findings import found
 from vsr.engine.planning.scaling import curve_factor
 from vsr.models.restoration import RestorationModel
 from vsr.registry import NETWORKS
@@ -16,24 +17,23 @@ from vsr.weights.build import build_network
 
 log = logging.getLogger(__name__)
 
+IDLE = 0.01  # share of the full rate, and of the run's steps, below which either hardly counts
 SAMPLED_STEPS = 10_000  # at which the learning rate is checked
 # The arguments that hold the length of a schedule: in vsr's schedules, then in those of PyTorch and of users.
 LENGTHS_OF_SCHEDULES = ("periods", "T_max", "total_iter", "total_iters", "total_steps", "max_iter", "decay_steps")
 
 
-def warn_of_idle_steps(model: RestorationModel, start: int) -> None:
-    """Warn if steps after ``start`` cannot change network_g, or lie beyond the end of the schedule."""
+def check_rates(model: RestorationModel, start: int, *, is_new: bool) -> None:
+    """Refuse steps after ``start`` that cannot change network_g, as they lie beyond the end of the schedule."""
     train = model.options.training
     total = train.total_iter
-    if start >= total:
+    if not train.optim_g.args["lr"]:
+        log.info("train.optim_g.lr is 0, so no step changes a weight")
         return
-    advice = "Extend train.scheduler to train.total_iter"
-
-    idle = steps_at_rate_zero(model.rate, start + 1, total)
-    if idle:
-        if not train.optim_g.args["lr"]:
-            advice = "Raise train.optim_g.lr"
-        log.warning("the learning rate is 0 in steps %d to %d: they change no weight. %s", *idle, advice)
+    advice = "Remove the length from train.scheduler, so that it follows train.total_iter, or stretch all by --fraction"
+    if idle := steps_at_rate_zero(model.rate, start + 1, total):
+        text = f"the learning rate is 0 in steps {idle[0]} to {idle[1]}: they change no weight. {advice}"
+        found("idle_steps", text, is_new=is_new)
         return
 
     arguments = train.scheduler.args if train.scheduler else {}
@@ -45,36 +45,28 @@ def warn_of_idle_steps(model: RestorationModel, start: int) -> None:
             continue
         end = round(length * curve_factor(train))
         if end < total:
-            log.warning(
-                "train.scheduler.%s: the schedule ends at step %d, before train.total_iter (%d); the rate then %s. %s",
-                name, end, total, _course(model.rate, end + 1, total), advice,
-            )  # fmt: skip
+            stride = max(1, (total - end) // SAMPLED_STEPS)
+            highest = max(map(model.rate, (*range(end + 1, total, stride), total)))
+            text = f"train.scheduler.{name}: the schedule ends at step {end}, before train.total_iter ({total})"
+            if highest < IDLE * train.optim_g.args["lr"] and total - end > IDLE * total:
+                found("idle_steps", f"{text}; the rate then stays at {highest:.3g} or less. {advice}", is_new=is_new)
+            else:
+                log.info("%s; the rate then is up to %.3g", text, highest)
             return
-
-
-def _course(rate: Callable[[int], float], first: int, last: int) -> str:
-    """Describe the learning rate in the steps from ``first`` to ``last``."""
-    stride = max(1, (last - first) // SAMPLED_STEPS)
-    rates = [rate(step) for step in (*range(first, last, stride), last)]
-    if min(rates) == max(rates):
-        return f"stays constant at {rates[0]:.3g}"
-    if max(rates) > rates[0]:
-        return f"rises again, up to {max(rates):.3g}"
-    return f"falls further, to {rates[-1]:.3g}"
 
 
 def steps_at_rate_zero(rate: Callable[[int], float], first: int, last: int) -> tuple[int, int] | None:
     """Return the first and last step of the last stretch at rate 0; a single step before a restart does not count."""
     stride = max(1, (last - first) // SAMPLED_STEPS)
-    found = next((s for s in range(last, first - 1, -stride) if rate(s) == 0 == rate(min(s + 1, last))), None)
-    if found is None:
+    zero = next((s for s in range(last, first - 1, -stride) if rate(s) == 0 == rate(min(s + 1, last))), None)
+    if zero is None:
         return None
-    begin = next((step for step in range(found, first - 1, -1) if rate(step) != 0), first - 1) + 1
-    return begin, next((step for step in range(found, last + 1) if rate(step) != 0), last + 1) - 1
+    begin = next((step for step in range(zero, first - 1, -1) if rate(step) != 0), first - 1) + 1
+    return begin, next((step for step in range(zero, last + 1) if rate(step) != 0), last + 1) - 1
 
 
-def warn_of_random_frozen(model: RestorationModel, start: int) -> None:
-    """Warn if parameters that step ``start + 1`` does not train still have their random initial values.
+def check_frozen(model: RestorationModel, start: int) -> None:
+    """Refuse parameters that step ``start + 1`` does not train, and that still have their random initial values.
 
     Building the network again shows this for every way of loading weights, also in a network's own constructor.
     """
@@ -82,24 +74,27 @@ def warn_of_random_frozen(model: RestorationModel, start: int) -> None:
         return
     still = {id(p) for group in model.optimizer.param_groups if group.get("lr_mul") == 0 for p in group["params"]}
     chosen = model.freezing.names(start + 1)
+    unset = [name for name, value in model.options.network_g.args.items() if value is None]
+    unset = [name for name in unset if name.endswith(("_path", "_pretrained"))]
+    # What a network freezes itself is meant so, such as a random projection, unless it has an argument for its weights.
+    unloaded = tuple(name.rpartition("_")[0] for name in unset)
     frozen: dict[str, Tensor] = {
         name: parameter.detach().cpu()
         for name, parameter in model.network_g.named_parameters()
-        if name in chosen or not parameter.requires_grad or id(parameter) in still
+        if name in chosen or id(parameter) in still or (not parameter.requires_grad and name.startswith(unloaded))
     }
     seed = model.options.manual_seed
     initial = _equal_when_built(model.options, seed, frozen)
     constant = _equal_when_built(model.options, seed + 1, initial)
     names = [name for name in initial if name not in constant]
     if names:
-        arguments = [name for name, value in model.options.network_g.args.items() if value is None]
-        paths = [f"network_g.{name}" for name in arguments if name.endswith(("_path", "_pretrained"))]
-        log.warning(
-            "%d frozen tensors of network_g are random and untrained, in %s. Load their weights (%s), or do not freeze "
-            "them (train.freeze, train.lr_mul)", len(names),
-            and_more(dict.fromkeys(name.partition(".")[0] for name in names), 6),
-            ", ".join([*paths, "path.pretrain_network_g"]),
-        )  # fmt: skip
+        paths = [f"network_g.{name}" for name in unset]
+        parts = and_more(dict.fromkeys(name.partition(".")[0] for name in names), 6)
+        found(
+            "random_frozen",
+            f"{len(names)} frozen tensors of network_g are random and untrained, in {parts}. Load their weights "
+            f"({', '.join([*paths, 'path.pretrain_network_g'])}), or do not freeze them (train.freeze, train.lr_mul)",
+        )
 
 
 def _equal_when_built(options: Options, seed: int, values: Mapping[str, Tensor]) -> dict[str, Tensor]:

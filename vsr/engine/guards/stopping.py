@@ -112,7 +112,7 @@ class StopRequest:
         name = "a signal to another process"
         if self._noted:
             name = signal.Signals(self._noted).name
-        log.warning("stopped by %s after step %d; the state is saved, the same command continues", name, step)
+        log.info("stopped by %s after step %d; the state is saved, the same command continues", name, step)
         if dist.is_main():
             try:
                 with atomic_write(folder / PREEMPTED, "w") as file:

@@ -1,4 +1,4 @@
-"""Warn of all that the options plan for steps after the end of a run, however the run was shortened."""
+"""Log all that the options plan for steps after the end of a run, however the run was shortened."""
 
 import logging
 import math
@@ -18,7 +18,7 @@ log = logging.getLogger(__name__)
 
 _ADVICE = "Lower it, or train longer; train.fraction shortens all numbers of steps together"
 _SCHEDULER = "train.scheduler."
-# Each option that counts steps gets a warning. These only have better words than the general ones, or a rule below.
+# Each option that counts steps gets a line. These only have better words than the general ones, or a rule below.
 _CONSEQUENCES = {
     "train.freeze.until": "the frozen parameters are never trained",
     "train.warmup_iter": "the learning rate never reaches its full value",
@@ -26,25 +26,25 @@ _CONSEQUENCES = {
 _WITH_OWN_RULE = (_SCHEDULER, "datasets.train.schedule.", "datasets.train.iters.", "train.net_d_init_iters")
 
 
-def warn_of_unreached(options: Options) -> None:
-    """Warn at the start of a run; ``options`` has its numbers of steps, after a budget and after --finish."""
+def log_unreached(options: Options) -> None:
+    """Log them at the start of a run; ``options`` has its numbers of steps, after a budget and after --finish."""
     total = options.training.total_iter
     for text in (*_unreached(options, total), *_unreached_rates(options)):
-        log.warning("the run ends at step %d: %s. %s", total, text, _ADVICE)
+        log.info("the run ends at step %d: %s. %s", total, text, _ADVICE)
 
     firsts = [entry.from_step for entry in options.datasets["train"].schedule.values()]
     for first in sorted({first for first in firsts if firsts.count(first) > 1 and first <= total}):
-        log.warning("datasets.train.schedule: several phases begin at step %d, so only the last one gets steps", first)
+        log.info("datasets.train.schedule: several phases begin at step %d, so only the last one gets steps", first)
 
     late = [step for step in options.val.val_at if step > total]
     if late:
-        log.warning("val.val_at: ignored %s, after train.total_iter", ", ".join(map(str, late)))
+        log.info("val.val_at: ignored %s, after train.total_iter", ", ".join(map(str, late)))
 
 
-def warn_of_early_stop(options: Options, step: int) -> None:
-    """Warn at the end of a run that val.early_stop has finished at ``step``."""
+def log_early_stop(options: Options, step: int) -> None:
+    """Log them at the end of a run that val.early_stop has finished at ``step``."""
     for text in _unreached(options, step):
-        log.warning("the run has stopped early, at step %d: %s. To continue, raise val.early_stop.patience", step, text)
+        log.info("the run has stopped early, at step %d: %s. To continue, raise val.early_stop.patience", step, text)
 
 
 def _unreached(options: Options, last: int) -> Iterator[str]:

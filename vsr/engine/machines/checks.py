@@ -19,7 +19,7 @@ from vsr.engine.machines.same_options import option_differences
 from vsr.engine.records import record_of
 from vsr.models.restoration import RestorationModel
 from vsr.processes import dist, machines
-from vsr.processes.rendezvous import SharedError
+from vsr.processes.errors import SharedError
 from vsr.processes.transfer import broadcast_state
 from vsr.runs.conflicts import lines_of
 from vsr.runs.differences import differences
@@ -130,7 +130,7 @@ def _refuse(found: list[str], advice: str, *, keep: bool | None = None) -> list[
     if not by_lines or keep:
         accepted = [f"on another machine {line.splitlines()[0]}" for lines in by_lines for line in lines]
         if accepted:
-            log.warning("--keep: going on, although %s", and_more(accepted, 3))
+            log.info("--keep: going on, although %s", and_more(accepted, 3))
         return accepted
     first_host = dist.broadcast_json(socket.gethostname())
     text = [f"expected the same run in all processes, got differences from {first_host} (rank 0). {advice}."]

@@ -15,7 +15,7 @@ from pathlib import Path
 from vsr.engine.run_folder import RunFolder
 from vsr.engine.states import has_description, set_aside
 from vsr.processes import dist, machines
-from vsr.processes.rendezvous import SharedError
+from vsr.processes.errors import SharedError
 from vsr.processes.transfer import move_to_rank_0
 from vsr.runs import names
 from vsr.runs.folder import by_step, has_started
@@ -75,7 +75,7 @@ def check_run_folder(folder: RunFolder, *, fresh: bool, earlier: Sequence[Path] 
 def check_results_folder(root: Path) -> None:
     """Warn if the machines do not share a test's folder that rank 0 has made. All processes call it."""
     if outside := _find_outsiders(root):
-        log.warning(
+        log.info(
             "the folder %s is not shared with %s. Only %s gets the results; the pictures are sent there after each set",
             root, machines.named(outside), socket.gethostname(),
         )  # fmt: skip

@@ -6,7 +6,7 @@ import os
 from pathlib import Path
 
 from vsr.processes import machines
-from vsr.processes.rendezvous import SharedError
+from vsr.processes.errors import SharedError
 from vsr.runs.origin import digest_of
 
 log = logging.getLogger(__name__)

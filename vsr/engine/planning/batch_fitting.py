@@ -296,7 +296,7 @@ def _describe(phase: Phase, model: RestorationModel, per_batch: list[str]) -> No
         phase.first, phase.samples, phase.batches, size,
     )  # fmt: skip
     if size != phase.recipe_batch and per_batch:
-        log.warning(
+        log.info(
             "train.fit_batch: the steps cannot equal the recipe's: batches of %d instead of %d change %s",
             size, phase.recipe_batch, ", and ".join(per_batch),
         )  # fmt: skip

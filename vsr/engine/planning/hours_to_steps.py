@@ -105,7 +105,7 @@ def plan_hours(
     budgets = fit_steps([run.stated for run in runs], timings, available)
     forecast = overhead + sum(budget.seconds for budget in budgets)
     if forecast > 1.1 * seconds:
-        log.warning(
+        log.info(
             "train.hours: expect %s instead of %s, as starting and measuring alone take %s",
             duration_text(forecast), duration_text(seconds), duration_text(overhead),
         )  # fmt: skip
@@ -129,7 +129,7 @@ def _warn_of_cold_drive(timing: Timing, budget: Budget) -> None:
         return
     cold_steps = min(timing.cold_steps, budget.steps)
     without_cache = budget.seconds + (budget.steps - cold_steps) * timing.cold
-    log.warning(
+    log.info(
         "train.hours: a step takes %.3g s while it waits for samples that are read for the first time, and %.3g s with "
         "cached ones. The plan has %d such slow steps; if the cache cannot hold the training set, the run takes up to "
         "%s. Copy the data to a local disk",

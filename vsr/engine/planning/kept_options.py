@@ -14,6 +14,7 @@ from vsr.config.upgrade import PER_SAMPLE, SPLIT_SCENES
 from vsr.runs.differences import Difference
 
 DRAWS = f"network_g.{PER_SAMPLE}"
+FIT_BATCH = "train.fit_batch"
 
 
 def kept_values(options: Options, stored: Mapping[str, Any]) -> dict[str, Any]:
@@ -21,6 +22,8 @@ def kept_values(options: Options, stored: Mapping[str, Any]) -> dict[str, Any]:
     kept = {}
     if options.split_scenes == "auto" and stored.get(SPLIT_SCENES, "auto") != "auto":
         kept[SPLIT_SCENES] = stored[SPLIT_SCENES]
+    if options.training.fit_batch is None and (stored.get("train") or {}).get("fit_batch") is False:
+        kept[FIT_BATCH] = False
     arguments = options.network_g.args
     draws_per_batch = arguments.get("drop_path_rate") and arguments.get(PER_SAMPLE) is False
     if draws_per_batch and (stored.get("network_g") or {}).get(PER_SAMPLE):
@@ -33,6 +36,8 @@ def with_kept(options: Options, kept: Mapping[str, Any]) -> Options:
     network = options.network_g
     if DRAWS in kept:
         network = replace(network, args={**network.args, PER_SAMPLE: kept[DRAWS]})
+    if FIT_BATCH in kept:
+        options = replace(options, train=replace(options.training, fit_batch=False))
     return replace(options, network_g=network, split_scenes=kept.get(SPLIT_SCENES, options.split_scenes))
 
 

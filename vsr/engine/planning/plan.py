@@ -94,6 +94,9 @@ def plan_run(stated: Options, root: Path, found: Found | None, launch: Launch) -
     budget = _choose_budget(stated, root, state, launch)
     budget = _end_on_request(stated, budget, root, start)
 
+    begun_with = budget_from(state.get("budget")) if start and state else None
+    may_limit = not start or bool(begun_with and begun_with.limits_average)  # a run continues as it began
+    budget = replace(budget, limits_average=may_limit and "long_average" not in stated.accept)
     options = scaled(stated, budget)
     describe_scaling(stated, options, budget)
     if state is not None:

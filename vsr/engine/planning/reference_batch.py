@@ -3,6 +3,7 @@
 import logging
 
 from vsr.config import Options
+from vsr.config.findings import found
 from vsr.config.steps import scale_count
 from vsr.processes import dist
 from vsr.registry import MODELS
@@ -14,9 +15,18 @@ def samples_a_step(options: Options) -> int:
     """Return the number of samples per step over all processes, apart from a schedule."""
     train = options.training
     of_one_process = options.datasets["train"].batch_size_per_gpu * train.accumulate
-    if train.fit_batch:
+    if fits_batch(options):
         return train.reference_batch or of_one_process
     return of_one_process * dist.world_size()
+
+
+def fits_batch(options: Options) -> bool:
+    """Return train.fit_batch. By default a run fits its batch if it would not get the recipe's otherwise."""
+    train = options.training
+    if train.fit_batch is not None:
+        return train.fit_batch
+    as_stated = options.datasets["train"].batch_size_per_gpu * train.accumulate * dist.world_size()
+    return train.reference_batch not in (None, as_stated) and not (train.scale_iterations or has_own_step(options))
 
 
 def has_own_step(options: Options) -> bool:
@@ -34,17 +44,23 @@ def batch_factor(options: Options) -> float:
 
 
 def report_batch(options: Options) -> None:
-    """Log it if a step takes other samples than the recipe's: a warning, unless the numbers of steps follow."""
+    """Log it if a step takes other samples than the recipe's; refuse that unless the options ask for it."""
     train = options.training
     reference = train.reference_batch
     samples = samples_a_step(options)
     if reference is None or reference == samples:
+        if fits_batch(options) and train.fit_batch is None:
+            log.info(
+                "train.fit_batch: each step takes the recipe's %d samples, which takes longer on fewer GPUs. "
+                "--hours shortens the run; train.fit_batch: false keeps batch_size_per_gpu", samples,
+            )  # fmt: skip
         return
     if not train.scale_iterations:
-        log.warning(
-            "a step takes %d samples, but the recipe is meant for %d (train.reference_batch). %s",
-            samples, reference, _advice(options, reference, samples),
-        )  # fmt: skip
+        text = f"a step takes {samples} samples, but the recipe is meant for {reference} (train.reference_batch)"
+        if train.fit_batch is None:  # its model class cannot accumulate
+            found("other_batch", f"{text}. {_advice(options, reference, samples)}")
+        else:
+            log.info("%s. %s", text, _advice(options, reference, samples))
         return
     factor = batch_factor(options)
     log.info(

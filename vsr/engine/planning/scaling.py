@@ -49,8 +49,8 @@ def scaled(options: Options, budget: Budget) -> Options:
     if budget.option:
         factor = budget.steps / budget.recipe_steps
         options = scale_steps(options, factor, interval=partial(_interval, budget), stretch_curve=True)
-        ema_decay = budget.ema_decay(options.training.ema_decay)
-        options = replace(options, train=replace(options.training, fraction=factor, hours=None, ema_decay=ema_decay))
+        options = replace(options, train=replace(options.training, fraction=factor, hours=None))
+    options = replace(options, train=replace(options.training, ema_decay=budget.ema_decay(options.training.ema_decay)))
     return end_with_decay(options, budget.last_step)
 
 
@@ -83,6 +83,13 @@ def describe_scaling(stated: Options, options: Options, budget: Budget) -> None:
         if budget.option:
             _describe_budget(stated, options)
 
+    if options.training.ema_decay != stated.training.ema_decay:
+        log.info(
+            "train.ema_decay: %.4g instead of %g, which would average over too much of so short a run. To keep it, add "
+            "accept: [long_average]",
+            options.training.ema_decay, stated.training.ema_decay,
+        )  # fmt: skip
+
     total = stated.training.total_iter
     if budget.steps == total:
         return
@@ -101,9 +108,3 @@ def _describe_budget(stated: Options, options: Options) -> None:
     if options.val.val_freq is not None:
         intervals += f", and validates every {options.val.val_freq}"
     log.info("the learning rates and all numbers of steps follow: %s", intervals)
-
-    if options.training.ema_decay != stated.training.ema_decay:
-        log.info(
-            "train.ema_decay: %.4g instead of %g, which would average over too much of so short a run",
-            options.training.ema_decay, stated.training.ema_decay,
-        )  # fmt: skip

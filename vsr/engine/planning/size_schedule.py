@@ -118,7 +118,7 @@ def _progressive(section: DatasetOptions) -> list[ScheduleEntry]:
 
     def limited(key: str, values: list[int], name: str, limit: int | None) -> list[int | None]:
         if limit and values and max(values) > limit:
-            log.warning("datasets.train.%s: limited to %s, %d, as in Restormer", key, name, limit)
+            log.info("datasets.train.%s: limited to %s, %d, as in Restormer", key, name, limit)
         return [min(value, limit or value) for value in values] or [None] * len(section.iters)
 
     largest = section.dataset.args.get("gt_size")

@@ -6,8 +6,11 @@ from collections.abc import Mapping
 from torch import nn
 
 from vsr.config import Options
+from vsr.config.findings import found, refusing
 from vsr.processes import logs
-from vsr.processes.rendezvous import SharedError
+from vsr.processes.errors import SharedError
+from vsr.runs.folder import run_root
+from vsr.runs.status import status_of
 from vsr.utils.meta import on_meta
 from vsr.weights.build import build_network
 from vsr.weights.grey import folded_to_grey
@@ -25,8 +28,8 @@ def check_next_stage(earlier: Options, later: Options) -> None:
     """
     if earlier.network_g == later.network_g:
         return
-    before = _without_weights(earlier.network_g.as_option())
-    network = _without_weights(later.network_g.as_option())
+    before = without_weights(earlier.network_g.as_option())
+    network = without_weights(later.network_g.as_option())
     if before is None or network is None:
         return
     mismatch = compare(network, folded_to_grey(network, before.state_dict())[0])
@@ -40,12 +43,13 @@ def check_next_stage(earlier: Options, later: Options) -> None:
             "parts on purpose, set its path.strict_load_g: false."
         )
     if not mismatch.is_next_stage():
-        log.warning("%s, and will load only those that fit: %s", about, mismatch.report())
+        with refusing(later.accept, has_begun=bool(status_of(run_root(later)).step)):
+            found("unfitting_weights", f"{about}, but {mismatch.report()} Give both stages the same network_g")
     elif mismatch.unlike:  # those that enlarge, for another scale
         log.info("%s, but not these, which have another shape: %s", about, ", ".join(mismatch.unlike))
 
 
-def _without_weights(option: Mapping[str, object]) -> nn.Module | None:
+def without_weights(option: Mapping[str, object]) -> nn.Module | None:
     """Build a network without its memory and its pretrained parts; None if that fails. Its stage then says why."""
     try:
         with logs.muted(logging.WARNING), on_meta():

@@ -7,6 +7,7 @@ from pathlib import Path
 from vsr.config import StageOptions
 from vsr.engine.run_folder import RunFolder
 from vsr.engine.stages import starting_weights
+from vsr.engine.sweeps.starts import check_start
 from vsr.engine.sweeps.sweep_run import SweepRun, numbered, trained_record
 from vsr.processes import logs
 from vsr.runs import names
@@ -58,6 +59,7 @@ def check_runs(
     for run in runs:
         if run.earlier is None and (run.root in archived or not trained_record(run.root)):
             _check_named_stage(run)
+            check_start(run)
     for run in numbered(runs):
         if run.root in archived:
             RunFolder(run.options, fresh=True).close()
@@ -79,7 +81,7 @@ def _roots_of(runs: Sequence[SweepRun], named: Collection[str]) -> set[Path]:
 
 def _keep(run: SweepRun, changes: Sequence[Difference]) -> None:
     """Store in the record of a run that it counts for what the sweep asks for."""
-    log.warning("--keep: %s counts, although %s", run.root, and_more(changes, 3))
+    log.info("--keep: %s counts, although %s", run.root, and_more(changes, 3))
     trained = trained_record(run.root)
     assert trained is not None
     write_record(run.root, trained.keeping(run.asked(trained), changes))

@@ -8,7 +8,6 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections import deque
 from collections.abc import Callable, Generator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import IO
@@ -31,12 +30,19 @@ _FAULT_OF_GPU = re.compile(
 
 @dataclass(frozen=True)
 class Ended:
-    """A run whose process has exited; ``output`` is empty if it was shown."""
+    """A run whose process has exited, with the last lines of its output and its warnings."""
 
     label: str
     gpu: str | None
     status: int
-    output: str
+    output: str = ""
+    warnings: Sequence[str] = ()
+
+    @property
+    def error(self) -> str:
+        """The first line of the message with which it has failed; '' if it has none."""
+        found = re.search(r" error: (.*)", self.output)
+        return found[1] if found and self.status else ""
 
 
 @dataclass(frozen=True)
@@ -44,7 +50,7 @@ class _Active:
     label: str
     gpu: str | None
     process: subprocess.Popen[bytes]
-    output: IO[str] | None
+    output: IO[str]
 
 
 class RunProcesses:
@@ -62,10 +68,10 @@ class RunProcesses:
         self._stop = StopRequest()
         self._files = contextlib.ExitStack()
 
-    def start(self, label: str, command: Sequence[str], gpu: str | None = None, *, quiet: bool = False) -> None:
-        """Start a run that sees only ``gpu``, if one is given; with ``quiet`` its output is kept instead of shown."""
+    def start(self, label: str, command: Sequence[str], gpu: str | None = None) -> None:
+        """Start a run that sees only ``gpu``, if one is given. Its output is kept instead of shown."""
         self._check_signals()
-        output = self._files.enter_context(tempfile.TemporaryFile("w+", errors="replace")) if quiet else None  # noqa: SIM115
+        output = self._files.enter_context(tempfile.TemporaryFile("w+", errors="replace"))  # noqa: SIM115
         environment = None if gpu is None else {**os.environ, VISIBLE: gpu, RUNS_AT_ONCE: str(self._at_once)}
         process = subprocess.Popen(
             command, env=environment, stdout=output, stderr=output, preexec_fn=stop_with_parent()
@@ -84,12 +90,11 @@ class RunProcesses:
 
     def _collect(self, run: _Active) -> Ended:
         self.active.remove(run)
-        last_lines = ""
-        if run.output is not None:
-            with run.output:
-                run.output.seek(0)
-                last_lines = "".join(deque(run.output, maxlen=LAST_LINES)).rstrip()
-        return Ended(run.label, run.gpu, run.process.returncode, last_lines)
+        with run.output:
+            run.output.seek(0)
+            text = run.output.read()
+        last_lines = "\n".join(text.splitlines()[-LAST_LINES:])
+        return Ended(run.label, run.gpu, run.process.returncode, last_lines, re.findall(r" warning: (.*)", text))
 
     def _check_signals(self) -> None:
         if self._stop.here():
@@ -117,8 +122,8 @@ def run_on_gpus(
 ) -> Generator[Ended, None, None]:
     """Run commands, by their labels, each on a GPU that has room at that moment; yield them as they end.
 
-    With several GPUs the output of the runs is not shown. A command waits until ``is_ready`` accepts its label; it is
-    dropped if that has not happened when all others have ended.
+    A command waits until ``is_ready`` accepts its label; it is dropped if that has not happened when all others have
+    ended.
     """
     waiting = list(commands)
     usable = list(gpus)
@@ -129,9 +134,9 @@ def run_on_gpus(
             for label, gpu in zip(ready, chosen, strict=False):
                 waiting.remove(label)
                 log.info("%s, on GPU %s", label, gpu)
-                processes.start(label, commands[label], gpu, quiet=len(gpus) > 1)
+                processes.start(label, commands[label], gpu)
             if not processes.active and not has_logged_wait:
-                log.warning("no GPU has room (%s); the sweep asks again every %g s", ", ".join(usable), ASK_AGAIN)
+                log.info("no GPU has room (%s); the sweep asks again every %g s", ", ".join(usable), ASK_AGAIN)
             has_logged_wait = not processes.active
 
             for ended in processes.wait(ASK_AGAIN):

@@ -22,7 +22,7 @@ from vsr.engine.sweeps.equal_time import share_steps, with_seeds
 from vsr.engine.sweeps.flags import NO_FLAGS, Flags, stored_flags
 from vsr.engine.sweeps.folders import in_their_folders
 from vsr.engine.sweeps.free_gpus import gpu_names
-from vsr.engine.sweeps.processes import RunProcesses, run_on_gpus
+from vsr.engine.sweeps.processes import Ended, RunProcesses, run_on_gpus
 from vsr.engine.sweeps.sweep_file import read_sweep_file
 from vsr.engine.sweeps.sweep_run import SweepRun, numbered, trained_record
 from vsr.processes import logs
@@ -218,10 +218,15 @@ class _Schedule:
                 self.jobs.setdefault(f"test of {label}" if job.is_test else label, job)
         self._succeeded: set[str] = set()
         self._ended: set[str] = set()
+        self._warned: set[str] = set()
+        self._last_error = ""
+        self._is_given_up = False
         self._trainings = {job.run.root: label for label, job in self.jobs.items() if not job.is_test}
 
     def is_ready(self, label: str) -> bool:
         """Return whether a job has all that it needs from others."""
+        if self._is_given_up:
+            return False
         job = self.jobs[label]
         needed = job.run if job.is_test else job.run.earlier
         training = self._trainings.get(needed.root) if needed else None
@@ -233,20 +238,29 @@ class _Schedule:
         seeds = [self._trainings[root] for root in job.run.seeds if root in self._trainings]
         return label == next(seed for seed in seeds if seed not in self._ended)
 
-    def end(self, label: str, status: int) -> None:
-        """Record the exit status of a job; warn unless it has done its work."""
+    def end(self, label: str, ended: Ended) -> None:
+        """Record how a job has ended; warn unless it has done its work."""
         job = self.jobs[label]
         self._ended.add(label)
-        if status == 0 and (job.run.has_test() if job.is_test else job.run.finished()):
+        for warning in dict.fromkeys(ended.warnings):
+            if warning not in self._warned:
+                log.warning("%s: %s", job.run.root, warning)
+        self._warned.update(ended.warnings)
+        if ended.status == 0 and (job.run.has_test() if job.is_test else job.run.finished()):
             self._succeeded.add(label)
+            self._last_error = ""
             return
-        what = "failed" if status else "stopped before its end"
-        if not job.is_test and job.run.status().diverged:
-            what = "has diverged"
+
+        has_diverged = not job.is_test and job.run.status().diverged
+        what = "has diverged" if has_diverged else "failed" if ended.status else "stopped before its end"
+        log.warning("%s%s %s:\n%s", "the test of " * job.is_test, job.run.root, what, ended.output)
         if job.is_test:
-            log.warning("the test of %s %s; the sweep continues", job.run.root, what)
             return
-        log.warning("%s %s; the sweep continues. See %s", job.run.root, what, job.run.root / names.TRAIN_LOG)
+        error = "" if has_diverged else ended.error.replace(job.run.root.name, "")
+        if error and error == self._last_error:
+            log.error("the sweep stops, as two runs in a row have failed alike. The same command continues it")
+            self._is_given_up = True
+        self._last_error = error
         for other, waiting in self.jobs.items():
             if other != label and any(stage.root == job.run.root for stage in waiting.run.stages):
                 log.info("%s is skipped, as it needs that run", other)
@@ -267,6 +281,8 @@ def train_all(runs: Sequence[SweepRun]) -> list[SweepRun]:
         KeyboardInterrupt: A signal has stopped the sweep, after the active runs have saved their states.
     """
     schedule = _Schedule(runs)
+    if schedule.jobs:
+        log.info("each run logs to %s in its folder; `vsr watch` shows the curves", names.TRAIN_LOG)
     if gpus := gpu_names():
         _run_on_gpus(schedule, gpus)
     else:
@@ -284,14 +300,12 @@ def _run_on_gpus(schedule: _Schedule, gpus: Sequence[str]) -> None:
     commands: Mapping[str, list[str]] = {label: job.command for label, job in schedule.jobs.items()}
     with closing(run_on_gpus(commands, gpus, schedule.is_ready)) as as_they_end:
         for ended in as_they_end:
-            if ended.status and ended.output:
-                log.warning("%s:\n%s", schedule.jobs[ended.label].run.root, ended.output)
-            schedule.end(ended.label, ended.status)
+            schedule.end(ended.label, ended)
 
 
-def _execute(job: Job) -> int:
-    """Run a job in a separate process; return its exit status."""
+def _execute(job: Job) -> Ended:
+    """Run a job in a separate process."""
     with closing(RunProcesses()) as processes:
         processes.start(str(job.run.root), job.command)
         (ended,) = processes.wait()
-    return ended.status
+    return ended

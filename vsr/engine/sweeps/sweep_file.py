@@ -146,7 +146,7 @@ def _variants(given: Mapping[str, Any], path: Path) -> list[Overrides]:
     if not isinstance(given.get("opt"), str) or not (grid or given.get("runs") or given.get("seeds")):
         raise OptionError([f"{path}: expected opt (the option file) and grid or runs, got only one. Add the other."])
     if overruled := [key for key in grid if any(key in entry for entry in listed)]:
-        log.warning("%s: the values of %s in runs replace those in grid", path, and_more(overruled))
+        log.info("%s: the values of %s in runs replace those in grid", path, and_more(overruled))
     listed = [_with_written_name(entry, number, path) for number, entry in enumerate(listed)]
     points = [dict(zip(grid, values, strict=True)) for values in itertools.product(*grid.values())]
     return [{**point, **entry} for point in points for entry in listed]

@@ -180,7 +180,7 @@ class BestWeights:
             bests = state.bests.get(results.name, {})
             for metric in list(bests):
                 if before.get(metric, "") != now.get(metric):
-                    log.warning(
+                    log.info(
                         "%s: the earlier values of %s had another definition, or none was stored", results.name, metric
                     )
                     del bests[metric]
@@ -226,7 +226,7 @@ class BestWeights:
         state.best = None
         if dist.is_main() and self.file.exists():
             moved = self.file.rename(abandoned(self.folder) / self.file.name)
-            log.warning("%s: has no valid result of this run, and was moved to %s", self.file, moved)
+            log.info("%s: has no valid result of this run, and was moved to %s", self.file, moved)
 
     # ---------------------------------------------------------------- new results
 
@@ -285,9 +285,7 @@ def note_infinite_values(state: ValidationState, results: Results) -> None:
         infinite = [record.key for record in counted if math.isinf(record.metrics[metric])]
         if 0 < len(infinite) < len(counted):
             state.uncounted.setdefault(results.name, {})[metric] = sorted([*uncounted, *infinite])
-            log.warning(
-                "%s: the run no longer counts %s of %s, which was infinite", results.name, metric, some(infinite)
-            )
+            log.info("%s: the run no longer counts %s of %s, which was infinite", results.name, metric, some(infinite))
 
 
 def _counted(records: Sequence[Record], uncounted: Mapping[str, set[str]]) -> list[Record]:

@@ -11,7 +11,7 @@ import numpy as np
 
 from vsr.config import Options
 from vsr.config.sections.datasets import validation_keys
-from vsr.engine.evaluation.definitions import warn_of_assumed_directions
+from vsr.engine.evaluation.definitions import check_directions
 from vsr.engine.evaluation.evaluate import evaluate, save_outputs
 from vsr.engine.evaluation.frame_pictures import frame_writer, pictures_of
 from vsr.engine.evaluation.methods import network_of
@@ -27,7 +27,7 @@ from vsr.models.restoration import RestorationModel
 from vsr.models.support.inference_parts import OnFrame
 from vsr.processes import dist
 from vsr.reports.costs import Cost, cost_to_store
-from vsr.reports.ema_lag import warn_of_lagging_average
+from vsr.reports.ema_lag import log_lagging_average
 from vsr.reports.measured import finite, write_newest
 from vsr.reports.summary import Results
 from vsr.reports.tracking.log import TrainLog
@@ -75,7 +75,7 @@ class Validation:
         self._first_frames: dict[str, tuple[str, np.ndarray]] = {}  # key and picture by set, for TensorBoard
         self._explained: list[object] = []  # the columns of the tables so far
         if options.val.metrics and options.datasets.keys() == {"train"}:
-            log.warning("val.metrics: nothing is measured, as there is no validation set. Add datasets.val")
+            log.info("val.metrics: nothing is measured, as there is no validation set. Add datasets.val")
 
     def due(self, step: int) -> bool:
         """Return whether the run validates after ``step``."""
@@ -114,10 +114,10 @@ class Validation:
         return results
 
     def _warn_of_lag(self, step: int) -> None:
-        # A budget chooses the decay for the last step, so the user can do nothing about an earlier one.
-        is_midway = self._train.fraction is not None and step < self._train.total_iter
+        # The decay is chosen for the last step, so the user can do nothing about an earlier one.
+        is_midway = step < self._train.total_iter
         if self.model.inference_network is self.model.network_ema and not is_midway:
-            warn_of_lagging_average(self._train.ema_decay, step, "validation has measured")
+            log_lagging_average(self._train.ema_decay, step, "validation has measured")
 
     def _record(self, state: ValidationState, set_results: Sequence[Results], step: int) -> None:
         """Write the results of a complete validation, keep the best weights, and decide whether to stop early."""
@@ -146,7 +146,7 @@ class Validation:
         if not self.callback.wants_stop(Validated(name=self.options.name, step=step, metrics=metrics)):
             return
         if step == 0:
-            log.warning("callback: has returned True before the first step; a run can finish only after one")
+            log.info("callback: has returned True before the first step; a run can finish only after one")
         elif dist.is_main() and step < self._train.total_iter:
             state.stopped_at = step
             state.by_callback = True
@@ -170,7 +170,7 @@ class Validation:
             log.warning("%s: is not updated without a validation set, but other commands prefer it", self._best.file)
 
         if self.sets:
-            warn_of_assumed_directions(self.model, self._best.selection.metric)
+            check_directions(self.model, self._best.selection.metric)
 
         was_interrupted = state.step is None or state.step < start
         if state.step is not None and state.step > start:  # the run was rolled back, or resumes from an earlier state

@@ -148,7 +148,7 @@ class PipeSource(VideoSource):
             repeats = max(0, int(late + 0.25))  # stored times are rounded
             if not warned and (repeats or late < -rate):
                 warned = True
-                log.warning("%s: a pipe is read at a constant rate, %.3f fps; a file keeps its times", self.path, rate)
+                log.info("%s: a pipe is read at a constant rate, %.3f fps; a file keeps its times", self.path, rate)
             yield from itertools.repeat(previous, repeats)
             yield frame
             previous = frame
@@ -247,7 +247,7 @@ class Y4mWriter:
         length = source.end - source.times[0]
         rate = max((source.frames / (length * source.time_base)).limit_denominator(1001), Fraction(1, 1001))
         if length != source.frames * plan.unit:
-            log.warning("%s: y4m has a constant rate, so its frames are spaced evenly, at %.3f fps", source.path, rate)
+            log.info("%s: y4m has a constant rate, so its frames are spaced evenly, at %.3f fps", source.path, rate)
         header = (
             f"YUV4MPEG2 W{plan.width} H{plan.height} F{_ratio(rate)} Ip A{_ratio(source.pixel_aspect)} "
             f"C{_Y4M_FORMATS[plan.encoding.pix_fmt]} XCOLORRANGE=LIMITED\n"

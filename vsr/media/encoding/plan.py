@@ -114,6 +114,9 @@ def draft_plan(
     if target.exists() and source.path.exists() and same_file(target, source.path):
         raise ValueError(f"{target}: expected another file than the input. Choose another name.")
     container = container_of(target)
+    is_default_h264 = not (codec or lossless or pix_fmt) and container in CODECS["h264"].containers
+    if is_default_h264 and container in CODECS["hevc"].containers and _beyond_level(*size, source.rate):
+        codec = "hevc"  # which phones play at that size
     encoding = choose_encoding(
         container,
         codec=codec,

@@ -7,6 +7,7 @@ from typing import Any
 from torch import nn
 from torch.optim import Optimizer
 
+from vsr.config.findings import found
 from vsr.utils.text import and_more
 
 log = logging.getLogger(__name__)
@@ -66,11 +67,11 @@ class StrayLayers:
                 raise ValueError(text)
             log.warning("%s", text)
         elif not saves_itself:
-            log.warning(
-                "%s trains %s with its own optimiser: vsr does not save or resume them, and does not average them "
-                "over processes. Add them to network_g in the constructor",
-                kind, and_more(list(stray.values())),
-            )  # fmt: skip
+            text = (
+                f"{kind} trains {and_more(list(stray.values()))} with its own optimiser: vsr does not save or resume "
+                "them, and does not average them over processes. Add them to network_g in the constructor"
+            )
+            found("unsaved_layers", text)
 
 
 def parameters_in(optimizers: Iterable[Optimizer]) -> set[nn.Parameter]:
@@ -83,7 +84,7 @@ def _parameters_of(model: Any) -> Iterator[tuple[str, nn.Parameter]]:
     for option, network in model.trained_networks().items():
         yield from network.named_parameters(option)
     for name, part in _attributes(model):
-        # These are copies of network_g; and ``criteria.warn_of_parameters`` reports losses.
+        # These are copies of network_g; and ``criteria.check_parameters`` reports losses.
         if name in ("network_g", "network_ema", "parallel", "_twin") or name.startswith("criteria["):
             continue
         if isinstance(part, nn.Parameter):

@@ -36,7 +36,7 @@ class Benchmark:
         self._on = options.cudnn_benchmark is not False and not options.deterministic
         self._sizes: set[tuple[torch.Size, ...]] = set()
         if options.cudnn_benchmark and options.deterministic:
-            log.warning("ignored: train.cudnn_benchmark, as train.deterministic needs the same algorithms in every run")
+            log.info("ignored: train.cudnn_benchmark, as train.deterministic needs the same algorithms in every run")
 
     @contextlib.contextmanager
     def of(self, batch: Mapping[str, Any]) -> Iterator[None]:

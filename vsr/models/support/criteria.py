@@ -9,6 +9,7 @@ import torch
 from torch import Tensor, nn
 
 from vsr.config import Options
+from vsr.config.findings import found
 from vsr.losses.routes import ALL, Route, reduce_target
 from vsr.models.support.samples import check_output
 from vsr.models.support.terms import term_name
@@ -159,16 +160,15 @@ def check_routes(options: Options, routes: Mapping[str, Route], adversarial: str
             )
 
 
-def warn_of_parameters(criteria: Mapping[str, nn.Module]) -> None:
-    """Warn of losses with trainable parameters: the optimiser has only those of network_g."""
+def check_parameters(criteria: Mapping[str, nn.Module]) -> None:
+    """Refuse losses with trainable parameters: the optimiser has only those of network_g."""
     for name, criterion in criteria.items():
         count = sum(parameter.numel() for parameter in criterion.parameters() if parameter.requires_grad)
         if count:
-            log.warning(
-                "train.losses.%s: its %d parameters are not trained and not saved. To train them, move them into "
-                "network_g and return them as an output; to keep them fixed, call requires_grad_(False)",
-                name,
-                count,
+            found(
+                "untrained_loss",
+                f"train.losses.{name}: its {count} parameters are not trained and not saved. To train them, move them "
+                "into network_g and return them as an output; to keep them fixed, call requires_grad_(False)",
             )
 
 

@@ -10,6 +10,7 @@ from torch import Tensor, nn
 
 from vsr import torch_private
 from vsr.config import ClipGradOptions
+from vsr.config.findings import found
 from vsr.processes import dist
 
 log = logging.getLogger(__name__)
@@ -141,10 +142,13 @@ class TermGradients:
             raise ValueError(
                 f"train.losses: expected a loss with a gradient, got none for {', '.join(missing)}. {advice}."
             )
+        is_partly_frozen = not all(parameter.requires_grad for parameter in parameters)
         for name in missing:
-            log.warning(
-                "the loss %s has no gradient in step %d, so it does not train network_g. %s", name, step, advice
-            )
+            text = f"the loss {name} has no gradient in step {step}, so it does not train network_g"
+            if is_partly_frozen or not terms[name].any():  # it may set in later
+                log.info("%s so far", text)
+            else:
+                found("loss_without_gradient", f"{text}. {advice}")
         self.missing.update(missing)
 
 
@@ -188,7 +192,7 @@ def check_gradients(network: nn.Module, *, allow_unused: bool = False) -> bool:
     idle = [name for name, gradient in trainable.items() if gradient is None]
     if idle and len(idle) < len(trainable):
         if allow_unused:
-            log.warning("network_g: %d tensors got no gradient: %s", len(idle), ", ".join(idle[:5]))
+            log.info("network_g: %d tensors got no gradient: %s", len(idle), ", ".join(idle[:5]))
             return True
         raise ValueError(
             f"network_g: expected a gradient for each of the {len(trainable)} trainable parameters, got none for "

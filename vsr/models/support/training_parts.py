@@ -11,7 +11,7 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from vsr.config import Options, TrainOptions
+from vsr.config import Options, StageOptions, TrainOptions
 from vsr.config.model_rules import NO_GT
 from vsr.data.batch_augment import build_batch_augments, with_attributes
 from vsr.inference import Settings, Tiling
@@ -103,9 +103,17 @@ class TrainingParts(Restorer, Showing):
         checkpoint = find_checkpoint(source)
         weights = read_weights(checkpoint, path.param_key_g, averaged=averaged, foreign_bgr=path.bgr_g)
         warn_of_other_settings(source, trained_with(checkpoint), self.options)
-        is_stage = self.trains and is_of_run(Path(source))
+        names_stage = isinstance(path.pretrain_network_g, StageOptions)
+        is_stage = self.trains and (names_stage or is_of_run(Path(source)))
+        must_fit = not self.trains or names_stage  # else parts may be new
         load = partial(
-            fill, weights=weights, source=source, strict=path.strict_load_g, fold_rgb=True, is_stage=is_stage
+            fill,
+            weights=weights,
+            source=source,
+            strict=path.strict_load_g,
+            fold_rgb=True,
+            is_stage=is_stage,
+            must_fit=must_fit,
         )
         if self.trains:
             warn_of_early_copies(self)
@@ -203,7 +211,7 @@ class TrainingParts(Restorer, Showing):
             return
         built = self._layers.parameters
         if self._layers.have_changed(self.network_g):
-            log.warning(
+            log.info(
                 "%s has changed the layers of network_g. They are trained and saved, and vsr test loads them; vsr "
                 "restore and vsr export need them in the network's own class",
                 type(self).__name__,
@@ -356,7 +364,7 @@ class TrainingParts(Restorer, Showing):
         fill(self.network_g, state["network_g"], source=str(source))
         if self.network_ema is not None:
             if state["network_ema"] is None:
-                log.warning("%s: has no moving average (train.ema_decay was 0); starting it from the weights", source)
+                log.info("%s: has no moving average (train.ema_decay was 0); starting it from the weights", source)
             fill(self.network_ema, state["network_ema"] or state["network_g"], source=str(source))
         self.roll_backs = list(state.get("roll_backs", ()))
         self.optimizer = self._optimizer()  # again, with the factors of roll-backs
@@ -366,7 +374,7 @@ class TrainingParts(Restorer, Showing):
             raise ValueError(f"{source}: {error}") from error
         self.gradients.load_state_dict(state.get("gradients", {}))
         if self.adversary and state.get("adversary") is None:
-            log.warning("%s: has no discriminator; network_d starts as in a new run", source)
+            log.info("%s: has no discriminator; network_d starts as in a new run", source)
             self.adversary.load_pretrained()
         elif self.adversary:
             self.adversary.load_state_dict(state["adversary"], str(source))

@@ -98,7 +98,7 @@ def write_noisy_recipe(
         *top_lines(option_file.run_name(file), chosen, TYPES, 1),
         *dataset_lines(split, TYPES, sizes, "denoise", in_memory=option_file.fits_into_memory(split.train, 1)),
         "\ntrain: # the model class has the loss: the difference from the aligned neighbouring frames",
-        f"  total_iter: &steps {steps}",
+        f"  total_iter: {steps}",
         *optimisation_lines(chosen, steps, device, in_float16=in_float16),
         *_validation_lines(max(1, steps // settings.validations)),
     ]

@@ -173,7 +173,7 @@ def _optimisation(chosen: Chosen, steps: int, device: torch.device) -> Iterator[
     warmup = steps // 20
     if chosen.weights:
         yield "  optim_g: {type: Adam, lr: 5e-5, betas: [0.9, 0.99]}"
-        yield "  scheduler: {type: CosineAnnealingRestartLR, periods: [*steps], eta_min: 1e-7}"
+        yield "  scheduler: {type: CosineAnnealingRestartLR, eta_min: 1e-7}"
         yield f"  warmup_iter: {min(500, warmup) or -1} # large first steps would damage the weights"
         return
     parameters = sum(parameter.numel() for parameter in chosen.network.parameters())
@@ -182,7 +182,7 @@ def _optimisation(chosen: Chosen, steps: int, device: torch.device) -> Iterator[
     else:
         muon = {"type": "Muon", "lr": chosen.rate, "weight_decay": 0.01}
         yield f"  optim_g: {_flow(muon)} # if it diverges: {{type: Adam, lr: 2e-4}}"
-    yield "  scheduler: {type: LinearLR, total_iter: *steps}"
+    yield "  scheduler: {type: LinearLR}"
     yield f"  warmup_iter: {warmup or -1}"
 
 
@@ -193,7 +193,7 @@ def training_lines(chosen: Chosen, steps: int, device: torch.device, *, in_float
     ema_decay = min(0.999, max(0.0, round(1 - 4 / every, 3)))  # the average forgets its start between two validations
     yield f"""
 train:
-  total_iter: &steps {steps}
+  total_iter: {steps}
   losses: {_flow(losses)} # results are faithful and smooth; GAN losses add texture
   ema_decay: {ema_decay} # of the moving average of the weights, which is used"""
     yield from optimisation_lines(chosen, steps, device, in_float16=in_float16)

@@ -123,7 +123,7 @@ def make_room(path: Path, runs: Sequence[Run]) -> None:
     if was_edited or had_other_runs:
         kept = path.rename(archived_name(path, suffix=path.suffix))
         reason = "was edited" if was_edited else "compared other runs"
-        log.warning("%s: %s, and was kept as %s", path, reason, kept)
+        log.info("%s: %s, and was kept as %s", path, reason, kept)
 
 
 def _variants(variants: Sequence[Variant]) -> dict[str, Any]:

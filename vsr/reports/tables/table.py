@@ -107,7 +107,7 @@ def tested(run: Run) -> Run:
         return test
     step = next((part.step for part in run.measured.values()), None)
     if step is not None:
-        log.warning("%s: no test found; the table shows its validation at step %d", run.root, step)
+        log.info("%s: no test found; the table shows its validation at step %d", run.root, step)
     return run
 
 

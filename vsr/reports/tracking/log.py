@@ -175,7 +175,7 @@ class TrainLog:
         if data_seconds > 0.1 * seconds and not self._warned_of_data:
             self._warned_of_data = True
             share = 100 * data_seconds / seconds
-            log.warning("the loop waits for data %.0f%% of the time. %s", share, self.data_advice)
+            log.info("the loop waits for data %.0f%% of the time. %s", share, self.data_advice)
 
     def _format_numbers(self, numbers: Mapping[str, float], read: Mapping[str, Mapping[str, float]]) -> str:
         """Return the losses with their readings for the log line, and the largest offset if it is remarkable."""

@@ -64,7 +64,7 @@ class SignsOfLife:
     def _advise(self, seconds_left: float) -> None:
         if seconds_left > WEEKS and not self._has_advised:
             self._has_advised = True
-            log.warning(
+            log.info(
                 "at this speed the run takes %s. --hours 8 (in Python, hours=8) shortens the whole recipe to 8 hours, "
                 "with its learning rates and phases. To use it, stop this run, and start it again with --fresh",
                 duration_text(seconds_left),

@@ -1,0 +1,211 @@
+"""What vsr knows to be wrong stops a run; its healthy twin trains without a warning."""
+
+import logging
+from pathlib import Path
+
+import cv2
+import numpy as np
+import pytest
+import torch
+from kit import history
+
+import vsr
+from vsr.cli.main import main
+from vsr.config import load_options
+from vsr.config.findings import RefusalError
+from vsr.engine.sweeps import sweep
+from vsr.engine.sweeps.checking import check_runs
+
+pytestmark = pytest.mark.slow
+
+OPTIONS = """
+name: a
+model_type: ImageModel
+scale: 2
+manual_seed: 0
+datasets:
+  train: {type: PairedImageDataset, dataroot_gt: gt, gt_size: 32, batch_size_per_gpu: 2, num_worker_per_gpu: 0}
+network_g: {type: SRVGGNetCompact, num_feat: 4, num_conv: 1, upscale: 2}
+train: {total_iter: 2, losses: {pixel: {type: L1Loss}}, optim_g: {type: Adam, lr: 2e-3}}
+logger: {use_tb_logger: false, print_freq: 1}
+"""
+VAL = "{type: PairedImageDataset, dataroot_gt: val, num_worker_per_gpu: 0}"
+TEST = "{type: PairedImageDataset, dataroot_gt: %s, test_only: true}"
+NOISE = "datasets.train.degradations=[{type: Resize}, {type: Noise, noise_range: [0, %s]}]"
+LINEAR = "train.scheduler={type: LinearLR%s}"
+
+
+def scene(seed):
+    rng = np.random.default_rng(seed)
+    picture = cv2.resize(rng.integers(40, 216, (6, 6, 3), np.uint8), (136, 136), interpolation=cv2.INTER_CUBIC)
+    for _ in range(45):
+        (y, x), (height, width) = rng.integers(0, 132, 2), rng.integers(3, 34, 2)
+        picture[y : y + height, x : x + width] = rng.integers(20, 236, 3)
+    return cv2.GaussianBlur(picture, (0, 0), 0.8)
+
+
+def half(picture):
+    return cv2.resize(picture[:128, :128], (64, 64), interpolation=cv2.INTER_AREA)
+
+
+@pytest.fixture(autouse=True)
+def project(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    Path("a.yml").write_text(OPTIONS)
+    for number in range(4):
+        own = scene(number)
+        pictures = {
+            "gt": own[:128, :128],
+            "lq": half(own),
+            "shifted": half(own[:, 2:]),
+            "bgr": half(own)[..., ::-1],
+            "next": half(scene((number + 1) % 4)),
+            "val": half(scene(10 + number)),
+            "test": half(scene(20 + number)),
+        }
+        for folder, picture in pictures.items():
+            Path(folder).mkdir(exist_ok=True)
+            cv2.imwrite(f"{folder}/{number}.png", picture)
+
+
+def warnings_in(caplog):
+    texts = [record.getMessage() for record in caplog.records if record.levelno >= logging.WARNING]
+    return [text for text in texts if "or was too short" not in text]  # which two steps deserve
+
+
+def lq(folder):
+    return [f"datasets.train.dataroot_lq={folder}"]
+
+
+def at_scale_1(*more):
+    return ["scale=1", "network_g.upscale=1", *more]
+
+
+TWINS = {  # by finding: the faulty run, and the healthy one
+    "shifted_pairs": (lq("shifted"), lq("lq")),
+    "swapped_colours": (lq("bgr"), lq("lq")),
+    "unrelated_pairs": (lq("next"), lq("lq")),
+    "identical_pairs": (
+        at_scale_1(*lq("gt")),
+        at_scale_1("datasets.train.degradations=[{type: Noise, noise_range: [9, 9]}]"),
+    ),
+    "wrong_unit": ([NOISE % 0.1], [NOISE % 25]),
+    "validated_test_set": (
+        [f"datasets.val={VAL}", f"datasets.test={TEST % 'val'}"],
+        [f"datasets.val={VAL}", f"datasets.test={TEST % 'test'}"],
+    ),
+    "random_frozen": (["train.lr_mul={body.0: 0}"], ["train.lr_mul={body.0: 0.1}"]),
+    "idle_steps": ([LINEAR % ", total_iter: 2", "train.total_iter=5"], [LINEAR % "", "train.total_iter=5"]),
+}
+
+
+@pytest.mark.parametrize("finding", TWINS)
+def test_a_finding_stops_a_run_until_it_is_accepted(finding, caplog):
+    faulty, healthy = TWINS[finding]
+    with pytest.raises(ValueError, match=rf"accept: \[{finding}\]"):
+        vsr.train("a.yml", faulty)
+    assert not list(Path("experiments").rglob("*.pth"))
+    vsr.train("a.yml", [*faulty, f"accept=[{finding}]"])
+    caplog.clear()
+    vsr.train("a.yml", [*healthy, "name=healthy"])
+    assert warnings_in(caplog) == []
+
+
+def test_a_run_that_has_begun_is_not_refused_and_a_table_names_what_it_accepts(capsys):
+    faulty = [*lq("shifted"), f"datasets.val={VAL}", "val.metrics={psnr: {type: calculate_psnr}}"]
+    vsr.train("a.yml", [*faulty, "accept=[shifted_pairs]"])
+    capsys.readouterr()
+    assert main(["table", "experiments/a"]) == 0
+    assert "accepts shifted" in capsys.readouterr().out
+    vsr.train("a.yml", [*faulty, "train.total_iter=3"])
+    assert list(history(Path("experiments/a"))) == [1, 2, 3]
+
+
+def weights(name, part="params"):
+    return torch.load(f"experiments/{name}/models/net_g_latest.pth")[part]
+
+
+def test_a_run_takes_the_batch_of_its_recipe():
+    vsr.train("a.yml", ["train.reference_batch=4"])
+    vsr.train("a.yml", ["name=whole", "datasets.train.batch_size_per_gpu=4"])
+    torch.testing.assert_close(weights("a"), weights("whole"))
+
+
+def test_the_average_follows_the_length_of_the_run():
+    for name, more in {"a": [], "long": ["accept=[long_average]"], "half": ["train.ema_decay=0.5"]}.items():
+        vsr.train("a.yml", [f"name={name}", "train.ema_decay=0.999", *more])
+    torch.testing.assert_close(weights("a", "params_ema"), weights("half", "params_ema"))
+    assert not torch.equal(*(weights(name, "params_ema")["body.0.weight"] for name in ("a", "long")))
+
+
+def test_a_schedule_without_a_length_lets_a_finished_run_continue():
+    vsr.train("a.yml", [LINEAR % ""])
+    vsr.train("a.yml", [LINEAR % "", "train.total_iter=4"])
+    assert history(Path("experiments/a"))[4]["lr"] == pytest.approx(2e-3 / 4)
+
+
+def test_stated_noise_is_used_alone_and_a_stated_mixture_stays():
+    alone = load_options("a.yml", [NOISE % 25]).datasets["train"].degradations[1].args
+    assert (alone["gaussian_noise_prob"], alone["gray_noise_prob"]) == (1, 0)
+    mixed = load_options("a.yml", [(NOISE % 25).replace("Noise,", "Noise, gaussian_noise_prob: 0.5,")])
+    assert mixed.datasets["train"].degradations[1].args["gray_noise_prob"] == 0.4
+
+
+def test_the_loss_of_ldl_is_refused_with_its_remedy():
+    Path("ldl.yml").write_text("base: a.yml\ntrain: {ldl_opt: {type: L1Loss}}\n")
+    with pytest.raises(ValueError, match=r"--set train\.ldl_opt=null"):
+        vsr.train("ldl.yml")
+    vsr.train("ldl.yml", ["train.ldl_opt=null"])
+
+
+def test_a_fine_tuning_that_has_only_done_harm_is_not_handed_out(capsys):
+    vsr.train("a.yml")
+    tuning = ["path.pretrain_network_g=experiments/a", f"datasets.val={VAL}", "val.val_at=[0]"]
+    tuning.append("val.metrics={psnr: {type: calculate_psnr}}")
+    vsr.train("a.yml", [*tuning, "name=harm", "train.optim_g.lr=1"])
+    vsr.train("a.yml", [*tuning, "name=gain", "train.optim_g.lr=1e-4"])
+    assert main(["restore", "lq/0.png", "harm.png", "--weights", "experiments/harm"]) == 1
+    assert "expected a fine-tuning that has gained" in capsys.readouterr().err
+    assert main(["restore", "lq/0.png", "harm.png", "--weights", "experiments/harm/models/net_g_2.pth"]) == 0
+    assert main(["restore", "lq/0.png", "gain.png", "--weights", "experiments/gain"]) == 0
+
+
+# ---- sweeps -------------------------------------------------------------------------------------
+
+
+def sweep_over(*variants, opt="a.yml"):
+    Path("s.yml").write_text(f"opt: {opt}\nseeds: [0, 1]\nruns: [{', '.join(variants)}]\n")
+    return sweep.read_sweep(Path("s.yml"))
+
+
+def test_a_sweep_checks_what_its_variants_inherit_from_a_fine_tuning():
+    def check(more=""):
+        check_runs(sweep_over("{name: base}", f"{{name: wide, network_g.num_feat: 6{more}}}", opt="t.yml"), fresh=False)
+
+    torch.save({"params": vsr.build_network(load_options("a.yml").network_g.as_option()).state_dict()}, "start.pth")
+    Path("t.yml").write_text("base: a.yml\npath: {pretrain_network_g: start.pth}\ntrain: {optim_g: {lr: 5e-5}}\n")
+    with pytest.raises(ValueError, match=r"wide: expected a network that fits start\.pth.* train\.optim_g\.lr: 2e-4"):
+        check()
+    with pytest.raises(RefusalError, match="would train from random weights at 5e-05"):
+        check(", path.pretrain_network_g: null")
+    check(", path.pretrain_network_g: null, train.optim_g.lr: 2e-4")
+
+
+@pytest.mark.parametrize(("errors", "started"), [("aaaa", 2), ("abab", 4)])
+def test_a_sweep_stops_at_an_error_that_repeats(errors, started, monkeypatch):
+    left = list(errors)
+    monkeypatch.setattr(sweep, "gpu_names", list)
+    monkeypatch.setattr(sweep, "_execute", lambda _: sweep.Ended("", None, 1, f"12:00:00 error: {left.pop()}"))
+    runs = sweep_over("{name: one}", "{name: two, train.optim_g.lr: 1e-3}")
+    assert sweep.train_all(runs) == runs
+    assert len(errors) - len(left) == started
+
+
+def test_the_summary_of_a_sweep_names_a_variant_below_bicubic(monkeypatch, capsys):
+    monkeypatch.setattr(sweep, "gpu_names", list)
+    monkeypatch.setattr(sweep, "_execute", lambda job: sweep.Ended("", None, main(["train", *job.arguments])))
+    measured = "val: {compare_bicubic: true, metrics: {psnr: {type: calculate_psnr}}}"
+    Path("v.yml").write_text(f"base: a.yml\ndatasets: {{val: {VAL}}}\n{measured}\n")
+    sweep_over("{name: short}", opt="v.yml")
+    assert main(["sweep", "s.yml"]) == 0
+    assert "short: worse than bicubic by " in capsys.readouterr().out

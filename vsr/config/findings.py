@@ -1,0 +1,78 @@
+"""Findings: what vsr knows to make a result wrong. A run stops at one, unless the option ``accept`` names it."""
+
+import contextlib
+import logging
+from collections.abc import Collection, Iterator
+from dataclasses import dataclass
+from typing import Literal
+
+from vsr.processes.errors import SharedError
+
+log = logging.getLogger(__name__)
+
+# docs/refusals.md explains each one.
+Finding = Literal[
+    "shifted_pairs",
+    "exchanged_pairs",
+    "swapped_colours",
+    "unrelated_pairs",
+    "identical_pairs",
+    "other_fingerprint",
+    "no_split_list",
+    "validated_test_set",
+    "wrong_unit",
+    "clamped_gt",
+    "missing_flow",
+    "unfitting_weights",
+    "other_pooling",
+    "random_frozen",
+    "loss_without_gradient",
+    "untrained_loss",
+    "unsaved_layers",
+    "undirected_metric",
+    "other_batch",
+    "idle_steps",
+    "long_average",
+    "fine_tuning_rate",
+]
+
+
+class RefusalError(SharedError):
+    """A finding that the options do not accept."""
+
+
+@dataclass(frozen=True)
+class _Rule:
+    accepted: Collection[Finding]
+    has_begun: bool
+
+
+_rules: list[_Rule] = []  # a callback of a training may start a test
+
+
+@contextlib.contextmanager
+def refusing(accepted: Collection[Finding], *, has_begun: bool = False) -> Iterator[None]:
+    """Train or test in this block. A run that ``has_begun`` continues as it began, whatever is found now."""
+    _rules.append(_Rule(accepted, has_begun))
+    try:
+        yield
+    finally:
+        _rules.pop()
+
+
+def found(finding: Finding, text: str, *, is_new: bool = False) -> None:
+    """Refuse a run for a finding, whose text has the cause and the remedy. A part that a program uses alone warns.
+
+    Args:
+        is_new: The finding follows from a change of this start, so it also stops a run that has begun.
+    """
+    if not _rules:
+        log.warning("%s", text)
+        return
+    rule = _rules[-1]
+    if finding in rule.accepted or (rule.has_begun and not is_new):
+        log.info("%s: %s", "accepted" if finding in rule.accepted else "as when the run began", text)
+        return
+    names = ", ".join([*rule.accepted, finding])
+    sentence = text if text.endswith((".", "?")) else f"{text}."
+    raise RefusalError(f"{sentence}\nIf that is meant, add to the options: accept: [{names}]")
