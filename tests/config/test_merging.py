@@ -108,6 +108,7 @@ def test_every_key_of_a_file_can_be_set_again_without_changing_another(folder: P
     "heading", ["path:", "train:", "val:", "datasets:", "datasets:\n  val:", "val:\n  metrics:", "train:\n  pixel_opt:"]
 )
 def test_an_empty_section_keeps_that_of_the_base(folder: Path, heading: str, caplog: pytest.LogCaptureFixture) -> None:
+    caplog.set_level("INFO", "vsr")
     assert load(folder, OWN, f"{heading}\n    # entry: 1\n") == load(folder, OWN)
     assert "is empty, so the section of the base is kept" in caplog.text
 

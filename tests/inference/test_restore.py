@@ -56,15 +56,16 @@ def test_every_frame_is_restored_from_its_official_window_however_long_the_clip(
 def test_as_many_frames_come_out_as_go_in_for_clips_shorter_than_the_window(
     num_frame: int, padding: str, caplog: pytest.LogCaptureFixture
 ) -> None:
+    caplog.set_level("INFO", "vsr")
     for total in range(num_frame):
         caplog.clear()
         whole = restore(Window(num_frame).double(), numbered(total), padding=padding)
         assert whole.shape == (total, 3, 4, 6)
-        used = "replicate" if caplog.records else padding
+        used = "replicate" if "is too short" in caplog.text else padding
         assert [int(frame[0, 0, 0]) for frame in whole] == [
             seen(generate_frame_indices(i, total, num_frame, used)) for i in range(total)
         ]
-        assert len(caplog.records) <= 1
+        assert caplog.text.count("is too short") <= 1
         if padding == "reflection_circle" and total:
             assert f"a clip of {total} frame(s) is too short for padding 'reflection_circle'" in caplog.text
 

@@ -41,8 +41,8 @@ def test_a_published_name_is_fetched_into_the_cache_and_its_licence_is_logged(tm
     assert "Apache-2.0" in caplog.text
     here = tmp_path / zoo.FOLDER / zoo.TABLE["swinir_x4"].file  # where BasicSR's users have them
     make(here)
-    with pytest.raises(ValueError, match="expected the published swinir_x4, got a file with another SHA-256"):
-        find.find_weights("swinir_x4")
+    assert find.find_weights("swinir_x4").samefile(here)
+    assert "is NOT the published swinir_x4" in caplog.text
 
 
 def test_an_unknown_name_is_answered_with_similar_ones(tmp_path):

@@ -81,12 +81,17 @@ def test_a_converted_file_loads_alike_under_any_name(foreign, tmp_path, caplog, 
     assert "assumed to expect RGB" not in caplog.text
 
 
-@pytest.mark.parametrize("stated", [False, True])
-def test_a_foreign_file_is_refused_unless_its_order_is_stated(foreign, stated):
+def test_a_copy_of_published_weights_is_bgr_too(foreign):
+    stored = torch.load(foreign)["params"]["intro.weight"]
+    copy = foreign.rename(foreign.with_name("NAFSSR-T_4x (1).pth"))
+    assert torch.equal(read_weights(copy)["intro.weight"], stored.flip(1))
+
+
+@pytest.mark.parametrize("stated", [None, False, True])
+def test_a_foreign_file_causes_a_warning_unless_its_order_is_stated(foreign, caplog, stated):
     stored = torch.load(foreign)["params"]["intro.weight"]
     assert torch.equal(read_weights(foreign, foreign_bgr=stated)["intro.weight"], stored.flip(1) if stated else stored)
-    with pytest.raises(ValueError, match=r"path\.bgr_g"):
-        read_weights(foreign)
+    assert ("path.bgr_g" in caplog.text) == (stated is None)
 
 
 def test_another_network_under_a_name_of_nafssr_loads_as_it_is(tmp_path):

@@ -210,7 +210,7 @@ def _report(device_type: str, state: State, refused: list[str]) -> None:
             ". ".join(refused), name, state.library,
         )  # fmt: skip
     elif state.new and refused:
-        log.info("%s. Compiled again: %s", ". ".join(refused), state.library)
+        log.warning("%s. Compiled again: %s", ". ".join(refused), state.library)
     elif state.library:
         log.debug("%s kernels: %s", name, state.library)
 

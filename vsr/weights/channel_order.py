@@ -14,11 +14,11 @@ from vsr.weights.key_maps import can_turn_colours
 
 log = logging.getLogger(__name__)
 
-_PUBLISHED = re.compile(r"NAFSSR-[TSBL]_[24]x( ?\(\d+\))?\.pth")  # NAFNet's names; a browser may add a number
+_PUBLISHED = re.compile(r"NAFSSR-[TSBL]_[24]x")  # NAFNet's names of its stereo networks; copies add "(1)" or so
 
 
 def expects_bgr(path: Path, content: Mapping[Any, Any], weights: Mapping[str, Tensor], stated: bool | None) -> bool:
-    """Return whether a checkpoint was trained on BGR; raise ValueError if that is likely, but unknown.
+    """Return whether a checkpoint was trained on BGR; warn if that is likely, but unknown.
 
     Args:
         path: The file.
@@ -35,12 +35,13 @@ def expects_bgr(path: Path, content: Mapping[Any, Any], weights: Mapping[str, Te
     if stated is not None:
         return stated
     is_fmanet = "intro.weight" not in weights
-    if not is_fmanet and _PUBLISHED.fullmatch(path.name) and not is_safetensors(path):
+    if not is_fmanet and _PUBLISHED.search(path.name) and not is_safetensors(path):
         return True
     if is_fmanet or any(".fusion." in name for name in weights):  # NAFNet's code reads single images as RGB
-        raise ValueError(
-            f"{path}: expected to know its order of colours: the code of {'FMA-Net' if is_fmanet else 'NAFSSR'} trains "
-            "on BGR, and vsr on RGB. State it by path.bgr_g: true or false (bgr= in Python), or once for all commands: "
-            f"vsr weights convert {shlex.quote(str(path))} NEW.pth --bgr (or --rgb)"
-        )
+        log.warning(
+            "%s: assumed to expect RGB, but the code of %s trains on BGR: then red and blue are exchanged. State the "
+            "order by path.bgr_g: true or false, or once for all commands: vsr weights convert %s NEW.pth --bgr "
+            "(or --rgb)",
+            path, "FMA-Net" if is_fmanet else "NAFSSR", shlex.quote(str(path)),
+        )  # fmt: skip
     return False

@@ -146,9 +146,6 @@ def _published(name: str, report: Report | None) -> Path:
         return entry.source.path
     if (here := Path(FOLDER) / entry.file).is_file():
         if entry.digest and not sha256(here).startswith(entry.digest):
-            raise ValueError(
-                f"{here}: expected the published {name}, got a file with another SHA-256. Move it away, or name it by "
-                "its path."
-            )
+            log.warning("%s: is used, but is NOT the published %s: its SHA-256 differs. Move it away", here, name)
         return here
     return fetch(name, cache_root() / "weights", report=report)

@@ -85,7 +85,7 @@ def load_network(
             the option file, params come first.
         bgr: Whether the network was trained on BGR images, like NAFSSR in NAFNet's code; it is then converted to RGB.
             None: RGB for files of vsr; else path.bgr_g of ``options``; else BGR for the files published by NAFNet or
-            written by FMA-Net's code, and an error for other files of these networks.
+            written by FMA-Net's code, and RGB with a warning for other files of these networks.
         keep: Load the weights of a run although its network was edited, and computes something else now.
         bare: Return the network although the user's model class restores in its own way; False: refuse that.
 

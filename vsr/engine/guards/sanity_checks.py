@@ -83,6 +83,8 @@ def check_frozen(model: RestorationModel, start: int) -> None:
         for name, parameter in model.network_g.named_parameters()
         if name in chosen or id(parameter) in still or (not parameter.requires_grad and name.startswith(unloaded))
     }
+    # An earlier stage with the same seed may have left some of its tensors as they were.
+    frozen = {name: value for name, value in frozen.items() if name not in model.freezing.loaded}
     seed = model.options.manual_seed
     initial = _equal_when_built(model.options, seed, frozen)
     constant = _equal_when_built(model.options, seed + 1, initial)

@@ -30,6 +30,7 @@ class Freezing:
         self._pretrained = options is not None and options.pretrained
         self._parameters = {}
         self._frozen = False
+        self.loaded: set[str] = set()  # the names of the tensors that a checkpoint has given
         if options is None:
             return
         parameters = dict(network.named_parameters())
@@ -60,7 +61,8 @@ class Freezing:
 
     def check_loaded(self, names: Iterable[str], source: str) -> None:
         """If ``pretrained`` is set, raise ValueError unless the checkpoint ``source`` had all frozen parameters."""
-        missing = self._parameters.keys() - set(names)
+        self.loaded = set(names)
+        missing = self._parameters.keys() - self.loaded
         if missing and self._pretrained:
             raise ValueError(
                 f"{source}: expected all {len(self._parameters)} tensors that train.freeze freezes, found "
