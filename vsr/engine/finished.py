@@ -83,7 +83,7 @@ def warn_of_no_training(trained: Record, asked: Options) -> None:
             status.step, advice,
         )  # fmt: skip
     if has_own_code(asked):
-        log.info(
+        log.warning(
             "%s: nothing is trained, as this run is finished. vsr cannot see a changed value that your code reads "
             "from a variable or a file. If you have changed one, choose another name, or start over with --fresh", root,
         )  # fmt: skip
