@@ -206,3 +206,15 @@ def test_the_lq_of_duf_is_named_unless_the_network_trains_on_it(tmp_path, caplog
     problems, (note,) = report.describe(list(report.compare_pairs(dataset, None)))
     assert not problems
     assert "BlurDown" in note
+
+
+@pytest.mark.parametrize("damage", ["noise", "blur"])
+def test_damage_on_a_dense_texture_is_no_exchange(tmp_path, damage):
+    rng = np.random.default_rng(0)
+    textures = [rng.integers(0, 256, (side, side, 3), np.uint8) for side in (8, 8, 8, 24, 24)]
+    photos = [cv2.resize(texture, (64, 64), interpolation=cv2.INTER_CUBIC) for texture in textures]
+    damaged = [cv2.blur(each, (3, 3)) if damage == "blur" else each + rng.normal(0, 12, each.shape) for each in photos]
+    gt = write_folder(tmp_path / "gt", photos)
+    lq = write_folder(tmp_path / "lq", (each.clip(0, 255).astype(np.uint8) for each in damaged))
+    compared = report.compare_pairs(PairedImageDataset(dataroot_gt=gt, dataroot_lq=lq, scale=1), None)
+    assert [fault for pair in compared for fault in pair.faults] == []

@@ -199,7 +199,10 @@ def _colour(lq_picture: Array, gt_picture: Array, height: int) -> list[Fault]:
 def _exchanged(lq_frame: Frame, gt_frame: Frame) -> list[Fault]:
     """Return a fault if, of two frames of one size, GT is the one that is blurred, noisy or in blocks."""
     lq, gt = (levels(_centre(frame)) for frame in (lq_frame, gt_frame))
-    noisier = _noise(gt, 0.1) > 2 + 3 * _noise(lq, 0.1)
+    lq_noise, gt_noise = _noise(lq, 0.1), _noise(gt, 0.1)
+    if lq_noise > 2 + 3 * gt_noise:  # that adds slopes, and hides what looks like blocks in GT
+        return []
+    noisier = gt_noise > 2 + 3 * lq_noise
     lq = grey(lq)
     gt = grey(gt)
     lq *= (smooth(gt, 4).std() + 1) / (smooth(lq, 4).std() + 1)

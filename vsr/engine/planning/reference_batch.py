@@ -51,8 +51,8 @@ def report_batch(options: Options) -> None:
     if reference is None or reference == samples:
         if fits_batch(options) and train.fit_batch is None:
             log.info(
-                "train.fit_batch: each step takes the recipe's %d samples, which takes longer on fewer GPUs. "
-                "--hours shortens the run; train.fit_batch: false keeps batch_size_per_gpu", samples,
+                "train.fit_batch: each step takes the %d samples of train.reference_batch, which takes longer on "
+                "fewer GPUs. --hours shortens the run; train.fit_batch: false keeps batch_size_per_gpu", samples,
             )  # fmt: skip
         return
     if not train.scale_iterations:
