@@ -34,7 +34,8 @@ SMALL = (
     "datasets.train.val_partition=null", "datasets.train.batch_size_per_gpu=1", "datasets.train.num_worker_per_gpu=0",
     "datasets.val.dataroot_gt=other", "datasets.val.dataroot_lq=null", "datasets.val.val_partition=null",
     f"datasets.val.degradations={BLUR}", "datasets.val.num_worker_per_gpu=0",
-    "accept=[missing_flow]", "train.total_iter=1", "train.reference_batch=null", "logger.use_tb_logger=false",
+    "train.losses.flow.loss_weight=0",  # a term that is off needs no flow files
+    "train.total_iter=1", "train.reference_batch=null", "logger.use_tb_logger=false",
 )  # fmt: skip
 
 

@@ -179,7 +179,8 @@ class FMANetModel(RestorationModel):
                 f"{where}.gt_frames: expected all, since stage 1 makes the blurred frame from sharp ones, got samples "
                 "without. Use FMANetTestDataset with gt_frames: all and dataroot_gt."
             )
-        if train and "flow" in self.criteria and "flow" not in sample:
+        has_flow_loss = train and "flow" in self.criteria and with_defaults(self.criteria["flow"], Loss).loss_weight
+        if has_flow_loss and "flow" not in sample:
             found(
                 "missing_flow",
                 f"train.losses.flow: cannot be computed, since {where} has no flow. Compute it with `vsr data flow` "
