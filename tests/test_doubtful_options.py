@@ -32,7 +32,7 @@ def log(caplog, monkeypatch):
     [
         ("{type: Noise, noise_range: [15, 15]}", ""),
         ("{type: Noise, poisson_scale_range: [1, 2]}", ""),
-        ("{type: Noise, gaussian_noise_prob: 1}", "40% of the samples get grey noise"),
+        ("{type: Noise, gaussian_noise_prob: 1}", ""),
         (PLAIN.replace("15", "0.2"), "so 0.2 is tiny. Did you mean 51?"),
         ("{type: VideoCompression, bitrate: [500, 2000]}", "is in bits per second"),
         ("{type: Shuffle, groups: [[{type: JPEG}], [{type: Noise, noise_range: [5, 9]}]]}", ""),

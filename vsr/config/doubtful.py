@@ -53,12 +53,6 @@ def warn_of_doubtful(root: Node) -> None:
 def doubts_about(component: Mapping[str, Any], color: str = "rgb") -> Iterator[str]:
     """Yield the warnings for ``{"type": ..., **arguments}``, which holds only what the user has written."""
     kind = component.get("type")
-    is_one_kind = kind == "Noise" and component.get("gaussian_noise_prob") in (0, 1)
-    if is_one_kind and "gray_noise_prob" not in component and color != "gray":
-        yield (
-            "40% of the samples get grey noise, which is the same in all channels. For noise in each channel add "
-            "gray_noise_prob: 0, and to keep the mixture gray_noise_prob: 0.4"
-        )
     if kind == "RandomBlur" and "sinc_prob" not in component and _is_one_value(component.get("blur_sigma")):
         yield (
             "RandomBlur also draws kernels of other shapes, and sinc filters, on which blur_sigma has no effect. For "
@@ -89,7 +83,9 @@ def of_noise_alone(component: Mapping[str, Any]) -> dict[str, float]:
     """Return the arguments that a Noise lacks to add only the kind of noise that it states, in each channel."""
     has_sigma = "noise_range" in component
     is_one_kind = has_sigma != ("poisson_scale_range" in component)
-    if component.get("type") != "Noise" or not is_one_kind or "gaussian_noise_prob" in component:
+    if "gaussian_noise_prob" in component:
+        is_one_kind = component["gaussian_noise_prob"] in (0, 1)
+    if component.get("type") != "Noise" or not is_one_kind:
         return {}
     alone = {"gaussian_noise_prob": float(has_sigma), "gray_noise_prob": 0.0}
     return {name: value for name, value in alone.items() if name not in component}
@@ -98,7 +94,10 @@ def of_noise_alone(component: Mapping[str, Any]) -> dict[str, float]:
 def use_noise_alone(root: Node) -> None:
     """Put ``of_noise_alone`` into each Noise of a file, before its defaults are filled in."""
     for mark, component in list(_components(root, root.mark)):
-        for name, value in of_noise_alone(component).items():
+        alone = of_noise_alone(component)
+        if root.get("color") == "gray":  # all noise is grey there
+            alone.pop("gray_noise_prob", None)
+        for name, value in alone.items():
             component.put(name, value, mark)
 
 

@@ -8,13 +8,15 @@ from dataclasses import replace
 from typing import Any
 
 from vsr.config import Options
-from vsr.config.dump import override
+from vsr.config.dump import override, to_data
+from vsr.config.fields import Component
 from vsr.config.traits import Setting, top_level
 from vsr.config.upgrade import PER_SAMPLE, SPLIT_SCENES
 from vsr.runs.differences import Difference
 
 DRAWS = f"network_g.{PER_SAMPLE}"
 FIT_BATCH = "train.fit_batch"
+MIXED_NOISE = {"gaussian_noise_prob": 0.5, "gray_noise_prob": 0.4}  # before 0.5.0, also where a file stated one kind
 
 
 def kept_values(options: Options, stored: Mapping[str, Any]) -> dict[str, Any]:
@@ -24,11 +26,28 @@ def kept_values(options: Options, stored: Mapping[str, Any]) -> dict[str, Any]:
         kept[SPLIT_SCENES] = stored[SPLIT_SCENES]
     if options.training.fit_batch is None and (stored.get("train") or {}).get("fit_batch") is False:
         kept[FIT_BATCH] = False
+        kept |= _mixed_noise(options, stored)  # only runs from before 0.5.0 store a false that their file lacks
     arguments = options.network_g.args
     draws_per_batch = arguments.get("drop_path_rate") and arguments.get(PER_SAMPLE) is False
     if draws_per_batch and (stored.get("network_g") or {}).get(PER_SAMPLE):
         kept[DRAWS] = True
     return kept
+
+
+def _mixed_noise(options: Options, stored: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the stored degradations of each set that differ from those of the options only by ``MIXED_NOISE``."""
+    kept = {}
+    for key, section in options.datasets.items():
+        now = to_data(section.degradations)
+        before = ((stored.get("datasets") or {}).get(key) or {}).get("degradations") or []
+        if before != now and len(before) == len(now) and all(map(_is_mixture_of, before, now)):
+            kept[f"datasets.{key}.degradations"] = before
+    return kept
+
+
+def _is_mixture_of(before: Mapping[str, Any], now: Mapping[str, Any]) -> bool:
+    changed = {name: value for name, value in before.items() if value != now.get(name)}
+    return changed.items() <= MIXED_NOISE.items() and all(now.get(name) in (0, 1) for name in changed)
 
 
 def with_kept(options: Options, kept: Mapping[str, Any]) -> Options:
@@ -38,7 +57,15 @@ def with_kept(options: Options, kept: Mapping[str, Any]) -> Options:
         network = replace(network, args={**network.args, PER_SAMPLE: kept[DRAWS]})
     if FIT_BATCH in kept:
         options = replace(options, train=replace(options.training, fit_batch=False))
-    return replace(options, network_g=network, split_scenes=kept.get(SPLIT_SCENES, options.split_scenes))
+    sets = dict(options.datasets)
+    for key, section in options.datasets.items():
+        if stages := kept.get(f"datasets.{key}.degradations"):
+            sets[key] = replace(section, degradations=list(map(_component, stages)))
+    return replace(options, network_g=network, datasets=sets, split_scenes=kept.get(SPLIT_SCENES, options.split_scenes))
+
+
+def _component(option: Mapping[str, Any]) -> Component:
+    return Component(type=option["type"], args={name: value for name, value in option.items() if name != "type"})
 
 
 def how_to_keep(changes: Iterable[Difference], stored: Mapping[str, Any]) -> str:
