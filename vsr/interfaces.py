@@ -132,7 +132,7 @@ class WindowNetwork(Network):
 
     def __init_subclass__(cls, **keywords: Any) -> None:
         super().__init_subclass__(**keywords)
-        _warn_of_skipped_forward(cls)
+        _refuse_skipped_forward(cls)
 
     def extract(self, frames: Tensor) -> list[Tensor]:
         """Map frames (n, c, h, w), each by itself, to their features: tensors of n entries each."""
@@ -153,16 +153,16 @@ class WindowNetwork(Network):
         return self.reconstruct(pyramid, center, **for_reconstruct)
 
 
-def _warn_of_skipped_forward(kind: type) -> None:
-    """Warn of a mixin whose ``forward`` never runs, as it follows EDVR, whose own ``forward`` does not call it."""
+def _refuse_skipped_forward(kind: type) -> None:
+    """Raise TypeError for a mixin whose ``forward`` never runs, as it follows a base that does not call it."""
     bases = kind.__mro__[: kind.__mro__.index(WindowNetwork)]
     owners = [base for base in bases if "forward" in vars(base)]
     for first, skipped in itertools.pairwise(owners):
         if is_cacheable(vars(first)["forward"]) and not issubclass(first, skipped):
-            log.warning(
-                "%s: %s.forward never runs, because %s.forward comes first. List %s first among the base classes.",
-                kind.__name__, skipped.__name__, first.__name__, skipped.__name__,
-            )  # fmt: skip
+            raise TypeError(
+                f"{kind.__name__}: {skipped.__name__}.forward never runs, because {first.__name__}.forward comes "
+                f"first. List {skipped.__name__} first among the base classes."
+            )
 
 
 def check_windows(network: WindowNetwork, x: Tensor) -> None:

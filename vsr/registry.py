@@ -495,4 +495,4 @@ MODELS = Registry(
     },
 )
 # No option names it: config finds the code for forks of BasicSR here, which lies in a higher layer.
-FORK_LOADERS = Registry("fork loader", {"load_fork": "vsr.compat.forks"})
+FORK_LOADERS = Registry("fork loader", {"load_fork": "vsr.compat.forks", "check_own_loop": "vsr.compat.left_out"})

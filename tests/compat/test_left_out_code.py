@@ -1,4 +1,4 @@
-"""vsr keeps a fork's own methods and values, and warns of what its train.py and its loader would add."""
+"""vsr keeps a fork's own methods and values, and refuses what its train.py and its loader would add."""
 
 import logging
 from collections.abc import Iterator
@@ -12,7 +12,7 @@ from small_forks import COPY, OPTIONS, write_fork
 from vsr.compat import basicsr
 from vsr.compat.forks import unload_fork
 from vsr.config import load_options
-from vsr.config.dialects.forks import warn_of_left_out
+from vsr.config.dialects.forks import check_left_out
 from vsr.engine.train import train
 
 OF_COPY = ["basicsr=copy", "train.scheduler={type: Halving, gamma: 0.5}", "train.mixing_augs={mixup: true}"]
@@ -20,7 +20,7 @@ DATASET, MODEL = "basicsr/data/pair_dataset.py", "basicsr/models/clean_model.py"
 BASE = "basicsr/models/base_model.py"
 
 USUAL_LOOP = """
-opt['root_path'] = root
+opt['root_path'] = opt['img_path'] = root
 opt['path']['resume_state'] = state
 train_sampler = EnlargedSampler(train_set)
 loader = DataLoader(train_set, collate_fn=None)
@@ -53,7 +53,7 @@ def warnings_for(additions: dict[str, str], caplog: pytest.LogCaptureFixture) ->
     write_copy(additions)
     options = load_options("lab.yml", OF_COPY)
     caplog.clear()
-    warn_of_left_out(options)
+    check_left_out(options)
     return caplog.text
 
 
@@ -74,7 +74,6 @@ def test_the_usual_loop_gets_no_warning(caplog: pytest.LogCaptureFixture) -> Non
         ("train_data['lq'], train_data['gt'] = cut(train_data)", "the change of train_data['lq']"),
         ("train_data = mixup(train_data)", "the change of train_data"),
         ("model.feed_data(mixup(train_data))", "the batch mixup(train_data)"),
-        ("with torch.cuda.amp.autocast(): pass", "autocast"),
         ("sampler = WeightedRandomSampler(weights, 9)", "WeightedRandomSampler"),
     ],
 )
@@ -90,11 +89,14 @@ def test_a_collate_function_of_the_loader_is_named(line: str, caplog: pytest.Log
     assert "the collate function pad (line 2)" in warnings_for(loader, caplog)
 
 
-def test_a_training_warns_of_the_loop_and_of_methods_of_the_data_set(caplog: pytest.LogCaptureFixture) -> None:
-    write_copy({DATASET: "    as_collate_fn = set_epoch = print\n", "basicsr/train.py": "model.epoch = 1\n"})
-    train(load_options("lab.yml", [*OF_COPY, "train.total_iter=1"]))
-    assert "PairedImageDataset: vsr does not call as_collate_fn or set_epoch" in caplog.text
-    assert "leaves out: the assignment to model.epoch" in caplog.text
+def test_a_training_is_refused_for_the_loop_and_for_the_methods_of_the_data_set_that_it_uses() -> None:
+    methods = {DATASET: "    as_collate_fn = set_epoch = print\n"}
+    write_copy(methods | {"basicsr/train.py": "model.epoch = 1\ntrain_set.set_epoch(1)\n"})
+    with pytest.raises(ValueError, match=r"model\.epoch \(line 2\); set_epoch of the data set \(line 3\)\. Move"):
+        train(load_options("lab.yml", [*OF_COPY, "train.total_iter=1"]))
+    train(load_options("lab.yml", [*OF_COPY, "train.total_iter=1", "accept=[left_out_code]"]))
+    write_copy(methods | {"basicsr/train.py": USUAL_LOOP})
+    train(load_options("lab.yml", [*OF_COPY, "train.total_iter=1", "name=healthy"]))
 
 
 def test_tuples_reach_the_classes_also_in_a_resumed_run(lab: Path, caplog: pytest.LogCaptureFixture) -> None:

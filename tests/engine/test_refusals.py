@@ -7,6 +7,7 @@ import cv2
 import numpy as np
 import pytest
 import torch
+import yaml
 from kit import history
 
 import vsr
@@ -15,6 +16,7 @@ from vsr.config import load_options
 from vsr.config.findings import RefusalError
 from vsr.engine.sweeps import sweep
 from vsr.engine.sweeps.checking import check_runs
+from vsr.media.images import read_image
 
 pytestmark = pytest.mark.slow
 
@@ -23,6 +25,7 @@ name: a
 model_type: ImageModel
 scale: 2
 manual_seed: 0
+imports: [refusal_lab]
 datasets:
   train: {type: PairedImageDataset, dataroot_gt: gt, gt_size: 32, batch_size_per_gpu: 2, num_worker_per_gpu: 0}
 network_g: {type: SRVGGNetCompact, num_feat: 4, num_conv: 1, upscale: 2}
@@ -32,6 +35,12 @@ logger: {use_tb_logger: false, print_freq: 1}
 VAL = "{type: PairedImageDataset, dataroot_gt: val, num_worker_per_gpu: 0}"
 TEST = "{type: PairedImageDataset, dataroot_gt: %s, test_only: true}"
 NOISE = "datasets.train.degradations=[{type: Resize}, {type: Noise, noise_range: [0, %s]}]"
+OWN_LOSS = "train.losses.own={type: WeightedError%s}"
+OWN_METRIC = "val.metrics={error: {type: mean_error%s}}"
+PSNR = "val.metrics={psnr: {type: calculate_psnr}}"
+START = "path.pretrain_network_g=start.pth"
+PARTLY = [START, "path.strict_load_g=false"]
+MIXUP = "train.batch_augment=[{type: Mixup}]"
 LINEAR = "train.scheduler={type: LinearLR%s}"
 
 
@@ -52,6 +61,7 @@ def half(picture):
 def project(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     Path("a.yml").write_text(OPTIONS)
+    torch.save({"params": vsr.build_network(load_options("a.yml").network_g.as_option()).state_dict()}, "start.pth")
     for number in range(4):
         own = scene(number)
         pictures = {
@@ -59,7 +69,7 @@ def project(tmp_path, monkeypatch):
             "lq": half(own),
             "shifted": half(own[:, 2:]),
             "bgr": half(own)[..., ::-1],
-            "next": half(scene((number + 1) % 4)),
+            "others": half(scene(30 + number)),
             "val": half(scene(10 + number)),
             "test": half(scene(20 + number)),
         }
@@ -69,8 +79,7 @@ def project(tmp_path, monkeypatch):
 
 
 def warnings_in(caplog):
-    texts = [record.getMessage() for record in caplog.records if record.levelno >= logging.WARNING]
-    return [text for text in texts if "or was too short" not in text]  # which two steps deserve
+    return [record.getMessage() for record in caplog.records if record.levelno >= logging.WARNING]
 
 
 def lq(folder):
@@ -84,7 +93,7 @@ def at_scale_1(*more):
 TWINS = {  # by finding: the faulty run, and the healthy one
     "shifted_pairs": (lq("shifted"), lq("lq")),
     "swapped_colours": (lq("bgr"), lq("lq")),
-    "unrelated_pairs": (lq("next"), lq("lq")),
+    "unrelated_pairs": (lq("others"), lq("lq")),
     "identical_pairs": (
         at_scale_1(*lq("gt")),
         at_scale_1("datasets.train.degradations=[{type: Noise, noise_range: [9, 9]}]"),
@@ -96,6 +105,21 @@ TWINS = {  # by finding: the faulty run, and the healthy one
     ),
     "random_frozen": (["train.lr_mul={body.0: 0}"], ["train.lr_mul={body.0: 0.1}"]),
     "idle_steps": ([LINEAR % ", total_iter: 2", "train.total_iter=5"], [LINEAR % "", "train.total_iter=5"]),
+    "unfitting_weights": ([*PARTLY, "network_g.num_feat=6"], [*PARTLY, "scale=4", "network_g.upscale=4"]),
+    "loss_without_gradient": ([OWN_LOSS % ", detached: true"], [OWN_LOSS % ""]),
+    "untrained_loss": ([OWN_LOSS % ", trainable: true"], [OWN_LOSS % ", trainable: false"]),
+    "undirected_metric": (
+        [f"datasets.val={VAL}", OWN_METRIC % ""],
+        [f"datasets.val={VAL}", OWN_METRIC % ", better: lower"],
+    ),
+    "clamped_gt": (
+        ["datasets.val={type: Levels, white: 255}", PSNR],
+        ["datasets.val={type: Levels, white: 1.02}", PSNR],
+    ),
+    "unsaved_layers": (["model_type=TrainsAGain"], ["model_type=SavesItsGain"]),
+    "unused_forward": (["model_type=HalvesInTraining"], ["model_type=AddsAnOutput"]),
+    "unapplied_option": (["model_type=StepsAlone", MIXUP], ["model_type=StepsAlone"]),
+    "random_copy": (["model_type=CopiesEarly", START], ["model_type=FillsItsCopy", START]),
 }
 
 
@@ -151,6 +175,25 @@ def test_stated_noise_is_used_alone_and_a_stated_mixture_stays():
     assert mixed.datasets["train"].degradations[1].args["gray_noise_prob"] == 0.4
 
 
+def test_a_run_of_0_4_0_keeps_its_mixture_of_noise_and_a_later_one_is_not_taken_for_it():
+    mixed = (NOISE % 25).replace("Noise,", "Noise, gaussian_noise_prob: 0.5,")
+    as_of_0_4_0 = [mixed, "train.fit_batch=false"]
+    vsr.train("a.yml", [*as_of_0_4_0, "name=whole", "train.total_iter=4"])
+    vsr.train("a.yml", as_of_0_4_0)
+    for total in (3, 4):
+        vsr.train("a.yml", [NOISE % 25, f"train.total_iter={total}"])
+    torch.testing.assert_close(weights("a"), weights("whole"), rtol=0, atol=0)
+    vsr.train("a.yml", [mixed, "name=later"])
+    with pytest.raises(ValueError, match=r"gaussian_noise_prob was 0\.5"):
+        vsr.train("a.yml", [NOISE % 25, "name=later", "train.total_iter=4"])
+
+
+def test_a_run_that_continues_without_its_validation_set_stands_for_its_last_weights():
+    validated = [f"datasets.val={VAL}", PSNR]
+    assert vsr.train("a.yml", validated).weights.name == "net_g_best.pth"
+    assert vsr.train("a.yml", ["train.total_iter=4"]).weights.name == "net_g_4.pth"
+
+
 def test_the_loss_of_ldl_is_refused_with_its_remedy():
     Path("ldl.yml").write_text("base: a.yml\ntrain: {ldl_opt: {type: L1Loss}}\n")
     with pytest.raises(ValueError, match=r"--set train\.ldl_opt=null"):
@@ -170,6 +213,54 @@ def test_a_fine_tuning_that_has_only_done_harm_is_not_handed_out(capsys):
     assert main(["restore", "lq/0.png", "gain.png", "--weights", "experiments/gain"]) == 0
 
 
+# ---- model classes that restore in their own way ------------------------------------------------
+
+
+def test_the_model_class_restores_files_frames_and_exports(caplog):
+    run = vsr.train("a.yml", ["model_type=HalvesAlways"]).folder
+    frame = torch.from_numpy(read_image("lq/0.png")).permute(2, 0, 1)[None] / 255
+    with torch.no_grad():
+        alone = vsr.load_network(run)(frame)
+    torch.testing.assert_close(vsr.restore(run, frame), 0.75 * alone)
+    torch.testing.assert_close(vsr.restore(run, frame, bare=True), alone)
+    for _ in range(2):  # the second call finds its own result
+        assert main(["restore", "lq/0.png", "out.png", "--weights", str(run), "--tile", "40"]) == 0
+    written = torch.from_numpy(read_image("out.png")).permute(2, 0, 1)[None] / 255
+    torch.testing.assert_close(written, (0.75 * alone).clamp(0, 1), atol=1 / 255, rtol=0)
+    assert main(["restore", "lq/0.png", "out.png", "--weights", str(run), "--bare"]) == 1
+    assert main(["export", str(run), "out.pt2", "--size", "64", "64"]) == 0
+    torch.testing.assert_close(torch.export.load("out.pt2").module()(frame), 0.75 * alone)
+    assert warnings_in(caplog) == []
+
+
+@pytest.mark.parametrize(
+    "network", ["{type: LKVSR, scale: 2, num_feat: 8}", "{type: RecurrentLKVSR, scale: 2, num_feat: 16}"]
+)
+def test_a_model_class_for_video_gets_windows_or_clips(network):
+    options = {"name": "v", "model_type": "InvertsVideo", "scale": 2, "imports": ["refusal_lab"]}
+    options["network_g"] = yaml.safe_load(network)
+    Path("shared").mkdir()
+    Path("shared/options.yml").write_text(yaml.safe_dump(options))
+    plain = vsr.build_network(options["network_g"])
+    torch.save({"params": plain.state_dict()}, "shared/net.pth")
+    clip = torch.rand(6, 3, 16, 16)
+    torch.testing.assert_close(vsr.restore("shared/net.pth", clip), 1 - vsr.restore(plain, clip))
+
+
+@pytest.mark.parametrize(("kind", "cause"), [("LooksAtTruth", "KeyError: 'gt'"), ("RemembersFrames", "keeps a state")])
+def test_a_model_class_that_needs_more_than_the_frames_is_refused(kind, cause, capsys):
+    run = vsr.train("a.yml", [f"model_type={kind}"]).folder
+    assert main(["restore", "lq/0.png", "out.png", "--weights", str(run)]) == 1
+    assert cause in capsys.readouterr().err
+    assert main(["restore", "lq/0.png", "out.png", "--weights", str(run), "--bare"]) == 0
+
+
+def test_validation_measures_the_average_although_restore_calls_network_g():
+    averaged = ["model_type=HalvesAlways", "train.ema_decay=0.9", "accept=[long_average]", f"datasets.val={VAL}", PSNR]
+    run = vsr.train("a.yml", averaged)
+    assert run.metrics["val"]["psnr"] == pytest.approx(vsr.test(run).metrics["val"]["psnr"], abs=1e-4)
+
+
 # ---- sweeps -------------------------------------------------------------------------------------
 
 
@@ -182,7 +273,6 @@ def test_a_sweep_checks_what_its_variants_inherit_from_a_fine_tuning():
     def check(more=""):
         check_runs(sweep_over("{name: base}", f"{{name: wide, network_g.num_feat: 6{more}}}", opt="t.yml"), fresh=False)
 
-    torch.save({"params": vsr.build_network(load_options("a.yml").network_g.as_option()).state_dict()}, "start.pth")
     Path("t.yml").write_text("base: a.yml\npath: {pretrain_network_g: start.pth}\ntrain: {optim_g: {lr: 5e-5}}\n")
     with pytest.raises(ValueError, match=r"wide: expected a network that fits start\.pth.* train\.optim_g\.lr: 2e-4"):
         check()

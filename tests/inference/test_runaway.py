@@ -76,7 +76,7 @@ def warnings_in(caplog):
     return [record.getMessage() for record in caplog.records if record.levelno == logging.WARNING]
 
 
-@pytest.mark.parametrize("way", WAYS)
+@pytest.mark.parametrize("way", [way for way in WAYS if way != "exact"])
 def test_every_way_names_the_first_bad_frame_and_the_remedy(way, tmp_path, caplog):
     WAYS[way](Growing(1.5), tmp_path)
     (warning,) = warnings_in(caplog)
@@ -95,10 +95,11 @@ def test_garbage_in_one_corner_of_a_large_frame_is_found(caplog):
     assert RUNS_AWAY in caplog.text
 
 
-def test_a_plain_module_gets_another_remedy(caplog):
-    list(restore_segment(OwnLoop(), Clip(STILL), 0, 40))
-    (warning,) = warnings_in(caplog)
-    assert "Restore fewer frames at a time" in warning
+def test_segments_that_cannot_be_mended_are_refused(tmp_path):
+    with pytest.raises(ValueError, match=f"frame 12: {RUNS_AWAY}.* without --exact"):
+        WAYS["exact"](Growing(1.5), tmp_path)
+    with pytest.raises(ValueError, match="Restore fewer frames at a time"):
+        list(restore_segment(OwnLoop(), Clip(STILL), 0, 40))
 
 
 @pytest.mark.parametrize("gain", [1.0, 2.5], ids=["enlarges", "brightens"])
@@ -122,13 +123,13 @@ def test_the_check_changes_no_value_of_a_network_that_draws_random_numbers():
 @pytest.mark.parametrize("growth", [1.5, 3.0, 100.0])
 @pytest.mark.parametrize("branch", ["forward", "backward"])
 def test_segments_recover_by_a_stronger_fade_in_any_order(branch, growth, caplog):
+    caplog.set_level("INFO", "vsr")
     network = Growing(growth, branch)
     clip = Clip(STILL.repeat(3, 1, 1, 1))
     runner = Runner(network, Settings())
     first, second = (torch.stack(list(runner.segment(clip, start, start + 60))) for start in (0, 60))
     assert (torch.cat((first, second)) - enlarged(clip.frames)).abs().max() < 0.04
-    (warning,) = warnings_in(caplog)
-    assert "its features fade more quickly" in warning
+    assert (caplog.text.count("its features fade more quickly"), warnings_in(caplog)) == (1, [])
     assert torch.equal(second, torch.stack(list(restore_segment(network, clip, 60, 120))))
     assert (network.fade, network.fades) == (0.2, False)
 

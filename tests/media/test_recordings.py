@@ -166,13 +166,11 @@ def test_rare_key_frames_do_not_restart_the_decoder(
 
 
 @pytest.mark.parametrize(("name", "lost"), [("a.mp4", 2), ("a.mkv", 1)])
-def test_appended_files_that_are_ignored_are_named(
-    tmp_path: Path, name: str, lost: int, caplog: pytest.LogCaptureFixture
-) -> None:
+def test_appended_files_that_would_be_ignored_are_refused(tmp_path: Path, name: str, lost: int) -> None:
     path = write_video(tmp_path / name, counting(10))
     path.write_bytes(path.read_bytes() * 3)
-    assert VideoSource(path).frames == 10 * (3 - lost)
-    assert f"ffmpeg ignores {lost} of the files that were appended" in caplog.text
+    with pytest.raises(ValueError, match=f"of which FFmpeg ignores {lost}"):
+        VideoSource(path)
 
 
 def test_data_sets_get_the_same_frames_from_any_start(tmp_path: Path) -> None:

@@ -217,13 +217,6 @@ def test_train_step_may_return_numbers(trained, monkeypatch) -> None:
         trained("model_type=CountingModel", "name=other")
 
 
-def test_a_copy_that_misses_the_pretrained_weights_gets_a_warning(trained, caplog) -> None:
-    first = trained("model_type=CountingModel")
-    assert "copies network_g" not in caplog.text
-    trained("model_type=CountingModel", "name=tuned", f"path.pretrain_network_g={first / 'models' / 'net_g_2.pth'}")
-    assert "CountingModel copies network_g into self.past before path.pretrain_network_g is loaded" in caplog.text
-
-
 def test_forgotten_losses_are_refused_if_the_class_asks_for_them_and_has_gt(trained) -> None:
     with pytest.raises(ValueError, match=r"train\.losses: expected at least one loss"):
         trained("datasets.train.dataroot_gt=train/a")

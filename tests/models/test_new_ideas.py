@@ -196,14 +196,10 @@ def test_losses_that_train_less_than_they_seem_to_are_named(file, caplog) -> Non
     assert (logged["share/pixel"], "share/cut" in logged) == (1, False)
 
 
-def test_a_forward_without_a_restore_gets_one_warning(file, caplog) -> None:
+def test_a_forward_that_gives_the_pictures_of_the_network_gets_one_line(file, caplog) -> None:
+    caplog.set_level("INFO", "vsr")
     train(load_options(file, [STAGES, "model_type=OwnForward"]))
     assert caplog.text.count("OwnForward replaces forward and not restore") == 1
-
-
-def test_a_step_of_the_users_that_skips_the_augmentations_gets_a_warning(file, caplog) -> None:
-    train(load_options(file, [STAGES, "model_type=OwnStep", AUGMENTS]))
-    assert caplog.text.count("train.batch_augment: not applied by vsr, because OwnStep replaces") == 1
 
 
 def test_grey_stereo_pairs_are_measured_and_shown(file, monkeypatch) -> None:
@@ -225,7 +221,6 @@ def test_results_name_no_method_that_a_restore_of_the_users_has_not_applied(file
     options = load_options(file, [STAGES, "model_type=OwnRestore", "val.self_ensemble=true", "train.ema_decay=0.5"])
     train(options)
     assert caplog.text.count("val.self_ensemble: not applied by vsr on val, because OwnRestore replaces restore") == 1
-    assert "calls self.network_g, so validation does not measure the EMA weights" in caplog.text
     assert validations(file.parent / "run")[2, "val"]["origin"]["method"] == ""
 
 

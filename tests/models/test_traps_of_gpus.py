@@ -1,5 +1,7 @@
 """Faults and costs of PyTorch on CUDA that vsr avoids or reports. The CPU stands in for the GPU."""
 
+import contextlib
+
 import pytest
 import torch
 import torch.nn.functional as F
@@ -7,26 +9,25 @@ from torch.utils._python_dispatch import TorchDispatchMode
 
 import vsr
 from vsr.archs.matching_flow import shifted_copies
+from vsr.config.findings import RefusalError, refusing
 from vsr.models.support.algorithms import attention_kernels
 from vsr.ops import pooling
 
 
 @pytest.mark.parametrize(
-    ("pool", "channels_last", "warnings"),
-    [(F.avg_pool2d, True, 1), (F.avg_pool2d, False, 0), (pooling.padded_avg_pool, True, 0)],
+    ("pool", "channels_last", "is_wrong"),
+    [(F.avg_pool2d, True, True), (F.avg_pool2d, False, False), (pooling.padded_avg_pool, True, False)],
 )
-def test_a_padded_pooling_in_channels_last_format_gets_one_warning(
-    tiny, monkeypatch, caplog, pool, channels_last, warnings
-):
+def test_a_padded_pooling_in_channels_last_format_is_refused(tiny, monkeypatch, pool, channels_last, is_wrong):
     monkeypatch.setattr(pooling, "is_affected", lambda device: True)
     layout = torch.channels_last if channels_last else torch.contiguous_format
     model = vsr.build_model(tiny, "cpu")
     for layer in (model.network_g.first, model.network_g.last):
         layer.register_forward_hook(lambda _, __, out: pool(out.contiguous(memory_format=layout), 3, 1, 1))
     batch = {"lq": torch.rand(2, 3, 3, 8, 8), "gt": torch.rand(2, 3, 16, 16)}
-    for step in (1, 2):
-        model.train_step([batch], step)
-    assert caplog.text.count("avg_pool2d with padding") == warnings
+    refusal = pytest.raises(RefusalError, match="wrong_gradient") if is_wrong else contextlib.nullcontext()
+    with refusing([]), refusal:
+        assert model.train_step([batch], 1)["total"] > 0
 
 
 @pytest.mark.parametrize("channels", [1, 4])

@@ -1,7 +1,6 @@
 """The range and the bands of a training travel with its weights, through every command."""
 
 import json
-import logging
 import shutil
 from pathlib import Path
 
@@ -100,16 +99,16 @@ def test_weights_keep_their_range_when_the_run_resumes_with_another(caplog):
     assert "[0, 4095], not [0, 8191]" in caplog.text
 
 
-def test_restoring_warns_of_another_range_and_of_pictures_that_get_none(caplog):
-    with caplog.at_level(logging.WARNING):
-        vsr.restore("experiments/run", "val/a.tif", "right.tif")
-        assert not caplog.text
-        vsr.restore("experiments/run", "val/a.tif", "wide.tif", range=(0, 65535))
-        assert "[0, 65535] is not the range of the training, [0, 4095]" in caplog.text
-        cv2.imwrite("a.png", VALUES)
-        vsr.restore("experiments/run", "a.png", "wrong.png")
-        assert "a.png: the range [0, 4095] is not applied" in caplog.text
-    vsr.restore("experiments/run", "a.png", "right.png", bands=True)  # as the warning advises
+def test_restoring_applies_the_range_to_a_png_of_16_bits_and_logs_another_range(caplog):
+    caplog.set_level("INFO", "vsr")
+    vsr.restore("experiments/run", "val/a.tif", "right.tif")
+    vsr.restore("experiments/run", "val/a.tif", "wide.tif", range=(0, 65535))
+    assert "[0, 65535] replaces the range of the training, [0, 4095]" in caplog.text
+    cv2.imwrite("preview.png", (VALUES // 16).astype(np.uint8))
+    vsr.restore("experiments/run", "preview.png", "shown.png")
+    assert "preview.png: black and white stand for the ends of the range [0, 4095]" in caplog.text
+    cv2.imwrite("a.png", VALUES)
+    vsr.restore("experiments/run", "a.png", "right.png")
     assert np.array_equal(cv2.imread("right.png", cv2.IMREAD_UNCHANGED), tifffile.imread("right.tif"))
 
 

@@ -92,11 +92,12 @@ def run(given: argparse.Namespace) -> int:
     from vsr.inference.export import export_onnx, export_program, save_program
     from vsr.inference.players import export_for_players, for_players, write_script
     from vsr.media.array_settings import array_settings_of
+    from vsr.models.support.as_network import load_to_restore
     from vsr.processes import logs
     from vsr.utils.files import atomic_write, sha256
     from vsr.weights.files import ENTRY
     from vsr.weights.find import weights_to_hand_out
-    from vsr.weights.load import load_network, options_beside
+    from vsr.weights.load import options_beside
     from vsr.weights.tested import names_weights, with_trained_network
     from vsr.weights.trained_with import TrainedWith
 
@@ -122,7 +123,7 @@ def run(given: argparse.Namespace) -> int:
     options = options or options_beside(source)
     origin = _digest(_settings(given, options, param_key).encode()) + b" " + weights
     _check_target(target, origin, overwrite=given.overwrite)
-    network = load_network(source, options, param_key=param_key, keep=given.keep, bare=given.bare)
+    network = load_to_restore(source, options, param_key=param_key, keep=given.keep, bare=given.bare)
     trained = TrainedWith(arrays=array_settings_of(network), prediction=getattr(network, "prediction_settings", None))
     form = {key: vars(given)[key] for key in ("batch", "num_frame", "dynamic")}
     with tempfile.TemporaryDirectory() as folder:

@@ -14,7 +14,6 @@ from torch import Tensor
 from torch.utils.data import Dataset, get_worker_info
 
 from vsr.compat.importing import installed
-from vsr.compat.left_out import warn_of_idle_methods
 from vsr.compat.options import Watched, report_unread, scale_of, with_old_names, with_tuples
 from vsr.config import DatasetOptions
 from vsr.config.dialects.forks import ALL_OPTIONS, code_of
@@ -60,7 +59,6 @@ class PortedDataset(Dataset[dict[str, Any]]):
         if not len(self.dataset):
             raise ValueError(f"expected samples in {type(self).__name__}, got none. Check its paths.")
         self.seed, self.is_train = seed, opt["phase"] == "train"
-        warn_of_idle_methods(self.dataset, train=self.is_train)
         self.keys: Sequence[str] = () if self.is_train else _names(self.dataset)
         files = [os.path.realpath(entry["gt_path"]) for entry in _paths(self.dataset) if "gt_path" in entry]
         self.gt_files = files if files and os.path.isfile(files[0]) else []  # keys of an LMDB are not files

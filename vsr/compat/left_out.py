@@ -1,21 +1,17 @@
-"""Warn of what a fork's ``train.py`` and its loader do beyond BasicSR's: vsr runs neither of them.
+"""Refuse what a fork's ``train.py`` and its loader do beyond BasicSR's: vsr runs neither of them.
 
 The source is searched for the usual ways in which forks change the loop. This cannot find every change.
 """
 
 import ast
-import logging
 import re
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 from vsr.compat.train_script import nodes_of, train_scripts
-from vsr.config import Options
-from vsr.processes import dist
+from vsr.config import Options, findings
 from vsr.registry import DATASETS, FORK_LOADERS, MODELS
-
-log = logging.getLogger(__name__)
 
 Finding = tuple[ast.expr | ast.stmt, str]  # a place in the source, and what happens there
 
@@ -34,18 +30,7 @@ _OF_BASICSR = (
     "CUDAPrefetcher", "DataLoader", "PrefetchDataLoader",
 )  # fmt: skip
 _SET_BY_BASICSR = ("root_path", "dist", "rank", "world_size", "manual_seed", "is_train", "num_gpu", "phase", "name")
-
-
-def warn_of_idle_methods(dataset: Any, *, train: bool) -> None:
-    """Warn of the methods of a data set that only a fork's loader or ``train.py`` would call."""
-    idle = [name for name in dir(dataset) if _is_of_loop(name) and (train or name != "set_epoch")]
-    if idle and dist.is_main():
-        log.warning(
-            "%s: vsr does not call %s: it stacks the samples as they are, and tells a data set no epoch. Move that "
-            "work into __getitem__, or into feed_data of the model class",
-            type(dataset).__name__,
-            " or ".join(idle),
-        )
+_OF_DEMO = "img_path"  # NAFNet's train.py reads the options of its demo, too
 
 
 def _is_of_loop(name: str) -> bool:
@@ -53,17 +38,16 @@ def _is_of_loop(name: str) -> bool:
 
 
 @FORK_LOADERS.register
-def warn_of_own_loop(options: Options) -> None:
-    """Warn of each place in the fork's ``train.py`` and ``data/__init__.py`` that would change this training."""
-    if options.basicsr is None or not dist.is_main():
-        return
-    folder = Path(options.basicsr)
+def check_own_loop(options: Options) -> None:
+    """Refuse the places in the fork's ``train.py`` and ``data/__init__.py`` that would change this training."""
+    folder = Path(str(options.basicsr))
     model = getattr(MODELS.get(options.model_type), "original", None)
     section = options.datasets.get("train")
     dataset = getattr(DATASETS.get(section.dataset.type), "original", None) if section else None
+    texts = []
     for file in (*train_scripts(folder), *sorted(folder.glob("*/data/__init__.py"))):
         nodes = nodes_of(file)
-        found = [*_of_loader(nodes)]
+        found = [*_of_loader(nodes), *_of_dataset(nodes, dataset)]
         if file.name != "__init__.py":
             found += [*_of_calls(nodes, model, dataset), *_of_assignments(nodes), *_of_batches(nodes)]
         lines: dict[str, int] = {}
@@ -71,12 +55,23 @@ def warn_of_own_loop(options: Options) -> None:
             lines.setdefault(what, node.lineno)
         if lines:
             listed = "; ".join(f"{what} (line {line})" for what, line in lines.items())
-            log.warning("%s: vsr does not run this file, and so leaves out: %s. %s", file, listed, _ADVICE)
+            texts.append(f"{file}: vsr does not run this file, and so leaves out: {listed}.")
+    if texts:
+        findings.found("left_out_code", " ".join([*texts, _ADVICE]))
+
+
+def _of_dataset(nodes: list[ast.AST], dataset: Any) -> Iterator[Finding]:
+    """Yield each use of a method that the data set of this run has for the loader or for the loop."""
+    for node in nodes:
+        if not isinstance(node, ast.Attribute) or not ast.unparse(node.value).endswith("set"):
+            continue
+        if _is_of_loop(node.attr) and hasattr(dataset, node.attr):
+            yield node, f"{node.attr} of the data set"
 
 
 def _of_loader(nodes: list[ast.AST]) -> Iterator[Finding]:
     """Yield collate functions, and samplers, prefetchers and loaders that BasicSR does not have."""
-    # ``warn_of_idle_methods`` knows whether the data set of this run has such a method.
+    # ``_of_dataset`` knows whether the data set of this run has such a method.
     of_dataset = any(isinstance(node, ast.Attribute) and _is_collate_method(node) for node in nodes)
     for value in _values_of("collate_fn", nodes) if not of_dataset else ():
         if ast.unparse(value).rpartition(".")[2] not in ("None", "default_collate"):
@@ -108,9 +103,7 @@ def _of_calls(nodes: list[ast.AST], model: Any, dataset: Any) -> Iterator[Findin
     unused_results = {id(node.value) for node in nodes if isinstance(node, ast.Expr)}
     for call in (node for node in nodes if isinstance(node, ast.Call)):
         name = ast.unparse(call.func)
-        if name.endswith("autocast"):
-            yield call, "autocast"
-        elif name.removeprefix("model.") in _STEPPING:
+        if name.removeprefix("model.") in _STEPPING:
             yield from _of_arguments(call, name.removeprefix("model."))
         elif _is_left_out(name, model, dataset, is_statement=id(call) in unused_results):
             yield call, f"the call of {name}"
@@ -143,7 +136,8 @@ def _of_assignments(nodes: list[ast.AST]) -> Iterator[Finding]:
     """Yield changes of the model, the data set, the options, the learning rates and of what is frozen."""
     for statement, target in _targets(nodes):
         option = _OPTION.fullmatch(target)
-        is_option = option and option[2] not in _SET_BY_BASICSR and not target.startswith("opt['path']")
+        is_option = option and option[2] not in (*_SET_BY_BASICSR, _OF_DEMO)
+        is_option = is_option and not target.startswith("opt['path']")
         is_training = target.endswith((".requires_grad", "group['lr']"))
         if is_option or is_training or _MODEL.fullmatch(target) or _DATASET.fullmatch(target):
             yield statement, f"the assignment to {target}"

@@ -20,6 +20,8 @@ Finding = Literal[
     "other_fingerprint",
     "no_split_list",
     "validated_test_set",
+    "copied_photos",
+    "unused_range",
     "wrong_unit",
     "clamped_gt",
     "missing_flow",
@@ -34,6 +36,12 @@ Finding = Literal[
     "idle_steps",
     "long_average",
     "fine_tuning_rate",
+    "unused_forward",
+    "unapplied_option",
+    "random_copy",
+    "wrong_gradient",
+    "left_out_code",
+    "shifted_frames",
 ]
 
 

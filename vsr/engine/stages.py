@@ -50,7 +50,7 @@ def starting_weights(options: Options, earlier_stage: Options | None = None) -> 
         )
     _check_finished(named, before, weights)
     if earlier_stage is None and before.train:  # otherwise the caller has compared it, and may have refused it
-        _warn_of_changes(named, before, options)
+        _log_changes(named, before, options)
     if options.path.param_key_g != "params":
         root = run_root(before)
         decay = decay_of_run(root, float(run_options(root).get("train.ema_decay", 0)))
@@ -59,14 +59,14 @@ def starting_weights(options: Options, earlier_stage: Options | None = None) -> 
     return str(weights)
 
 
-def _warn_of_changes(named: StageOptions, before: Options, options: Options) -> None:
-    """Warn if a stage was not trained as its file says, with the budget of this run. The user may have meant that."""
+def _log_changes(named: StageOptions, before: Options, options: Options) -> None:
+    """Log it if a stage was not trained as its file says, with the budget of this run. The user may have meant that."""
     root = run_root(before)
     trained = read_record(root)
     files = files_of_run(before)
     asked = [record_of(each, files, {}) for each in (before, with_budget_of(before, options))]
     if changes := min((differences(trained, each, TRAINING) for each in asked), key=len):
-        log.warning(
+        log.info(
             "path.pretrain_network_g.stage: the weights in %s were not trained as %s says: %s. If that is not "
             "intended, train both stages again: vsr train --all-stages --fresh, which archives their folders",
             root, named.stage, described(changes),
@@ -165,7 +165,7 @@ def check_repeated_test(file: Path, options: Options) -> None:
             f"{file}: expected the weights that this test has measured in {weights}, found those of another network: "
             f"{described(of_network)}. Test a run by the {OPTIONS} in its own folder."
         )
-    log.warning("%s: %s holds other weights now than this test has measured", file, weights)
+    log.info("%s: %s holds other weights now than this test has measured", file, weights)
 
 
 def with_weights(options: Options, weights: str) -> Options:

@@ -109,7 +109,7 @@ class Report:
         subject = self._subject
         if subject.weights:
             self._published.append(_compare_with_published(self._model, test_set, results))
-        elif shift := subject.frames[test_set.key].shift_watch.warn(results.name):
+        elif shift := subject.frames[test_set.key].shift_watch.check(results.name):
             self._subject = replace(subject, restored_by=f"{subject.restored_by} (shifted in time: {shift})")
 
     def add(self, test_set: LoadedSet, results: Results) -> None:

@@ -6,7 +6,7 @@ import time
 from contextlib import ExitStack, closing
 
 from vsr.config import Options
-from vsr.config.dialects.forks import warn_of_left_out
+from vsr.config.dialects.forks import check_left_out
 from vsr.config.findings import refusing
 from vsr.config.missing_sets import without_missing_sets
 from vsr.data.loading.bad_samples import BadSamples
@@ -90,8 +90,8 @@ def train(
         check_run_folder(folder, fresh=fresh)
         folder.accepted = accepted
         options = as_finished(options, keep=keep)
-        warn_of_left_out(options)
         opened.enter_context(refusing(options.accept, has_begun=on_rank_0(lambda: bool(status_of(folder.root).step))))
+        check_left_out(options)
         if validate_from_weights(options, folder, launch):
             return Outcome.FINISHED
         while True:

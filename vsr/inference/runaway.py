@@ -76,21 +76,26 @@ class Warned:
 
     Args:
         name, length: Those of the clip, if they are known.
+        refuses: Raise ValueError for a frame that has run away for good.
     """
 
     name: str = ""
     length: int = 0
+    refuses: bool = False
     consequences: set[str] = field(default_factory=set)
 
-    def warn(self, number: int, consequence: str) -> None:
-        """Warn of a frame that has run away, once for each consequence."""
-        if consequence in self.consequences:
-            return
-        self.consequences.add(consequence)
-        log.warning(
-            "%sframe %d: the result runs away from its input. The network is unstable here and amplifies its own "
-            "errors, %s", f"{self.name}: " if self.name else "", number + 1, consequence,
-        )  # fmt: skip
+    def warn(self, number: int, consequence: str, *, is_mended: bool = False) -> None:
+        """Report a frame that has run away, once for each consequence."""
+        frame = f"{self.name}: frame {number + 1}" if self.name else f"frame {number + 1}"
+        text = (
+            f"{frame}: the result runs away from its input. The network is unstable here and amplifies its own "
+            f"errors, {consequence}"
+        )
+        if self.refuses and not is_mended:
+            raise ValueError(f"{text}.")
+        if consequence not in self.consequences:
+            self.consequences.add(consequence)
+            log.log(logging.INFO if is_mended else logging.WARNING, "%s", text)
 
 
 class RunawayWatch:

@@ -171,7 +171,7 @@ class Runner:
         takes_clips = self.temporal == "clip"
         self._start(extras, stabilize=takes_clips and total > SHORT and not settings.exact)
         if first == 0 or total != self._warned.length:  # another clip
-            self._warned = Warned(length=total)
+            self._warned = Warned(length=total, refuses=True)
         watch = self._new_watch(self._warned)
         if takes_clips and settings.exact:
             assert states is not None, "exact needs a folder"
@@ -316,7 +316,8 @@ class Runner:
                         yield frame
                     break
                 except RunawayError as error:
-                    self._warned.warn(error.number, "so its features fade more quickly wherever that happens")
+                    consequence = "so its features fade more quickly wherever that happens"
+                    self._warned.warn(error.number, consequence, is_mended=True)
                 fade, *spare_fades = spare_fades
                 self._use(stabilize=True, fade=fade)
                 states = States()
@@ -379,7 +380,7 @@ class Runner:
         """Choose the form of the network that runs: as it is, or ``stabilized`` with its own fade or another one."""
         if (stabilize, fade) not in self._forms:
             stable = stabilized(self._on_device, fade)
-            if fade is None:  # a stronger one has its own warning
+            if fade is None:  # a stronger one has its own line
                 log_stabilizing(stable, self._on_device)
             self._forms[stabilize, fade] = PreparedNetwork(stable, self.settings)
         self._prepared = self._forms[stabilize, fade]

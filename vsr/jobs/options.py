@@ -112,8 +112,8 @@ class FileOptions:
             show_bands=last.show_bands,
         )
 
-    def warn_of_other_ranges(self, networks: Sequence[object]) -> None:
-        """Warn if the options replace a range that the networks were trained with."""
+    def log_other_ranges(self, networks: Sequence[object]) -> None:
+        """Log it if the options replace a range that the networks were trained with."""
         trained, used = FileOptions().array_settings(networks), self.array_settings(networks)
         changes = {
             "--range": (trained.range, used.range),
@@ -121,9 +121,9 @@ class FileOptions:
         }
         for flag, (then, now) in changes.items():
             if then is not None and then != now:
-                log.warning(
-                    "%s: %s is not the range of the training, %s. The results are worse, unless the files hold the "
-                    "same data in other units. For outliers keep the range, and use --clip",
+                log.info(
+                    "%s: %s replaces the range of the training, %s. That suits the same data in other units; for "
+                    "outliers keep the range, and use --clip",
                     flag, range_text(now), range_text(then),
                 )  # fmt: skip
 

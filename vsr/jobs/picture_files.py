@@ -18,7 +18,7 @@ from vsr.media.array_settings import ArraySettings
 from vsr.media.array_writing import from_unit_range, result_type, write_into
 from vsr.media.arrays import ArrayHeader, ArrayRules, Axes, array_header, read_array, to_unit_range
 from vsr.media.image_headers import Header
-from vsr.media.photo_files import QUALITY, Photo, encode_photo, format_of, photo_header, read_photo
+from vsr.media.photo_files import FORMATS, QUALITY, Photo, encode_photo, format_of, photo_header, read_photo
 from vsr.media.tiff_marks import TIFF_SUFFIXES, TiffMarks, marks_of_picture
 from vsr.utils.levels import three_bands
 
@@ -40,6 +40,19 @@ class PictureFiles:
         if suffix == NPY or suffix not in ARRAY_SUFFIXES:
             return suffix == NPY
         return is_tiff_array(str(path), as_stored=self.arrays.bands or self.arrays.input_rules.describes_pictures)
+
+    def takes_range(self, path: Path) -> bool:
+        """Return whether a file holds the values of the range. A picture of 8 bits shows them from black to white."""
+        if self.is_array(path):
+            return True
+        if path.suffix.lower() not in FORMATS:
+            return False
+        if self.arrays.bands or self.arrays.input_rules.range is None:
+            return self.arrays.bands
+        with contextlib.suppress(ValueError, OSError):  # reported when the file is read
+            header = photo_header(path, limit=False)
+            return header.bits > 8 and header.white is None  # a PGM states its own range
+        return False
 
     def is_clip(self, path: Path) -> bool:
         """Return whether a file is an array of frames."""
@@ -80,12 +93,12 @@ class PictureFiles:
             log.warning(LOST_PLACE, listed(placed))
 
     def read(self, path: Path, *, limit: bool = True) -> Photo:
-        """Read a photo; an array, and with ``bands`` any picture, has ``Photo.array``."""
+        """Read a photo; an array, and a picture that ``takes_range``, has ``Photo.array``."""
         rules = self.arrays.input_rules
         if self.is_array(path):
             return Photo(read_array(path, rules), array=array_header(path, rules))
         photo = read_photo(path, limit=limit)
-        if not self.arrays.bands:
+        if not (self.arrays.bands or self.takes_range(path)):
             return photo
         height, width, bands = photo.pixels.shape
         form = ArrayHeader(height, width, bands, frames=None, dtype=photo.pixels.dtype, layout="hwc")

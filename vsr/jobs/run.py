@@ -33,12 +33,12 @@ from vsr.media.array_settings import range_text
 from vsr.media.clipping import counting_clipped
 from vsr.media.encoding.encoders import CONTAINERS
 from vsr.media.photo_files import FORMATS, format_of
+from vsr.models.support.as_network import load_to_restore
 from vsr.network_spec import extra_inputs_of
 from vsr.processes import dist
 from vsr.reports.pages.comparison import page_of_photos
 from vsr.utils.devices import choose_device
 from vsr.weights.find import weights_to_hand_out
-from vsr.weights.load import load_network
 
 log = logging.getLogger(__name__)
 
@@ -117,7 +117,7 @@ def restore(
             raise ValueError(f"output: expected none for frames in memory, got {output}. Name the input's file, too.")
         of_arrays = {name: more.pop(name) for name in OF_ARRAYS if name in more and name not in extra_inputs_of(loaded)}
         options = FileOptions(**of_arrays)
-        options.warn_of_other_ranges([loaded])
+        options.log_other_ranges([loaded])
         numbers = checked_numbers_for_maps(loaded, more)
         if predicts(loaded):
             if tile or tiling or self_ensemble:
@@ -157,7 +157,7 @@ def restore(
 
 def _load_if_name(network: NetworkOrName, device: torch.device | str | None, flags: dict[str, Any]) -> AnyNetwork:
     if isinstance(network, str | os.PathLike):
-        return load_network(weights_to_hand_out(network), device=choose_device(device), **flags)
+        return load_to_restore(weights_to_hand_out(network), device=choose_device(device), **flags)
     return network
 
 
@@ -176,8 +176,8 @@ def run_job(job: RestoreJob, inputs: Inputs) -> Outcome:
     found.report()
     target = inputs.target(found)
     report_unused_options(job, found, target)
-    job.options.warn_of_other_ranges([each.network for each in job.networks])
-    _warn_of_unused_range(job, found)
+    job.options.log_other_ranges([each.network for each in job.networks])
+    _log_unused_range(job, found)
 
     results = {source: found.result(source, target) for source in (*found.videos, *found.clips)}
     refuse_clips_in_place(results)
@@ -233,19 +233,14 @@ def _check_for_prediction(job: RestoreJob, inputs: Inputs) -> None:
         )
 
 
-def _warn_of_unused_range(job: RestoreJob, found: Found) -> None:
-    """Warn of inputs that get the whole range of their type, although the network was trained with a range."""
-    arrays = job.files.arrays
+def _log_unused_range(job: RestoreJob, found: Found) -> None:
+    """Log the inputs whose black and white stand for the ends of the range that the network was trained with."""
     if FileOptions().array_settings([job.networks[0].network]).input_rules.range is None:
         return
     first_frames = [clip / name for clip in found.clips for name in frame_names(clip)[:1]]
-    sources = found.videos if arrays.bands else [*found.files(), *first_frames]
-    if others := [source for source in sources if source.suffix.lower() not in ARRAY_SUFFIXES]:
-        log.warning(
-            "%s: the range %s is not applied to ordinary pictures and videos. If they hold such values, as a PNG with "
-            "12 of its 16 bits does, the result is wrong: restore them as pictures with --bands, or as .npy or TIFF",
-            listed(others), range_text(arrays.input_rules.range),
-        )  # fmt: skip
+    if others := [source for source in (*found.files(), *first_frames) if not job.files.takes_range(source)]:
+        ends = range_text(job.files.arrays.input_rules.range)
+        log.info("%s: black and white stand for the ends of the range %s", listed(others), ends)
 
 
 def report_unused_options(job: RestoreJob, found: Found, target: Path) -> None:
@@ -256,7 +251,9 @@ def report_unused_options(job: RestoreJob, found: Found, target: Path) -> None:
     writes_lossy = any(path.suffix.lower() in FORMATS and format_of(path).name in ("JPEG", "WEBP") for path in pictures)
     keeps_frame_formats = bool(found.clips) and not writes_video and target.suffix.lower() not in FORMATS
     is_recurrent = any(network.spec.temporal == "clip" for network in job.networks)
-    has_arrays = job.files.arrays.bands or any(path.suffix.lower() in ARRAY_SUFFIXES for path in found.files())
+    has_arrays = job.files.arrays.bands or any(
+        path.suffix.lower() in ARRAY_SUFFIXES or job.files.takes_range(path) for path in found.files()
+    )
     uses = [  # options, whether they are used, and for what
         (("codec", "crf", "pix_fmt", "lossless"), writes_video, "results that are videos"),
         (("start", "duration"), bool(clip_results), "videos and folders of frames"),

@@ -136,8 +136,9 @@ class VideoSource:
         first = first_frame(self.path)
         lost = unread_files(self.path)
         if lost:
-            log.warning(
-                "%s: ffmpeg ignores %d of the files that were appended to it; restore them one by one", path, lost
+            raise ValueError(
+                f"{path}: expected one recording, got files that were appended to each other, of which FFmpeg ignores "
+                f"{lost}. Use the single files, or join them with FFmpeg's concat demuxer."
             )
         with open_stream(self.path) as (container, stream):
             self._describe(stream, first, hdr)

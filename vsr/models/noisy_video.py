@@ -188,7 +188,7 @@ def _log_gain(set_name: str, gain: float) -> None:
     cause = "there is little or nothing to learn: the footage is nearly clean, or its noise is the same in each frame"
     if gain < HARM:
         cause = "the network does harm: train longer, or lower train.optim_g.lr"
-    log.warning(
+    log.info(
         "%s: no clear gain so far: neighbour_error is %.1f %% %s that of the input. If it stays so, %s",
         set_name, 100 * abs(gain), "below" if gain >= 0 else "above", cause,
     )  # fmt: skip

@@ -16,15 +16,16 @@ from vsr.models.support import criteria
 from vsr.models.support.algorithms import (
     Benchmark,
     attention_kernels,
+    check_pooling_gradients,
     compiled,
     own_gradients,
     warn_of_atomics,
-    warn_of_wrong_pooling,
 )
 from vsr.models.support.average import take_average, update_ema
 from vsr.models.support.gradients import check_gradients, check_learns
 from vsr.models.support.inference_parts import Batch as Batch
-from vsr.models.support.own_code import replaces, warn_of_own_step
+from vsr.models.support.own_code import check_own_step, replaces
+from vsr.models.support.own_forward import check_forward
 from vsr.models.support.parallel import averaging, averaging_afterwards, check_equal_weights, parallel
 from vsr.models.support.pieces import Carry, Piece
 from vsr.models.support.terms import Term, describe_terms
@@ -167,7 +168,7 @@ class RestorationModel(TrainingParts):
             with torch.set_grad_enabled(trains_g), frozen_d, criteria.explaining_missing_entries(batch):
                 result = self._run_pass(self, batch, step)
             if trains_g:
-                self._check_pass(result, step)
+                self._check_pass(batch, result, step)
                 self.gradients.scaled(result.terms["total"] / count).backward()
         if self.adversary is None:
             return result.terms
@@ -351,18 +352,20 @@ class RestorationModel(TrainingParts):
         if step == start + 1:
             warn_of_unknown_augments(self.batch_augments, self.network_spec.extra_inputs)
             if not self._has_augmented:
-                warn_of_own_step(self, self._train_options)
+                check_own_step(self, self._train_options)
         if step - start in COMPARED_STEPS:
             for option, network in self.trained_networks().items():
                 check_equal_weights(network, option, step)
 
-    def _check_pass(self, result: Pass, step: int) -> None:
+    def _check_pass(self, batch: Batch, result: Pass, step: int) -> None:
         """Report losses that cannot train the network, and outputs that no loss reads."""
         is_first_pass = not self._term_gradients.checked
         if is_first_pass:
-            warn_of_wrong_pooling(result.terms["total"])
+            check_pooling_gradients(result.terms["total"])
+            if not self._carry:  # pieces call vsr's ``forward``, and only once
+                check_forward(self, batch, result.restored)
             if replaces(self, "losses"):
-                criteria.warn_of_unused_losses(self.criteria, result.terms, type(self).__name__)
+                criteria.log_unused_losses(self.criteria, result.terms, type(self).__name__)
             elif type(self).losses is RestorationModel.losses:  # vsr's other classes read outputs without routes
                 criteria.log_unused_outputs(result.output_names, self.criteria, self.loss_routes)
         self._term_gradients.check(result.terms, result.restored, self.network_g, step)

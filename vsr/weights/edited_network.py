@@ -50,7 +50,7 @@ def check_network(weights: Path, options: Options, *, keep: bool) -> list[Differ
             f"{weights}: expected the network that they were trained in, but {described(changes)}.{lines}\n{advice}."
         )
     if changes:
-        log.warning("--keep: %s: these are not the run's results, as %s%s", weights, described(changes), lines)
+        log.info("--keep: %s: these are not the run's results, as %s%s", weights, described(changes), lines)
     elif edits and changes is None:
         log.warning("%s: %s since the training, and vsr cannot check the effect%s", weights, described(edits), lines)
     elif edits:

@@ -32,9 +32,9 @@ from vsr.weights.key_maps import red_first, translate, unwrap
 from vsr.weights.layouts import as_mapping, describe_state, find_discriminator, find_network, get_entry
 from vsr.weights.loaded_from import remember_checkpoint
 from vsr.weights.mismatch import compare, random_share
-from vsr.weights.model_class import base_of_vsr
+from vsr.weights.model_class import base_of_vsr, restores_in_own_way
 from vsr.weights.of_run import warn_of_starting_weights
-from vsr.weights.trained_network import check_model_class, warn_of_other_network
+from vsr.weights.trained_network import log_other_network
 from vsr.weights.trained_with import PARTS_FROM, TrainedWith, stored_with, trained_with
 
 log = logging.getLogger(__name__)
@@ -63,7 +63,6 @@ def load_network(
     param_key: str | None = None,
     bgr: bool | None = None,
     keep: bool = False,
-    bare: bool = True,
 ) -> nn.Module:
     """Build a network and load a checkpoint, ready for inference; see also ``build_network``.
 
@@ -87,7 +86,6 @@ def load_network(
             None: RGB for files of vsr; else path.bgr_g of ``options``; else BGR for the files published by NAFNet or
             written by FMA-Net's code, and RGB with a warning for other files of these networks.
         keep: Load the weights of a run although its network was edited, and computes something else now.
-        bare: Return the network although the user's model class restores in its own way; False: refuse that.
 
     Raises:
         FileNotFoundError: The checkpoint does not exist.
@@ -98,9 +96,23 @@ def load_network(
     option, weights = _with_option(path, options, param_key, bgr)
     network = build_network(option)
     fill(network, weights, source=str(path), fold_rgb=True)
+    if isinstance(options, Options) and restores_in_own_way(options.model_type):
+        log.info("%s: only its network is loaded, and not the model class %s", path, options.model_type)
+    add_facts(network, path, option, options, keep=keep)
+    return network.to(device).eval()
+
+
+def add_facts(
+    network: nn.Module,
+    path: Path,
+    option: Mapping[str, Any],
+    options: Options | Mapping[str, Any] | None,
+    *,
+    keep: bool,
+) -> None:
+    """Check a network that holds the weights of ``path`` against their run, and note on it how they were trained."""
     if isinstance(options, Options):
-        warn_of_other_network(path, options)
-        check_model_class(path, options, bare=bare)
+        log_other_network(path, options)
         check_network(path, options, keep=keep)
         if options.color == "gray" and spec_of(network).channels is None:  # a user's class need not state them
             network.num_in_ch = 1  # type: ignore[assignment]
@@ -122,7 +134,6 @@ def load_network(
     elif channels not in (3, 6) and not trained.prediction:
         log.info("%s: restores images with %d channel%s, not 3", path, channels, "" if channels == 1 else "s")
     remember_checkpoint(network, path)
-    return network.to(device).eval()
 
 
 def find_option(path: str | Path) -> dict[str, Any]:
@@ -407,10 +418,10 @@ def _fitting(
         loaded = f"{source}: {len(fitting)} of {len(own)} tensors loaded"
         if is_stage and mismatch.is_next_stage():
             log.info("%s. %s", loaded, mismatch.describe_stage())
-        elif must_fit and left:
+        elif (must_fit and left) or mismatch.is_other_network():
             findings.found("unfitting_weights", f"{loaded}{left}. {mismatch.report()} Give {option} their network")
-        else:
-            log.warning("%s%s. %s", loaded, left, mismatch.report())
+        else:  # the options ask for what matches
+            log.info("%s%s. %s", loaded, left, mismatch.report())
     # Buffers may contain infinite values by design, such as attention masks.
     wrong = [name for name, value in fitting.items() if not _finite(value)]
     broken = [name for name in wrong if own[name].is_meta or _finite(own[name])]
@@ -418,7 +429,8 @@ def _fitting(
         report = f"expected finite weights, got NaN or infinite values in {len(broken)} tensors: {and_more(broken)}."
         if strict:
             raise ValueError(f"{source}: {report} Use a checkpoint of an earlier step, or download the file again.")
-        log.warning("%s: %s They are not loaded%s.", source, report, random_share(network, own.keys() - broken))
+        left = random_share(network, own.keys() - broken)
+        findings.found("unfitting_weights", f"{source}: {report} They are not loaded{left}. Use an earlier checkpoint")
     return {name: value for name, value in fitting.items() if name not in broken}
 
 

@@ -59,6 +59,10 @@ class Mismatch:
         weights = {name: self.weights[name] for name in _without_enlarging(self.weights)}
         return min(_share(missing, own), _share(unexpected, weights)) < _LARGE_SHARE
 
+    def is_other_network(self) -> bool:
+        """Return whether most tensors have another shape, as with another width; another scale changes only few."""
+        return len(self.unlike) > len(self.fitting)
+
     def describe_stage(self) -> str:
         """Return the parts that a stage adds and drops."""
         lines = []
@@ -126,7 +130,7 @@ def random_share(network: nn.Module, loaded: Collection[str]) -> str:
     share = 100 * _share([name for name in parameters if name not in loaded], parameters)
     if not share:
         return ""
-    return f": {share:.3g}% of the parameters stay RANDOM, so the results are wrong until the network is trained"
+    return f": {share:.3g}% of the parameters stay RANDOM"
 
 
 def _share(names: Iterable[str], tensors: Mapping[str, Tensor]) -> float:

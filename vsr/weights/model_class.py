@@ -4,7 +4,8 @@ import inspect
 
 from vsr.registry import MODELS
 
-_RESTORING = ("restore", "restored", "arranged", "prepare", "extra_inputs_of")  # methods of a model class
+OF_SAMPLES = ("restored", "arranged", "prepare")  # methods of a model class that work on the samples of a data set
+_RESTORING = ("restore", "extra_inputs_of", *OF_SAMPLES)
 
 
 def base_of_vsr(model_type: str) -> str | None:

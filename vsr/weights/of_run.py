@@ -24,7 +24,7 @@ def run_weights(models: Path) -> Path | None:
     """Return the best weights of a run, or its newest ones; None if it has none. ``models`` is in the run folder.
 
     The best ones are skipped where they would undo the training: if they are those before the first step, or if the run
-    trades the metric that has selected them for texture.
+    trades the metric that has selected them for texture, or if it has continued without a validation set.
     """
     best = best_weights(models)
     step, newest = max(numbered_weights(models).items(), default=(0, None))
@@ -35,6 +35,9 @@ def run_weights(models: Path) -> Path | None:
     options = _read(root / names.OPTIONS)
     if selected.get("step") == step:
         return best
+    if _has_outrun_validation(root, options, step):
+        log.info("%s: using the last weights, of step %d: the run has continued without a validation set", root, step)
+        return newest
     if trades_metric_for_texture(options, selected.get("metric")):
         log.info(
             "%s: using the last weights, of step %d: %s trades %s, which has selected %s, for texture. "
@@ -49,6 +52,12 @@ def run_weights(models: Path) -> Path | None:
         )  # fmt: skip
         return newest
     return best
+
+
+def _has_outrun_validation(root: Path, options: Mapping[str, Any], step: int) -> bool:
+    sets = _section(options, "datasets")
+    validates = any(key != "train" and not _section(sets, key).get("test_only") for key in sets)
+    return bool(sets) and not validates and _read(root / names.VALIDATION_STATE).get("step", step) < step
 
 
 def check_gain(named: str | Path, weights: Path) -> None:

@@ -31,7 +31,7 @@ from vsr.weights.build import build_network
 from vsr.weights.find import Named, find_weights
 from vsr.weights.load import find_option, load_network, options_beside
 from vsr.weights.model_class import base_of_vsr, restores_in_own_way
-from vsr.weights.trained_network import changes_since_run, described, warn_of_other_network
+from vsr.weights.trained_network import changes_since_run, described, log_other_network
 
 log = logging.getLogger(__name__)
 
@@ -155,7 +155,7 @@ def with_trained_network(options: Options, weights: Path, overrides: Sequence[st
         return options
     is_own_run = options.train is not None and root_of(weights).resolve() == run_root(options).resolve()
     if not is_own_run:
-        warn_of_other_network(weights, options)
+        log_other_network(weights, options)
         return options
     of_result = [text for text in overrides if is_within(key_in(text), (*_OF_THE_RESULT, "manual_seed"))]
     asked = list(map(key_in, of_result))
@@ -171,7 +171,7 @@ def with_trained_network(options: Options, weights: Path, overrides: Sequence[st
             options = load_options(_without_training(to_data(options)))
         else:
             log.info("%s: using the options of this run, which has %s", root_of(weights), described(unasked))
-    warn_of_other_network(weights, options, _OF_THE_RESULT)
+    log_other_network(weights, options, _OF_THE_RESULT)
     return options
 
 

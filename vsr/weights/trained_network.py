@@ -13,30 +13,15 @@ from vsr.runs.differences import Difference, differences
 from vsr.runs.folder import is_of_run, root_of
 from vsr.runs.origin import listed
 from vsr.runs.record import TRAINING, Record, read_record
-from vsr.utils.command import with_flag
-from vsr.weights.model_class import restores_in_own_way
 from vsr.weights.trained_with import PARTS_FROM
 
 log = logging.getLogger(__name__)
 
 
-def check_model_class(weights: Path, options: Options, *, bare: bool) -> None:
-    """Refuse a network without the user's model class, if that gives it other inputs or makes other results of it."""
-    if not restores_in_own_way(options.model_type):
-        return
-    cause = f"its model class {options.model_type} restores in its own way, which only `vsr test` runs"
-    if not bare:
-        raise ValueError(
-            f"{weights}: expected a network that gives the run's pictures, but {cause}. Move that work into the "
-            f"network's forward, or restore by `vsr test`.\nFor the output of the network alone: {with_flag('--bare')}"
-        )
-    log.info("%s: only its network is loaded; %s", weights, cause)
-
-
-def warn_of_other_network(weights: Path, options: Options, keys: Sequence[str] = ("network_g",)) -> None:
-    """Warn if the weights of a run were trained with other values of these options."""
+def log_other_network(weights: Path, options: Options, keys: Sequence[str] = ("network_g",)) -> None:
+    """Log it if the weights of a run were trained with other values of these options."""
     if is_of_run(weights) and (changes := changes_since_run(weights, options, keys)):
-        log.warning(
+        log.info(
             "%s: was trained with %s, so these are not the run's results. Its own values are in its options.yml",
             weights, described(changes),
         )  # fmt: skip

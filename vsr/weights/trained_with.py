@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Self
 
-from vsr.config import Options, PredictionOptions
+from vsr.config import Options, PredictionOptions, findings
 from vsr.config.dump import stored_options, to_data
 from vsr.media.array_settings import ArraySettings, range_text
 from vsr.registry import NETWORKS
@@ -172,13 +172,22 @@ def trained_with(path: Path) -> TrainedWith:
     return stored or TrainedWith()
 
 
-def warn_of_other_settings(source: str | Path, trained: TrainedWith, options: Options) -> None:
-    """Warn if options scale or interpret the data otherwise than the training of a checkpoint did."""
-    if found := trained.differences(TrainedWith.of(options)):
-        log.warning(
-            "%s: was trained with %s. Its results are worse or wrong until it is trained with the present options",
-            source, "; ".join(found),
-        )  # fmt: skip
+def check_settings(source: str | Path, trained: TrainedWith, options: Options, *, trains: bool) -> None:
+    """Compare how options scale and interpret the data with the training of a checkpoint.
+
+    Another range may suit data in other units, and a training learns new settings. But a test would misread the
+    output of a predictor.
+    """
+    now = TrainedWith.of(options)
+    differences = trained.differences(now)
+    if not differences:
+        return
+    text = f"{source}: was trained with {'; '.join(differences)}"
+    is_misread = trained.prediction and now.prediction and trained.prediction.test_type != now.prediction.test_type
+    if is_misread and not trains:
+        findings.found("unfitting_weights", f"{text}. Remove prediction.test_type from the options")
+    else:
+        log.info("%s. The options apply", text)
 
 
 def completed(options: Options, path: Path) -> Options:

@@ -9,7 +9,7 @@ from idea_lab import OPTIONS
 from kit import validations
 
 from vsr.config import load_options
-from vsr.engine.guards.below_input import warn_if_below_input
+from vsr.engine.guards.below_input import log_if_below_input
 from vsr.engine.guards.unreached import log_unreached
 from vsr.engine.planning.plan import as_planned
 from vsr.engine.train import train
@@ -91,7 +91,7 @@ def test_a_run_that_gains_on_most_clips_is_not_called_diverged(tiny, caplog, res
 
     model = MODELS.build({"type": "VideoModel"}, options=load_options(tiny), device=torch.device("cpu"), train=True)
     results = Results(name="val", records=records(restored), baseline=records((25, 30, 70)), definitions={"psnr": ""})
-    warn_if_below_input(model, (SimpleNamespace(name="val"), results), None, SimpleNamespace(asked=lambda: False))
+    log_if_below_input(model, (SimpleNamespace(name="val"), results), None, SimpleNamespace(asked=lambda: False))
     assert ("WORSE" in caplog.text) == warns
 
 

@@ -69,10 +69,10 @@ def load_fork(top: Node) -> dict[str, str]:
     return lost
 
 
-def warn_of_left_out(options: Options) -> None:
-    """Warn of what the train.py and the loader of a fork would do in this training; see ``vsr.compat.left_out``."""
-    if "warn_of_own_loop" in FORK_LOADERS.names():  # ``load_fork`` has registered it
-        FORK_LOADERS.get("warn_of_own_loop")(options)
+def check_left_out(options: Options) -> None:
+    """Refuse what the train.py and the loader of a fork would do in this training; see ``vsr.compat.left_out``."""
+    if options.basicsr is not None:
+        FORK_LOADERS.get("check_own_loop")(options)
 
 
 def code_of(model_type: Any) -> OwnCode | None:

@@ -9,6 +9,7 @@ from dataclasses import astuple, dataclass
 from torch import Tensor
 from torch.nn import functional
 
+from vsr.config.findings import found
 from vsr.processes import dist
 from vsr.utils.text import amount, and_more
 
@@ -92,18 +93,17 @@ class ShiftWatch:
         clear = sorted((fit.gain, clip, shift) for (clip, shift), fit in fits.items() if fit.is_clear)
         return {clip: shift for _, clip, shift in clear}  # the largest gain of a clip comes last
 
-    def warn(self, set_name: str) -> str:
-        """Warn of shifted clips, and return the finding for a caption; '' if there is none. Every process calls it."""
+    def check(self, set_name: str) -> str:
+        """Refuse shifted clips, or return the accepted finding for a caption; '' if none. Every process calls it."""
         shifts = self.shifts()
         if not shifts:
             return ""
         finding = _finding(set_name, shifts)
-        if dist.is_main():
-            log.warning(
-                "--restored: the frames seem shifted in time against GT, which lowers their values: %s. "
-                "Check whether the other program drops or repeats frames at the start, and align them",
-                finding,
-            )
+        found(
+            "shifted_frames",
+            f"--restored: the frames are shifted in time against GT, which lowers their values: {finding}. "
+            "Check whether the other program drops or repeats frames at the start, and align them",
+        )
         return finding
 
 

@@ -22,7 +22,6 @@ from vsr.interfaces import spec_of
 from vsr.models.restoration import RestorationModel
 from vsr.models.support.alone import check_alone, restore_alone
 from vsr.models.support.inference_parts import Batch, SetRules, meter_of, on_set, restore_and_measure
-from vsr.models.support.own_code import warning_of_raw_weights
 from vsr.processes import dist
 from vsr.utils.memory import out_of_memory
 from vsr.utils.progress import Progress
@@ -95,10 +94,9 @@ def try_memory_pictures(eval_set: LoadedSet, model: RestorationModel) -> None:
 def _try_batches(eval_set: LoadedSet, model: RestorationModel, batches: Sequence[Batch]) -> None:
     meter = replace(meter_of(model), warns=False)  # the frames of an untrained network may well have no value
     try:
-        with warning_of_raw_weights(model, model.network_g, model.inference_network):
-            restore_and_measure(model, batches, meter=meter)
-            if model.options.val.compare_alone:
-                restore_and_measure(model, batches[:1], restore=functools.partial(restore_alone, model), meter=meter)
+        restore_and_measure(model, batches, meter=meter)
+        if model.options.val.compare_alone:
+            restore_and_measure(model, batches[:1], restore=functools.partial(restore_alone, model), meter=meter)
         for name in model.options.val.save_outputs:
             list(output_pictures(model, batches, name))
     except (RuntimeError, MemoryError) as error:

@@ -1,4 +1,4 @@
-"""Warn at the end of a run whose results are far worse than its input: it has diverged, or has learned nothing."""
+"""Report a run whose results are far worse than its input: it has diverged, or has learned nothing."""
 
 import logging
 import math
@@ -44,10 +44,10 @@ class Comparison:
         return math.isfinite(self.input) and not is_close and not self.gains_on_most
 
 
-def warn_if_below_input(
+def log_if_below_input(
     model: RestorationModel, last: tuple[LoadedSet, Results] | None, train_set: Any, stop: StopRequest
 ) -> None:
-    """Compare the last weights with the input, and warn if they are far worse. Every process calls it.
+    """Compare the last weights with the input, and log it if they are far worse. Every process calls it.
 
     Args:
         model: The model, at the end of its run.
@@ -66,9 +66,10 @@ def warn_if_below_input(
     if found is None or stop.asked() or not found.is_far_worse:
         return
     sharpens = any(augment.type == "SharpenGT" for augment in model.options.training.batch_augment)
-    log.warning(
-        "the last weights are far WORSE than the input: PSNR on %s is %.2f dB, and %.2f dB with %s. The run has "
-        "diverged, or was too short. Look at the losses%s in the log; lower train.optim_g.lr, or train longer%s",
+    log.info(
+        "verdict: the last weights are far WORSE than the input: PSNR on %s is %.2f dB, and %.2f dB with %s. "
+        "The run has diverged, or was too short. Look at the losses%s in the log; lower train.optim_g.lr, or train "
+        "longer%s",
         found.data, found.restored, found.input, "bicubic upsampling" if model.enlarges > 1 else "the input itself",
         " and offsets" if model.offsets.names else "",
         ". SharpenGT costs PSNR, too: compare the pictures" if sharpens else "",

@@ -16,7 +16,7 @@ from vsr.engine.evaluation.evaluate import evaluate, save_outputs
 from vsr.engine.evaluation.frame_pictures import frame_writer, pictures_of
 from vsr.engine.evaluation.methods import network_of
 from vsr.engine.evaluation.sets import LoadedSet
-from vsr.engine.guards.below_input import warn_if_below_input
+from vsr.engine.guards.below_input import log_if_below_input
 from vsr.engine.guards.stopping import StopRequest
 from vsr.engine.machines.folders import collect_pictures
 from vsr.engine.run_folder import RunFolder
@@ -166,8 +166,6 @@ class Validation:
             state = ValidationState()
             self._best.follow(state)
             self.progress.guarded("the starting weights", verdict.keep_starting_weights, self.model, self.folder.root)
-        elif not self.sets and self._best.file.exists() and start < self._train.total_iter:
-            log.warning("%s: is not updated without a validation set, but other commands prefer it", self._best.file)
 
         if self.sets:
             check_directions(self.model, self._best.selection.metric)
@@ -192,7 +190,7 @@ class Validation:
 
     def conclude(self, train_set: Any = None) -> None:
         """At the end of a run, compare its weights with its input, and with the weights that it started from."""
-        warn_if_below_input(self.model, self._last, train_set, self.stop)
+        log_if_below_input(self.model, self._last, train_set, self.stop)
         if self.options.path.pretrain_network_g is None or not self.sets:
             return
         state = self._load_state()

@@ -12,6 +12,7 @@ from torch import Tensor, nn
 from torch.nn.attention import SDPBackend, sdpa_kernel
 
 from vsr.config import TrainOptions
+from vsr.config.findings import found
 from vsr.ops.build import BuildError, find_compiler
 from vsr.ops.deform_conv import ModulatedDeformConv2d
 from vsr.ops.pooling import on_wrong_gradient
@@ -82,18 +83,19 @@ def attention_kernels(options: TrainOptions, device: torch.device) -> contextlib
     return sdpa_kernel(SDPBackend.MATH) if is_needed else contextlib.nullcontext()
 
 
-def warn_of_wrong_pooling(loss: Tensor) -> None:
-    """Warn in the backward pass of ``loss`` if it meets PyTorch's fault in a padded average pooling."""
+def check_pooling_gradients(loss: Tensor) -> None:
+    """Let the backward pass of ``loss`` refuse the run if it meets PyTorch's fault in a padded average pooling."""
 
-    @functools.cache  # one warning for all layers
-    def warn() -> None:
-        log.warning(
+    @functools.cache  # once for all layers
+    def refuse() -> None:
+        found(
+            "wrong_gradient",
             "network_g or a loss has an avg_pool2d with padding on a tensor in channels-last format, whose gradient "
-            "torch %s computes wrongly on CUDA. Call vsr.ops.pooling.padded_avg_pool instead, or set "
-            "train.channels_last: false, or install torch 2.14", torch.__version__,
-        )  # fmt: skip
+            f"torch {torch.__version__} computes wrongly on CUDA. Call vsr.ops.pooling.padded_avg_pool instead, or set "
+            "train.channels_last: false, or install torch 2.14",
+        )
 
-    on_wrong_gradient(loss, warn)
+    on_wrong_gradient(loss, refuse)
 
 
 def warn_of_atomics(network: nn.Module, device: torch.device) -> None:

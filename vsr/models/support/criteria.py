@@ -172,16 +172,11 @@ def check_parameters(criteria: Mapping[str, nn.Module]) -> None:
             )
 
 
-def warn_of_unused_losses(criteria: Collection[str], terms: Collection[str], model: str) -> None:
-    """Warn of losses of the option file that have no term in the result of a model class's own ``losses``."""
+def log_unused_losses(criteria: Collection[str], terms: Collection[str], model: str) -> None:
+    """Log the losses of the option file that have no term in the result of a model class's own ``losses``."""
     unused = [name for name in criteria if not any(term == name or term.startswith(f"{name}_") for term in terms)]
-    if unused:
-        log.warning(
-            "train.losses: losses of %s returns no term for %s. Add the terms of super().losses(...), or use "
-            "self.criteria",
-            model,
-            ", ".join(unused),
-        )
+    if unused:  # it may have renamed them, or use them later
+        log.info("train.losses: losses of %s returns no term named %s in this step", model, ", ".join(unused))
 
 
 def log_unused_outputs(

@@ -158,8 +158,13 @@ class Restorer(Model):
         """Restore a prepared batch in the precision of val.precision; return float32."""
         precision: str = self.options.val.precision
         dtype = torch.float32 if precision == "tf32" else getattr(torch, precision)
-        with tf32(precision == "tf32"), autocast(self.device, dtype):
-            return self.restore(batch).detach().float()
+        trained = self.network_g
+        self.network_g = self.inference_network  # as in a test: a user's ``restore`` may call either
+        try:
+            with tf32(precision == "tf32"), autocast(self.device, dtype):
+                return self.restore(batch).detach().float()
+        finally:
+            self.network_g = trained
 
     @property
     def streams(self) -> bool:

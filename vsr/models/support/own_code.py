@@ -1,8 +1,6 @@
-"""Find out what a user's model class replaces, and warn where vsr then does not do what the options say."""
+"""Find out what a user's model class replaces, and refuse it where vsr then would not do what the options say."""
 
-import contextlib
-import logging
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from numbers import Real
 from typing import Any
 
@@ -10,8 +8,7 @@ import torch
 from torch import Tensor, nn
 
 from vsr.config import TrainOptions
-
-log = logging.getLogger(__name__)
+from vsr.config.findings import found
 
 
 def replaces(model: object, *methods: str) -> bool:
@@ -20,28 +17,14 @@ def replaces(model: object, *methods: str) -> bool:
     return any(method in vars(kind) for kind in users for method in methods)
 
 
-def warn_of_unused_forward(model: object) -> None:
-    """Warn if training runs a ``forward`` of the user's, which validation and tests know nothing of."""
-    if getattr(model, "forward_only_trains", False):
-        return
-    if replaces(model, "forward") and not replaces(model, "restore", "restored", "validate"):
-        log.warning(
-            "%s replaces forward and not restore: validation and tests do not use forward, and call the network with "
-            "LQ and its extra_inputs only. If it needs more, name these entries in extra_inputs of the network, or "
-            "replace restore too. If it does not, set forward_only_trains = True in the class",
-            type(model).__name__,
-        )
-
-
-def warn_of_own_step(model: object, options: TrainOptions) -> None:
-    """After a step that has bypassed vsr's way from the loader to the network: warn of the options on that way."""
+def check_own_step(model: object, options: TrainOptions) -> None:
+    """After a step that has bypassed vsr's way from the loader to the network: refuse the options on that way."""
     keys = [f"train.{key}" for key in ("batch_augment", "teacher") if getattr(options, key)]
     if keys and replaces(model, "train_step", "accumulate"):
-        log.warning(
-            "%s: not applied by vsr, because %s replaces the training step. Replace forward or losses instead, or "
-            "remove the option",
-            ", ".join(keys),
-            type(model).__name__,
+        found(
+            "unapplied_option",
+            f"{', '.join(keys)}: not applied by vsr, because {type(model).__name__} replaces the training step. "
+            "Replace forward or losses instead, or remove the option",
         )
 
 
@@ -62,8 +45,8 @@ def as_scalars(values: Any, model: Any) -> dict[str, Tensor]:
     return scalars
 
 
-def warn_of_early_copies(model: Any) -> None:
-    """Before pretrained weights are loaded: warn of copies of network_g that the user's constructor has made."""
+def check_early_copies(model: Any) -> None:
+    """Before pretrained weights are loaded: refuse copies of network_g that the user's constructor has made."""
     if not replaces(model, "__init__") or replaces(model, "load_pretrained"):
         return
     weights = model.network_g.state_dict()
@@ -76,11 +59,10 @@ def warn_of_early_copies(model: Any) -> None:
 
     names = [name for name, value in vars(model).items() if any(map(is_copy, _members(value)))]
     if names:
-        log.warning(
-            "%s copies network_g into self.%s before path.pretrain_network_g is loaded, so the copy has the random "
-            "weights. Unless you fill it later, do so in load_pretrained, after super().load_pretrained(source)",
-            type(model).__name__,
-            names[0],
+        found(
+            "random_copy",
+            f"{type(model).__name__} copies network_g into self.{names[0]} before path.pretrain_network_g is loaded, "
+            "so the copy has the random weights. Fill it in load_pretrained, after super().load_pretrained(source)",
         )
 
 
@@ -89,20 +71,3 @@ def _members(value: Any) -> list[Any]:
     if isinstance(value, dict | nn.ModuleDict):
         return list(value.values())
     return list(value) if isinstance(value, list | tuple | nn.ModuleList) else [value]
-
-
-@contextlib.contextmanager
-def warning_of_raw_weights(model: object, trained: nn.Module, measured: nn.Module) -> Iterator[None]:
-    """Warn if the block calls the ``trained`` network, although the results are said to be those of its average."""
-    if trained is measured or not replaces(model, "restore", "restored"):
-        yield
-        return
-    calls: list[None] = []
-    with trained.register_forward_pre_hook(lambda *_: calls.append(None)):
-        yield
-    if calls:
-        log.warning(
-            "restore of %s calls self.network_g, so validation does not measure the EMA weights, as its records say. "
-            "Call self.inference_network, or set val.weights: raw",
-            type(model).__name__,
-        )

@@ -72,7 +72,7 @@ def log_verdict(
         remedy = (
             "train with MSELoss: L1 favours empty frames" if trains_with_l1(options) else "try another learning rate"
         )
-        log.warning(
+        log.info(
             "%s. The predictions are blank, with nearly one value in each frame, so a gain over the last frame means "
             "nothing. If they stay so, %s", text, remedy,
         )  # fmt: skip
@@ -80,11 +80,9 @@ def log_verdict(
         network = options.network_g
         is_unet = network.type == "MemoryPrediction" and network.args["encoder"] == "unet_conv"
         more = ", or enable skips (network_g.noskip)" if is_unet and any(network.args["noskip"]) else ""
-        log.warning("%s. The network is worse than copying the last frame: train it longer%s", text, more)
+        log.info("%s. The network is worse than copying the last frame: train it longer%s", text, more)
     elif CONSTANT in unbeaten:
-        log.warning(
-            "%s. The network is no better than a constant frame, which beats the last frame on these data", text
-        )
+        log.info("%s. The network is no better than a constant frame, which beats the last frame on these data", text)
     else:
         log.info("%s", text)
 

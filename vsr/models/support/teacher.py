@@ -18,7 +18,7 @@ from vsr.models.support.extra_inputs import DefaultInputs, is_image, per_view, t
 from vsr.utils.frame_indices import generate_frame_indices
 from vsr.weights.edited_network import EditedNetworkError
 from vsr.weights.load import load_network
-from vsr.weights.trained_with import TrainedWith, warn_of_other_settings
+from vsr.weights.trained_with import TrainedWith, check_settings
 
 log = logging.getLogger(__name__)
 
@@ -52,7 +52,7 @@ class Teacher:
                 raise ValueError(f"{error.cause}\n{advice}") from error
             self._spec = spec_of(self.network.requires_grad_(False))
             self._check_network()
-        warn_of_other_settings("train.teacher", TrainedWith(arrays=array_settings_of(self.network)), options)
+        check_settings("train.teacher", TrainedWith(arrays=array_settings_of(self.network)), options, trains=False)
         uses_tf32 = train.precision == "float32" and train.tf32
         self._settings = Settings(device=device, precision="tf32" if uses_tf32 else train.precision)
         self._default_inputs = DefaultInputs()

@@ -27,7 +27,7 @@ from vsr.models.support.gradients import Gradients, TermGradients
 from vsr.models.support.inference_parts import Batch, Restorer
 from vsr.models.support.measures import build_metrics, check_measurable, described_own_metrics
 from vsr.models.support.offset_watch import OffsetWatch
-from vsr.models.support.own_code import replaces, warn_of_early_copies, warn_of_unused_forward
+from vsr.models.support.own_code import check_early_copies, replaces
 from vsr.models.support.parallel import share_buffers
 from vsr.models.support.samples import check_sizes
 from vsr.models.support.showing import Showing
@@ -41,7 +41,7 @@ from vsr.utils.records import Record
 from vsr.weights.build import build_network
 from vsr.weights.find import find_checkpoint
 from vsr.weights.load import fill, for_inference, read_weights
-from vsr.weights.trained_with import trained_with, warn_of_other_settings
+from vsr.weights.trained_with import check_settings, trained_with
 
 log = logging.getLogger(__name__)
 
@@ -51,7 +51,7 @@ class TrainingParts(Restorer, Showing):
 
     of_pairs = False  # whether it restores stereo pairs, which some metrics measure jointly
     takes_teacher = True  # whether ``losses`` compares restored frames, which train.teacher can supply
-    forward_only_trains = False  # True: no warning that validation bypasses a user's ``forward``
+    forward_only_trains = False  # True: validation is meant to restore otherwise than a user's ``forward``
     validates_itself = False  # True: ``validate_set`` loads and measures the sets, instead of ``validate``
 
     def __init__(self, *, options: Options, device: torch.device, train: bool = True) -> None:
@@ -66,7 +66,6 @@ class TrainingParts(Restorer, Showing):
         if replaces(self, "own_values") and not self.own_metrics:
             log.warning("%s.own_values is never called: name its values in own_metrics", type(self).__name__)
         self.applied_methods: set[str] = set()  # the keys of val, such as tile, that restoring has applied
-        self._forward_checked = False
         self._default_inputs = DefaultInputs()
         val = options.val
         self.tiling = Tiling(val.tile, val.tile_overlap, shrink=val.auto_tile, option="val.tile")
@@ -102,7 +101,7 @@ class TrainingParts(Restorer, Showing):
         averaged = self.trains or self.options.val.weights == "ema"
         checkpoint = find_checkpoint(source)
         weights = read_weights(checkpoint, path.param_key_g, averaged=averaged, foreign_bgr=path.bgr_g)
-        warn_of_other_settings(source, trained_with(checkpoint), self.options)
+        check_settings(source, trained_with(checkpoint), self.options, trains=self.trains)
         names_stage = isinstance(path.pretrain_network_g, StageOptions)
         is_stage = self.trains and (names_stage or is_of_run(Path(source)))
         must_fit = not self.trains or names_stage  # else parts may be new
@@ -116,7 +115,7 @@ class TrainingParts(Restorer, Showing):
             must_fit=must_fit,
         )
         if self.trains:
-            warn_of_early_copies(self)
+            check_early_copies(self)
         loaded = load(self.network_g.to(self.device))  # a subclass may have added layers
         if self.network_ema is not None:
             with logs.muted(logging.WARNING):  # the same lines again
@@ -265,9 +264,6 @@ class TrainingParts(Restorer, Showing):
         self.check_bands(sample, where)
         if not train:
             self.check_frame_size(sample, where, *sample["lq"].shape[-2:])
-            if not self._forward_checked:
-                self._forward_checked = True
-                warn_of_unused_forward(self)
             return
         if "gt" not in sample:
             self._check_without_gt(where)
