@@ -19,7 +19,9 @@ from vsr.cli.main import main
 from vsr.config import load_options
 from vsr.data.degradations.video_compression import through
 from vsr.engine.train import train
+from vsr.jobs.origins import short_hash
 from vsr.utils.files import sha256
+from vsr.utils.own_files import append_line
 from vsr.weights import find
 from vsr.weights.published import TABLE
 
@@ -102,40 +104,30 @@ def restored_by(capfd, *words):
     return re.search(r" weights: (\w+)", log)[1], log
 
 
-@pytest.mark.slow
-def test_a_job_without_a_connection_uses_them_and_keeps_them(connect, capfd, tmp_path):
-    name, log = restored_by(capfd, "in.mp4", "out.mp4")
-    assert name == "builtin_x4"
-    assert "basicvsr_reds4 could not be fetched (`vsr weights get basicvsr_reds4` shows why): using the small" in log
-    result = (tmp_path / "out.mp4").read_bytes()
+@pytest.mark.usefixtures("connect")
+def test_videos_and_frames_that_become_one_need_no_connection(capfd):
+    assert restored_by(capfd, "in.mp4", "frames/%03d.png")[0] == "builtin_live_x4"
+    name, log = restored_by(capfd, "frames", "out.mp4", "--outscale", "1")
+    assert (name, "warning" in log) == ("builtin_live_x4", False)
+
+
+def test_a_job_that_0_4_0_has_begun_keeps_its_weights_until_its_result_is_gone(connect, capfd, tmp_path):
     connect(True)
-    name, log = restored_by(capfd, "in.mp4", "out.mp4")
-    assert (name, (tmp_path / "out.mp4").read_bytes()) == ("builtin_x4", result)
-    assert "--weights basicvsr_reds4 --overwrite starts it again" in log
-    assert restored_by(capfd, "in.mp4", "other.mp4")[0] == "basicvsr_reds4"
-    restored_by(capfd, "in.mp4", "out.mp4", "--weights", "basicvsr_reds4", "--overwrite")
+    restored_by(capfd, "in.mp4", "out.mp4", "--weights", "basicvsr_reds4")
+    append_line(tmp_path, {"file": "", "job": short_hash((["in.mp4"], "out.mp4")), "weights": "basicvsr_reds4"})
     assert restored_by(capfd, "in.mp4", "out.mp4")[0] == "basicvsr_reds4"
-
-
-@pytest.mark.slow
-def test_they_do_not_replace_the_work_of_the_default_weights(connect, capfd, tmp_path):
-    connect(True)
-    restored_by(capfd, "in.mp4")
-    result = (tmp_path / "in_restored.mp4").read_bytes()
-    connect(False)
-    assert main(["restore", "in.mp4"]) == 1
-    assert (tmp_path / "in_restored.mp4").read_bytes() == result
-    (tmp_path / "in_restored.mp4").unlink()
-    assert restored_by(capfd, "in.mp4")[0] == "builtin_x4"
+    (tmp_path / "out.mp4").unlink()
+    assert [restored_by(capfd, "in.mp4", "out.mp4")[0] for _ in range(2)] == 2 * ["builtin_live_x4"]
 
 
 @pytest.mark.usefixtures("connect")
-def test_a_folder_of_photos_of_any_sizes_is_no_clip(capfd, tmp_path):
+def test_photos_get_no_other_weights_without_a_connection_unless_these_are_named(capfd, tmp_path):
     (tmp_path / "photos").mkdir()
     for name, size in (("a", (9, 12)), ("b", (20, 7))):
         cv2.imwrite(f"photos/{name}.png", skimage.data.chelsea()[: size[0], : size[1]])
-    name, log = restored_by(capfd, "photos", "out")
-    assert name == "builtin_x4"
+    assert main(["restore", "photos", "out"]) == 1
+    assert "need no download: --weights builtin_x4" in capfd.readouterr().err
+    _, log = restored_by(capfd, "photos", "out", "--weights", "builtin_x4")
     assert "too short" not in log
     assert [cv2.imread(f"out/{name}.png").shape for name in "ab"] == [(36, 48, 3), (80, 28, 3)]
 

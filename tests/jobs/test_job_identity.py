@@ -7,10 +7,9 @@ from file_jobs import restore_files
 from videos import counting, write_video
 
 import vsr
-from vsr.cli import restore as command
 from vsr.cli.main import main
 from vsr.interfaces import Network
-from vsr.jobs import clip_files, clips, forecast, inputs, photos
+from vsr.jobs import clips, inputs, photos
 from vsr.utils import nvidia
 from vsr.weights import find
 
@@ -77,18 +76,6 @@ def offline(monkeypatch, tmp_path):
 
 
 @pytest.mark.usefixtures("offline")
-def test_the_fall_back_replaces_no_result_of_other_weights(tmp_path, capsys):
-    names = [photo(tmp_path / name, 90).name for name in ("a.png", "b.png")]
-    assert main(["restore", "a.png", "-o", "out", "-w", "w.pth"]) == 0
-    result = (tmp_path / "out" / "a.png").read_bytes()
-    assert main(["restore", *names, "-o", "out"]) == 1
-    assert "got a result of other weights" in capsys.readouterr().err
-    assert main(["restore", "b.png", "-o", "out"]) == 0
-    assert (tmp_path / "out" / "a.png").read_bytes() == result
-    assert main(["restore", *names, "-o", "out", "-w", "builtin_x4", "--overwrite"]) == 0
-
-
-@pytest.mark.usefixtures("offline")
 def test_default_weights_list_a_folder_once_and_record_nothing_for_an_unreadable_video(tmp_path, monkeypatch, capsys):
     walks, walk = [], inputs.walk
     monkeypatch.setattr(inputs, "walk", lambda folder, **more: walks.append(folder) or walk(folder, **more))
@@ -97,15 +84,6 @@ def test_default_weights_list_a_folder_once_and_record_nothing_for_an_unreadable
     assert main(["restore", "in", "in", "-o", "out"]) == 1
     assert (len(walks), capsys.readouterr().err.count("named more than once")) == (1, 1)
     assert not (tmp_path / "out").exists()
-
-
-@pytest.mark.parametrize(("codec", "long", "advised"), [("mpeg4", 0, True), ("mpeg4", 600, False), ("ffv1", 0, False)])
-def test_a_long_job_on_compressed_video_names_quicker_weights(tmp_path, monkeypatch, caplog, codec, long, advised):
-    monkeypatch.setattr(forecast, "LONG", long)
-    video = write_video(tmp_path / "in.mkv", counting(9), codec=codec)
-    assert clip_files.SLOW_WEIGHTS == command.VIDEO_WEIGHTS
-    restore_files(Doubled(), [video], "out.mp4", weights=command.VIDEO_WEIGHTS)
-    assert ("--weights builtin_x4" in caplog.text) == advised
 
 
 def test_one_slow_photo_does_not_decide_the_forecast(tmp_path, monkeypatch, caplog):

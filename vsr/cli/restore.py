@@ -3,7 +3,7 @@
 A video keeps its sound, subtitles, chapters and timing. If a job is interrupted, run the same command to continue it.
 
 examples:
-  vsr restore in.mp4 out.mp4 --weights builtin_live_x4
+  vsr restore in.mp4 out.mp4
   vsr restore in.mp4 --preview --weights builtin_live_x4 --weights realbasicvsr_x4
   vsr restore dvd.vob out.mp4 --start 12:30 --duration 10 --height 1080
   vsr restore noisy.mp4 out.mp4 --weights basicvsrpp_denoise --then basicvsr_reds4
@@ -32,7 +32,6 @@ if TYPE_CHECKING:
     import torch
 
     from vsr.config import Options
-    from vsr.jobs.default_weights import WeightsChoice
     from vsr.jobs.inputs import Inputs
     from vsr.jobs.job import RestoreJob
 
@@ -40,7 +39,7 @@ log = logging.getLogger(__name__)
 
 STOPPED = "stopped: the same command continues"
 PHOTO_WEIGHTS = "realesrgan_x4plus"  # default
-VIDEO_WEIGHTS = "basicvsr_reds4"  # default
+VIDEO_WEIGHTS = "builtin_live_x4"  # default
 DEINTERLACE = ("auto", "off", "frames", "fields", "film")
 
 
@@ -57,7 +56,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "-w", "--weights", metavar="WEIGHTS", action="append",
         help="a checkpoint, a run folder, a published name (`vsr weights list`), a URL or hf://owner/repo/file; "
-        f"default: {VIDEO_WEIGHTS} for videos, {PHOTO_WEIGHTS} for photos, and builtin_x4 if you are offline",
+        f"default: {VIDEO_WEIGHTS} for videos, and {PHOTO_WEIGHTS} for photos",
     )  # fmt: skip
     add_option_file(
         parser, "an option file or a recipe's name: its network, by default with the weights that `vsr test` would use",
@@ -280,16 +279,16 @@ def _jobs(given: argparse.Namespace, inputs: "Inputs", device: "torch.device") -
     options["extra"] = _extra_inputs(given.extra or [])
     option_file = _option_file(given)
     if option_file and not given.weights:
-        names, choice = [str(option_file.path.pretrain_network_g)], None
+        names = [str(option_file.path.pretrain_network_g)]
     else:
-        names, choice = _choose_weights(given, inputs)
+        names = _choose_weights(given, inputs)
     networks = _load_networks(given, names, option_file, device)
     then = [networks[name] for name in given.then or []]
     labels = [Path(name).name for name in names]
     if len(set(labels)) < len(names):
         labels = names
     return {
-        label: RestoreJob.of(networks[name], settings, then=then, choice=choice, weights=name, **options)
+        label: RestoreJob.of(networks[name], settings, then=then, weights=name, **options)
         for label, name in zip(labels, names, strict=True)
     }
 
@@ -316,15 +315,20 @@ def _load_networks(
 ) -> dict[str, "torch.nn.Module"]:
     """Load the weights of ``names``, which the option file describes, and those of ``--then``."""
     from vsr.jobs.pooling import set_pooling, training_crop
+    from vsr.models.support.as_network import load_to_restore
     from vsr.weights.find import weights_to_hand_out
-    from vsr.weights.load import load_network
 
     networks, crops = {}, {}
     for name in dict.fromkeys([*names, *(given.then or [])]):
-        file = weights_to_hand_out(name)
+        try:
+            file = weights_to_hand_out(name)
+        except RuntimeError as error:  # the download has failed
+            if name != PHOTO_WEIGHTS:
+                raise
+            raise RuntimeError(f"{error}\nSmaller weights for photos need no download: --weights builtin_x4") from error
         options = option_file if name in names else None
         param_key = options.path.param_key_g if options and not given.weights else None
-        networks[name] = load_network(file, options, device, param_key=param_key, keep=given.keep, bare=given.bare)
+        networks[name] = load_to_restore(file, options, device, param_key=param_key, keep=given.keep, bare=given.bare)
         if given.pooling:
             crops[name] = training_crop(file, options)
     if given.pooling:
@@ -340,17 +344,15 @@ def _extra_inputs(pairs: list[tuple[str, str]]) -> dict[str, str] | None:
     return extras or None
 
 
-def _choose_weights(given: argparse.Namespace, inputs: "Inputs") -> tuple[list[str], "WeightsChoice | None"]:
-    """Return all weights for a preview, else the last ones; and the choice that a job with default weights records."""
-    from vsr.jobs.default_weights import WeightsChoice, available, choose_weights
+def _choose_weights(given: argparse.Namespace, inputs: "Inputs") -> list[str]:
+    """Return all weights for a preview, else the last ones."""
+    from vsr.jobs.default_weights import as_begun
 
     if not given.weights:
         default = VIDEO_WEIGHTS if inputs.has_videos() else PHOTO_WEIGHTS
-        choice = WeightsChoice(available(default)) if given.preview else choose_weights(default, inputs)
-        log.info("weights: %s; --weights chooses others", choice.name)
-        return [choice.name], choice
+        return [default if given.preview else as_begun(default, inputs)]
     if given.preview:
-        return list(dict.fromkeys(given.weights)), None
+        return list(dict.fromkeys(given.weights))
     *earlier, last = given.weights
     for name in (name for name in earlier if name != last):
         log.warning(
@@ -358,9 +360,7 @@ def _choose_weights(given: argparse.Namespace, inputs: "Inputs") -> tuple[list[s
             name,
             last,
         )
-    if last in (VIDEO_WEIGHTS, PHOTO_WEIGHTS):
-        return [last], choose_weights(last, inputs, insist=True)
-    return [last], None
+    return [last]
 
 
 def split_files(files: list[str], output: str | None) -> tuple[list[str], str | None]:

@@ -13,7 +13,6 @@ from vsr.inference import Settings, describe_network
 from vsr.jobs.array_clips import ArrayClip, ArraySegments
 from vsr.jobs.chain import AHEAD, Chain, SomeFrames
 from vsr.jobs.clips import Sink, restore_segments
-from vsr.jobs.default_weights import BUILT_IN
 from vsr.jobs.excerpts import Clip, cut_excerpt, find_excerpt
 from vsr.jobs.extra_inputs import check_count
 from vsr.jobs.extras import Extras
@@ -45,11 +44,9 @@ from vsr.reports.pages.side_by_side import compare_frames
 from vsr.utils.memory import free_memory
 from vsr.utils.progress import size_text
 from vsr.weights.loaded_from import checkpoint_of
-from vsr.weights.suggestion import better_weights, compression_of
+from vsr.weights.suggestion import better_weights
 
 log = logging.getLogger(__name__)
-
-SLOW_WEIGHTS = "basicvsr_reds4"  # on compressed video the built-in weights gain as much; see docs/builtin-weights.md
 
 
 def restore_source(
@@ -95,9 +92,8 @@ def restore_source(
             else:
                 sink = _pipe_sink(job, clip, target, size, pipes, grey_network=chain.takes_grey)
             _warn_of_lost_place(clip, target, keeps_formats=not (has_rate or to_array or is_pattern(target)))
-            job.begin()
             try:
-                is_complete = restore_segments(chain, clip, sink, size, quicker=_quicker_weights(job, source))
+                is_complete = restore_segments(chain, clip, sink, size)
             except DamagedSegmentError as error:
                 log.info("%s; restoring these frames again", error)
                 is_complete = restore_segments(chain, clip, sink, size)
@@ -193,18 +189,6 @@ def chain_for(job: RestoreJob, source: Path, feed: Feed | None = None, *, is_sto
             log.warning("%s", advice)
     share = 0 if job.settings.exact else bicubic_share(source, job.networks[0].network)
     return Chain(job.networks, job.settings, bicubic_share=share, feed=feed, is_stored_grey=is_stored_grey)
-
-
-def _quicker_weights(job: RestoreJob, source: Path) -> str:
-    """Return the advice for a long job, if the built-in weights would do as well."""
-    is_slow = str(job.options.weights) == SLOW_WEIGHTS and len(job.networks) == 1
-    is_video = source.is_file() and source.suffix.lower() not in ARRAY_SUFFIXES
-    if not is_slow or not is_video or compression_of(source) is None:
-        return ""
-    return (
-        f"on compressed video like this, --weights {BUILT_IN} comes about as close to the original, and takes about a "
-        f"tenth of the time on a CPU. Compare them: --preview --weights {BUILT_IN} --weights {SLOW_WEIGHTS}"
-    )
 
 
 def result_size(clip: Clip, chain: Chain, options: FileOptions, *, step: int) -> tuple[int, int]:

@@ -55,14 +55,13 @@ def segments_of(frames: int) -> list[range]:
     return [range(first, min(first + SEGMENT, frames)) for first in range(0, frames, SEGMENT)]
 
 
-def restore_segments(chain: Chain, clip: Frames, sink: Sink, size: tuple[int, int], *, quicker: str = "") -> bool:
+def restore_segments(chain: Chain, clip: Frames, sink: Sink, size: tuple[int, int]) -> bool:
     """Restore the segments of a clip that the sink assigns to this process; return whether the result is complete.
 
     Reading, restoring and writing run concurrently.
 
     Args:
         size: Height and width of the output.
-        quicker: See ``Forecast``.
     """
     source: Frames | PipeBuffer = clip
     with sink.running(), ExitStack() as claims:
@@ -79,7 +78,7 @@ def restore_segments(chain: Chain, clip: Frames, sink: Sink, size: tuple[int, in
             claims.callback(todo.close)
         frames_done = sum(map(len, done))
         progress = Progress(sink.name, total, unit="frame" if total == 1 else "frames", done=frames_done)
-        forecast = Forecast(sink.name, chain, total, frames_done, sink.space, quicker)
+        forecast = Forecast(sink.name, chain, total, frames_done, sink.space)
 
         for segment in todo:
             # All earlier segments are complete, or other processes work on them.

@@ -19,7 +19,6 @@ log = logging.getLogger(__name__)
 FRAMES = 24  # measuring ends after so many frames,
 SECONDS = 10.0  # or after this time
 SAMPLE = 8  # frames that are encoded to measure their size
-LONG = 60  # seconds from which a job is worth a word on quicker weights
 
 
 class Space(NamedTuple):
@@ -40,7 +39,6 @@ class Forecast:
         frames: Number of all frames; None: unknown.
         done: Number of frames that an earlier job has restored.
         space: See ``Sink.space``.
-        quicker: Advice that follows the line if the job is long.
     """
 
     def __init__(
@@ -50,14 +48,12 @@ class Forecast:
         frames: int | None,
         done: int,
         space: Callable[[Sequence[Picture], int], Space | None],
-        quicker: str = "",
     ) -> None:
         self._name = name
         self._chain = chain
         self._frames = frames
         self._done = done
         self._space = space
-        self._quicker = quicker
         self._sample: deque[Picture] = deque(maxlen=SAMPLE)  # the last ones: many videos start in black
         self._times: list[float] = []
         self._logged = False
@@ -86,8 +82,6 @@ class Forecast:
             seconds = pace * left / dist.world_size()
             what = f"{width}x{height}, {self._frames} {'frame' if self._frames == 1 else 'frames'}"
             log_forecast(self._name, what, seconds, self._space(list(self._sample), left))
-            if self._quicker and seconds >= LONG:
-                log.info("%s: %s", self._name, self._quicker)
         self._logged = True
         self._sample.clear()
 

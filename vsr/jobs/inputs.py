@@ -189,8 +189,8 @@ class Inputs:
         self._files = PictureFiles()  # of the last ``find``
 
     def has_videos(self) -> bool:
-        """Return whether there is a video among the inputs; beside photos, animations do not count."""
-        if any(map(is_pipe, self.names)):
+        """Return whether an input is a video, or frames become one; beside photos, animations do not count."""
+        if self.has_pipe or (self.output is not None and _is_clip(self.output)):
             return True
         files = [path for path in self._paths if not path.is_dir()]
         for folder in filter(Path.is_dir, self._paths):

@@ -9,7 +9,6 @@ from typing import Any, Self
 
 from vsr.inference import AnyNetwork, NetworkDescriptor, Settings, describe_network
 from vsr.interfaces import NetworkSpec, name_of
-from vsr.jobs.default_weights import WeightsChoice
 from vsr.jobs.extra_inputs import ExtraInputs
 from vsr.jobs.feed import Feed, Trial
 from vsr.jobs.job_hash import JobHash, hash_job
@@ -40,7 +39,6 @@ class RestoreJob:
 
     Args:
         networks: Each restores the result of the one before.
-        choice: How the weights were chosen, if they are default ones or their fall-back.
 
     Attributes:
         files: Reads the pictures and arrays, and encodes their results.
@@ -53,7 +51,6 @@ class RestoreJob:
     networks: Sequence[NetworkDescriptor]
     settings: Settings
     options: FileOptions
-    choice: WeightsChoice | None = None
     files: PictureFiles = dataclasses.field(init=False)
     extras: ExtraInputs = dataclasses.field(init=False)
 
@@ -64,7 +61,6 @@ class RestoreJob:
         settings: Settings | None = None,
         *,
         then: Iterable[AnyNetwork] = (),
-        choice: WeightsChoice | None = None,
         **keywords: Any,
     ) -> Self:
         """Return the job for keywords that are fields of ``FileOptions`` or of ``Settings``, or extra inputs."""
@@ -75,7 +71,7 @@ class RestoreJob:
         changes = {name: value for name, value in keywords.items() if name in SETTINGS}
         options = {name: value for name, value in keywords.items() if name not in SETTINGS}
         settings = dataclasses.replace(settings or Settings(), **changes)
-        return cls(networks, settings, FileOptions(**options), choice)
+        return cls(networks, settings, FileOptions(**options))
 
     def __post_init__(self) -> None:
         networks = [each.network for each in self.networks]
@@ -133,11 +129,6 @@ class RestoreJob:
         if self.predictor:
             return dataclasses.replace(self.predictor.spec, temporal="window", takes_photos=False)
         return leading_spec(network.spec for network in self.networks)
-
-    def begin(self) -> None:
-        """Note that an input has proved readable, and that work on it begins."""
-        if self.choice:
-            self.choice.record()
 
     @functools.cached_property
     def clip_hash(self) -> JobHash:

@@ -130,7 +130,7 @@ class ResultFolder:
         self.inputs = inputs
         self._replaces_sources = overwrite and in_place
         self._known: dict[str, list[Entry]] = {}  # by file, newest last
-        self._default_weights: dict[str, str] = {}  # by command
+        self._default_weights: dict[str, str | None] = {}  # by command
         self._networks: dict[str | None, Any] = {}  # stored records, by their digests
         self._read = 0  # bytes of the record that are in these three
         self._reading = threading.Lock()
@@ -249,13 +249,12 @@ class ResultFolder:
         self._admit(name, sources, written.stat(), sha256(written))
 
     def default_weights(self, command: str) -> str | None:
-        """Return the name that was last recorded for a command without ``--weights``."""
+        """Return the name that vsr 0.4.0 or earlier has recorded for a command without ``--weights``."""
         self._read_records()
         return self._default_weights.get(command)
 
-    def record_default_weights(self, command: str, name: str) -> None:
-        self.create()
-        append_line(self.folder, {"file": "", "job": command, "weights": name})
+    def forget_default_weights(self, command: str) -> None:
+        append_line(self.folder, {"file": "", "job": command, "weights": None})
 
     def _admit(self, name: str, sources: Sequence[Path], status: os.stat_result, digest: str) -> None:
         """Record a file: without a record it is the user's."""

@@ -224,7 +224,6 @@ class _Steps:
         tasks = [task for task in tasks if task.error is None]
         if not tasks:
             return
-        self._job.begin()
         self._forecast.expect(tasks)
         _report_losses(tasks)
         self._job.files.warn_of_lost_place(

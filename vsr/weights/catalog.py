@@ -84,7 +84,7 @@ CATALOG["real video, x2"] = [
         weights="builtin_x2", checked=_OVER_LANCZOS, weights_were_run=True),
 ]
 CATALOG["clean video, x4"] = [
-    Entry("BasicVSR: the default for videos", "train/BasicVSR/basicvsr_reds",
+    Entry("BasicVSR", "train/BasicVSR/basicvsr_reds",
         "test/BasicVSR/basicvsr_reds4", "basicvsr_reds4",
         checked="the weights give the official code's PSNR on one clip", weights_were_run=True),
     Entry("RelayLKVSR, [built in](builtin-weights.md)", "builtin/clean_x4",

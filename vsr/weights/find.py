@@ -133,12 +133,6 @@ def _in_folder(folder: Path) -> Path:
     raise FileNotFoundError(f"{folder}: expected a run folder with weights in models/, or a checkpoint, found neither.")
 
 
-def fetch_if_missing(name: str) -> None:
-    """Download published weights into the cache unless they are at hand; raise as ``fetch`` does."""
-    if not any((folder / TABLE[name].file).is_file() for folder in (Path(FOLDER), cache_root() / "weights")):
-        fetch(name, cache_root() / "weights", report=None)
-
-
 def _published(name: str, report: Report | None) -> Path:
     entry = TABLE[name]
     log.info("weights: %s (%s, %s; licence: %s)", name, entry.network, entry.what, entry.licence)
