@@ -159,7 +159,7 @@ def test_new_validation_data_are_measured_once(done):
     write("s.yml", "opt: x.yml\nruns: [{name: a}]\n")
     run_sweep(done)
     photo("val/b.png", 5)
-    assert "datasets.val has changed" in sweep.counted_runs(Path("s.yml"))[1][0]
+    assert "datasets.val has changed" in sweep.counted_runs(Path("s.yml"))[1][0].text
     assert [run_sweep(done), run_sweep(done)] == [["a"], []]
 
 

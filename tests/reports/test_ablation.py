@@ -57,7 +57,7 @@ def test_only_a_gain_beyond_noise_is_bold_although_another_mean_is_higher(runs, 
     assert "| luck | 3 | 32.000 ± 1.732 | +1.000 (" in text
     assert "luck differs from plain by an amount that cannot be told from noise: psnr on Set" in text
     assert main(["table", *runs, "--format", "latex", "--names", "A", "B", "C"]) == 0
-    assert r"B & 3 & 1.8 & \textbf{31.500 $\pm$ 1.100}" in capsys.readouterr().out
+    assert r"B & 1.8 & \textbf{31.500 $\pm$ 1.100}" in capsys.readouterr().out
     assert main(["compare", *runs, "--pictures", "0", "-o", str(tmp_path / "page.html")]) == 0
     assert "idea is better than plain" in capsys.readouterr().out
     page = (tmp_path / "page.html").read_text(encoding="utf-8")

@@ -3,8 +3,10 @@
 import csv
 import io
 import json
+import re
 from dataclasses import replace
 
+import numpy as np
 import pytest
 import yaml
 from run_folders import write_frames, write_run
@@ -13,7 +15,9 @@ from vsr.cli.main import main
 from vsr.config import load_options
 from vsr.engine import test as engine_test
 from vsr.engine.train import train
+from vsr.media.images import write_image
 from vsr.reports.checks import differences
+from vsr.reports.pages import figure
 from vsr.reports.runs import read_run, read_runs
 from vsr.reports.tables.row_costs import own_size
 from vsr.reports.tables.table import make_table
@@ -177,6 +181,62 @@ def test_a_row_without_seeds_is_not_called_noise_and_archives_do_not_count(tmp_p
     assert "old" not in text
 
 
+def printed(runs):
+    """Return what LaTeX prints of the caption of these runs; it has no key, flag, command or path."""
+    caption = re.search(r"\\caption\{(.*)\}", make_table(runs).text("latex"))[1]
+    assert not re.search(r"vsr|-\{\}-|[a-z]\.[a-z]|\\_|/|textasciigrave", caption), caption
+    return caption
+
+
+@pytest.mark.parametrize(("one", "other", "words"), PAIRS.values(), ids=PAIRS)
+def test_the_caption_for_a_paper_says_if_runs_do_not_compare(tmp_path, one, other, words):
+    caption = printed(read_runs([write(tmp_path / "a", 30.0, **one), write(tmp_path / "b", 31.0, **other)]))
+    assert ("comparable" in caption) == (words is not None)
+    assert ("bold" in caption) == (words is None)
+
+
+@pytest.mark.parametrize(
+    ("change", "sentence"),
+    [
+        ({}, r"standard deviation over 2 seeds. Below each mean is its difference from plain, paired by seed"),
+        ({"options": {"accept": ["shifted_pairs"]}}, "For idea, the setup knowingly allows misaligned image pairs."),
+        ({"budget": SHORT}, "For idea, training was shortened to 20 of the recipe's 30 steps."),
+        (
+            {"budget": SHORT},
+            "For idea, results are not comparable with plain, which differs in its length of training.",
+        ),
+        ({"start": Start(digest="a")}, "For idea, training started from pretrained instead of random weights."),
+    ],
+)
+def test_the_caption_for_a_paper_names_what_limits_an_ablation(tmp_path, capsys, caplog, change, sentence):
+    sweep_rows(tmp_path, capsys, {"idea0": change, "idea1": change})
+    assert sentence in printed(read_runs(sorted(tmp_path.iterdir())))
+    assert not [record for record in caplog.records if record.levelname == "WARNING"]
+
+
+def test_the_caption_for_a_paper_names_a_single_seed_and_the_comments_keep_the_options(tmp_path, capsys):
+    sweep_rows(tmp_path, capsys, {"idea1": {"options": {"accept": ["idle_steps"]}}})
+    runs = read_runs(sorted(tmp_path.iterdir()))
+    assert "For idea (seed 1), the setup knowingly allows training steps after the end" in printed(runs)
+    assert r"% idea1: accepts idle\_steps" in make_table(runs).text("latex")
+
+
+def test_the_summary_has_the_options_of_each_variant_once(tmp_path, capsys):
+    changes = {name: {"options": WIDE} for name in ("idea0", "idea1")}
+    _, text = sweep_rows(tmp_path, capsys, changes, varied=["network_g.width"])
+    assert "options that differ  plain  idea\nnetwork_g.width      8      16\n\n" in text
+
+
+@pytest.mark.parametrize(("options", "value"), [(WIDE, "30.00 dB"), ({"datasets.val.frame_interval": 1}, "")])
+def test_a_figure_has_no_values_that_were_measured_in_different_ways(tmp_path, monkeypatch, options, value):
+    runs = read_runs([write(tmp_path / "a", 30.0), write(tmp_path / "b", 30.0, options=options)])
+    write_image(tmp_path / "saved.png", np.zeros((4, 4, 3), np.uint8))
+    monkeypatch.setattr(figure, "saved_picture", lambda *_: tmp_path / "saved.png")
+    monkeypatch.setattr(figure, "originals", lambda *_: [])
+    monkeypatch.setattr(type(runs[0]), "pictures", lambda *_: {None: tmp_path})
+    assert [panel.value for panel in figure._panels(runs, "Set", "x/0")] == [value, value]
+
+
 def test_parameters_have_enough_digits_to_differ():
     rows = [Row(name="", costs={PARAMETERS: count / 1e6}) for count in (100_100, 104_500)]
     (column,) = shown_columns(Table(rows=rows, costs=[PARAMETERS], metrics=(), higher={}, caption=()))
@@ -216,7 +276,7 @@ def test_the_caption_follows_a_budget_that_was_forced(tiny):
 @pytest.mark.slow
 def test_real_runs_record_their_first_stage_and_their_tiles(tiny):
     first = trained(tiny, "name=first") / "models" / "net_g_4.pth"
-    start = (f"path.pretrain_network_g={first}", "path.strict_load_g=false")
+    start = (f"path.pretrain_network_g={first}", "path.strict_load_g=false", "accept=[unfitting_weights]")
     roots = [trained(tiny, *start, f"name=w{width}", f"network_g.width={width}") for width in (8, 4)]
     assert "(w8: fitted; w4: did not fit)" in make_table(read_runs(roots)).text("markdown")
 

@@ -61,7 +61,7 @@ def run(given: argparse.Namespace) -> int:
     writes_page = not (given.text or given.figure)
     if not writes_page and given.output != PAGE:
         flag = "--text" if given.text else "--figure"
-        logging.getLogger(__name__).warning("ignored: --output, as %s writes no page", flag)
+        logging.getLogger(__name__).info("ignored: --output, as %s writes no page", flag)
     runs = read_runs(without_archived(given.runs))
     if given.names:
         runs = renamed(runs, given.names, "run")

@@ -173,8 +173,8 @@ def _summarize(file: Path, runs: "Sequence[SweepRun]", page: Path, curves: Path 
     from vsr.reports.runs import read_runs
 
     counted, others = split_counted(runs)
-    for line in others:
-        log.warning("%s", line)
+    for note in others:
+        log.info("%s", note)
     if not counted:
         return 0
     finished = read_runs([each.root for each in counted])

@@ -20,6 +20,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, TypeVar
 
 if TYPE_CHECKING:  # these import PyTorch
+    from vsr.reports.notes import Note
     from vsr.reports.runs import Run
     from vsr.reports.tables.variants import Variant
     from vsr.runs.membership import Membership
@@ -71,8 +72,8 @@ def run(given: argparse.Namespace) -> int:
     return 0
 
 
-def _read(names: Sequence[str]) -> "tuple[list[Run], list[str]]":
-    """Read folders, and the runs that count for each sweep file; also return a line on each run that does not."""
+def _read(names: Sequence[str]) -> "tuple[list[Run], list[Note]]":
+    """Read folders, and the runs that count for each sweep file; also return a note on each run that does not."""
     from vsr.reports.runs import read_runs, without_archived
 
     folders = []

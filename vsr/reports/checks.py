@@ -1,6 +1,7 @@
 """Check that stored results belong to the weights that they are shown for, and that those of several runs compare."""
 
 import logging
+import re
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path, PureWindowsPath
@@ -8,11 +9,13 @@ from statistics import fmean
 
 from vsr.reports.comparable import all_pairs, of_measurement, of_training
 from vsr.reports.measured import Measured
+from vsr.reports.notes import Note, accepted_in_words, aspects, column_title
 from vsr.reports.runs import Run, bests_of, higher_is_better, read_run, test_folder
 from vsr.runs.checkpoints import checkpoint_digests
 from vsr.runs.conflicts import edits_before_test
 from vsr.runs.folder import best_weights, newest_weights
 from vsr.runs.names import BEST_WEIGHTS, MODELS
+from vsr.runs.record import NO_WEIGHTS
 from vsr.utils.text import and_more
 from vsr.weights.of_run import trades_metric_for_texture
 
@@ -35,30 +38,51 @@ def ranked(
     return found, best, places
 
 
-def caveats(runs: Sequence[Run], metrics: Iterable[tuple[str, str]], *, compare: bool = True) -> list[str]:
-    """Return a line for each reason to doubt the values of these sets and metrics.
+def caveats(runs: Sequence[Run], metrics: Iterable[tuple[str, str]], *, compare: bool = True) -> list[Note]:
+    """Return a note for each reason to doubt the values of these sets and metrics.
 
     Args:
         compare: Also name in what the runs differ. ``compare_variants`` does that for each of its rows.
     """
-    lines = []
+    notes = []
     pairs = all_pairs(runs) if compare else []
     if found := of_training(pairs):
-        lines.append(f"not comparable, the runs differ in {', '.join(found)}")
+        printed = f"the runs are not directly comparable, as they differ in their {aspects(found)}"
+        notes.append(Note(f"not comparable, the runs differ in {', '.join(found)}", printed))
     for set_name, metric in metrics:
         if found := of_measurement(pairs, set_name, metric):
-            lines.append(f"{metric} on {set_name}: not comparable, the runs differ in {', '.join(found)}")
+            text = f"{metric} on {set_name}: not comparable, the runs differ in {', '.join(found)}"
+            printed = f"{column_title(set_name, metric)} was measured in different ways, and is not comparable"
+            notes.append(Note(text, printed))
         for run in runs:
             part = run.latest(set_name, metric)
             if part and part.origin is None:
-                lines.append(f"{run.name}: unchecked, as its values have no record of the weights that made them")
+                notes.append(Note(f"{run.name}: unchecked, as its values have no record of the weights that made them"))
             if since := run.redefined_at(set_name, metric):
-                lines.append(f"{run.name}: {metric} on {set_name} was measured in another way before step {since}")
-    lines += [f"{run.name}: {text}" for run in runs if (text := _outdated(run))]
-    stops = [f"{run.name} at step {run.trained.stopped_at:,}" for run in runs if run.trained.stopped_at]
-    if stops:
-        lines.append(f"val.early_stop has ended {', '.join(stops)}")
-    return list(dict.fromkeys([*lines, *_budgets(runs), *_of_code(runs)]))
+                notes.append(
+                    Note(f"{run.name}: {metric} on {set_name} was measured in another way before step {since}")
+                )
+    for run in runs:
+        if text := _outdated(run):
+            notes.append(Note(f"{run.name}: {text}", "the tested weights are not the final best ones", (run.name,)))
+    if stopped := [run for run in runs if run.trained.stopped_at]:
+        stops = ", ".join(f"{run.name} at step {run.trained.stopped_at:,}" for run in stopped)
+        notes.append(Note(f"val.early_stop has ended {stops}", "training was stopped early", _names(stopped)))
+    return list(dict.fromkeys([*notes, *_head_start(runs), *_budgets(runs), *_of_code(runs)]))
+
+
+def _names(runs: Iterable[Run]) -> tuple[str, ...]:
+    return tuple(run.name for run in runs)
+
+
+def _head_start(runs: Sequence[Run]) -> list[Note]:
+    """Return a note if some runs have started from trained weights, and others from random ones."""
+    digests = {run.name: start.digest for run in runs if (start := run.trained.record.start)}
+    pretrained = tuple(name for name, digest in digests.items() if digest != NO_WEIGHTS)
+    if len(pretrained) in (0, len(digests)):
+        return []
+    clause = "training started from pretrained instead of random weights"
+    return [Note(f"{and_more(pretrained, 3)}: {clause}", clause, pretrained)]
 
 
 def below_baseline(runs: Sequence[Run]) -> list[str]:
@@ -78,47 +102,53 @@ def below_baseline(runs: Sequence[Run]) -> list[str]:
     ]
 
 
-def _of_code(runs: Sequence[Run]) -> list[str]:
-    """Return a line for each difference that the user has accepted, and for what the records leave open."""
+def _of_code(runs: Sequence[Run]) -> list[Note]:
+    """Return a note for each difference that the user has accepted, and for what the records leave open."""
     sources = [run.trained.record.source or {} for run in runs]
     has_own_code = any(not label.startswith("vsr.") for source in sources for label in source)
-    names: dict[str, list[str]] = {}
+    names: dict[Note, list[str]] = {}
     for run in runs:
         for remark in _remarks(run, among_own_code=has_own_code):
             names.setdefault(remark, []).append(run.name)
-    lines = [f"{and_more(each, 3)}: {remark}" for remark, each in names.items()]
+    notes = [Note(f"{and_more(each, 3)}: {remark}", remark.printed, tuple(each)) for remark, each in names.items()]
     if len(versions := {run.trained.record.version for run in runs if run.trained.record.options}) > 1:
-        lines.append(f"trained with several versions of vsr: {', '.join(sorted(v or 'unknown' for v in versions))}")
-    return lines
+        text = f"trained with several versions of vsr: {', '.join(sorted(v or 'unknown' for v in versions))}"
+        notes.append(Note(text, "the runs used different versions of the training software"))
+    return notes
 
 
-def _remarks(run: Run, *, among_own_code: bool) -> Iterator[str]:
+def _remarks(run: Run, *, among_own_code: bool) -> Iterator[Note]:
     trained = run.trained.record
     if run.is_of_edited_network:
-        yield "edited: not the results of the run, as its network computed something else. Tested by --keep"
+        text = "edited: not the results of the run, as its network computed something else. Tested by --keep"
+        yield Note(text, "the tested network differs from the trained one")
     elif run.is_test and (edits := edits_before_test(run.record, trained)):
-        yield f"{and_more(edits, 3)} between the training and the test"
+        text = f"{and_more(edits, 3)} between the training and the test"
+        yield Note(text, "the implementation changed between training and testing")
     if accepted := dict.fromkeys([*trained.accepted, *(() if run.is_of_edited_network else run.record.overruled)]):
-        yield f"counted by --keep, although {and_more(accepted, 3)}"
+        text = f"counted by --keep, although {and_more(accepted, 3)}"
+        yield Note(text, "the results were obtained with another version of the code or the settings")
     elif trained.source is None and among_own_code and not run.restored_by:
-        yield "code unchecked, as the run has no record of the code that trained it"
+        yield Note("code unchecked, as the run has no record of the code that trained it")
     if findings := dict.fromkeys([*trained.options.get("accept", ()), *run.options.get("accept", ())]):
-        yield f"accepts {', '.join(findings)}"
+        yield Note(f"accepts {', '.join(findings)}", accepted_in_words(findings))
     if trained.retrained:
-        yield "trained again by --retrain, in place of an earlier run"
+        text = "trained again by --retrain, in place of an earlier run"
+        yield Note(text, "training was repeated, and the earlier result discarded")
 
 
-def _budgets(runs: Sequence[Run]) -> list[str]:
-    """Return a line for each way in which runs were shortened or stretched."""
+def _budgets(runs: Sequence[Run]) -> list[Note]:
+    """Return a note for each way in which runs were shortened or stretched."""
     names: dict[str, list[str]] = {}
     for run in runs:
         if run.budget_note:
             names.setdefault(run.budget_note, []).append(run.name)
-    lines = []
-    for note, each in names.items():
+    notes = []
+    for budget, each in names.items():
         which = "all runs" if len(each) == len(runs) > 1 else ", ".join(each)
-        lines.append(f"{which}: training {note}")
-    return lines
+        without_options = re.sub(r" \(.*?\)(?=, and |$)", "", budget)
+        notes.append(Note(f"{which}: training {budget}", f"training was {without_options}", tuple(each)))
+    return notes
 
 
 def sources(runs: Sequence[Run]) -> list[str]:
@@ -151,7 +181,7 @@ def own_test(run: Run) -> Run | None:
         digests = {part.origin.weights for _, part in run.validations if part.origin}
     if _tests(test, run, digests, [path.name for path in files] or None):
         return replace(test, trained_by=run, membership=run.membership, budget_note=run.budget_note)
-    log.warning("%s: ignored, as it measured other weights than those that %s hands out", folder, run.root)
+    log.info("%s: ignored, as it measured other weights than those that %s hands out", folder, run.root)
     return None
 
 
@@ -166,7 +196,7 @@ def results_of(run: Run, weights: Path, digest: str, step: int | None) -> Run:
     if folder and (test := read_run(folder, run.name)).measured and not _is_of_edited_network(test):
         if _tests(test, run, {digest}, [] if step is None else [weights.name]):
             return test
-        log.warning("%s: ignored, as it measured other weights than %s", folder, weights)
+        log.info("%s: ignored, as it measured other weights than %s", folder, weights)
     found = [*run.validations, *run.measured.items()]  # the newest validation has the values of the baseline, too
     own = {name: part for name, part in found if step is not None and _is_of_weights(part, digest, step)}
     return replace(run, measured=own, validation={}, course={})
@@ -174,7 +204,7 @@ def results_of(run: Run, weights: Path, digest: str, step: int | None) -> Run:
 
 def _is_of_edited_network(test: Run) -> bool:
     if test.is_of_edited_network:
-        log.warning("%s: ignored, as the code of the network was edited between the training and this test", test.root)
+        log.info("%s: ignored, as the code of the network was edited between the training and this test", test.root)
     return test.is_of_edited_network
 
 

@@ -136,7 +136,7 @@ def run_on_gpus(
                 log.info("%s, on GPU %s", label, gpu)
                 processes.start(label, commands[label], gpu)
             if not processes.active and not has_logged_wait:
-                log.warning("no GPU has room (%s); the sweep asks again every %g s", ", ".join(usable), ASK_AGAIN)
+                log.info("no GPU has room (%s); the sweep asks again every %g s", ", ".join(usable), ASK_AGAIN)
             has_logged_wait = not processes.active
 
             for ended in processes.wait(ASK_AGAIN):

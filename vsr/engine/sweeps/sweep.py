@@ -26,6 +26,8 @@ from vsr.engine.sweeps.processes import Ended, RunProcesses, run_on_gpus
 from vsr.engine.sweeps.sweep_file import read_sweep_file
 from vsr.engine.sweeps.sweep_run import SweepRun, numbered, trained_record
 from vsr.processes import logs
+from vsr.reports.notes import Note
+from vsr.reports.tables.ablation import not_counted
 from vsr.runs import names
 from vsr.runs.conflicts import conflicts
 from vsr.runs.differences import Difference
@@ -63,9 +65,9 @@ def read_sweep(path: Path, flags: Flags = NO_FLAGS, *, with_code: bool = True) -
     stages: list[SweepRun] = []
     stated: list[Options] = []  # with the hours of all stages
     for planned in file.runs:
-        # What reading the options logs is the same for each seed.
+        # Warnings are the same for each seed. What the overrides replace is in the log of each run.
         is_further_seed = planned.membership is not None and any(planned.membership == run.membership for run in runs)
-        with logs.muted(logging.WARNING if is_further_seed else logging.NOTSET):
+        with logs.muted(logging.WARNING if is_further_seed else logging.INFO):
             options = load_options(planned.option_file, planned.overrides, kind="train")
             if options.train is None:
                 raise OptionError([f"{path}: expected opt to have a section train, got none. Name a training file."])
@@ -106,7 +108,7 @@ def _with_comparison(runs: Sequence[SweepRun], stated: Sequence[Options]) -> lis
     return completed
 
 
-def counted_runs(path: Path) -> tuple[list[SweepRun], list[str]]:
+def counted_runs(path: Path) -> tuple[list[SweepRun], list[Note]]:
     """Return the runs that count for a sweep file with the flags of its last start, and remarks on its runs.
 
     No code is run: this serves tables.
@@ -114,17 +116,19 @@ def counted_runs(path: Path) -> tuple[list[SweepRun], list[str]]:
     flags = stored_flags(path)
     if flags.arguments():
         log.info("%s: as it was last started, with %s", path, shlex.join(flags.arguments()))
-    counted, lines = split_counted(read_sweep(path, flags, with_code=False))
-    by_remark: dict[str, list[str]] = {}
+    counted, notes = split_counted(read_sweep(path, flags, with_code=False))
+    by_remark: dict[Note, list[str]] = {}
     for run in counted:
         remarks = []
         if edits := _edits_since(run):
-            remarks.append(f"{and_more(edits, 3)} since the training; `vsr sweep` shows the lines")
+            remarks.append(Note(f"{and_more(edits, 3)} since the training; `vsr sweep` shows the lines"))
         if (run.results / names.REPORT).is_file() and (changes := run.outdated_test()):
-            remarks.append(f"the test is outdated, as {and_more(changes, 3)}; `vsr sweep --test` repeats it")
+            text = f"the test is outdated, as {and_more(changes, 3)}; `vsr sweep --test` repeats it"
+            remarks.append(Note(text, "the test predates a change of the experiment"))
         for remark in remarks:
             by_remark.setdefault(remark, []).append(run.options.name)
-    return counted, [*lines, *(f"{and_more(runs, 3)}: {remark}" for remark, runs in by_remark.items())]
+    notes += [Note(f"{and_more(runs, 3)}: {each}", each.printed, tuple(runs)) for each, runs in by_remark.items()]
+    return counted, notes
 
 
 def _edits_since(run: SweepRun) -> list[Difference]:
@@ -144,16 +148,18 @@ def how_to_finish(path: Path) -> str:
     return "Run `vsr sweep` first."
 
 
-def split_counted(runs: Sequence[SweepRun]) -> tuple[list[SweepRun], list[str]]:
-    """Return the runs that are finished as the sweep asks for them, and a line on each other one."""
+def split_counted(runs: Sequence[SweepRun]) -> tuple[list[SweepRun], list[Note]]:
+    """Return the runs that are finished as the sweep asks for them, and a note on each other one."""
     counted = []
-    lines = []
+    notes = []
     for run in runs:
         if reason := _why_not_counted(run):
-            lines.append(f"{run.options.name}: not counted, as {reason}")
+            variant = run.membership.variant if run.membership else run.options.name
+            diverged = has_started(run.root) and run.status().diverged
+            notes.append(not_counted(run.options.name, reason, variant, diverged=diverged))
         else:
             counted.append(run)
-    return counted, lines
+    return counted, notes
 
 
 def _why_not_counted(run: SweepRun) -> str:

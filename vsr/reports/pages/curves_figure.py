@@ -50,7 +50,7 @@ def write_curves(path: Path, runs: Sequence[Run]) -> list[Path]:
             "Name folders below experiments/."
         )
     of_variants = compare_variants(variants).doubts if variants else []
-    doubts = [*of_variants, *caveats(runs, list(charts), compare=not variants)]
+    doubts = [note.text for note in (*of_variants, *caveats(runs, list(charts), compare=not variants))]
     if len(doubts) > MOST_CAVEATS:
         doubts = [*doubts[:MOST_CAVEATS], f"vsr compare lists {len(doubts) - MOST_CAVEATS} more remarks."]
     notes = [HOW_TO_READ, *doubts] if curves.has_seeds else doubts

@@ -15,6 +15,7 @@ from matplotlib.patches import Rectangle
 
 from vsr.media.images import Frame, read_image
 from vsr.reports.checks import differences
+from vsr.reports.comparable import all_pairs, of_measurement
 from vsr.reports.pages.figure_files import figure_files, save_figure
 from vsr.reports.pages.originals import originals
 from vsr.reports.pages.pictures import saved_picture, shown_picture
@@ -104,7 +105,10 @@ def _panels(runs: Sequence[Run], set_name: str, key: str) -> list[Panel]:
     """Return the enlarged input, each run's frame, and the ground truth, as far as the data set is available."""
     metric = _metric(runs, set_name)
     if found := differences(runs, set_name, metric):
-        log.warning("%s on %s: not comparable, the runs differ in %s", metric, set_name, ", ".join(found))
+        log.info("%s on %s: not comparable, the runs differ in %s", metric, set_name, ", ".join(found))
+    if of_measurement(all_pairs(runs), set_name, metric):  # a figure has no caption that could explain them
+        log.info("figure: has no values, as they were measured in different ways")
+        metric = ""
     panels = [_restored(run, set_name, key, metric) for run in runs]
     height, width = panels[0].picture.shape[:2]
     for panel in panels:

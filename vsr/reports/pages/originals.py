@@ -13,6 +13,7 @@ from vsr.config import Options, load_options
 from vsr.data.build import dataset_of
 from vsr.data.sample import to_float
 from vsr.media.images import write_image
+from vsr.processes import logs
 from vsr.reports.pages.side_by_side import enlarge
 from vsr.reports.runs import Run
 from vsr.runs.names import OPTIONS
@@ -81,7 +82,8 @@ def _dataset(options: Options, name: str) -> Any:
     """Return the data set with this name in the run's options; None if it has none."""
     for key, section in options.datasets.items():
         if key != "train" and name == (section.name or key):
-            return dataset_of(options, key)
+            with logs.muted(logging.INFO):  # the run has described its set
+                return dataset_of(options, key)
     return None
 
 

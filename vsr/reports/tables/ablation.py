@@ -3,11 +3,12 @@
 import itertools
 import math
 import statistics
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from vsr.reports.checks import own_test
 from vsr.reports.comparable import all_pairs, of_measurement, of_training
+from vsr.reports.notes import Note, aspects, column_title, joined
 from vsr.reports.runs import Run, higher_is_better, metrics_of
 from vsr.reports.tables.intervals import CONFIDENCE, Difference, Estimate, Verdict, estimate, paired_difference
 from vsr.reports.tables.variants import Variant
@@ -51,14 +52,14 @@ class Ablation:
         variants: The baseline first. Their runs are the finished ones, or the tests of these.
         scores: The scores of each variant, in the same order.
         method: Lines that say how the results were computed.
-        doubts: A line for each run or value that is not counted, and for each mean or verdict that is withheld.
+        doubts: A note for each run or value that is not counted, and for each mean or verdict that is withheld.
     """
 
     variants: Sequence[Variant]
     columns: Sequence[Column]
     scores: Sequence[Mapping[Column, Score]]
     method: Sequence[str]
-    doubts: Sequence[str]
+    doubts: Sequence[Note]
 
     def verdicts(self) -> list[str]:
         """Return a sentence for each variant and verdict."""
@@ -80,11 +81,11 @@ class Ablation:
 
 def compare_variants(variants: Sequence[Variant]) -> Ablation:
     """Return each variant's mean over its seeds, and its paired difference to the first variant."""
-    doubts = [_unfinished(run) for variant in variants for run in variant.runs if not run.finished]
+    doubts = [_unfinished(run, variant) for variant in variants for run in variant.runs if not run.finished]
     finished = [replace(variant, runs=[run for run in variant.runs if run.finished]) for variant in variants]
     tested, untested = _tests_if_all_have_one(finished)
     if untested:
-        doubts.append(f"no values of tests, as {and_more(untested, 3)} had none; `vsr sweep --test` adds them")
+        doubts.append(Note(f"no values of tests, as {and_more(untested, 3)} had none; `vsr sweep --test` adds them"))
     measured = [replace(variant, hours=_mean_hours(variant.runs)) for variant in tested]
     runs = [run for variant in measured for run in variant.runs]
     columns = metrics_of(runs)
@@ -106,13 +107,20 @@ def compare_variants(variants: Sequence[Variant]) -> Ablation:
             verdict = difference.verdict(higher_is_better=higher[column]) if difference else None
             scores[number][column] = replace(scores[number][column], difference=difference, verdict=verdict)
             if verdict is None:
-                doubts.append(f"{variant.name}: no verdict, as it shares fewer than two seeds with {measured[0].name}")
+                text = f"{variant.name}: no verdict, as it shares fewer than two seeds with {measured[0].name}"
+                doubts.append(Note(text, "too few seeds are paired for a confidence interval", (variant.name,)))
     doubts = list(dict.fromkeys(doubts))
     return Ablation(variants=measured, columns=columns, scores=scores, method=_method(measured), doubts=doubts)
 
 
-def _unfinished(run: Run) -> str:
-    return f"{run.name}: not counted, as {run.status.why_unfinished}"
+def not_counted(name: str, reason: str, variant: str, *, diverged: bool) -> Note:
+    """Return the note on a run that has no part in the mean of its variant."""
+    which = "diverged" if diverged else "did not complete the described experiment"
+    return Note(f"{name}: not counted, as {reason}", f"runs that {which} are excluded", (variant,))
+
+
+def _unfinished(run: Run, variant: Variant) -> Note:
+    return not_counted(run.name, run.status.why_unfinished, variant.name, diverged=run.status.diverged)
 
 
 def _mean_hours(runs: Sequence[Run]) -> float | None:
@@ -122,11 +130,13 @@ def _mean_hours(runs: Sequence[Run]) -> float | None:
 
 def _values_of_one_experiment(
     variant: Variant, columns: Sequence[Column]
-) -> tuple[dict[Column, dict[int, float]], list[str]]:
-    """Return the values by column and seed where the seeds may be averaged, and a line for all that is left out."""
+) -> tuple[dict[Column, dict[int, float]], list[Note]]:
+    """Return the values by column and seed where the seeds may be averaged, and a note for all that is left out."""
     pairs = all_pairs(variant.runs)
     if found := of_training(pairs, same_row=True):
-        return {}, [f"{variant.name}: no mean, as its seeds are not comparable: they differ in {', '.join(found)}"]
+        text = f"{variant.name}: no mean, as its seeds are not comparable: they differ in {', '.join(found)}"
+        printed = f"no mean is given, as the runs differ in their {aspects(found)}"
+        return {}, [Note(text, printed, (variant.name,))]
     values = {}
     remarks = []
     mixed = {column: found for column in columns if (found := of_measurement(pairs, *column))}
@@ -135,24 +145,33 @@ def _values_of_one_experiment(
         remarks += _missing(variant, column, by_seed)
         if by_seed and column not in mixed:
             values[column] = by_seed
-    for where, text in _by_reason(mixed):
-        remarks.append(f"{variant.name}: no mean of {where}, as its seeds are not comparable: they differ in {text}")
+    for where, reason in _by_reason(mixed):
+        text = f"{variant.name}: no mean of {where}, as its seeds are not comparable: they differ in {reason}"
+        printed = f"no mean of {_titles(mixed)} is given, as the runs were measured in different ways"
+        remarks.append(Note(text, printed, (variant.name,)))
     return values, remarks
 
 
 def _comparable_columns(
     variant: Variant, baseline: Variant, columns: Sequence[Column]
-) -> tuple[list[Column], list[str]]:
+) -> tuple[list[Column], list[Note]]:
     """Return the columns in which a variant may be compared with the baseline, and why it may not in the others."""
     if not columns:  # one of them has no mean, which has a line of its own
         return [], []
     pairs = list(itertools.product(baseline.runs, variant.runs))
     start = f"{variant.name}: not comparable with {baseline.name}"
     if found := of_training(pairs):
-        return [], [f"{start}, they differ in {', '.join(found)}"]
+        printed = f"results are not comparable with {baseline.name}, which differs in its {aspects(found)}"
+        return [], [Note(f"{start}, they differ in {', '.join(found)}", printed, (variant.name,))]
     unlike = {column: found for column in columns if (found := of_measurement(pairs, *column))}
-    remarks = [f"{start} in {where}, they differ in {text}" for where, text in _by_reason(unlike)]
+    printed = f"results are not comparable with {baseline.name} in {_titles(unlike)}, as they were measured differently"
+    texts = [f"{start} in {where}, they differ in {reason}" for where, reason in _by_reason(unlike)]
+    remarks = [Note(text, printed, (variant.name,)) for text in texts]
     return [column for column in columns if column not in unlike], remarks
+
+
+def _titles(columns: Iterable[Column]) -> str:
+    return joined([column_title(*column) for column in columns])
 
 
 def _by_reason(found: Mapping[Column, Sequence[str]]) -> list[tuple[str, str]]:
@@ -184,10 +203,12 @@ def _values(variant: Variant, column: Column) -> dict[int, float]:
     return values
 
 
-def _missing(variant: Variant, column: Column, values: Mapping[int, float]) -> list[str]:
+def _missing(variant: Variant, column: Column, values: Mapping[int, float]) -> list[Note]:
     set_name, metric = column
-    lacking = [run for run in variant.runs if run.seed not in values]
-    return [f"{run.name}: not counted for {metric} on {set_name}, as it has no finite value" for run in lacking]
+    lacking = [run.name for run in variant.runs if run.seed not in values]
+    text = f"not counted for {metric} on {set_name}, as it has no finite value"
+    printed = f"{column_title(*column)} has no finite value, and is excluded"
+    return [Note(f"{name}: {text}", printed, (name,)) for name in lacking]
 
 
 def _steps(variant: Variant) -> str:

@@ -13,6 +13,7 @@ _SPECIAL = {  # pylatexenc passes most of these on, or prints another sign
     "]": "{]}",
     "*": "{*}",
     "±": r"$\pm$",  # in many cells, which authors edit
+    "\N{MINUS SIGN}": "$-$",
 }
 # Half of pylatexenc's commands need a package or another font encoding. Those of these characters do not.
 _IN_DEFAULT_FONTS = re.compile("(?![«»¸ÐÞðþĄąĐđĘęĮįŉŊŋŲų])[ -žΑ-ώϑϕϖϱϵ–—‘’“”†‡…⁰⁴-₉€ℓ™←-↕∂∆∇−√∞≈≠≤≥]")  # noqa: RUF001
@@ -83,6 +84,8 @@ def _code(character: str) -> str:
 
 
 def _ems(character: str) -> float:
+    if character in "±\N{MINUS SIGN}":
+        return 0.78
     if not character.isascii():
         return 1.0 if _command(character) else sum(map(_ems, _code(character)))
     if character in " .,:;!'ijlf[]|-":

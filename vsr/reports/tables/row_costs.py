@@ -44,7 +44,7 @@ def row_cost(run: Run, size: Sequence[int] | None) -> RowCost:
         reason = "the code of its network has changed since"
     except Exception as error:  # users' networks raise anything
         if stored is None:
-            log.warning("%s: could not count parameters and multiply-adds: %s", run.root, error)
+            log.info("%s: could not count parameters and multiply-adds: %s", run.root, error)
             return RowCost()
         reason = f"its network cannot be counted now ({str(error).splitlines()[0] if str(error) else repr(error)})"
 

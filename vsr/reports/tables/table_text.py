@@ -3,10 +3,12 @@
 import csv
 import io
 import math
+import re
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Literal
 
+from vsr.reports.notes import metric_title
 from vsr.reports.results import decimals_of
 from vsr.reports.tables.ablation import Ablation, Column, Score
 from vsr.reports.tables.intervals import Verdict
@@ -20,6 +22,7 @@ PARAMETERS = "Params (M)"
 MACS = "MACs (G)"
 SPEED = "Time (ms)"
 HOURS = "Training (h)"
+SEEDS = "Seeds"
 QUOTED = "(quoted)"
 NONE = "-"
 STATISTICS = ("spread", "difference", "low", "high", "verdict")  # further columns of each metric in CSV
@@ -54,13 +57,20 @@ class Row:
 
 @dataclass(frozen=True, kw_only=True)
 class Table:
-    """Rows, the columns in use, a caption that explains the numbers, and the columns that do not compare."""
+    """Rows, and the columns in use.
+
+    Args:
+        caption: Lines that explain the numbers to the author of the runs.
+        paper_caption: Sentences that explain them to the readers of a paper.
+        unranked: The columns that do not compare.
+    """
 
     rows: Sequence[Row]
     costs: Sequence[str]
     metrics: Sequence[Column]
     higher: Mapping[str, bool]
     caption: Sequence[str]
+    paper_caption: Sequence[str] = ()
     unranked: Collection[Column] = ()
 
     @property
@@ -132,9 +142,7 @@ def shown_columns(table: Table) -> list[ShownColumn]:
     """Return all columns but that of the names."""
     columns = [_cost_column(cost, [row.costs.get(cost) for row in table.rows]) for cost in table.costs]
     if table.has_seeds:
-        columns.append(
-            ShownColumn("Seeds", [Cell(NONE if row.seeds is None else str(row.seeds)) for row in table.rows])
-        )
+        columns.append(ShownColumn(SEEDS, [Cell(NONE if row.seeds is None else str(row.seeds)) for row in table.rows]))
     for column in table.metrics:
         if table.has_seeds:
             columns += _score_columns(table, column)
@@ -173,7 +181,7 @@ def _value_column(table: Table, column: Column) -> ShownColumn:
     ranks = {}
     if len(order) > 1 and column not in table.unranked:
         ranks = {order[0]: 1, order[1]: 2}
-    return ShownColumn(_title(metric), [Cell(text, ranks.get(text, 0)) for text in texts], set_name)
+    return ShownColumn(metric_title(metric), [Cell(text, ranks.get(text, 0)) for text in texts], set_name)
 
 
 def _score_columns(table: Table, column: Column) -> list[ShownColumn]:
@@ -192,13 +200,8 @@ def _score_columns(table: Table, column: Column) -> list[ShownColumn]:
         rank = int(score.verdict is Verdict.BETTER)
         means.append(Cell(score.mean_text(places), rank))
         differences.append(Cell(score.difference_text(places) or NONE, rank))
-    title = _title(metric)
+    title = metric_title(metric)
     return [ShownColumn(title, means, set_name), ShownColumn(f"{title} difference", differences, set_name)]
-
-
-def _title(metric: str) -> str:
-    """Return a metric's name in the spelling of papers."""
-    return metric.upper() if metric.lower() in ("psnr", "ssim", "lpips", "dists", "niqe", "fid") else metric
 
 
 def _lines(
@@ -213,16 +216,28 @@ def _lines(
 
 
 def _latex(table: Table) -> str:
+    """Return the table for a paper; what only its author needs is in comments."""
+    same_seeds = len({row.seeds for row in table.rows} - {None}) == 1  # the caption has their number
+    shown = [column for column in shown_columns(table) if not (column.title == SEEDS and same_seeds)]
     columns = []
-    for shown in shown_columns(table):
-        texts = [cell.text for cell in shown.cells]
-        columns.append(LatexColumn(shown.title, texts, [cell.rank for cell in shown.cells], shown.set_name))
-    groups = []
-    while columns:
-        size = 2 if table.has_seeds and columns[0].set_name else 1  # a mean stays beside its difference
-        groups.append(columns[:size])
-        columns = columns[size:]
-    return latex_table([row.label for row in table.rows], groups, table.caption)
+    while shown:
+        column = shown.pop(0)
+        texts = [cell.text for cell in column.cells]
+        if table.has_seeds and column.set_name:
+            texts = list(map(_above, texts, shown.pop(0).cells))
+        columns.append(LatexColumn(column.title, texts, [cell.rank for cell in column.cells], column.set_name))
+    caption = list(table.paper_caption)
+    if not table.has_seeds and any(any(column.ranks) for column in columns):
+        caption.insert(1, "The best value is bold, and the second best is underlined")
+    return latex_table([row.label for row in table.rows], columns, caption, table.caption)
+
+
+def _above(mean: str, difference: Cell) -> str:
+    """Return a mean with its difference on a second line, and the interval as papers write it."""
+    if difference.text == NONE:
+        return mean
+    with_brackets = re.sub(r"\((\S+) to (\S+)\)", r"[\1, \2]", difference.text)
+    return f"{mean}\n{with_brackets}"
 
 
 def _markdown(table: Table) -> str:

@@ -1,6 +1,7 @@
 """The comparison of several runs for a terminal."""
 
 from collections.abc import Sequence
+from dataclasses import replace
 
 from vsr.reports.checks import caveats, ranked
 from vsr.reports.results import lay_out
@@ -11,6 +12,7 @@ from vsr.reports.tables.variants import Variant, variants_of
 from vsr.utils.text import aligned
 
 NONE = "-"
+LINE_WIDTH = 120  # up to which the options of all runs stand side by side
 
 
 def compare_text(runs: Sequence[Run]) -> str:
@@ -31,9 +33,11 @@ def compare_text(runs: Sequence[Run]) -> str:
     starred = len(runs) > 1 and any(cell.endswith("*") for column in columns[2::2] for cell in column)
     lines = [*lay_out(columns), *(["*: the best"] if starred else [])]
     lines += definitions_of(runs, (metric for _, metric in metrics))
-    lines += caveats(runs, metrics, compare=not variants)
+    lines += map(str, caveats(runs, metrics, compare=not variants))
     if len(runs) > 1:
-        lines += ["", *_options(runs)]
+        # The seeds of a variant have the same options.
+        firsts = [replace(variant.runs[0], name=variant.name) for variant in variants]
+        lines += ["", *_options(firsts or runs, with_seed=not variants)]
     if variants:
         lines += ["", *_variants(variants)]
     return "\n".join(lines)
@@ -45,17 +49,21 @@ def _variants(variants: Sequence[Variant]) -> list[str]:
     columns = [["variant", *(row.name for row in table.rows)]]
     for column in shown_columns(table):
         columns.append([f"{column.set_name} {column.title}".strip(), *(cell.text for cell in column.cells)])
-    return [*lay_out(columns), *table.caption, *ablation.doubts]
+    return [*lay_out(columns), *table.caption, *map(str, ablation.doubts)]
 
 
 def _progress(run: Run) -> str:
     return NONE if run.step is None else f"{run.step}/{run.total}" if run.total else str(run.step)
 
 
-def _options(runs: Sequence[Run]) -> list[str]:
-    rows = different_options(runs)
+def _options(runs: Sequence[Run], *, with_seed: bool) -> list[str]:
+    rows = [(key, values) for key, values in different_options(runs) if with_seed or key != "manual_seed"]
     if not rows:
         return ["options: no difference"]
+    cells = [(key, *(value or NONE for value in values)) for key, values in rows]
+    table = aligned([("options that differ", *(run.name for run in runs)), *cells])
+    if max(map(len, table)) <= LINE_WIDTH:
+        return table
     lines = []
     for key, values in rows:
         lines.append(key)
