@@ -7,6 +7,7 @@ from vsr.config.findings import found, refusing
 from vsr.engine.planning.stage_shapes import without_weights
 from vsr.engine.sweeps.sweep_run import SweepRun
 from vsr.processes import logs
+from vsr.reports.runs import overlaps
 from vsr.weights.find import find_checkpoint
 from vsr.weights.grey import folded_to_grey
 from vsr.weights.load import read_weights
@@ -30,14 +31,16 @@ def check_start(run: SweepRun) -> None:
         return
     variant = run.membership.variant if run.membership else options.name
 
-    is_other_network = options.path.pretrain_network_g == weights and options.network_g != inherited.network_g
-    mismatch = attempt(lambda: _mismatch(options, weights)) if is_other_network else None
+    # The user may have put an own network into the option file itself.
+    is_other_network = bool(options.imports) or options.network_g != inherited.network_g
+    may_not_fit = is_other_network and options.path.pretrain_network_g == weights
+    mismatch = attempt(lambda: _mismatch(options, weights)) if may_not_fit else None
     if mismatch and mismatch.exists and (options.path.strict_load_g or not mismatch.fitting):
-        in_part = " To load the parts that fit, add path.strict_load_g: false." if mismatch.fitting else ""
+        in_part = "\nTo load the parts that fit, add path.strict_load_g: false." if mismatch.fitting else ""
         raise ValueError(
             f"{variant}: expected a network that fits {weights}, the starting weights of the option file, got "
             f"{options.network_g.type} with other tensors. To train it from scratch, give the variant "
-            f"{{{_FROM_SCRATCH}}}; for a fair comparison, give that to all.{in_part}"
+            f"{{{_FROM_SCRATCH}}}; for a fair comparison, give that to all{_flag_for_all(run)}{in_part}"
         )
 
     rate = options.training.optim_g.args["lr"]
@@ -48,6 +51,14 @@ def check_start(run: SweepRun) -> None:
                 f"{variant}: would train from random weights at {rate:g}, the rate at which the option file "
                 f"fine-tunes {weights}. Give the variant {{{_FROM_SCRATCH}}}",
             )
+
+
+def _flag_for_all(run: SweepRun) -> str:
+    """Return the end of the remedy; --set takes no option that the sweep file varies."""
+    varied = (run.membership and run.membership.varied) or ()
+    if overlaps("path.pretrain_network_g", varied) or overlaps("train.optim_g.lr", varied):
+        return "."
+    return ": --set path.pretrain_network_g=null train.optim_g.lr=2e-4"
 
 
 def _mismatch(options: Options, source: str) -> Mismatch | None:
