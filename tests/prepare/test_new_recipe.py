@@ -383,7 +383,9 @@ def test_clips_start_from_the_built_in_weights_of_their_scale(task, new_network,
     assert train[0]["gt"].shape[:2] == (5, 3)  # every frame that is loaded teaches
     assert options.path.pretrain_network_g == start
     assert options.network_g.type == ("LKVSR" if start else "GatedLKVSR")
-    assert (f"built-in weights {start}; --new-network" in capsys.readouterr().out) == bool(start)
+    printed = capsys.readouterr().out
+    assert (f"built-in weights {start}; --new-network" in printed) == bool(start)
+    assert printed.startswith("this fine-tuning gains little (0.00 to") == bool(start)
 
 
 def test_the_smaller_built_in_weights_learn_from_whole_clips_too() -> None:

@@ -134,8 +134,10 @@ def write_recipe(
     if steps is None:
         steps = _usual_steps(device, fine_tuning=weights is not None)
     in_memory = device.type != "cpu" and fits_into_memory(split.train, scale)
+    little_gain = _little_gain(found[0], chosen)
     texts[file] = [
         first_line(task, device),
+        *(f"# {line}" for line in little_gain),
         *top_lines(run_name(file), chosen, types, scale),
         *dataset_lines(split, types, sizes, task, in_memory=in_memory),
         *training_lines(chosen, steps, device, in_float16=in_float16),
@@ -145,6 +147,7 @@ def write_recipe(
     stages = degradations_for(task, video=types.model != "ImageModel")
     write_all(sheet, pair_sheet(split.sets, stages, scale), texts, force=force)
     return [
+        *little_gain,
         found_line(split, guessed=kind is None and not Path(data).is_file()),
         *taken_lines(split),
         f"look at {sheet} before you train: it shows some pairs of GT and LQ",
@@ -217,6 +220,16 @@ def with_lists_of_scenes(found: Sequence[Material], file: Path, texts: dict[Path
     return parts
 
 
+def _little_gain(whole: Material, chosen: Chosen) -> list[str]:
+    """Return the lines that precede all others if the starting weights have learned the file's task already."""
+    if whole.scale is not None or chosen.weights not in BUILT_IN.values():
+        return []
+    return [
+        f"this fine-tuning gains little (0.00 to 0.06 dB in our runs at x4): {chosen.weights} knows such damage",
+        "`vsr restore` needs no training. A training pays with real pairs (--lq), or degradations like your material's",
+    ]
+
+
 def _advice(whole: Material, chosen: Chosen, task: str, frames: int) -> Iterator[str]:
     """Yield what a user should know about the data for training, and about the network that was chosen for them."""
     root = whole.arguments["dataroot_gt"]
@@ -225,11 +238,6 @@ def _advice(whole: Material, chosen: Chosen, task: str, frames: int) -> Iterator
         yield f"if the clips have cuts or bars, run `{scan}`, and this command again with --force"
     if whole.scale is None:
         yield f"the network learns to undo {LEARNED[task]}"
-    if whole.scale is None and chosen.weights in BUILT_IN.values():
-        yield (
-            f"{chosen.weights} has learned such damage already, so this fine-tuning gains little: at most 0.06 dB in "
-            "our runs at x4. It pays with real pairs (--lq), or with degradations that are like your material"
-        )
     if task == "denoise" and whole.scale is None:
         yield (
             f"takes the {'photos' if whole.kind == 'photos' else 'frames'} as clean, and adds noise to them. If you "

@@ -172,7 +172,7 @@ def _optimisation(chosen: Chosen, steps: int, device: torch.device) -> Iterator[
     """Yield optimiser and schedule. Muon won benchmarks/convergence.py, which only starts from random weights."""
     warmup = steps // 20
     if chosen.weights:
-        yield "  optim_g: {type: Adam, lr: 5e-5, betas: [0.9, 0.99]}"
+        yield "  optim_g: {type: Adam, lr: 5e-5, betas: [0.9, 0.99]} # to fine-tune; from random weights, use 2e-4"
         yield "  scheduler: {type: CosineAnnealingRestartLR, eta_min: 1e-7}"
         yield f"  warmup_iter: {min(500, warmup) or -1} # large first steps would damage the weights"
         return
