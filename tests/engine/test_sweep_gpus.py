@@ -74,7 +74,7 @@ def test_without_an_idle_gpu_the_one_with_most_room_trains(use):
 def test_the_sweep_waits_while_all_gpus_are_full(use, monkeypatch):
     use(15900, 15900, 15900)
     monkeypatch.setattr(sweep_processes, "ASK_AGAIN", 0)
-    monkeypatch.setattr(sweep_processes.log, "warning", lambda *_: use(15900, 4, 15900))
+    monkeypatch.setattr(sweep_processes.log, "info", lambda *_: use(15900, 4, 15900))
     assert outcomes(WORKS, 1) == [("1", 0)]
 
 
