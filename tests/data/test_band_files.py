@@ -158,7 +158,7 @@ def test_a_stray_array_does_not_change_a_set_of_pictures(name, caplog):
     save(f"gt/{name}", np.zeros((8, 8), np.uint8))
     save("gt/a.npy", values(8, 8, 3))
     save("gt/mean.npy", values(3))
-    with caplog.at_level(logging.WARNING):
+    with caplog.at_level(logging.INFO):
         assert built(GT_ONLY, scale=2, color="rgb").keys == ["a"]
     assert "skipped 2 files (.npy 2)" in caplog.text
     assert built({"type": "SingleImageDataset", "dataroot_lq": "gt"}, color="rgb").keys == ["a"]

@@ -44,6 +44,7 @@ def test_only_the_names_of_reds_are_held_out_and_they_are_logged(caplog: pytest.
 
 
 def test_a_list_logs_the_clips_and_frames_that_it_leaves_out(caplog: pytest.LogCaptureFixture) -> None:
+    caplog.set_level("INFO")
     images("a/0", "a/1", "b/0", "c/0")
     assert len(build("VideoTrainDataset", "a 1\nc 1\n", clips=["a", "b"], **CLIPS)) == 1
     assert "list.txt: leaves out 1 of 3 clips: b" in caplog.text
@@ -64,6 +65,7 @@ def test_a_list_logs_the_images_that_it_leaves_out(
 
 
 def test_folders_and_videos_that_are_not_used_are_logged(caplog: pytest.LogCaptureFixture) -> None:
+    caplog.set_level("INFO")
     images("trip/cover", "trip/day1/0", "pair/hr0", "pair/hr1")
     assert build("VideoTrainDataset", allow_gaps=True, **CLIPS).clip_names == ["pair", "trip"]
     assert f"skipped 1 folder inside clips: {Path('gt/trip/day1').absolute()}" in caplog.text

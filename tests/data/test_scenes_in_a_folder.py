@@ -94,6 +94,7 @@ def as_stored_by(version, options):
 @pytest.mark.parametrize(("version", "clips"), [("0.2.0", ["walk"]), ("0.3.0", ["walk@0", "walk@4"])])
 def test_runs_and_sweeps_keep_the_clips_that_they_began_with(tmp_path, monkeypatch, caplog, pattern, version, clips):
     monkeypatch.chdir(tmp_path)
+    caplog.set_level("INFO")
     Path("gt/walk").mkdir(parents=True)
     for name in named(pattern, (1, 2), range(4)):
         cv2.imwrite(f"gt/walk/{name}", np.zeros((8, 8, 3), np.uint8))

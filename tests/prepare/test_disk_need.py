@@ -93,7 +93,7 @@ def test_too_little_space_is_a_warning(caplog):
     assert "the disk will probably be full" in caplog.text
 
 
-def test_the_empty_room_of_humaneva_is_skipped_unless_the_lists_name_it(caplog):
+def test_the_empty_room_of_humaneva_is_skipped_and_lists_that_name_it_are_refused(caplog):
     for name in ("S1/Image_Data/Box_1", "S1/Image_Data/Jog_1", "S2/Image_Data/Box_1", "Background/Background_1"):
         video(f"HumanEva/{name}_(C1).avi", 2, (16, 16))
     prepare_humaneva("HumanEva", workers=0)
@@ -104,9 +104,8 @@ def test_the_empty_room_of_humaneva_is_skipped_unless_the_lists_name_it(caplog):
 
     with Path("HumanEva/train_list.csv").open("a") as file:  # as an earlier version wrote it
         file.write("Background_Background_1_(C1)\n")
-    prepare_humaneva("HumanEva", workers=0)
-    assert "train_list.csv: names videos of the empty room" in caplog.text
-    assert Path("HumanEva/image/Background_Background_1_(C1)").is_dir()
+    with pytest.raises(ValueError, match=r"train_list\.csv: expected videos of people, got also the empty room"):
+        prepare_humaneva("HumanEva", workers=0)
 
 
 @pytest.mark.skipif(sys.platform == "win32", reason="Windows has no inodes")

@@ -62,6 +62,7 @@ def test_kitti_and_middlebury_are_prepared_from_their_archives() -> None:
 
 
 def test_a_sample_of_reds_with_short_clips_is_arranged(caplog: pytest.LogCaptureFixture) -> None:
+    caplog.set_level("INFO")
     for folder, side, counts in (("train_sharp", 8, (3, 2, 3)), ("train_sharp_bicubic/X4", 2, (3, 2, 1))):
         for clip, count in enumerate(counts):
             for frame in range(count):

@@ -111,24 +111,6 @@ def test_frames_of_an_earlier_version_are_not_mixed_with_bd(root: Path) -> None:
     prepare_vimeo90k(bd, workers=0)  # its own frames are continued
 
 
-@pytest.mark.parametrize("lmdb", [None, "png"])
-def test_a_data_set_warns_of_bd_frames_of_an_earlier_version(
-    root: Path, caplog: pytest.LogCaptureFixture, lmdb: str | None
-) -> None:
-    made = prepare_vimeo90k(VimeoOptions(root=str(root), lr=["bicubic", "bd", "duf"], lmdb=lmdb), workers=0)
-    for kind, warned in (("bicubic", False), ("bd", False), ("duf", True)):
-        lq = (made.lmdbs if lmdb else made.lr)[kind]
-        if kind == "duf":  # as the release named it
-            lq = (lq if lmdb else lq.parent).rename(made.folder / ("earlier.lmdb" if lmdb else "earlier"))
-        given = {"dataroot_gt": str(made.lmdbs["gt"] if lmdb else made.sequences), "dataroot_lq": str(lq)}
-        caplog.clear()
-        DATASETS.get("Vimeo90KDataset")(
-            **given, scale=4, gt_size=16, io_backend={"type": "lmdb" if lmdb else "disk"},
-            meta_info_file=str(made.folder / "meta_info_Vimeo90K_train_GT.txt"),
-        )  # fmt: skip
-        assert ("the frames are in DUF's form" in caplog.text) is warned
-
-
 def test_the_lmdb_of_bicubic_frames_has_basicsrs_name_at_x4(root: Path) -> None:
     options = [
         VimeoOptions(root=str(root), output=str(root / name), lr=["bicubic"], lmdb="png", scale=scale)

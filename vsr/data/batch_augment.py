@@ -340,13 +340,13 @@ def _turned(flow: Tensor, sources: Tensor) -> Tensor:
 
 
 def warn_of_unknown_augments(augments: Sequence[BatchAugment], extra_inputs: Sequence[str]) -> None:
-    """Warn of augmentations of the user's that do not state whether the network's extra inputs have to change too."""
+    """Log augmentations of the user's that do not state whether the network's extra inputs have to change too."""
     for augment in augments if extra_inputs else ():
         classes = [kind for kind in type(augment).__mro__ if kind is not BatchAugment]
         is_ours = any(kind.__module__.startswith("vsr.") for kind in classes)
         states = any(name in vars(kind) for kind in classes for name in ("mixes", "moves_pixels", "apply_to_batch"))
         if not (is_ours or (states and isinstance(augment, BatchAugment))):
-            log.warning(
+            log.info(
                 "train.batch_augment: %s changes LQ and GT, but not %s. Inherit from BatchAugment, and set "
                 "moves_pixels to True if they have to change too, or else to False",
                 type(augment).__name__,

@@ -182,17 +182,16 @@ def _videos(root: Path) -> dict[str, str]:
 
 
 def _without_background(clips: Mapping[str, Path], root: Path) -> dict[str, Path]:
-    """Return HumanEva's clips without those of the empty room, unless the existing lists name these."""
+    """Return HumanEva's clips without those of the empty room; raise ValueError if existing lists name these."""
     with_people = {name: video for name, video in clips.items() if not is_background(name)}
     if len(with_people) == len(clips):
         return with_people
     lists = [root / list_name(partition) for partition in PARTITIONS]
     if naming := [file for file in lists if file.is_file() and "background" in read_text(file).lower()]:
-        log.warning(
-            "%s: names videos of the empty room (Background), in which a copy of the last frame is a perfect "
-            "prediction. Remove these lines", ", ".join(map(str, naming)),
-        )  # fmt: skip
-        return dict(clips)
+        raise ValueError(
+            f"{', '.join(map(str, naming))}: expected videos of people, got also the empty room (Background), in which "
+            "a copy of the last frame is a perfect prediction. Remove these lines."
+        )
     if not with_people:
         raise ValueError(f"root: expected videos of people in '{root}', got only the empty room. Add S1, S2 or S3.")
     log.info("skipped %s of the empty room (Background)", amount(len(clips) - len(with_people), "video"))

@@ -176,7 +176,7 @@ def _windows(storage: Storage, clip: Clip, target: Path, distance: int, ends: bo
         raise ValueError(f"{clip.folder}: expected one image for each name, got {twice}. Remove one of them.")
     pairs = flow_pairs(len(clip.files), distance, ends=ends)
     if not pairs:
-        log.warning("clip '%s' has %d frames, too few for a flow", clip.name, len(clip.files))
+        log.info("clip '%s' has %d frames, too few for a flow", clip.name, len(clip.files))
         return []
     size = storage.size(clip.path(0))
     names = [stem(file) for file in clip.files]

@@ -182,7 +182,7 @@ def _verified(clips: Clips, wanted: Iterable[str], options: RedsOptions, *, verb
             "Add the archives, or unpack them again, or use the complete clips with --allow_incomplete."
         )
     for line in wrong if verbose else ():
-        log.warning("%s", line)
+        log.info("%s", line)
     usable: Clips = {}
     for split in COUNTS:  # all kinds of LQ must have the same clips, with the same frames
         kinds = {subset: found for subset, found in clips.items() if subset.startswith(f"{split}_")}
@@ -190,7 +190,7 @@ def _verified(clips: Clips, wanted: Iterable[str], options: RedsOptions, *, verb
         common = dict(set.intersection(*lengths)) if kinds else {}
         names = {name for name, frames in common.items() if frames == FRAMES} or set(common)
         if verbose and (others := sorted({name for found in kinds.values() for name in found} - names)):
-            log.warning("%s: %d incomplete clips are left out: %s", split, len(others), and_more(others))
+            log.info("%s: %d incomplete clips are left out: %s", split, len(others), and_more(others))
         if names:
             usable |= {subset: {name: found[name] for name in sorted(names)} for subset, found in kinds.items()}
     if not usable:

@@ -220,7 +220,7 @@ def _verified(
             "--allow_incomplete."
         )
     for line in wrong:
-        log.warning("skipped: %s", line)
+        log.info("skipped: %s", line)
     if not sizes:
         raise ValueError(f"root: expected complete septuplets in '{sequences}', got none.")
     return sizes

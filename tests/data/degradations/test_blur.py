@@ -77,10 +77,11 @@ def test_dufs_form_is_the_strided_convolution_of_duf(image: np.ndarray, scale: i
     np.testing.assert_allclose(got, x.permute(1, 2, 0).numpy()[: size[0], : size[1]], atol=1e-3)
 
 
-def test_complete_options_of_earlier_runs_keep_their_data_with_a_warning(
+def test_complete_options_of_earlier_runs_keep_their_data_with_a_note(
     image: np.ndarray, caplog: pytest.LogCaptureFixture
 ) -> None:
-    blur_stages._warn_of_duf.cache_clear()
+    caplog.set_level("INFO")
+    blur_stages._log_duf.cache_clear()
     stage = BlurDown(sigma=None, kernel_size=13)  # as an options.yml has it whose option file said BlurDown alone
     np.testing.assert_array_equal(stage.apply(image, None, RNG, (16, 24)), DUFDown().apply(image, None, RNG, (16, 24)))
     assert [record.getMessage().split(". ")[-1] for record in caplog.records] == [

@@ -71,6 +71,7 @@ def test_frames_in_use_by_another_process_are_kept_until_it_ends(root: Path) -> 
 def test_a_set_larger_than_the_limit_is_named_and_stays_whole(
     root: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
+    caplog.set_level("INFO")
     monkeypatch.setenv("VSR_CACHE_GB", "0.00001")  # 10 kB
     videos = [write_video(tmp_path / name, counting(count)) for name, count in (("x.mp4", 5), ("y.mp4", 6))]
     reserve_videos(videos)

@@ -67,6 +67,7 @@ def test_a_system_folder_that_is_the_root_itself_is_read(tmp_path: Path) -> None
 def test_pictures_that_are_not_read_are_counted_in_one_line_with_the_way_out(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
+    caplog.set_level("INFO")
     make(tmp_path, "1.jpg", "2.HEIC", "3.heic", "sub/4.cr2", "notes.txt", "model.pth")
     assert images(tmp_path) == ["1.jpg"]
     (line,) = caplog.messages
@@ -78,6 +79,7 @@ def test_pictures_that_are_not_read_are_counted_in_one_line_with_the_way_out(
 def test_a_set_that_trained_on_the_usual_kinds_keeps_its_files(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
+    caplog.set_level("INFO")
     make(tmp_path, "a.png", "b.jfif", "c/c.PGM", "d.mts")  # a is what vsr has always taken
     assert images(tmp_path) == ["a.png"]
     assert "skipped 3 files (.jfif 1, .mts 1, .pgm 1), because there are files with the usual suffixes" in caplog.text
@@ -85,6 +87,7 @@ def test_a_set_that_trained_on_the_usual_kinds_keeps_its_files(
 
 
 def test_a_set_of_rarer_kinds_alone_is_read(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+    caplog.set_level("INFO")
     make(tmp_path, "a.jfif", "c/c.PGM", "e.gif")
     assert images(tmp_path) == ["a.jfif", "c/c.PGM"]
     assert "(.gif 1)" in caplog.text

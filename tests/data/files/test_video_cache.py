@@ -56,6 +56,7 @@ def test_videos_whose_frames_cannot_fit_on_the_disk_are_refused_before_decoding(
 
 
 def test_a_disk_with_too_few_inodes_for_the_frames_is_reported(video: Path, caplog: pytest.LogCaptureFixture) -> None:
+    caplog.set_level("INFO")
     with mock.patch.object(video_cache, "lack_of_files", lambda _, files: f"{files} are too many"):
         video_cache.reserve_videos([video])
     assert "each frame is a file, but 10 are too many" in caplog.text

@@ -164,6 +164,7 @@ def test_what_cannot_be_sent_is_forked_or_refused_where_the_method_was_asked_for
     with pytest.raises(ValueError, match=r"datasets\.train: .* spawn .*worker_start_method: fork"):
         loaded(Unsendable(), "spawn")
     monkeypatch.setattr(worker_start, "start_method", lambda asked: asked or "spawn")
+    caplog.set_level("INFO")
     assert loaded(Unsendable(), None) == [0, 1]  # type: ignore[arg-type]
     assert "using fork" in caplog.text
 

@@ -60,6 +60,7 @@ def test_one_frame_ahead_has_no_axis_of_time(root):
 
 
 def test_the_fixed_file_is_read_if_it_is_there_and_fits(root, caplog, monkeypatch):
+    caplog.set_level("INFO")
     assert built(root, "test").protocol_note == "on 100 sequences made from the test digits, not the fixed test file"
     sequences = np.random.default_rng(0).integers(0, 256, (20, 3, 12, 16), np.uint8)
     np.save(root / "mnist_test_seq.npy", sequences)

@@ -70,7 +70,7 @@ class BlurDown(Stage):
     Args:
         sigma: Standard deviation of the Gaussian, in pixels. null: 0.4 x scale, which is 1.6 at x4.
         kernel_size: Kernel size along each axis. It should be even for an even scale, and must be odd for an odd scale.
-            An odd size at an even scale gives the result of ``DUFDown``, with a warning. null: 2 ceil(3 sigma) + 2 for
+            An odd size at an even scale gives the result of ``DUFDown``. null: 2 ceil(3 sigma) + 2 for
             an even scale, and 2 ceil(3 sigma) + 1 for an odd scale.
     """
 
@@ -88,7 +88,7 @@ class BlurDown(Stage):
         sigma = 0.4 * scale if self.sigma is None else self.sigma
         size = self.size or 2 * math.ceil(3 * sigma) + 2 - scale % 2
         if size % 2 and scale % 2 == 0:
-            _warn_of_duf(size, scale)
+            _log_duf(size, scale)
             return _duf_blur(sigma, size)
         if size % 2 != scale % 2:
             raise ValueError(f"BlurDown: kernel_size: expected an odd number at scale {scale}, got {size}. Remove it.")
@@ -321,8 +321,8 @@ def _duf_blur(sigma: float, size: int) -> kernels.BlockBlur:
 
 
 @functools.cache
-def _warn_of_duf(size: int, scale: int) -> None:
-    log.warning(
+def _log_duf(size: int, scale: int) -> None:
+    log.info(
         "BlurDown: an odd kernel_size, %d, at scale %d makes LQ in DUF's form, which weights for BD do not expect. "
         "Remove kernel_size for BD, or set type: DUFDown to keep this form", size, scale,
     )  # fmt: skip

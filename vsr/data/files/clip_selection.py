@@ -234,7 +234,7 @@ def _selected_names(
     if clips is not None:
         asked = pick(clips, names, "clips")
         if unlisted := [name for name in asked if name not in chosen]:
-            log.warning("clips: %s are left out, as they are not in %s", and_more(unlisted), meta_info_file)
+            log.info("clips: %s are left out, as they are not in %s", and_more(unlisted), meta_info_file)
         chosen &= set(asked)
     if exclude is not None:
         chosen -= set(pick(exclude, names, "exclude_clips"))

@@ -114,9 +114,9 @@ class ClipSet:
         self._read_sizes()
         if self._doubts:
             others = f" (also {amount(len(self._doubts) - 1, 'other folder')})" if len(self._doubts) > 1 else ""
-            note_change(f"{self._doubts[0]}{others}. allow_gaps: true ends this warning", is_warning=True)
+            note_change(f"{self._doubts[0]}{others}. allow_gaps: true ends this note")
         if self._by_other_rule:
-            note_change(self._by_other_rule[0], is_warning=True)
+            note_change(self._by_other_rule[0])
         note_early_ends(self._ending_early, frames)
         if self._unlike:
             log_pairs("dataroot_lq", self._unlike)
@@ -200,7 +200,6 @@ class ClipSet:
         note_change(
             f"{whole.main.folder}: the names show {len(scenes)} scenes, which begin with {firsts}. Each is a clip; "
             "allow_gaps: true joins them",
-            is_warning=False,
         )
         shots = []
         for scene in scenes:

@@ -164,7 +164,7 @@ class Skipped:
             if (text := f"{self.root}: {line}") not in known:
                 known.append(text)
                 if notes is None:
-                    log.warning("%s", text)
+                    log.log(logging.WARNING if self.folders else logging.INFO, "%s", text)
         for fact in self.facts():
             if (text := f"{self.root}: {fact}") not in _logged:
                 _logged.append(text)
@@ -182,13 +182,13 @@ def noted() -> Iterator[list[str]]:
         _notes.reset(token)
 
 
-def note_change(text: str, *, is_warning: bool) -> None:
+def note_change(text: str, *, is_warning: bool = False) -> None:
     """Log how a data set changes the data, or add it to the notes of ``noted``."""
     notes = _notes.get()
     if notes is None:
         log.log(logging.WARNING if is_warning else logging.INFO, "%s", text)
     else:
-        notes.append(text)
+        notes.append(f"warning: {text}" if is_warning else text)
 
 
 def is_litter(name: str) -> bool:

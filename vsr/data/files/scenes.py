@@ -32,7 +32,7 @@ def scene_ranges(files: Sequence[str]) -> list[range]:
 
 
 def doubtful_times(files: Sequence[str]) -> str:
-    """Return a warning if a folder stays whole only because its names may be times; else ''."""
+    """Return a note if a folder stays whole only because its names may be times; else ''."""
     scenes = _by_names(files)
     if not scenes or not _may_be_times(files, scenes):
         return ""
@@ -61,7 +61,7 @@ def scenes_of_clip(files: Sequence[str]) -> list[range]:
 
 
 def note_on_rule(files: Sequence[str]) -> str:
-    """Return a warning if the present rule gives a folder other clips than the default does; else ''."""
+    """Return a note if the present rule gives a folder other clips than the default does; else ''."""
     if _rule.get() == "auto" or scenes_of_clip(files) == scene_ranges(files):
         return ""
     kept = "splits names that may be times into scenes" if scenes_of_clip(files) else "keeps its scenes in one clip"

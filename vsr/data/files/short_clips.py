@@ -72,7 +72,7 @@ def note_early_ends(names: Collection[str], frames: Sequence[int] | None) -> Non
     """Log the clips that end before the last of ``frames``."""
     if names:
         text = f"frames {frames}: these clips are shorter, and are used to their end: {and_more(names)}"
-        note_change(text, is_warning=False)
+        note_change(text)
 
 
 def listed(names: Collection[str], most: int = NAMED) -> str:

@@ -135,7 +135,7 @@ def check_count(path: Path, count: int, expected: int) -> None:
             "The file is truncated or damaged; copy it again."
         )
     if count < expected - LOST_FRAMES:
-        log.warning("%s: its header states %d frames, but %d could be decoded", path, expected, count)
+        log.info("%s: its header states %d frames, but %d could be decoded", path, expected, count)
 
 
 def _write(path: Path, frame: Frame, parameters: list[int]) -> None:

@@ -106,7 +106,7 @@ class WatchedLoader(DataLoader[Any]):
                     f"{fault}. Define its classes in a module, remove open files from it, or set "
                     f"{'worker_start_method: fork' if forks else 'num_worker_per_gpu: 0'}."
                 ) from error
-            log.warning("%s; using fork, which may hang with NCCL", fault)
+            log.info("%s; using fork, which may hang with NCCL", fault)
         self.multiprocessing_context = worker_start.context_of("fork")
         with worker_start.shielded():
             return super().__iter__()

@@ -135,7 +135,7 @@ class FMANetDataset(TrainClips):
             self.sample_bytes += sample_pixels * FLOW_BYTES
         has_own_selection = any((meta_info_file, clips, exclude_clips))
         if val_partition is not None and not has_own_selection:
-            _warn_of_missing_train_clips(self.clips, val_partition)
+            _log_missing_train_clips(self.clips, val_partition)
 
     def _clip_set(self, **arguments: Any) -> ClipSet:
         if self.val_partition is None:
@@ -234,7 +234,7 @@ class FMANetTestDataset(VideoTestDataset):
             raise ValueError(f"gt_frames: expected 'centre' or 'all', got {gt_frames!r}.")
         has_own_selection = any((meta_info_file, clips, exclude_clips))
         if val_partition is not None and not has_own_selection:
-            _warn_of_missing_val_clips(self.clips, val_partition)
+            _log_missing_val_clips(self.clips, val_partition)
         self.all_gt = gt_frames == "all"
         skipped = 0 if self._has_ends else num_frame // 2  # frames at each end of a clip
         self._centres: list[tuple[ClipPair, int]] = []  # of each sample: the clip, and the position in it
@@ -267,7 +267,7 @@ class FMANetTestDataset(VideoTestDataset):
         return stacked([self._gt(clip.pair(position)) for position in window])
 
 
-def _warn_of_missing_train_clips(found: ClipSet, val_partition: Partition) -> None:
+def _log_missing_train_clips(found: ClipSet, val_partition: Partition) -> None:
     expected = ALL_REDS - len(PARTITIONS[val_partition])
     count = len({source_name(clip.name) for clip in found.clips})
     if count != expected:
@@ -278,7 +278,7 @@ def _warn_of_missing_train_clips(found: ClipSet, val_partition: Partition) -> No
         )  # fmt: skip
 
 
-def _warn_of_missing_val_clips(found: ClipSet, val_partition: Partition) -> None:
+def _log_missing_val_clips(found: ClipSet, val_partition: Partition) -> None:
     expected = PARTITIONS[val_partition]
     last_folders = {clip.name.rpartition("/")[2] for clip in found.clips}
     missing = [name for name in expected if name not in last_folders]

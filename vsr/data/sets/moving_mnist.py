@@ -164,7 +164,7 @@ class MovingMNISTDataset(Dataset[Sample]):
             )
         if length < self.shape[0] or tuple(size) != self.shape[1:]:
             text = "%s: not used, as it has %d frames of %dx%d, and the options need %d of %dx%d"
-            log.warning(text, file, length, *size, *self.shape)
+            log.info(text, file, length, *size, *self.shape)
             return 0
         return int(count)
 

@@ -433,7 +433,6 @@ class _NextFrames(Dataset[Sample]):
 
     def _report_changes(self) -> None:
         """Log the resizing and the skipped frames. The defaults suit only the published sets."""
-        is_own = not self.folders  # the user's clips, not a published set
         stored_sizes = set()
         stride = math.ceil(len(self.clips) / SIZED_CLIPS)
         for clip in self.clips[::stride]:
@@ -446,7 +445,7 @@ class _NextFrames(Dataset[Sample]):
             text = (
                 f"{self.partition}: frames of {before} are resized to {self.size[0]}x{self.size[1]}; W and H set this"
             )
-            note_change(text, is_warning=is_own and self.size == (SIDE, SIDE))
+            note_change(text)
         interval = self.frame_interval
         if interval > 1:
             distance = f"up to {interval}" if self.random_interval else str(interval)
@@ -454,7 +453,7 @@ class _NextFrames(Dataset[Sample]):
                 f"{self.partition}: the frames of a sample are {distance} frames apart, so it skips {interval - 1} of "
                 f"{interval}; frame_interval: 1 takes each frame"
             )
-            note_change(text, is_warning=is_own and interval == INTERVAL)
+            note_change(text)
 
     def _pixel_bytes(self) -> int:
         """Return the size of a pixel in memory, and compare the bands of the clips."""

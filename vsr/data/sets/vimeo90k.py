@@ -1,6 +1,5 @@
 """Vimeo-90K: septuplets, clips of seven frames im1 to im7 in folders 00001/0001."""
 
-import contextlib
 import logging
 import os
 import re
@@ -22,13 +21,11 @@ from vsr.data.files.images import Roots, list_roots, pair_roots
 from vsr.data.files.name_lists import list_lines
 from vsr.data.files.pairs import ClipPair
 from vsr.data.files.part_names import whole_name
-from vsr.data.files.reading import current_reading
 from vsr.data.files.roots import existing
 from vsr.data.files.short_clips import NAMED
 from vsr.data.sample import Item, Sample, naming, stacked, with_entries
 from vsr.data.sets.train_clips import TrainClips
 from vsr.data.sets.video import TestClips
-from vsr.data.sets.vimeo90k_lr import distances
 from vsr.network_io import flow_there_and_back
 from vsr.registry import DATASETS
 
@@ -36,7 +33,6 @@ log = logging.getLogger(__name__)
 
 FRAMES = 7
 CENTRE = 3  # the position of im4
-COMPARED = 4  # number of septuplets to check for the kind of LQ
 LISTS = {True: "sep_trainlist.txt", False: "sep_testlist.txt"}  # in the archive; by whether the set is for training
 OFFICIAL = {True: "meta_info_Vimeo90K_train_GT.txt", False: "meta_info_Vimeo90K_test_GT.txt"}  # BasicSR's versions
 _SEPTUPLET = re.compile(r"\d{5}/\d{4}")
@@ -268,24 +264,7 @@ def _septuplets(arguments: dict[str, Any], *, train: bool, single_gt: int | None
             f"{len(other)} of {len(found.clips)}: {named}{'; ...' if len(other) > NAMED else ''}. Complete them, "
             f"or use {general} for clips of other lengths."
         )
-    has_rgb_pairs = arguments["dataroot_gt"] and arguments["dataroot_lq"] and not current_reading().keeps_bands
-    if has_rgb_pairs and "DUF" not in str(arguments["dataroot_lq"]):
-        _warn_of_duf(found)
     return found
-
-
-def _warn_of_duf(septuplets: ClipSet) -> None:
-    """Warn about LQ in DUF's form under a name that does not say so: it is easily taken for BD."""
-    reader, clips = septuplets.reader, septuplets.clips
-    pairs = [clip.pair(CENTRE) for clip in clips[:: -(-len(clips) // COMPARED)]]
-    with contextlib.suppress(ValueError, OSError):  # reported during training
-        frames = ((reader.gt(pair).transpose(1, 2, 0), reader.lq(pair).transpose(1, 2, 0)) for pair in pairs)
-        levels = distances(frames, reader.scale)
-        if levels["duf"] < min(1.0, levels["bd"], levels["bicubic"]):  # allowing for rounding
-            log.warning(
-                "dataroot_lq: the frames are in DUF's form, which published weights for BD do not expect. Make BD by "
-                "vsr data prepare vimeo90k --lr bd"
-            )
 
 
 def _list(given: str | None, roots: Roots | None, *, train: bool) -> str | None:

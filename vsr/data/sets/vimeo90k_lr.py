@@ -49,7 +49,7 @@ def check_kind(sequences: Path, frames: Path, lmdb: Path, kind: str, scale: int,
     names = list(names)
     for place, found in ((frames.parent, _of_folder(frames, names)), (lmdb, _of_lmdb(lmdb, names))):
         pairs = ((read_image(sequences / name), low) for name, low in islice(found, _COMPARED))
-        far = distances(pairs, scale, tuple(_BLURS))
+        far = _distances(pairs, scale, tuple(_BLURS))
         nearest = min(far, key=lambda each: far[each])
         if far[kind] > far[nearest]:
             way = f"Rename it to {place.name.replace(LR[kind], LR[nearest])}, which --lr {nearest} continues"
@@ -59,7 +59,7 @@ def check_kind(sequences: Path, frames: Path, lmdb: Path, kind: str, scale: int,
             )
 
 
-def distances(pairs: Iterable[tuple[Frame, Frame]], scale: int, kinds: Sequence[str] = tuple(LR)) -> dict[str, float]:
+def _distances(pairs: Iterable[tuple[Frame, Frame]], scale: int, kinds: Sequence[str]) -> dict[str, float]:
     """Return the mean difference between the LR of (GT, LR) pairs and that of each kind, in levels; 0 without pairs."""
     found: dict[str, list[float]] = {kind: [] for kind in kinds}
     for gt, low in pairs:

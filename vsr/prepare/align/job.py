@@ -63,10 +63,10 @@ def align(lq: str, gt: str, output: str, settings: Settings) -> list[AlignedShot
 def _paired_clips(lq_root: str, gt_root: str) -> dict[str, tuple[Clip, Clip]]:
     lq = DiskStorage().clips(lq_root, "LQ")
     gt = DiskStorage().clips(gt_root, "GT")
-    if role_of(absolute(gt_root).stem).side == LQ:
+    if role_of(absolute(gt_root).stem).side == LQ and role_of(absolute(lq_root).stem).side != LQ:
         log.warning("%s: becomes GT, but is named like LQ. The order of the arguments is LQ GT OUT", gt_root)
     if absolute(lq_root).resolve() == absolute(gt_root).resolve():
-        log.warning("%s: is both LQ and GT, so the pairs will have nothing to restore. Name two editions", gt_root)
+        raise ValueError(f"{gt_root}: expected two editions, got the same one as LQ and GT. Name the other one, too.")
     if len(gt) == 1:
         gt = dict.fromkeys(lq, *gt.values())
     if missing := [name for name in lq if name not in gt]:
@@ -108,7 +108,7 @@ def summary(shots: Sequence[AlignedShot], output: str) -> list[str]:
     clip_lengths = Counter(row.clip for row in rows if row.result == KEPT)
     counts = ", ".join(f"{result}: {count}" for result, count in results.most_common())
     if results[BLENDED] and results[SHORT]:
-        log.warning(
+        log.info(
             "LQ has blended frames, as after a change of frame rate. A lower --min_frames keeps the short runs of "
             "unmixed frames between them"
         )
@@ -144,7 +144,7 @@ def summary(shots: Sequence[AlignedShot], output: str) -> list[str]:
 def _log_peculiarities(fits: Sequence[Fit], clips: Sequence[str], root: Path) -> None:
     enlargement = fits[0].scale / statistics.median(zoom for fit in fits for zoom in fit.zoom)
     if enlargement > 1.2:
-        log.warning("GT was enlarged %.1f times, so it is soft. Lower --scale, or exchange LQ and GT", enlargement)
+        log.info("GT was enlarged %.1f times, so it is soft. Lower --scale, or exchange LQ and GT", enlargement)
     if logos := sum(fit.had_logo for fit in fits):
         log.info("cropped away a logo or text that only one edition has, in %s", amount(logos, "shot"))
     if removed := [clip for clip in clips if not all((root / side / clip).is_dir() for side in ("lq", "gt"))]:
