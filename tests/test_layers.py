@@ -63,7 +63,8 @@ LAYERS = {
     "__main__": 12,
 }
 DATA = {  # floors within vsr.data; modules that are not here lie below
-    "build": 6, "sources": 6,
+    "refusals": 7,
+    "build": 6, "sources": 6, "copies": 6,
     "fingerprint": 5, "inventory": 5, "overlap": 5, "known_files": 5, "pairing": 5,
     "file_list": 5, "named_files": 5, "part_overlap": 5,
     "sets": 4,

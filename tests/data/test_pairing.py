@@ -134,13 +134,14 @@ def test_data_check_names_the_clip_that_is_late_and_what_to_do(tmp_path: Path) -
     (result,) = check_data(
         Options(name="x", model_type="VideoModel", scale=2, datasets=sets, network_g=Component(type="BasicVSR"))
     )
-    assert result.problems[0].startswith("LQ is offset in time: frame n of GT is frame n+2 of LQ")
-    assert "late/000" in result.problems[0]
-    assert "vsr data align" in result.problems[0]
-    assert "good/" not in str(result.problems)
+    (warning,) = (note for note in result.notes if note.startswith("warning: "))
+    assert warning.startswith("warning: LQ is offset in time: frame n of GT is frame n+2 of LQ")
+    assert "late/000" in warning
+    assert "vsr data align" in warning
+    assert "good/" not in warning
 
 
-def test_a_rare_fault_is_a_note_and_one_of_most_of_a_clip_a_problem() -> None:
+def test_a_rare_fault_is_a_note_and_one_of_most_of_a_clip_a_warning() -> None:
     good = [report.Compared("a", "a/0", [])] * 20
     bad = [report.Compared("b", "b/0", [Fault("shift", (1, 0))])]
     assert list(map(len, report.describe(good + bad))) == [0, 1]
@@ -152,14 +153,11 @@ def test_a_run_warns_of_faulty_pairs_and_survives_a_failure_of_the_check(
 ) -> None:
     photos = [shot(seed)[0] for seed in range(3)]
     gt, lq = write_folder(tmp_path / "gt", photos), write_folder(tmp_path / "lq", (moved(each, 6) for each in photos))
-    sets = {
-        "train": PairedImageDataset(dataroot_gt=gt, dataroot_lq=lq, scale=1, gt_size=32),
-        "val": PairedImageDataset(dataroot_gt=gt, scale=2),
-    }
+    dataset = PairedImageDataset(dataroot_gt=gt, dataroot_lq=lq, scale=1, gt_size=32)
     with caplog.at_level(logging.INFO):
-        report.check_pairs(sets)
+        report.check_pairs("train", dataset)
         monkeypatch.setattr(report, "find_faults", lambda *_, reach: 1 / 0)
-        report.check_pairs(sets)
+        report.check_pairs("train", dataset)
     assert len(caplog.messages) == 2
     assert caplog.messages[0].startswith(
         "datasets.train: the pairs do not match: LQ is shifted against GT by x +6.0, y +0.0 LQ pixels"
@@ -195,13 +193,13 @@ def test_training_and_testing_refuse_faulty_pairs(tmp_path: Path, monkeypatch: p
         )
 
 
-@pytest.mark.parametrize(("keys", "is_warned"), [(["test"], True), (["train", "val"], False)])
-def test_the_lq_of_duf_is_named_unless_the_network_trains_on_it(tmp_path, caplog, keys, is_warned) -> None:
+def test_the_lq_of_duf_is_named(tmp_path, caplog) -> None:
     write_folder(tmp_path / "gt", shot(0))
     write_folder(tmp_path / "lq", (cv2.GaussianBlur(frame, (13, 13), 1.6)[::4, ::4] for frame in shot(0)))
     dataset = PairedImageDataset(dataroot_gt=str(tmp_path / "gt"), dataroot_lq=str(tmp_path / "lq"), scale=4)
-    report.check_pairs(dict.fromkeys(keys, dataset))
-    assert ("UDM10's blur4" in caplog.text) == is_warned
+    with caplog.at_level(logging.INFO):
+        report.check_pairs("test", dataset)
+    assert "UDM10's blur4" in caplog.text
     assert report.keeps_first_pixel(dataset)
     problems, (note,) = report.describe(list(report.compare_pairs(dataset, None)))
     assert not problems

@@ -101,7 +101,7 @@ def checked(**arguments):
 @pytest.mark.parametrize(("root", "distance"), [("dataroot_gt", "+8.0 LQ pixels"), ("dataroot_lq", "+16.0 LQ pixels")])
 def test_data_check_says_how_far_apart_the_rows_are_and_what_to_do(tmp_path, root, distance):
     write_pairs(tmp_path, 16)
-    [problem] = checked(**{root: str(tmp_path)}).problems
+    problem = checked(**{root: str(tmp_path)}).notes[-1].removeprefix("warning: ")
     assert problem.startswith(f"the rows of the two views do not correspond: the right view is shifted by y {distance}")
     assert "(2 of 2 compared pairs: a, b)" in problem
     assert "Rectify" in problem
@@ -117,6 +117,6 @@ def test_data_check_says_that_rows_correspond(tmp_path):
 def test_a_run_warns_of_rows_that_do_not_correspond(tmp_path, caplog):
     write_pairs(tmp_path, 6)
     with caplog.at_level(logging.WARNING):
-        check_pairs({"train": PairedStereoImageDataset(dataroot_gt=str(tmp_path), scale=2, gt_size=32)})
+        check_pairs("train", PairedStereoImageDataset(dataroot_gt=str(tmp_path), scale=2, gt_size=32))
     [message] = caplog.messages
     assert message.startswith("datasets.train: the rows of the two views do not correspond")

@@ -32,6 +32,7 @@ def test_only_the_test_measures_the_set(tiny, tmp_path):
 
 
 def test_a_run_without_a_validation_set_finishes_and_needs_no_test_data(tiny, tmp_path, caplog):
+    caplog.set_level("INFO")
     options = load_options(tiny, [*held_out(tmp_path / "missing"), "datasets.val=null"])
     train(options)
     assert is_finished(options)
@@ -44,7 +45,7 @@ def test_frames_of_the_training_and_of_the_validation_are_refused(tiny, clips, t
     options = load_options(tiny, held_out(shutil.copytree(clips / "val", tmp_path / "copy")))
     with pytest.raises(ValueError, match="has test_only, but the run validates on its frames"):
         train(options)
-    assert "shares images with datasets.val" in " ".join(check_data(options, full=True)[-1].notes)
+    assert "it and datasets.val share" in check_data(options)[-1].problems[0]
 
 
 @pytest.mark.parametrize(

@@ -89,7 +89,7 @@ def test_a_shift_is_found_in_faint_bands():
     for number in range(3):
         np.save(f"lq/{number}.npy", imresize(np.roll(scene(number), 4, 1), 0.5))
     [problem] = check_data(options())[0].problems
-    assert problem.startswith("LQ is shifted against GT by x +")
+    assert problem.startswith("the pairs do not match: LQ is shifted against GT by x +")
 
 
 def test_the_fingerprint_depends_on_the_values_and_not_on_their_form(monkeypatch):
@@ -120,7 +120,7 @@ def test_neither_the_start_nor_a_crop_holds_a_large_array(monkeypatch, caplog):
     tracemalloc.start()
     train, val = dataset_of(loaded, "train"), dataset_of(loaded, "val")
     with caplog.at_level(logging.WARNING):
-        check_pairs({"train": train})
+        check_pairs("train", train)
     assert not shared_frames(train, val)
     assert fingerprint(train)
     assert train[0, 0]["gt"].shape == (5, 16, 16)

@@ -129,7 +129,7 @@ def test_another_scale_is_reported_for_each_pair(roots: Path) -> None:
 
 def test_unusual_images_are_noted_and_accepted(roots: Path) -> None:
     grey = np.repeat(np.random.default_rng(1).integers(0, 256, (48, 64, 1), dtype=np.uint8), 3, 2)
-    write_image(roots / "gt/a/000.png", grey)  # LQ is another picture
+    write_image(roots / "gt/a/000.png", grey)
     write_image(roots / "gt/b/001.png", np.full((48, 64, 3), 9, np.uint8))
     for root in ("gt", "lq"):
         shutil.copy(roots / root / "c/000.png", roots / root / "c/001.png")
@@ -138,7 +138,6 @@ def test_unusual_images_are_noted_and_accepted(roots: Path) -> None:
     notes = "\n".join(found.notes)
     assert "2 of 18 decoded images are grey; they are read as three equal channels: a/000, b/001" in notes
     assert "1 of 18 decoded images have a single colour: b/001" in notes
-    assert "1 of 18 decoded images do not look like the same picture in LQ and GT: a/000" in notes
     assert "1 of 18 decoded images have the same pixels as another image of the set: c/001 = c/000" in notes
 
 
@@ -160,12 +159,12 @@ def test_train_and_validation_that_share_files_or_pixels_are_reported(roots: Pat
     assert [result.ok for result in apart] == [True, True]
     shared = check_data(options(roots, train={**train, "clips": ["a", "b"]}, val={"clips": ["b", "c"]}))
     assert shared[0].ok
-    assert_reported(shared[1], "6 files or clips are also in datasets.train, such as ")
+    assert_reported(shared[1], "expected frames that datasets.train does not hold, but they share 6, such as ")
     shutil.copytree(roots / "gt/a", tmp_path / "copy/gt/x")  # another name, the same pixels
     shutil.copytree(roots / "lq/a", tmp_path / "copy/lq/x")
     copies = {"dataroot_gt": str(tmp_path / "copy/gt"), "dataroot_lq": str(tmp_path / "copy/lq")}
     twice = check_data(options(roots, train=train, val=copies), full=True)
-    assert_reported(twice[1], "6 images have the same pixels as images in datasets.train: x/000 is a/000 there")
+    assert_reported(twice[1], "x/003.png has the same pixels as")
 
 
 def test_another_fingerprint_than_the_stated_one_is_a_problem(roots: Path) -> None:
@@ -238,8 +237,6 @@ def test_sharp_lq_frames_of_fma_net_are_looked_at_too(roots: Path) -> None:
     assert (stored.problems, stored.decoded, stored.fingerprint) == ([], 36, good.fingerprint)
     without = arguments | {"dataroot_lq_sharp": None}
     assert good.fingerprint == check_data(options(roots, train=without))[0].fingerprint
-    write_image(sharp / "001/003.png", np.full((12, 16, 3), np.arange(16)[:, None] * 16, np.uint8))  # another picture
-    assert any("1 of 12 decoded images do not look like the same picture" in note for note in result().notes)
     write_image(sharp / "001/004.png", np.zeros((12, 17, 3), np.uint8))
     (sharp / "001/002.png").write_bytes(b"")
     assert_reported(result(), "001/004.png: expected LQ of 12x16", "001/002.png: expected an image, got an empty file")

@@ -67,6 +67,9 @@ def write(root: Path, layout: str) -> tuple[dict[str, str], Path]:
                     write_image(path, image)
     for partition in ("train", "val", "test"):
         (root / f"{partition}_list.csv").write_text("0001\n0002\n", encoding="utf-8")
+    if layout == "vimeo":
+        for name in ("sep_trainlist.txt", "sep_testlist.txt"):
+            (root / name).write_text("00001/0001\n00001/0002\n", encoding="utf-8")
     last = root / (lq or gt).format(clip="0002", i=numbers[-1])
     if layout in ("charades", "humaneva", "frames"):
         return {"dataroot": str(root)}, last

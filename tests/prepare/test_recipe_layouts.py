@@ -15,7 +15,6 @@ from vsr import build_network
 from vsr.config import load_options
 from vsr.data.build import dataset_of
 from vsr.data.fingerprint import images_of
-from vsr.data.pairing.misnamed import misnamed_truth
 from vsr.data.pairing.roles import misleading_name, role_of
 from vsr.prepare.check import check_data
 from vsr.prepare.recipe.option_file import SCALES, write_recipe
@@ -37,7 +36,7 @@ def write(pattern, seeds, reduced=1, frames=4):
             cv2.imwrite(str(path), frame[::reduced, ::reduced])
 
 
-def new(task="deblur", data="data", **more):
+def new(task="deblur", data="data", warns=False, **more):
     """Return the summary, and the files (GT, LQ) below data of the training set and of the validation set."""
     network = {"type": "SRVGGNetCompact", "num_feat": 4, "num_conv": 1, "upscale": SCALES[task]}
     torch.save({"params": build_network(network).state_dict()}, "start.pth")
@@ -54,7 +53,7 @@ def new(task="deblur", data="data", **more):
         for each in sets
     ]
     said = "\n".join(lines)
-    assert ("warning" in said) == bool(misnamed_truth(options, sets[0]))
+    assert ("warning" in said) == warns
     return said, *files
 
 
@@ -131,7 +130,7 @@ def test_blur_gamma_is_taken_only_on_request():
 def test_numbered_clips_that_are_named_like_a_test_keep_their_partners():
     for side in ("gt", "lq"):
         write(f"{side}/test{{clip}}/{{frame}}", range(3))
-    said, train, val = new()
+    said, train, val = new(warns=True)
     assert sorted(train + val) == expected("gt/test{clip}/{frame}", "lq/test{clip}/{frame}", range(3))
     assert "warning: all GT is named like a test set" in said
 
@@ -165,7 +164,7 @@ def test_lq_beside_a_folder_of_an_unknown_name_is_refused_with_what_to_type():
 def test_the_only_data_are_used_with_a_warning(data):
     write("test/input/{clip}/{frame}", (0, 1))
     write("test/target/{clip}/{frame}", (0, 1))
-    assert "warning: the network learns from --data as GT, but" in new(data=data)[0]
+    assert "warning: the network learns from --data as GT, but" in new(data=data, warns=True)[0]
 
 
 @pytest.mark.slow
@@ -189,20 +188,20 @@ def hand_written(kind, root="data"):
 
 
 @pytest.mark.parametrize("kind", ["PairedImageDataset", "VideoTrainDataset"])
-def test_the_check_of_a_hand_written_file_names_lq_and_the_test_set(kind):
+def test_the_check_of_a_hand_written_file_names_lq_among_its_gt(kind):
     for seed, folder in enumerate(("train/input", "train/target", "test/target")):
         write(f"{folder}/{{frame}}", [seed])
     notes = " ".join(check_data(hand_written(kind))[0].notes)
-    assert "train/input is named like LQ" in notes
-    assert "test is named like a test set" in notes
+    assert "train/input is named like the LQ of train/target" in notes
     assert "named like" not in " ".join(check_data(hand_written(kind, "data/train/target"))[0].notes)
 
 
-def test_cutting_a_test_set_into_training_images_warns(caplog):
-    write("test/HR/{frame}", [0])
+def test_cutting_lq_together_with_its_gt_warns(caplog):
+    write("HR/{frame}", [0])
+    write("LR/{frame}", [0])
     with caplog.at_level(logging.WARNING):
-        extract_subimages(["data/test/HR"], ["crops"], grid=Grid(32, 32, 0), dry_run=True)
-    assert "test is named like a test set" in caplog.text
+        extract_subimages(["data"], ["crops"], grid=Grid(32, 32, 0), dry_run=True)
+    assert "LR is named like the LQ of HR" in caplog.text
 
 
 def test_scenes_in_one_folder_share_no_window():
@@ -233,9 +232,10 @@ def test_the_inputs_of_kaggle_are_no_lq():
 @pytest.mark.slow
 def test_a_run_warns_of_lq_as_gt_and_of_metrics_without_a_validation_set(caplog):
     write("blur/{frame}", [0])
+    write("sharp/{frame}", [0])
     train = {"total_iter": 1, "losses": {"pixel": {"type": "L1Loss"}}, "optim_g": {"type": "Adam", "lr": 1e-4}}
     changes = {"train": train, "val.metrics.psnr.type": "calculate_psnr", "model_type": "ImageModel"}
     with caplog.at_level(logging.INFO, "vsr"):
         vsr.train(hand_written("PairedImageDataset"), {**changes, "datasets.train.num_worker_per_gpu": 0})
-    assert "but blur is named like LQ" in caplog.text
+    assert "blur is named like the LQ of sharp" in caplog.text
     assert "val.metrics: nothing is measured" in caplog.text

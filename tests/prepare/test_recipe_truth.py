@@ -1,6 +1,5 @@
 """`vsr recipes new` does not guess among versions of the same pictures, and shows what it has taken."""
 
-import logging
 import re
 import shlex
 from pathlib import Path
@@ -12,7 +11,6 @@ import torch
 from videos import write_video
 
 from vsr import build_network
-from vsr.cli.data.check import verdict
 from vsr.config import load_options
 from vsr.data.build import dataset_of
 from vsr.engine.evaluation.sets import LoadedSet
@@ -313,14 +311,9 @@ def test_the_test_set_is_whole_and_its_clips_have_names():
     assert dataset_of(numbered, "train").clip_names == ["0", "1"]
 
 
-def test_gt_that_is_its_own_lq_gets_a_warning(caplog):
+def test_gt_that_is_its_own_lq_gets_a_warning_and_fails_the_check():
     write({"{clip}/{frame}": same})
     said, options = new(lq="data")
     assert "warning: the LQ files are the GT files" in said
-    assert "warning: datasets.train: the LQ files are the GT files" in " ".join(check_data(options)[0].notes)
-    assert verdict(check_data(options), full=False).startswith("no errors, but see 2 warnings above: checked")
-    with caplog.at_level(logging.INFO):
-        dataset_of(new()[1], "val")
-        assert "the LQ files are the GT files" not in caplog.text
-        dataset_of(options, "val")
-    assert "datasets.val: the LQ files are the GT files" in caplog.text
+    assert check_data(options)[0].problems[0].startswith("the LQ files are the GT files")
+    assert all(result.ok for result in check_data(new()[1]))

@@ -7,17 +7,15 @@ from typing import Any
 
 from vsr.config.dump import to_data
 from vsr.config.schema import ArrayOptions, Component, DatasetOptions, Options
-from vsr.data.degradations.building import warn_of_doubtful_stages
-from vsr.data.files.folders import note_change
+from vsr.data.degradations.building import check_stages
 from vsr.data.files.reading import reading_as
 from vsr.data.files.scenes import splitting_scenes
-from vsr.data.fingerprint import compared
+from vsr.data.fingerprint import check_fingerprint, fingerprint
 from vsr.data.grey import GreyDataset, with_grey_noise
 from vsr.data.known_files import known_files, parts_of
 from vsr.data.known_sets import with_advice
 from vsr.data.loading.bad_samples import ReplacingDataset
 from vsr.data.named_files import note_places
-from vsr.data.pairing.own_lq import own_lq_warning
 from vsr.data.plain import completed
 from vsr.interfaces import DataSet, with_defaults
 from vsr.network_spec import flow_inputs_of
@@ -54,7 +52,7 @@ def build_dataset(
         ValueError, FileNotFoundError: The data set's constructor has failed. The message names the section.
     """
     if isinstance(options, Mapping):
-        warn_of_doubtful_stages(options.get("degradations") or (), color)
+        check_stages(options.get("degradations") or (), color)
         try:
             options = _section_of(options)
         except ValueError as error:
@@ -93,7 +91,7 @@ def build_dataset(
             f"{_kind_advice(options.dataset.type, train=for_training)}"
         )
     if options.fingerprint is not None and dist.is_main():
-        compared(dataset, options.fingerprint, key)
+        check_fingerprint(fingerprint(dataset), options.fingerprint, key)
     # Log the clips, so that the user can check the split into training and validation.
     names = with_defaults(dataset, DataSet).clip_names
     clips = (
@@ -111,7 +109,7 @@ def dataset_of(options: Options, key: str, section: DatasetOptions | None = None
     network = options.network_g.type
     section = section or options.datasets[key]
     with splitting_scenes(options.split_scenes):
-        dataset = build_dataset(
+        return build_dataset(
             section,
             scale=options.scale,
             seed=options.manual_seed,
@@ -120,9 +118,6 @@ def dataset_of(options: Options, key: str, section: DatasetOptions | None = None
             arrays=options.arrays,
             flows=flow_inputs_of(NETWORKS.get(network)) if network in NETWORKS.names() else (),
         )
-    if text := own_lq_warning(options, key, section, dataset):
-        note_change(f"datasets.{key}: {text}", is_warning=False)
-    return dataset
 
 
 def _kind_advice(name: str, *, train: bool) -> str:

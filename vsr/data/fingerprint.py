@@ -155,12 +155,10 @@ def _add_pixels(digest: Any, storage: Storage, path: str) -> str:
     return size
 
 
-def compared(dataset: Any, expected: str | None, key: str) -> str | None:
-    """Return a set's fingerprint; refuse it if its section, ``datasets.<key>``, expects a different one."""
-    found = fingerprint(dataset)
+def check_fingerprint(found: str | None, expected: str | None, key: str) -> None:
+    """Refuse a set whose section, ``datasets.<key>``, expects another fingerprint."""
     if text := differs(found, expected):
         findings.found("other_fingerprint", f"datasets.{key}: {text}")
-    return found
 
 
 def differs(found: str | None, expected: str | None) -> str:

@@ -84,11 +84,6 @@ def shared_frames(train_set: Any, val_set: Any, *, sub_images: bool = True) -> s
     return _shared_cuts(train, val) if sub_images else ""
 
 
-def shared_sub_images(train_set: Any, val_set: Any) -> str:
-    """Describe a picture of which two data sets have overlapping cuts; '' if there is none. See part_overlap.py."""
-    return _shared_cuts(_pictures(train_set), _pictures(val_set))
-
-
 def _shared_cuts(train: Sequence[Source], val: Sequence[Source]) -> str:
     paths = shared_part(train, val)
     return f"sub-images: {paths[1]} overlaps {paths[0]} there" if paths else ""

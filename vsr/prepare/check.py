@@ -1,39 +1,32 @@
 """Check the data sets of an option file before a run, and report all problems instead of only the first."""
 
+import contextlib
 import functools
 import hashlib
 import os
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-import cv2
 import numpy as np
 
+from vsr.config.findings import refusing
 from vsr.config.schema import Component, DatasetOptions, Options
-from vsr.config.sections.datasets import validation_keys
 from vsr.data.augment import crop_fits, crop_size
 from vsr.data.build import dataset_of
-from vsr.data.channels import in_groups
 from vsr.data.files.array_parts import glimpse
 from vsr.data.files.extras import Extra
 from vsr.data.files.folders import noted
 from vsr.data.files.picture_files import Source
 from vsr.data.files.reading import Reading, reading_as
 from vsr.data.files.roots import holds_lmdb
-from vsr.data.fingerprint import Image, differs, fingerprint, images_of, spread
+from vsr.data.fingerprint import Image, check_fingerprint, fingerprint, images_of, spread
 from vsr.data.known_files import known_files, parts_of
-from vsr.data.overlap import shared_sub_images
-from vsr.data.pairing.misnamed import misnamed_truth
-from vsr.data.pairing.noisy_truth import noisy_truth
-from vsr.data.pairing.own_lq import OWN_LQ
 from vsr.data.pairing.report import compare_pairs, compare_rows, describe
-from vsr.data.sets.train_clips import TrainClips
-from vsr.data.sets.video import TestClips
-from vsr.interfaces import DataSet, with_defaults
+from vsr.data.refusals import OF_THE_DATA
 from vsr.media.arrays import ArrayRules
-from vsr.media.images import Array, Frame
+from vsr.media.images import Frame
 from vsr.prepare.check_names import roots_of, search, sections_of_parts
 from vsr.prepare.check_values import Values, describe_values, values_of, within_budget
 from vsr.utils.parallel_map import map_files
@@ -42,8 +35,6 @@ from vsr.utils.text import some
 
 DECODED = 64  # files of a set to decode, unless all are decoded; half as many if it has no LQ files
 REACH = 4  # LQ frames before and after its own that GT is compared with
-THUMBNAIL = 16  # side in pixels of the thumbnails for comparing LQ with GT
-UNLIKE = 0.5  # correlation of an LQ thumbnail with that of GT below which they seem to be different pictures
 
 
 @dataclass
@@ -89,61 +80,34 @@ class SetCheck:
 
 
 def check_data(options: Options, *, full: bool = False) -> list[SetCheck]:
-    """Check every data set of an option file; errors in the data are returned, not raised.
+    """Read every data set of an option file, and run the checks of a training; errors are returned, not raised.
 
     ``full`` decodes all images instead of a sample.
     """
-    results = []
-    files: dict[str, set[str]] = {}  # the GT files of each set
-    pixels: dict[str, dict[bytes, str]] = {}  # the names of its decoded images, by a digest
-    videos: dict[str, str] = {}  # by their folders in the cache
-    datasets: dict[str, Any] = {}
-    for key, section in options.datasets.items():
-        result, dataset, digests = _check_set(key, section, options, full=full)
-        results.append(result)
-        files[key] = set(with_defaults(dataset, DataSet).gt_files)
-        pixels[key] = digests
-        datasets[key] = dataset
-        if isinstance(dataset, TrainClips | TestClips):
-            videos |= {os.path.realpath(folder): str(video) for folder, video in dataset.clips.videos.items()}
-    for result in results:
-        if result.key == "train" or "train" not in files:
-            continue
-        if shared := sorted(files["train"] & files[result.key]):
-            first = videos.get(os.path.dirname(shared[0]), shared[0])
-            result.problem(
-                f"{len(shared)} files or clips are also in datasets.train, such as {first}. "
-                "Separate the sets by clips, exclude_clips or frames."
-            )
-        elif same := [digest for digest in pixels[result.key] if digest in pixels["train"]]:
-            name = pixels[result.key][same[0]]
-            duplicate = pixels["train"][same[0]]
-            result.problem(
-                f"{len(same)} images have the same pixels as images in datasets.train: {name} is {duplicate} there."
-            )
-        elif cuts := shared_sub_images(datasets["train"], datasets[result.key]):
-            result.problem(f"It and datasets.train share {cuts}. Keep all parts of a picture in one set.")
-    _note_validated(results, options, files, pixels)
-    return results
+    with refusing(options.accept):
+        checked = [_check_set(key, section, options, full=full) for key, section in options.datasets.items()]
+        sets = {result.key: dataset for result, dataset in checked if dataset is not None}
+        for result, _ in checked:
+            for check in OF_THE_DATA if result.key in sets else ():
+                with _reporting(result):
+                    check(options, result.key, sets)
+    return [result for result, _ in checked]
 
 
-def _note_validated(
-    results: list[SetCheck], options: Options, files: dict[str, set[str]], pixels: dict[str, dict[bytes, str]]
-) -> None:
-    """Add a note to each set with test_only whose images are also in a validation set."""
-    for result in results:
-        section = options.datasets[result.key]
-        if not section.test_only or section.allow_val_overlap:
-            continue
-        for key in validation_keys(options.datasets):
-            if files[key] & files[result.key] or pixels[key].keys() & pixels[result.key].keys():
-                result.notes.append(f"It has test_only, but shares images with datasets.{key}, which is validated.")
+@contextlib.contextmanager
+def _reporting(result: SetCheck) -> Iterator[None]:
+    """Add the notes and the error of this block to a result."""
+    prefix = f"datasets.{result.key}: "
+    with noted() as notes:
+        try:
+            yield
+        except (ValueError, OSError, ImportError) as error:
+            result.problem(str(error).removeprefix(prefix).replace("\n", " "))
+    result.notes += [note.replace(prefix, "", 1) for note in notes if note not in result.notes]
 
 
-def _check_set(
-    key: str, section: DatasetOptions, options: Options, *, full: bool
-) -> tuple[SetCheck, Any, dict[bytes, str]]:
-    """Return the result, the data set (None if it cannot be built), and image names by a hash of their pixels."""
+def _check_set(key: str, section: DatasetOptions, options: Options, *, full: bool) -> tuple[SetCheck, Any]:
+    """Return the result, and the data set; None if it cannot be built."""
     arguments = section.dataset.args
     result = SetCheck(key, section.dataset.type, _storage(section))
     expected = section.fingerprint
@@ -152,29 +116,25 @@ def _check_set(
         component = Component(type=section.dataset.type, args={**arguments, "cache_data": False})
         section = replace(section, dataset=component)
     dataset, images = None, None
-    with noted() as skipped, reading_as(options.color, options.arrays):
+    with _reporting(result), reading_as(options.color, options.arrays):
         try:
             dataset = dataset_of(options, key, section)
             images = images_of(dataset)
         except TypeError as error:
             result.notes.append(f"{error} The set could be built; its images were not checked.")
-        except (ValueError, OSError, ImportError) as error:
-            result.problem(str(error).removeprefix(f"datasets.{key}: "))
+    if not result.ok:
+        with _reporting(result), reading_as(options.color, options.arrays):
             images = search(section, options.scale, train=key == "train", tell=result.problem)
-    result.notes += [f"warning: {note}" if OWN_LQ in note else note for note in skipped]
-    digests = _check_images(images, section, result, options, full=full) if images else {}
-    if dataset is not None and images and result.ok:
-        result.fingerprint = fingerprint(dataset)
-        if text := differs(result.fingerprint, expected):
-            result.problem(text)
+    if images:
+        _check_images(images, section, result, options, full=full)
+    if dataset is not None and result.ok:
+        with _reporting(result):
+            result.fingerprint = fingerprint(dataset)
+            check_fingerprint(result.fingerprint, expected, key)
     if dataset is not None and images:
         _check_extras(dataset, result, full=full)
-        _check_pairs(dataset, result, full=full)
-        if text := noisy_truth(options, key, dataset):
-            result.notes.append(text)
-        if key == "train":
-            result.notes += [f"warning: {text}" for text in misnamed_truth(options, dataset)]
-    return result, dataset, digests
+        _note_pairs(dataset, result, options, full=full)
+    return result, dataset
 
 
 def _check_extras(dataset: Any, result: SetCheck, *, full: bool) -> None:
@@ -198,8 +158,8 @@ def _read_extra(extra: Extra, place: tuple[int, int]) -> Exception | None:
     return None
 
 
-def _check_pairs(dataset: Any, result: SetCheck, *, full: bool) -> None:
-    """Compare LQ with GT, and the rows of stereo views, in a sample of the pairs or in all."""
+def _note_pairs(dataset: Any, result: SetCheck, options: Options, *, full: bool) -> None:
+    """Compare LQ with GT, and the rows of stereo views, in more pairs than a training has time for, or in all."""
     count = None if full else DECODED // 2
     for pairs, verdict in (
         (compare_pairs(dataset, count, reach=REACH), "LQ matches GT"),
@@ -210,10 +170,9 @@ def _check_pairs(dataset: Any, result: SetCheck, *, full: bool) -> None:
         for pair in pairs:
             compared.append(pair)
             progress.step()
-        problems, notes = describe(compared)
-        result.problems += problems
-        result.notes += notes
-        if compared and not problems and not notes:
+        warnings, notes = describe(compared, options.accept)
+        result.notes += [*(f"warning: {text}" for text in warnings), *notes]
+        if compared and not warnings and not notes:
             result.notes.append(f"{verdict} in all {len(compared)} compared pairs")
 
 
@@ -232,8 +191,8 @@ def _storage(section: DatasetOptions) -> str:
 
 def _check_images(
     images: Sequence[Image], section: DatasetOptions, result: SetCheck, options: Options, *, full: bool
-) -> dict[bytes, str]:
-    """Read all headers and decode a sample; return image names by a hash of their pixels."""
+) -> None:
+    """Read all headers and decode a sample."""
     sizes = _check_sizes(images, section, result, options.scale)
     chosen = images if full else list(spread(images, max(1, DECODED // 2)))
     chosen = [image for image in chosen if all(path in sizes for path in image.files)]
@@ -246,9 +205,6 @@ def _check_images(
     duplicates: list[str] = []
     grey: list[str] = []
     flat: list[str] = []
-    unlike: list[str] = []
-    # Of a septuplet, GT may be im4 alone, which the other frames of LQ need not resemble.
-    frames_of_gt = Counter(image.key for image in images if image.in_clip)
     for image, look in zip(chosen, looks, strict=True):
         result.decoded += len(image.files) - len(look.faults)
         for fault in look.faults:
@@ -258,19 +214,16 @@ def _check_images(
         first = digests.setdefault(look.digest, image.key)
         if first != image.key:
             duplicates.append(f"{image.key} = {first}")
-        is_unlike = look.unlike and frames_of_gt[image.key] < 2
-        for names, applies in ((grey, look.grey), (flat, look.flat), (unlike, is_unlike)):
+        for names, applies in ((grey, look.grey), (flat, look.flat)):
             if applies:
                 names.append(image.key)
     for names, text in (
         (grey, "are grey; they are read as three equal channels"),
         (flat, "have a single colour"),
-        (unlike, "do not look like the same picture in LQ and GT"),
         (duplicates, "have the same pixels as another image of the set"),
     ):
         if names:
             result.notes.append(f"{len(names)} of {len(chosen)} decoded images {text}: {some(names)}")
-    return digests
 
 
 def _check_values(
@@ -376,7 +329,6 @@ class _Look:
     digest: bytes = b""
     grey: bool = False
     flat: bool = False
-    unlike: bool = False
     values: dict[str, Values] = field(default_factory=dict)  # of the arrays of 'GT' and 'LQ'
     faults: list[str] = field(default_factory=list)
 
@@ -398,7 +350,6 @@ def _headers(image: Image) -> tuple[tuple[int, int] | str | None, ...]:
 def _look(reading: Reading, image: Image) -> _Look:
     frames: list[Frame] = []
     look = _Look()
-    is_whole = True
     for path in image.files:
         storage, side = image.storage_of(path), _side(image, path)
         try:
@@ -409,7 +360,6 @@ def _look(reading: Reading, image: Image) -> _Look:
                     continue
             video = storage.video_of(path)  # its frames at their own size would take a seek each
             frames.append(video.reduced(path) if video else glimpse(storage, path))
-            is_whole = is_whole and (side not in look.values or frames[-1].shape[:2] == storage.size(path))
         except (ValueError, OSError) as error:
             look.faults.append(str(error))
     if look.faults:
@@ -418,17 +368,7 @@ def _look(reading: Reading, image: Image) -> _Look:
     look.digest = hashlib.blake2b(str(first.shape).encode() + first.tobytes(), digest_size=16).digest()
     look.grey = reading.color == "rgb" and any(bool((f == f[..., :1]).all()) for f in frames)
     look.flat = any(f.min() == f.max() for f in frames)
-    if len(frames) > 1 and not look.flat and is_whole and len({f.shape[2] for f in frames}) == 1:
-        thumbnails = list(map(_thumbnail, frames))
-        look.unlike = any(float((thumbnails[0] * other).mean()) < UNLIKE for other in thumbnails[1:])
     return look
-
-
-def _thumbnail(frame: Frame) -> Array:
-    """Return a small grey version with zero mean and unit variance."""
-    reduce = functools.partial(cv2.resize, dsize=(THUMBNAIL, THUMBNAIL), interpolation=cv2.INTER_AREA)
-    small = in_groups(reduce, np.ascontiguousarray(frame)).mean(2)
-    return (small - small.mean()) / max(float(small.std()), 1e-9)  # floats may fill a tiny part of [0, 1]
 
 
 def _in_threads(function: Callable[[Any], Any], images: Sequence[Any], what: str) -> Iterable[Any]:

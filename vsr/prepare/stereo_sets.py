@@ -12,7 +12,7 @@ from vsr.data.files.folders import is_litter
 from vsr.data.files.name_lists import read_image_list
 from vsr.data.files.names import log_left_out, pick
 from vsr.data.files.roots import absolute, existing
-from vsr.data.pairing.misnamed import warn_of_misnamed_sources
+from vsr.data.pairing.misnamed import warn_of_lq_among
 from vsr.data.pairing.roles import LQ, role_of
 from vsr.prepare.stereo_files import (
     KITTI,
@@ -148,7 +148,7 @@ def prepare_stereo(
     pairs = PairSet(folder, found, halved=train and kind == "middlebury", multiple=multiple)
     how: dict[str, Any] = {"lmdb": lmdb, "workers": workers, "dry_run": dry_run}
     if train:
-        warn_of_misnamed_sources(folder, [files.left.relative_to(folder).as_posix() for files in found])
+        warn_of_lq_among(folder, [files.left.relative_to(folder).as_posix() for files in found])
         return [
             make_patches([pairs], Path(output) / f"patches_x{scale}", scale=scale, **how) for scale in scales or (4,)
         ]

@@ -24,7 +24,7 @@ from vsr.data.augment import Region
 from vsr.data.files.images import DiskStorage
 from vsr.data.files.names import check_template, first_duplicate
 from vsr.data.files.roots import existing, stem
-from vsr.data.pairing.misnamed import warn_of_misnamed_sources
+from vsr.data.pairing.misnamed import warn_of_lq_among
 from vsr.media.images import image_size, read_image
 from vsr.prepare.estimates import announce_images
 from vsr.prepare.jobs import run_jobs, target_folder
@@ -232,7 +232,7 @@ def extract_subimages(
     folders = [existing(root, "root") for root in roots]
     places = [Path(os.path.expanduser(target)) for target in targets or [f"{folder}_sub" for folder in folders]]
     found = [_images(folder, places) for folder in folders]
-    warn_of_misnamed_sources(folders[0], [f"{name}.png" for name in found[0]], may_be_lq=len(roots) == 1)
+    warn_of_lq_among(folders[0], [f"{name}.png" for name in found[0]])
     ends = {name[-2:] for name in found[0]}
     mark = ends.pop() if len(roots) == 1 and len(ends) == 1 and ends <= {"x2", "x3", "x4", "x8"} else ""
     images = {name.removesuffix(mark): [path] for name, path in found[0].items()}  # as in BasicSR, 0001x4 becomes 0001

@@ -4,8 +4,9 @@
     vsr data check -opt FILE --full --json > report.json
 
 The command reads the headers of all files, and decodes some of the images. With --full it decodes all images. If it
-finds problems, it lists them and exits with status 1. It also prints a fingerprint (see docs/datasets.md): if the
-fingerprint is the same on two machines, they have the same data. For arrays, and with `color: bands`, the command
+finds problems, it lists them and exits with status 1. A problem is what would stop a new training or a test: the
+command runs their checks of the data, and honours `accept`. It also prints a fingerprint (see docs/datasets.md): if
+the fingerprint is the same on two machines, they have the same data. For arrays, and with `color: bands`, the command
 prints the bands, the data type and the range of the values.
 """
 

@@ -24,15 +24,15 @@ def build_stage(option: Mapping[str, Any]) -> Stage:
     return stage
 
 
-def warn_of_doubtful_stages(options: Iterable[Any], color: str) -> None:
-    """Give a program that passes degradations as dicts the warnings that an option file gets."""
+def check_stages(options: Iterable[Any], color: str) -> None:
+    """Give a program that passes degradations as dicts the notes that an option file gets."""
     for option in options:
         if isinstance(option, Mapping):
             check_units(option, color)
             for doubt in doubts_about(option, color):
-                _warn_once(doubt)
+                _log_once(doubt)
 
 
 @functools.cache
-def _warn_once(doubt: str) -> None:
-    log.warning("degradations: %s", doubt)
+def _log_once(doubt: str) -> None:
+    log.info("degradations: %s", doubt)

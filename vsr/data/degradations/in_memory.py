@@ -8,7 +8,7 @@ import torch
 from torch import Tensor
 
 from vsr.data.augment import Planes, Region
-from vsr.data.degradations.building import warn_of_doubtful_stages
+from vsr.data.degradations.building import check_stages
 from vsr.data.degradations.pipeline import Degradations, drawn_maps, neighbours_of
 from vsr.data.files.reading import reading_as
 from vsr.data.grey import luma, with_grey_noise
@@ -44,7 +44,7 @@ def degrade(
     keeps_bands = color == "bands"
     frames = _as_frames(images, scale, keeps_bands=keeps_bands)
     is_grey = frames.shape[1] == 1 and not keeps_bands
-    warn_of_doubtful_stages(stages, "gray" if is_grey else color)
+    check_stages(stages, "gray" if is_grey else color)
     with reading_as(color):
         degradations = Degradations(with_grey_noise(stages) if is_grey else stages, scale=scale)
     planes = _as_they_are(frames) if keeps_bands else _rgb_levels(frames)

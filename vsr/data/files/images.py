@@ -151,7 +151,7 @@ class DiskStorage:
             return {path.stem: clip}
         found = once(("clips", path, self._reading), partial(self._clips_in, path, root, argument))
         firsts = (str(clip.folder) if clip.is_video else clip.path(0) for clip in found.values())
-        self.warn_of_unused_range(firsts, argument)
+        self.check_range_applies(firsts, argument)
         return dict(found)
 
     @without_garbage_collection()
@@ -176,9 +176,9 @@ class DiskStorage:
         self._files.check_clips(found.values())
         return named_clips(found, path, argument)
 
-    def warn_of_unused_range(self, files: Iterable[str], argument: str) -> None:
-        """Warn if the range of the root ``argument`` does not apply to some of its files."""
-        (self._lq_files if "dataroot_lq" in argument else self._files).warn_of_unused_range(files, argument)
+    def check_range_applies(self, files: Iterable[str], argument: str) -> None:
+        """Check the range of the root ``argument`` against its files."""
+        (self._lq_files if "dataroot_lq" in argument else self._files).check_range_applies(files, argument)
 
     def images(self, root: str, argument: str) -> list[str]:
         path = _folder_or_file(root, argument)
@@ -190,7 +190,7 @@ class DiskStorage:
             raise ValueError(
                 f"{argument}: expected images ({' '.join(IMAGE_SUFFIXES)}) in '{root}', got none.{skipped.reasons()}"
             )
-        self.warn_of_unused_range((str(path / name) for name in found), argument)
+        self.check_range_applies((str(path / name) for name in found), argument)
         return list(found)
 
     def _images_in(self, path: Path) -> tuple[tuple[str, ...], Skipped]:
@@ -331,7 +331,7 @@ class RootStorage:
                 f"{argument}: expected files with color: bands, got the LMDB '{root}', which holds RGB pictures. Name "
                 "the folder of the files: arrays need no LMDB, as a crop reads only its part. Or set color: rgb."
             )
-        self.disk.warn_of_unused_range([root], argument)
+        self.disk.check_range_applies([root], argument)
         if self._lmdb is None:
             from vsr.data.files.lmdb_reader import LmdbStorage  # the package lmdb is optional
 

@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 import numpy as np
 
+from vsr.config.findings import found
 from vsr.data.augment import Region
 from vsr.data.files.png_crops import decode_crop
 from vsr.data.files.reading import Reading
@@ -30,7 +31,16 @@ from vsr.media.arrays import (
 )
 from vsr.media.image_decoding import decode_pixels
 from vsr.media.image_headers import PNG
-from vsr.media.images import Frame, check_header, checked_header, image_size, quick_header, read_bytes, read_image
+from vsr.media.images import (
+    IMAGE_SUFFIXES,
+    Frame,
+    check_header,
+    checked_header,
+    image_size,
+    quick_header,
+    read_bytes,
+    read_image,
+)
 from vsr.utils.text import amount
 
 log = logging.getLogger(__name__)
@@ -162,15 +172,22 @@ class PicturesAndArrays:
             return
         raise errors[0]
 
-    def warn_of_unused_range(self, files: Iterable[str], argument: str) -> None:
-        """Warn if arrays.range is set, but does not apply to some of the files of a root."""
+    def check_range_applies(self, files: Iterable[str], argument: str) -> None:
+        """Refuse a stated range that could be meant for the ordinary pictures of a root, which do not get it."""
         if self.rules.range is None or self.keeps_bands:
             return
-        if other := next((file for file in files if not file.lower().endswith(ARRAY_SUFFIXES)), None):
-            log.warning(
-                "%s: not applied to ordinary pictures and videos in %s, such as %s. With color: bands it applies to "
-                "these, too", self.rules.range_option, argument, other,
-            )  # fmt: skip
+        other = next((file for file in files if not file.lower().endswith(ARRAY_SUFFIXES)), None)
+        if other is None:
+            return
+        white = 255
+        with contextlib.suppress(ValueError, OSError):  # a video or an LMDB; a damaged file is reported when it is used
+            if other.lower().endswith(IMAGE_SUFFIXES):
+                white = np.iinfo(read_image(other, most_bits=16).dtype).max
+        text = f"{self.rules.range_option}: not applied to ordinary pictures and videos in {argument}, such as {other}"
+        if 1 < self.rules.range[1] <= white and self.rules.range != (0, white):
+            found("unused_range", f"{text}. Set color: bands, with which it applies to pictures, or save them as TIFF")
+        else:  # it is meant for other files
+            log.info("%s", text)
 
     # --- arrays ----------------------------------------------------------------------------------
 

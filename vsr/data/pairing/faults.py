@@ -31,9 +31,12 @@ SIDE = 256  # long side in pixels at which pictures are compared
 SMALLEST = 24  # side of LQ below which nothing can be measured
 FLAT = 4  # standard deviation, in levels, below which a picture shows too little
 SHIFT, STRETCH = 0.3, 0.5  # LQ pixels that count: in the centre, and further at the edges
+WHOLE = 0.85  # LQ pixels from which a displacement is a whole pixel, as far as it can be measured
+UNLIKE = 0.8  # ``mismatch`` of their details above which two pictures have none in common
 LEVELS = 4  # mean difference of colour that counts if it has no known cause
 REMOVES = 0.6  # share of the mismatch that may be left after a fault is undone
 FIRST_PIXEL = "first pixel"  # a kind of LQ, which is a fault only for weights that were trained on another
+SUBPIXEL = "subpixel"  # a displacement that two cameras leave, however well they are aligned
 _SAME, _COARSE = np.eye(3), (16, 16)
 
 Frames = Callable[[int], Frame | None]
@@ -81,7 +84,9 @@ def find_faults(lq_at: Frames, gt_at: Frames, other_view: Frame | None = None, *
     if error > UNRELATED:
         coarse = min(mismatch(resized(own, _COARSE), resized(target, _COARSE), each) for each in (geometry, _SAME))
         noise = _noise(own, 0.5) * _COARSE[0] / min(size)  # what is left of it at that size
-        return [Fault("unrelated")] if coarse > UNRELATED and noise < contrast / 4 else None
+        details = [each - smooth(each, 6) for each in (own, target)]  # haze and shadows are no tone curve
+        is_unrelated = coarse > UNRELATED and noise < contrast / 4 and mismatch(details[0], details[1], _SAME) > UNLIKE
+        return [Fault("unrelated")] if is_unrelated else None
     if offset and error > REMOVES * mismatch(own, small(gt_at(offset)), geometry):
         return None  # that frame fits its own GT as well: nothing moves, and it is only less degraded
     moved = []
@@ -147,16 +152,17 @@ def _displacement(geometry: Array, size: tuple[int, ...], scale: float, blur: fl
     zoom = inverse.diagonal()[:2]
     turn = np.arctan2(inverse[1, 0] * half[1] / half[0] - inverse[0, 1] * half[0] / half[1], zoom.sum())
     first_pixel = (scale - 1) / (2 * scale)  # DUF's BD samples the first pixel of each block, not its centre
-    faults = []
-    if first_pixel > SHIFT / 2 and np.abs(shift - first_pixel).max() <= SHIFT / 2:
-        faults.append(Fault(FIRST_PIXEL))
-    elif np.abs(shift).max() > SHIFT + blur:
-        faults.append(Fault("shift", tuple(shift)))
-    if np.abs((zoom - 1) * half).max() > STRETCH + blur:
-        faults.append(Fault("scale", tuple(100 * zoom)))
-    if abs(turn) * half.max() > STRETCH + blur:
-        faults.append(Fault("rotation", (np.degrees(turn),)))
-    return faults
+    is_first_pixel = first_pixel > SHIFT / 2 and np.abs(shift - first_pixel).max() <= SHIFT / 2
+    measured = (  # with the LQ pixels that each displaces, and those that count
+        (Fault("shift", tuple(shift)), 0 if is_first_pixel else np.abs(shift).max(), SHIFT),
+        (Fault("scale", tuple(100 * zoom)), np.abs((zoom - 1) * half).max(), STRETCH),
+        (Fault("rotation", (np.degrees(turn),)), abs(turn) * half.max(), STRETCH),
+    )
+    distances = {fault: distance for fault, distance, least in measured if distance > least + blur}
+    faults = [fault for fault, distance in distances.items() if distance > WHOLE]
+    if distances and not faults:
+        faults = [Fault(SUBPIXEL, (max(distances.values()),))]
+    return [Fault(FIRST_PIXEL), *faults] if is_first_pixel else faults
 
 
 def _to_yuv(red: float, blue: float) -> Array:
@@ -185,7 +191,9 @@ def _colour(lq_picture: Array, gt_picture: Array, height: int) -> list[Fault]:
     error = float(np.abs(lq - gt).mean())
     left = {cause: float(np.abs(lq - change(gt)).mean()) for cause, change in _CAUSES.items()}
     cause = min(left, key=left.__getitem__)
-    if error > 1 + noise / 10 and left[cause] < 0.4 * error + min(0.5, error / 5):
+    fits = left[cause] < 0.4 * error + min(0.5, error / 5)
+    is_exact = left[cause] < 1 + noise / 10 or cause == "red and blue"  # thin haze resembles a limited range
+    if error > 1 + noise / 10 and fits and is_exact:
         return [Fault(cause)]
     terms = np.c_[gt, gt * gt / 255, np.ones(len(gt))]
     explained = terms @ np.linalg.lstsq(terms, lq - gt, rcond=None)[0]
@@ -205,7 +213,7 @@ def _exchanged(lq_frame: Frame, gt_frame: Frame) -> list[Fault]:
     noisier = gt_noise > 2 + 3 * lq_noise
     lq = grey(lq)
     gt = grey(gt)
-    lq *= (smooth(gt, 4).std() + 1) / (smooth(lq, 4).std() + 1)
+    lq *= _contrast(gt) / _contrast(lq)
     slopes = np.array([np.gradient(smooth(picture, 0.7)) for picture in (lq, gt)]).reshape(2, 2, -1)
     order = np.argsort(np.square(slopes.sum(0)).sum(0))
     power = np.square(slopes).sum(1)
@@ -214,11 +222,16 @@ def _exchanged(lq_frame: Frame, gt_frame: Frame) -> list[Fault]:
     lq_edges, gt_edges = edges - 16 * (flat - flat.min())  # less what noise may add to the strongest slopes
     if lq_edges > 1.25 * gt_edges and edges[0] > edges[1]:  # a dense texture in GT counts as noise above
         return [Fault("sharper")]
-    lq_is_blurred = lq_edges < 0.8 * gt_edges
+    lq_is_blurred = lq_edges < 0.9 * gt_edges
     gt_has_blocks = _blocks(gt) > 1.3 * max(1, _blocks(lq))
-    if gt_has_blocks or (noisier and not lq_is_blurred):
+    if (gt_has_blocks or noisier) and not lq_is_blurred:  # blur also removes the noise and the blocks of true GT
         return [Fault("cleaner")]
     return []
+
+
+def _contrast(picture: Array) -> float:
+    """Return the deviation of coarse shapes, without the slow changes of the brightness that haze adds."""
+    return float((smooth(picture, 4) - smooth(picture, 16)).std()) + 0.5
 
 
 def _centre(frame: Frame) -> Frame:

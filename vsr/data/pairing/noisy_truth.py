@@ -1,7 +1,6 @@
 """Detect ground truth that is noisy itself: a denoiser that is trained on it learns to keep that noise."""
 
 import contextlib
-import logging
 import statistics
 from collections.abc import Iterable
 from typing import Any
@@ -16,8 +15,6 @@ from vsr.data.files.array_parts import glimpse
 from vsr.data.fingerprint import Image, some_images
 from vsr.media.images import Frame
 from vsr.utils.levels import in_unit_range
-
-log = logging.getLogger(__name__)
 
 NOISY = 4.5  # levels of 255; the median is below 1 for Set5, and about 2 for the fine textures of T91
 SAMPLED = 16  # pictures
@@ -75,12 +72,6 @@ def _has_noise(option: Any) -> bool:
     if isinstance(option, dict):
         return option.get("type") == "Noise" or any(map(_has_noise, option.values()))
     return isinstance(option, list) and any(map(_has_noise, option))
-
-
-def warn_of_noisy_truth(options: Options, dataset: Any) -> None:
-    """Warn at the start of a run if its training set has ``noisy_truth``."""
-    if text := noisy_truth(options, "train", dataset):
-        log.warning("datasets.train: %s", text)
 
 
 def reduced(picture: Frame, factor: int) -> Frame:

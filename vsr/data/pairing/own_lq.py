@@ -5,10 +5,12 @@ import filecmp
 import os
 from typing import Any
 
+import numpy as np
+
 from vsr.config import Options
-from vsr.config.schema import DatasetOptions
+from vsr.data.files.array_parts import glimpse
 from vsr.data.files.clips import ClipSet
-from vsr.data.fingerprint import some_images
+from vsr.data.fingerprint import Image, some_images
 from vsr.data.known_files import known_files, parts_of
 from vsr.registry import DATASETS
 
@@ -25,15 +27,14 @@ def same_file(one: str, other: str) -> bool:
     return False
 
 
-def own_lq_warning(options: Options, key: str, section: DatasetOptions, dataset: Any) -> str:
-    """Return a warning if a part of a data set has its GT as LQ; else ''."""
+def has_own_lq(options: Options, key: str, dataset: Any) -> bool:
+    """Return whether a part of a data set has its GT as LQ."""
+    section = options.datasets[key]
     degrades_batches = key == "train" and options.train is not None and bool(options.training.batch_augment)
     may_degrade_itself = section.dataset.type not in DATASETS.table
     if options.scale != 1 or section.degradations or degrades_batches or may_degrade_itself:
-        return ""
-    if any(map(_has_own_lq, parts_of(dataset).values())):
-        return f"{OWN_LQ}. Let dataroot_lq name the degraded files, or replace it by degradations"
-    return ""
+        return False
+    return any(map(_has_own_lq, parts_of(dataset).values()))
 
 
 def _has_own_lq(part: Any) -> bool:
@@ -42,7 +43,14 @@ def _has_own_lq(part: Any) -> bool:
     if not lists_pairs or getattr(part, "degradations", None):
         return False
     try:
-        pairs = [image.pair for image in some_images(part, COMPARED)]
+        return all(map(_is_one_picture, some_images(part, COMPARED)))
     except (ValueError, OSError):  # reading the sample reports it
         return False
-    return all(pair.gt and pair.lq and same_file(pair.gt, pair.lq) for pair in pairs)
+
+
+def _is_one_picture(image: Image) -> bool:
+    """Return whether LQ has the pixels of GT, in whatever format each is stored."""
+    gt, lq = image.pair[:2]
+    if not gt or not lq:
+        return False
+    return same_file(gt, lq) or np.array_equal(glimpse(image.reader.storage, gt), glimpse(image.reader.lq_storage, lq))

@@ -14,7 +14,7 @@ from vsr.config import findings
 from vsr.data.files.clips import ClipSet
 from vsr.data.files.pairs import Pair, PairReader
 from vsr.data.known_files import known_files, parts_of
-from vsr.data.pairing.faults import FIRST_PIXEL, Fault, find_faults
+from vsr.data.pairing.faults import FIRST_PIXEL, SUBPIXEL, Fault, find_faults
 from vsr.data.pairing.pictures import PairPictures
 from vsr.data.pairing.rows import row_faults
 from vsr.media.images import Frame
@@ -22,8 +22,8 @@ from vsr.utils.text import some
 
 log = logging.getLogger(__name__)
 
-AT_START, AT_START_MOST = 3, 5  # pairs of a set that a run compares, and if one of them has a fault
-SECONDS = 0.3  # of processor time, after which a run compares only one pair of each further set
+AT_START, AT_START_MOST = 3, 12  # pairs of a set that a run compares, and if one of them has a fault
+SECONDS = 0.3  # of processor time, after which a run compares no further pair of a set without faults
 PIXELS = 16e6  # that a run decodes for one pair, at most
 _ALIGN = "Make true pairs with: vsr data align LQ GT OUT"
 _EXTRACT = "Extract the frames again with the right {}, or use: vsr data align LQ GT OUT"
@@ -38,6 +38,7 @@ FAULTS = {  # what was found, with the values of the fault, and what to do
         "Weights that were trained on other LQ lose many dB. The published results for BD need dataroot_lq: null and "
         "degradations: [{type: BlurDown}].",
     ),
+    SUBPIXEL: ("LQ is displaced against GT by {:.1f} LQ pixels", "`vsr data align LQ GT OUT` may make sharper pairs."),
     "scale": ("LQ has another scale: its content has {:.1f}% of the width and {:.1f}% of the height", _ALIGN),
     "rotation": ("LQ is rotated against GT by {:+.2f} degrees", _ALIGN),
     "red and blue": ("red and blue are exchanged between LQ and GT", "One was saved as BGR: write it again as RGB."),
@@ -64,13 +65,15 @@ FAULTS = {  # what was found, with the values of the fault, and what to do
 }  # fmt: skip
 # The faults that no training is meant to learn, unlike other colours.
 FINDINGS: Mapping[findings.Finding, Sequence[str]] = {
+    "unrelated_pairs": ("unrelated",),
     "shifted_pairs": ("time", "shift", "scale", "rotation"),
     "exchanged_pairs": ("sharper", "cleaner", "views"),
     "swapped_colours": ("red and blue",),
-    "unrelated_pairs": ("unrelated", "time"),  # of names that are off by one, the last has no partner
 }
+# Healthy pairs have these: those of two cameras, of low light, of a reduction by nearest neighbours.
+HARMLESS = ("colour", SUBPIXEL, FIRST_PIXEL)
 # The other faults need RGB.
-OF_ANY_BANDS = ("time", "shift", FIRST_PIXEL, "scale", "rotation", "views", "crossed", "unrelated")
+OF_ANY_BANDS = ("time", "shift", FIRST_PIXEL, SUBPIXEL, "scale", "rotation", "views", "crossed", "unrelated")
 
 
 class Compared(NamedTuple):
@@ -173,13 +176,14 @@ def _faults(
     return [fault for fault in faults if fault.kind in OF_ANY_BANDS]
 
 
-def describe(compared: Sequence[Compared]) -> tuple[list[str], list[str]]:
-    """Return the problems, which are faults of a quarter of the pairs or of most of a clip, and the rarer faults."""
+def describe(compared: Sequence[Compared], accepted: Collection[findings.Finding] = ()) -> tuple[list[str], list[str]]:
+    """Return warnings, of the faults of a quarter of the pairs or of most of a clip, and notes on the others."""
+    harmless = {*HARMLESS, *(kind for finding in accepted for kind in FINDINGS.get(finding, ()))}
     by_kind: dict[str, list[tuple[Compared, Fault]]] = defaultdict(list)
     for pair in compared:
         for fault in pair.faults:
             by_kind[fault.kind].append((pair, fault))
-    problems: list[str] = []
+    warnings: list[str] = []
     notes: list[str] = []
     in_clip = Counter(pair.clip for pair in compared)
     for kind, found in sorted(by_kind.items(), key=lambda item: -len(item[1])):
@@ -192,34 +196,33 @@ def describe(compared: Sequence[Compared]) -> tuple[list[str], list[str]]:
         common = len(found) >= max(min(2, len(compared)), share * len(compared))
         common = common or any(count > max(1, in_clip[clip] / 2) for clip, count in clips.items())
         line = f"{text.format(*typical)} ({len(found)} of {len(compared)} compared pairs: {names}). {advice}"
-        (problems if common and kind != FIRST_PIXEL else notes).append(line)
-    return problems, notes
+        (warnings if common and kind not in harmless else notes).append(line)
+    return warnings, notes
 
 
-def check_pairs(datasets: Mapping[str, Any]) -> None:
-    """Compare a few pairs of each data set, by its key. Refuse a fault that all have; that of some is a suspicion."""
+def check_pairs(key: str, dataset: Any) -> None:
+    """Compare a few pairs of ``datasets.<key>``. Refuse a fault that half of them have; a rarer one is a suspicion."""
     begun = time.process_time()
-    parts = [(key, part) for key, dataset in datasets.items() for part in parts_of(dataset).values()]
-    shifted: dict[str, None] = {}
-    for (key, part), compare in itertools.product(parts, (compare_pairs, compare_rows)):
+    for part, compare in itertools.product(parts_of(dataset).values(), (compare_pairs, compare_rows)):
         try:
             compared = _first_few(compare(part, AT_START_MOST, pixels=PIXELS), begun)
         except Exception as error:  # a check must not stop a run that could train
             log.info("datasets.%s: could not compare LQ with GT: %r. The run continues", key, error)
             continue
-        for finding, kinds in FINDINGS.items():
+        kinds_of = dict(FINDINGS)
+        if any(Fault("unrelated") in pair.faults for pair in compared):
+            kinds_of["unrelated_pairs"] = ("unrelated", "time")  # of names that are off by one, the last has no partner
+        for finding, kinds in kinds_of.items():
             of_kinds = _with_faults(compared, kinds)
-            if len(compared) > 1 and all(pair.faults for pair in of_kinds):
+            if sum(bool(pair.faults) for pair in of_kinds) >= max(2, len(compared) / 2):
                 lines = itertools.chain(*describe(of_kinds))
                 findings.found(finding, f"datasets.{key}: the pairs do not match: {' '.join(lines)}")
                 compared = _with_faults(compared, FAULTS.keys() - kinds)
-        for problem in describe(compared)[0]:
-            log.warning("datasets.%s: %s", key, problem)
-        if _mostly_first_pixel(compared):
-            shifted[key] = None
-    is_trained_on = "train" in shifted and len(shifted) == len(datasets)
-    for key in () if is_trained_on else shifted:
-        log.warning("datasets.%s: %s. %s", key, *FAULTS[FIRST_PIXEL])
+        warnings, notes = describe(compared)
+        for warning in warnings:
+            log.warning("datasets.%s: %s", key, warning)
+        for note in notes:
+            log.info("datasets.%s: %s", key, note)
 
 
 def _with_faults(compared: Sequence[Compared], kinds: Collection[str]) -> list[Compared]:
@@ -229,10 +232,7 @@ def _with_faults(compared: Sequence[Compared], kinds: Collection[str]) -> list[C
 
 def keeps_first_pixel(dataset: Any) -> bool:
     """Return whether the LQ files of a data set keep the first pixel of each block of GT, not its centre."""
-    return _mostly_first_pixel(list(compare_pairs(dataset, AT_START, pixels=PIXELS)))
-
-
-def _mostly_first_pixel(compared: Sequence[Compared]) -> bool:
+    compared = list(compare_pairs(dataset, AT_START, pixels=PIXELS))
     return 2 * sum(Fault(FIRST_PIXEL) in pair.faults for pair in compared) > len(compared)
 
 
@@ -241,8 +241,8 @@ def _first_few(pairs: Iterator[Compared], begun: float) -> list[Compared]:
     compared = []
     for pair in pairs:
         compared.append(pair)
-        faulty = sum(bool(each.faults) for each in compared)
+        is_faulty = any(fault.kind not in HARMLESS for each in compared for fault in each.faults)
         enough = len(compared) >= AT_START or time.process_time() - begun > SECONDS
-        if enough and faulty != 1:  # a single fault needs confirmation
+        if enough and not is_faulty:  # a fault needs confirmation
             break
     return compared

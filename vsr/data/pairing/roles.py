@@ -109,11 +109,11 @@ def folders_named(meaning: str, root: PurePath, below: Iterable[PurePath]) -> li
     return list(found)
 
 
-def misleading_name(root: PurePath, *, may_be_lq: bool = False) -> str:
+def misleading_name(root: PurePath) -> str:
     """Return why an absolute path is a doubtful root of GT for training, 'test is named like a test set'; or ''."""
     names = list(_telling_names(root))
     nearest_side = next((name for name in names if role_of(name).side), "")
-    if role_of(nearest_side).side == LQ and not may_be_lq:
+    if role_of(nearest_side).side == LQ:
         return f"{nearest_side} is named like LQ"
     nearest_split = next((name for name in names if role_of(name).split), "")
     return f"{nearest_split} is named like a test set" if role_of(nearest_split).split == TEST else ""
