@@ -137,6 +137,22 @@ def test_three_processes_exchange_all_kinds_of_values(tmp_path: Path) -> None:
     assert len(list(tmp_path.glob("done*"))) == 3
 
 
+def test_a_gpu_that_pytorch_cannot_use_stops_several_processes_unless_the_cpu_is_asked_for(monkeypatch, caplog) -> None:
+    monkeypatch.setattr("torch.cuda.is_available", lambda: False)
+    monkeypatch.setattr("vsr.utils.nvidia.driver_version", lambda: "535.104.05")
+    for name in ("CUDA_VISIBLE_DEVICES", "VSR_DEVICE"):
+        monkeypatch.delenv(name, raising=False)
+    assert dist.init(60).type == "cpu"
+    assert "on the CPU, although there is a GPU: torch" in caplog.text
+    monkeypatch.setenv("WORLD_SIZE", "2")
+    monkeypatch.setattr("torch.distributed.is_initialized", lambda: True)
+    with pytest.raises(ValueError, match=r"expected a GPU for each process, but torch .* set VSR_DEVICE=cpu"):
+        dist.init(60)
+    assert dist.init(60, "cpu").type == "cpu"
+    monkeypatch.setenv("VSR_DEVICE", "cpu")
+    assert dist.init(60).type == "cpu"
+
+
 def test_more_processes_than_gpus_is_an_error(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("LOCAL_RANK", "2")
     monkeypatch.setattr("torch.cuda.is_available", lambda: True)

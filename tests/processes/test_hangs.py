@@ -114,6 +114,22 @@ def test_slow_work_continues(kind: str) -> None:
     assert (ended.returncode, ended.stderr) == (0, "")
 
 
+@pytest.mark.skipif(sys.platform == "win32", reason="needs the C library")
+def test_a_driver_that_holds_the_lock_of_python_ends_the_process_and_one_that_answers_does_not() -> None:
+    asking = "import ctypes\nwith hangs.asking_the_driver(): ctypes.PyDLL(None).sleep(%d)\n"
+    ended = watched(asking % 30)
+    assert ended.returncode == 1
+    assert re.search(r"Timeout.* in work", ended.stderr, re.DOTALL)
+    ended = watched(asking % 0 + SLOW["suspended"])
+    assert (ended.returncode, ended.stderr) == (0, "")
+
+
+def test_a_first_exchange_gets_one_timeout_and_its_own_reason() -> None:
+    ended = watched(f"hangs.EXIT_AFTER = 1000\nwith hangs.within_timeout('the link'): {HANGS['deadlock']}", processes=2)
+    assert ended.returncode == 1
+    assert re.search(r"in work\n.*error: the link", ended.stderr, re.DOTALL)
+
+
 def test_the_log_file_gets_the_reason_from_any_rank(tmp_path: Path) -> None:
     file = tmp_path / "train.log"
     file.write_text("earlier\n")

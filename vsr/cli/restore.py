@@ -18,7 +18,6 @@ examples:
 
 import argparse
 import logging
-import os
 import re
 import sys
 from pathlib import Path
@@ -218,7 +217,7 @@ def run(given: argparse.Namespace) -> int:
     logs.setup()
     inputs = Inputs(*split_files(given.files, given.output))
     device = dist.init(600, given.device)  # always: processes started by torchrun share the work
-    _log_device(device, asked=given.device)
+    _log_device(device)
     jobs = _jobs(given, inputs, device)
     failed = False
     try:
@@ -248,18 +247,10 @@ def run(given: argparse.Namespace) -> int:
     return int(failed)
 
 
-def _log_device(device: "torch.device", *, asked: str | None) -> None:
-    from vsr.utils.devices import VARIABLE, device_name
-    from vsr.utils.nvidia import unused_gpu
+def _log_device(device: "torch.device") -> None:
+    from vsr.utils.devices import device_name
 
-    if device.type != "cpu":
-        log.info("computing on %s (%s)", device, device_name(device))
-        return
-    reason = "" if asked or os.environ.get(VARIABLE) else unused_gpu()
-    if reason:
-        log.warning("computing on the CPU, although there is a GPU: %s", reason)
-    else:
-        log.info("computing on the CPU")
+    log.info("computing on %s", "the CPU" if device.type == "cpu" else f"{device} ({device_name(device)})")
 
 
 def _jobs(given: argparse.Namespace, inputs: "Inputs", device: "torch.device") -> dict[str, "RestoreJob"]:

@@ -27,10 +27,12 @@ from vsr.processes import hangs
 from vsr.processes import network_interface as interfaces
 from vsr.processes.connections import Connections
 from vsr.processes.heartbeat import Heartbeat, LostProcessError
+from vsr.processes.launcher import is_one_of_several
 from vsr.processes.launcher import report_to_launcher as report_to_launcher
 from vsr.processes.orphans import by_torchrun, die_with_torchrun
 from vsr.processes.rendezvous import meet
-from vsr.utils.devices import choose_device
+from vsr.utils.devices import VARIABLE, choose_device
+from vsr.utils.nvidia import unused_gpu
 from vsr.utils.progress import note_progress
 
 log = logging.getLogger(__name__)
@@ -53,6 +55,11 @@ _NO_TIMEOUT = datetime.timedelta(days=365)
 # NCCL raises one type of error for everything. Its text shows whether a connection that worked has ended.
 _OF_A_LOST_PROCESS = re.compile(r"remote process|ncclRemoteError|aborted|timed? ?out|connection (closed|reset)", re.I)
 _OF_A_FIRST_CONNECTION = re.compile(r"socket(Start|Poll)Connect|connection refused|no route to host", re.I)
+_NCCL_HANGS = (
+    "dist.timeout: expected the first exchange of NCCL to end within this time, but it hangs, although all processes "
+    "have met. Set NCCL_DEBUG=INFO to see why. If GPUs of one machine cannot reach each other, try NCCL_P2P_DISABLE=1; "
+    "for several machines, name their network interface in NCCL_SOCKET_IFNAME."
+)
 
 
 def init(timeout: float, device: str | torch.device | None = None) -> torch.device:
@@ -66,29 +73,18 @@ def init(timeout: float, device: str | torch.device | None = None) -> torch.devi
         device: The device, as for ``choose_device``; 'cuda' is the GPU of this process's local rank.
 
     Raises:
-        ValueError: More processes than GPUs on this machine; or another process has failed before it came here.
+        ValueError: More processes than GPUs on this machine, or GPUs that PyTorch cannot use; or another process has
+            failed before it came here.
         TimeoutError: Other processes did not connect.
     """
     hangs.set_timeout(timeout)
-    local_rank = int(os.environ.get("LOCAL_RANK", "0"))
-    device = choose_device(device)
-    if device.type in ("xpu", "mps") and int(os.environ.get("WORLD_SIZE", "1")) > 1:
-        log.warning("several processes compute on the CPU: '%s' supports only one process per run", device.type)
-        device = torch.device("cpu")
-    if device.type == "cuda" and device.index is None:
-        # With srun --gpus-per-task=1 each process sees only its own GPU; torchrun's processes see all.
-        if torch.cuda.device_count() == 1 and "SLURM_LOCALID" in os.environ and not by_torchrun():
-            local_rank = 0
-        if local_rank >= torch.cuda.device_count():
-            raise ValueError(
-                f"--nproc_per_node: expected at most {torch.cuda.device_count()} processes, one for each visible GPU, "
-                f"got local rank {local_rank}. Start fewer, or set CUDA_VISIBLE_DEVICES."
-            )
-        device = torch.device("cuda", local_rank)
-    if device.type == "cuda":
-        torch.cuda.set_device(device)
+    is_chosen = device is not None or bool(os.environ.get(VARIABLE))
+    with hangs.asking_the_driver():
+        device = _own_device(device)
+    if device.type == "cpu" and not is_chosen:
+        _check_idle_gpus()
     die_with_torchrun()  # otherwise they would continue to train, and block the next run
-    if int(os.environ.get("WORLD_SIZE", "1")) > 1 and not torch_dist.is_initialized():
+    if is_one_of_several() and not torch_dist.is_initialized():
         # If imported later, as torch._dynamo does, its default arguments (group=group.WORLD) would keep a reference to
         # the group. The group's threads would then outlive shutdown(), and crash the process when the interpreter
         # exits.
@@ -114,6 +110,39 @@ def init(timeout: float, device: str | torch.device | None = None) -> torch.devi
     return device
 
 
+def _own_device(asked: str | torch.device | None) -> torch.device:
+    """Return the device of this process, and make a GPU the current one."""
+    local_rank = int(os.environ.get("LOCAL_RANK", "0"))
+    device = choose_device(asked)
+    if device.type in ("xpu", "mps") and is_one_of_several():
+        log.warning("several processes compute on the CPU: '%s' supports only one process per run", device.type)
+        device = torch.device("cpu")
+    if device.type == "cuda" and device.index is None:
+        # With srun --gpus-per-task=1 each process sees only its own GPU; torchrun's processes see all.
+        if torch.cuda.device_count() == 1 and "SLURM_LOCALID" in os.environ and not by_torchrun():
+            local_rank = 0
+        if local_rank >= torch.cuda.device_count():
+            raise ValueError(
+                f"--nproc_per_node: expected at most {torch.cuda.device_count()} processes, one for each visible GPU, "
+                f"got local rank {local_rank}. Start fewer, or set CUDA_VISIBLE_DEVICES."
+            )
+        device = torch.device("cuda", local_rank)
+    if device.type == "cuda":
+        torch.cuda.set_device(device)
+    return device
+
+
+def _check_idle_gpus() -> None:
+    """Report a GPU that PyTorch cannot use. Several processes are meant for GPUs, so they stop."""
+    reason = unused_gpu()
+    if reason and is_one_of_several():
+        raise ValueError(
+            f"expected a GPU for each process, but {reason}. To compute on the CPU instead, set {VARIABLE}=cpu."
+        )
+    if reason:
+        log.warning("computing on the CPU, although there is a GPU: %s", reason)
+
+
 def meet_others(timeout: float, fault: str = "") -> tuple[Store, int, int]:
     """Meet the other processes, see ``meet``; return the store, the rank and the world size."""
     global _has_called
@@ -124,26 +153,32 @@ def meet_others(timeout: float, fault: str = "") -> tuple[Store, int, int]:
 
 def is_expected() -> bool:
     """Return whether other processes wait for this one to meet them."""
-    return int(os.environ.get("WORLD_SIZE", "1")) > 1 and not _has_called and not torch_dist.is_initialized()
+    return is_one_of_several() and not _has_called and not torch_dist.is_initialized()
 
 
 def _connect(store: Store, rank: int, world_size: int, device: torch.device, limit: datetime.timedelta) -> None:
     """Create the process groups: one for tensors on the device, and gloo groups for data on the hosts."""
     global _hosts, _heartbeat
-    backend = "nccl" if device.type == "cuda" else "gloo"
+    on_gpus = device.type == "cuda"
+    # Without device_id, PyTorch takes the GPU of LOCAL_RANK, which a task of srun may not see. With it, NCCL connects
+    # at once.
+    group: dict[str, Any] = {"backend": "nccl", "device_id": device} if on_gpus else {"backend": "gloo"}
     connections = Connections()
-    with connections.recording():
-        torch_dist.init_process_group(backend, store=store, rank=rank, world_size=world_size, timeout=limit)
-        if device.type == "cuda":
-            _hosts = _gloo(limit)
-        of_heartbeat = _gloo(limit)
-    if connections.can_end:
-        # PyTorch's timeouts also count the time in which a job is suspended, or another process compiles. The
-        # heartbeat and the watch for hangs take their place.
-        hangs.end_exchanges = connections.end
-        hangs.has_given_up = False
-        for group in filter(None, (torch_dist.group.WORLD, _hosts, of_heartbeat)):
-            group.set_timeout(max(limit, _NO_TIMEOUT))
+    with hangs.within_timeout(_NCCL_HANGS) if on_gpus else contextlib.nullcontext():
+        with connections.recording():
+            torch_dist.init_process_group(**group, store=store, rank=rank, world_size=world_size, timeout=limit)
+            if on_gpus:
+                _hosts = _gloo(limit)
+            of_heartbeat = _gloo(limit)
+        if connections.can_end:
+            # PyTorch's timeouts also count the time in which a job is suspended, or another process compiles. The
+            # heartbeat and the watch for hangs take their place.
+            hangs.end_exchanges = connections.end
+            hangs.has_given_up = False
+            for each in filter(None, (torch_dist.group.WORLD, _hosts, of_heartbeat)):
+                each.set_timeout(max(limit, _NO_TIMEOUT))
+        if on_gpus:  # a broken link between GPUs shows only in an exchange
+            mean(torch.ones(1, device=device)).item()
     _heartbeat = Heartbeat(of_heartbeat, limit.total_seconds(), on_loss)
 
 

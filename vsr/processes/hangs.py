@@ -11,6 +11,7 @@ This file does not import torch: the watch begins before that.
 """
 
 import contextlib
+import faulthandler
 import os
 import sys
 import threading
@@ -48,6 +49,7 @@ has_given_up = False  # this process has ended the exchanges itself, which gloo 
 _timeout = DEFAULT_TIMEOUT
 _is_timeout_checked = False
 _watch: "_Watch | None" = None
+_overdue = ""  # see ``within_timeout``
 _has_watched_command = False
 
 
@@ -89,6 +91,34 @@ def watching(*, is_command: bool = False) -> Iterator[None]:
     finally:
         _watch.close()
         _watch = None
+
+
+@contextlib.contextmanager
+def asking_the_driver() -> Iterator[None]:
+    """End the process, with its stacks, if this block hangs in a call that holds Python's lock and so stops the watch.
+
+    faulthandler's timer needs no lock. But it also counts a suspension, so the block must be short.
+    """
+    is_timed = _watch is not None and _watch.may_end_process() and EXIT_AFTER * _timeout < threading.TIMEOUT_MAX / 2
+    if is_timed:
+        faulthandler.dump_traceback_later(EXIT_AFTER * _timeout, exit=True, file=2)
+    try:
+        yield
+    finally:
+        if is_timed:
+            faulthandler.cancel_dump_traceback_later()
+
+
+@contextlib.contextmanager
+def within_timeout(reason: str) -> Iterator[None]:
+    """End the process with this reason if the block makes no progress for dist.timeout, not for three times that."""
+    global _overdue
+    note_progress()
+    _overdue = reason
+    try:
+        yield
+    finally:
+        _overdue = ""
 
 
 def watch_exit() -> None:
@@ -162,10 +192,14 @@ class _Watch:
         self._closed.set()
         self._thread.join()
 
+    def may_end_process(self) -> bool:
+        """Return False for a single process whose user sees it."""
+        return is_one_of_several() or not (os.isatty(0) or is_in_debugger(self._watched))
+
     def _run(self) -> None:
         while not self._closed.wait(_pause()):
-            if not is_one_of_several() and (os.isatty(0) or is_in_debugger(self._watched)):
-                self._since_progress = 0.0  # its user sees it
+            if not self.may_end_process():
+                self._since_progress = 0.0
                 continue
             has_progressed = self._has_progressed()
             self.progress += has_progressed
@@ -178,6 +212,8 @@ class _Watch:
     def _wait_longer(self) -> None:
         before = self._since_progress
         self._since_progress += _pause()
+        if _overdue and self._since_progress >= _timeout:
+            exit_now(_overdue)
         if self._since_progress >= EXIT_AFTER * _timeout:
             exit_now(
                 f"dist.timeout: expected progress within {EXIT_AFTER} x {_timeout:g} s, got none. The stacks of "

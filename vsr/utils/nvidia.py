@@ -26,7 +26,7 @@ def driver_version() -> str | None:
 
 def unused_gpu() -> str:
     """Return why PyTorch does not use the NVIDIA GPU of this machine, and what to do; '' if there is none to use."""
-    is_hidden = os.environ.get("CUDA_VISIBLE_DEVICES") in ("", "-1")
+    is_hidden = os.environ.get("CUDA_VISIBLE_DEVICES") in ("", "-1", "NoDevFiles")  # the last one is from Slurm
     if torch.cuda.is_available() or is_hidden:
         return ""
     driver = driver_version()
@@ -39,7 +39,8 @@ def unused_gpu() -> str:
         )
     return (
         f"torch {torch.__version__} for CUDA {torch.version.cuda} cannot use NVIDIA's driver {driver}. "
-        "Update the driver, or install torch for an earlier CUDA as https://pytorch.org/get-started shows"
+        "Update the driver, or install torch for an earlier CUDA as https://pytorch.org/get-started shows. "
+        "A container or a batch job must also ask for the GPUs"
     )
 
 
