@@ -107,7 +107,7 @@ def test_the_torchvision_that_is_needed_is_named(kind: type[Exception], monkeypa
 
     monkeypatch.setattr(importlib, "import_module", fail)
     monkeypatch.setattr(torch, "__version__", "2.13.0+cpu")
-    with pytest.raises(ValueError, match=r"nms does not exist.*'spandrel>=0.4.2'.*'torchvision==0\.28\.\*'"):
+    with pytest.raises(ValueError, match=r"nms does not exist.*'spandrel>=0.4.2' torchvision torch==2\.13\.0,"):
         from_spandrel.library()
 
 

@@ -58,9 +58,11 @@ def test_apples_gpu_has_no_more_memory_than_the_machine_and_its_own_error(monkey
     assert memory.out_of_memory(RuntimeError("Invalid buffer size: 148.00 GB"))
 
 
-def test_on_windows_a_gpu_is_limited_to_its_free_memory_for_a_block(monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize(("system", "release"), [("Windows", "11"), ("Linux", "6.6.87.2-microsoft-standard-WSL2")])
+def test_on_windows_a_gpu_is_limited_to_its_free_memory_for_a_block(monkeypatch, system, release) -> None:
     shares: list[float] = []
-    monkeypatch.setattr(memory.platform, "system", lambda: "Windows")
+    monkeypatch.setattr(memory.platform, "system", lambda: system)
+    monkeypatch.setattr(memory.platform, "release", lambda: release)
     monkeypatch.setattr(torch.cuda, "mem_get_info", lambda device: (500, 1000))
     monkeypatch.setattr(torch.cuda, "memory_reserved", lambda device: 250)
     monkeypatch.setattr(torch.cuda, "get_per_process_memory_fraction", lambda device: 1.0)

@@ -153,7 +153,7 @@ def test_a_torchvision_that_does_not_fit_is_named_with_the_version_that_does(
     monkeypatch.setattr(importlib, "import_module", fails)
     monkeypatch.setattr(optional.importlib.metadata, "version", lambda _: "0.99.0")
     monkeypatch.setattr(torch, "__version__", "2.13.0+cpu")
-    text = r"expected torchvision 0\.28 for torch 2\.13\.0.*, got 0\.99\.0, .* pip install 'torchvision==0\.28\.\*'"
+    text = r"expected a torchvision for torch 2\.13\.0.*, got 0\.99\.0, .* pip install -U torchvision torch==2\.13\.0,"
     with pytest.raises(ImportError, match=text):
         optional.require_torchvision("x")
 

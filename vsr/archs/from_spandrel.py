@@ -90,11 +90,11 @@ def library() -> Any:
     try:
         return importlib.import_module("spandrel")
     except (ImportError, RuntimeError) as error:  # a mismatched torchvision raises RuntimeError
-        minor = int(torch.__version__.split(".")[1]) + 15  # torch 2.13 belongs to torchvision 0.28
-        index = "" if torch.version.cuda else " --index-url https://download.pytorch.org/whl/cpu"
+        release = torch.__version__.partition("+")[0]  # naming it lets pip choose a torchvision for it
         raise ValueError(
-            f"spandrel: expected the package and the torchvision for torch {torch.__version__}, got: {error}. "
-            f"pip install 'spandrel>=0.4.2', and pip install 'torchvision==0.{minor}.*'{index}"
+            f"spandrel: expected the package and a torchvision for torch {torch.__version__}, got: {error}. "
+            f"pip install -U 'spandrel>=0.4.2' torchvision torch=={release}, with the --index-url that torch came "
+            "from, if any"
         ) from error
 
 

@@ -21,6 +21,7 @@ _TEXTS = re.compile(
     r"|(not enough|insufficient|no) (memory|workspace)"
     r"|std::bad_alloc"
     r"|invalid buffer size"  # Apple's GPUs, for one tensor that is too large
+    r"|32-bit index math|canUse32BitIndexMath"  # CUDA's paddings and convolutions, for one tensor that is too large
     # cuDNN tries its algorithms one by one; in practice all of them only fail if there is no memory for their
     # workspaces
     r"|unable to find (a valid cudnn algorithm|an engine to execute)",
@@ -76,9 +77,10 @@ def has_own_memory(device: torch.device) -> bool:
 def without_spilling(device: torch.device) -> Iterator[None]:
     """Let a GPU raise an error in this block when its memory is full.
 
-    On Windows NVIDIA's driver would continue in system memory instead, many times slower.
+    On Windows, also in WSL, NVIDIA's driver would continue in system memory instead, many times slower.
     """
-    if device.type != "cuda" or platform.system() != "Windows":
+    has_driver_of_windows = platform.system() == "Windows" or "microsoft" in platform.release().lower()
+    if device.type != "cuda" or not has_driver_of_windows:
         yield
         return
     before = torch.cuda.get_per_process_memory_fraction(device)

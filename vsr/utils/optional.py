@@ -49,16 +49,15 @@ def may_be_too_old(package: str) -> Iterator[None]:
 
 
 def require_torchvision(wanted_by: str) -> ModuleType:
-    """Import torchvision; if that fails, raise ImportError with the version that matches the installed torch."""
+    """Import torchvision; if that fails, raise ImportError with the command that lets pip choose one for this torch."""
     try:
         return importlib.import_module("torchvision")
     except _BROKEN as error:
-        fits = _version_for(torch.__version__)
         version = installed_version("torchvision")
         found = f"got {version}, which cannot be imported ({_first_line(error)})" if version else "found none"
         raise ImportError(
-            f"{wanted_by}: expected torchvision {fits} for torch {torch.__version__}, {found}. "
-            f"pip install 'torchvision=={fits}.*' {_this_torch()}, with the --index-url that torch came from, if any"
+            f"{wanted_by}: expected a torchvision for torch {torch.__version__}, {found}. "
+            f"pip install -U torchvision {_this_torch()}, with the --index-url that torch came from, if any"
         ) from error
 
 
@@ -77,11 +76,6 @@ def _numbers(version: str) -> list[int]:
 def _this_torch() -> str:
     """Return the requirement that keeps pip from installing another torch."""
     return f"torch=={torch.__version__.partition('+')[0]}"
-
-
-def _version_for(torch_version: str) -> str:
-    """Return the torchvision of a torch 2.N: 0.(N + 15) since torch 2.0."""
-    return f"0.{int(torch_version.split('.')[1]) + 15}"
 
 
 def _first_line(error: Exception) -> str:

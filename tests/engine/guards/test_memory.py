@@ -101,7 +101,13 @@ def test_torch_still_uses_this_message() -> None:
 
 
 @pytest.mark.parametrize(
-    "printed", ["CUDA error: CUBLAS_STATUS_ALLOC_FAILED", "cuDNN error: CUDNN_STATUS_ALLOC_FAILED"]
+    "printed",
+    [
+        "CUDA error: CUBLAS_STATUS_ALLOC_FAILED",
+        "cuDNN error: CUDNN_STATUS_ALLOC_FAILED",
+        "input tensor must fit into 32-bit index math",
+        "Expected canUse32BitIndexMath(input) && canUse32BitIndexMath(output) to be true",
+    ],
 )
 def test_frames_are_restored_in_tiles_whichever_library_runs_out_of_memory(printed: str) -> None:
     def network(x: torch.Tensor) -> torch.Tensor:
