@@ -237,7 +237,7 @@ def ctrl_c():
 
 def test_ctrl_c_in_the_last_measurements_ends_the_loop(tiny, monkeypatch, ctrl_c):
     with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):  # noqa: PT012
-        patch.setattr(Validation, "conclude", ctrl_c)
+        patch.setattr(Validation, "compare_with_start", ctrl_c)
         vsr.train(tiny, SHORT)
     assert (vsr.train(tiny, SHORT).folder / "models/net_g_latest.pth").is_file()
 

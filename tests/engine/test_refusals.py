@@ -68,6 +68,8 @@ def project(tmp_path, monkeypatch):
             "gt": own[:128, :128],
             "lq": half(own),
             "shifted": half(own[:, 2:]),
+            "half_shifted": half(own[:, 1:]),
+            "unsteady": half(own[:, number % 2 :]),
             "bgr": half(own)[..., ::-1],
             "others": half(scene(30 + number)),
             "val": half(scene(10 + number)),
@@ -132,6 +134,13 @@ def test_a_finding_stops_a_run_until_it_is_accepted(finding, caplog):
     vsr.train("a.yml", [*faulty, f"accept=[{finding}]"])
     caplog.clear()
     vsr.train("a.yml", [*healthy, "name=healthy"])
+    assert warnings_in(caplog) == []
+
+
+def test_half_a_pixel_is_refused_only_if_all_pairs_are_displaced_by_it(caplog):
+    with pytest.raises(ValueError, match=r"accept: \[shifted_pairs\]"):
+        vsr.train("a.yml", lq("half_shifted"))
+    vsr.train("a.yml", lq("unsteady"))
     assert warnings_in(caplog) == []
 
 

@@ -39,7 +39,7 @@ _UNITS = {  # by the type and the argument
 def warn_of_doubtful(root: Node) -> None:
     """Warn of such options in a file, before its defaults are filled in."""
     for mark, component in _components(root, root.mark):
-        for doubt in doubts_about(component, color=str(root.get("color", "rgb"))):
+        for doubt in doubts_about(component):
             log.warning("%s: %s", mark, doubt)
     train = root.get("train")
     decay = train.get("ema_decay") if isinstance(train, Node) else None
@@ -50,7 +50,7 @@ def warn_of_doubtful(root: Node) -> None:
         )  # fmt: skip
 
 
-def doubts_about(component: Mapping[str, Any], color: str = "rgb") -> Iterator[str]:
+def doubts_about(component: Mapping[str, Any]) -> Iterator[str]:
     """Yield the warnings for ``{"type": ..., **arguments}``, which holds only what the user has written."""
     kind = component.get("type")
     if kind == "RandomBlur" and "sinc_prob" not in component and _is_one_value(component.get("blur_sigma")):

@@ -339,7 +339,7 @@ def _turned(flow: Tensor, sources: Tensor) -> Tensor:
     return torch.stack(vectors, -3).flatten(-4, -3)
 
 
-def warn_of_unknown_augments(augments: Sequence[BatchAugment], extra_inputs: Sequence[str]) -> None:
+def log_unknown_augments(augments: Sequence[BatchAugment], extra_inputs: Sequence[str]) -> None:
     """Log augmentations of the user's that do not state whether the network's extra inputs have to change too."""
     for augment in augments if extra_inputs else ():
         classes = [kind for kind in type(augment).__mro__ if kind is not BatchAugment]

@@ -10,7 +10,7 @@ from vsr.data.inventory import inventories
 from vsr.data.loading.bad_samples import with_advice_on_bad_files
 from vsr.engine import checkpoint
 from vsr.engine.building import checked_model, plan_memory
-from vsr.engine.checks import check_sets, check_steps
+from vsr.engine.checks import Start, check_first_step, check_sets
 from vsr.engine.evaluation.sets import LoadedSet
 from vsr.engine.machines.checks import check_data, share_weights
 from vsr.engine.planning.plan import Launch, RunPlan, plan_run
@@ -19,7 +19,6 @@ from vsr.engine.run_folder import RunFolder
 from vsr.engine.same_run import begin_record
 from vsr.engine.states import set_aside
 from vsr.engine.steps import StepBatches
-from vsr.engine.validating.checks import check_validation
 from vsr.models.restoration import RestorationModel
 from vsr.optim.schedules import open_ended
 from vsr.processes import dist
@@ -61,10 +60,7 @@ def start_run(options: Options, folder: RunFolder, launch: Launch) -> StartedRun
     begin_record(run.model, plan, folder, launch, run.data.remaining[-1].sample, state)
     start_from(run.model, plan.stated, folder, found, launch.earlier_stage)
     share_weights(run.model)
-    if plan.start < plan.last_step:
-        check_steps(run.model, plan.start, is_longer=bool(folder.resumed and folder.resumed[1].steps != plan.last_step))
-    with with_advice_on_bad_files():
-        check_validation(run.model, run.val_sets, folder, is_finished=plan.start >= plan.last_step)
+    check_first_step(Start(plan=plan, model=run.model, val_sets=run.val_sets, folder=folder))
     _record_start(plan, folder)
     _describe(run, folder)
     return run

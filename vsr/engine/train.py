@@ -11,11 +11,11 @@ from vsr.config.findings import refusing
 from vsr.config.missing_sets import without_missing_sets
 from vsr.data.loading.bad_samples import BadSamples
 from vsr.engine import checkpoint
+from vsr.engine.checks import End, check_result
 from vsr.engine.finished import as_finished
 from vsr.engine.guards.diverged import FaultWatch
 from vsr.engine.guards.memory import memory_advice
 from vsr.engine.guards.stopping import StopRequest
-from vsr.engine.guards.unreached import log_early_stop
 from vsr.engine.machines.checks import check_start
 from vsr.engine.machines.folders import check_run_folder
 from vsr.engine.machines.restarts import starts_over
@@ -34,7 +34,6 @@ from vsr.models.support.own_code import as_scalars, replaces
 from vsr.models.support.showing import logging_to
 from vsr.processes import dist, hangs, logs
 from vsr.processes.transfer import on_rank_0
-from vsr.reports.ema_lag import log_lagging_average
 from vsr.reports.tracking.log import TrainLog
 from vsr.reports.tracking.signs_of_life import breaking_silence
 from vsr.runs.names import BAD_SAMPLES, TRAIN_LOG
@@ -151,25 +150,20 @@ def _train(run: StartedRun, folder: RunFolder, launch: Launch) -> Outcome:
         steps.close()  # the workers free their memory
         validation.callback.raise_error()  # now that the state is saved
         if outcome is Outcome.FINISHED:
-            validation.conclude(data.dataset)
+            check_result(End(plan=plan, step=step, validation=validation, train_set=data.dataset))
             end_record(model, folder, data.remaining[-1].sample, step)
         if stop.asked():  # also during these last measurements
             stop.leave(folder.root, step)
             return Outcome.STOPPED
     if outcome is Outcome.FINISHED:  # after the log has closed its progress bar
-        _finish(run, folder, step)
+        _finish(folder, step)
     return outcome
 
 
-def _finish(run: StartedRun, folder: RunFolder, step: int) -> None:
+def _finish(folder: RunFolder, step: int) -> None:
     """Name the last weights of a run that has ended with ``step``, and log its end."""
-    options = run.plan.options
     if dist.is_main():
         folder.write_options()
         checkpoint.name_latest(folder, step)
         drop_open_request(folder.root)
-    if not run.val_sets or options.val.weights == "raw":  # otherwise validation has warned
-        log_lagging_average(options.training.ema_decay, step, "params_ema, which other commands load, is")
-    if step < run.plan.last_step:
-        log_early_stop(options, step)
     log.info("finished: %d steps. Weights, logs and states: %s", step, folder.root)

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 import torch
 from torch import Tensor, nn
 
-from vsr.data.batch_augment import augment_batch, warn_of_unknown_augments
+from vsr.data.batch_augment import augment_batch, log_unknown_augments
 from vsr.interfaces import outputs_of
 from vsr.losses.routes import Route
 from vsr.models.support import criteria
@@ -350,7 +350,7 @@ class RestorationModel(TrainingParts):
             ValueError: The processes have different weights.
         """
         if step == start + 1:
-            warn_of_unknown_augments(self.batch_augments, self.network_spec.extra_inputs)
+            log_unknown_augments(self.batch_augments, self.network_spec.extra_inputs)
             if not self._has_augmented:
                 check_own_step(self, self._train_options)
         if step - start in COMPARED_STEPS:

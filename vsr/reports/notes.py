@@ -29,6 +29,14 @@ _ACCEPTED: dict[Finding, str] = {
     "idle_steps": "training steps after the end of the learning rate schedule",
     "long_average": "a weight average that spans more than a tenth of the training",
     "fine_tuning_rate": "training from random weights at a fine-tuning learning rate",
+    "copied_photos": "evaluation on copies of training images",
+    "unused_range": "images outside the stated value range",
+    "unused_forward": "another inference in evaluation than in training",
+    "unapplied_option": "a training step that skips stated augmentations or the teacher",
+    "random_copy": "a copy of the network with random weights",
+    "wrong_gradient": "a pooling gradient that is known to be computed wrongly",
+    "left_out_code": "a training loop that omits parts of the original one",
+    "shifted_frames": "results that are shifted in time against the ground truth",
 }
 # What the key of an obstacle in vsr.reports.same_training is about; the first match counts.
 _ASPECTS = {

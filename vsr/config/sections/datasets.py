@@ -61,11 +61,11 @@ class DatasetOptions:
     name: str = option("", "measurement", compared="never")
     # Use this set only in `vsr test`. Training does not validate on it, and does not select the best weights by it.
     test_only: bool = option(False, "measurement")
-    # With test_only: a validation set shares frames with this set on purpose, so vsr does not warn of it.
+    # Allow that this set has copies of training photos, and with test_only that a validation set shares its frames.
     allow_val_overlap: bool = option(False, "logs")
     # Train or test without this validation or test set, with a warning, if its dataroot does not exist.
     skip_if_missing: bool = option(False, "place")
-    # Expected fingerprint of the images, as `vsr data check` prints it. vsr warns if the images have another
+    # Expected fingerprint of the images, as `vsr data check` prints it. vsr refuses images with another
     # fingerprint. null: no check.
     fingerprint: str | None = option(None, "logs")
     # Batch size of each process (GPU). For validation, see val.batch_size.

@@ -29,7 +29,7 @@ def check_stages(options: Iterable[Any], color: str) -> None:
     for option in options:
         if isinstance(option, Mapping):
             check_units(option, color)
-            for doubt in doubts_about(option, color):
+            for doubt in doubts_about(option):
                 _log_once(doubt)
 
 

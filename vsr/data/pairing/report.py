@@ -24,6 +24,7 @@ log = logging.getLogger(__name__)
 
 AT_START, AT_START_MOST = 3, 12  # pairs of a set that a run compares, and if one of them has a fault
 SECONDS = 0.3  # of processor time, after which a run compares no further pair of a set without faults
+HALF_PIXEL = 0.45  # LQ pixels; two cameras displace some pairs so far, a wrong crop displaces all
 PIXELS = 16e6  # that a run decodes for one pair, at most
 _ALIGN = "Make true pairs with: vsr data align LQ GT OUT"
 _EXTRACT = "Extract the frames again with the right {}, or use: vsr data align LQ GT OUT"
@@ -212,6 +213,8 @@ def check_pairs(key: str, dataset: Any) -> None:
         kinds_of = dict(FINDINGS)
         if any(Fault("unrelated") in pair.faults for pair in compared):
             kinds_of["unrelated_pairs"] = ("unrelated", "time")  # of names that are off by one, the last has no partner
+        if all(map(_is_displaced, compared)):
+            kinds_of["shifted_pairs"] = (*FINDINGS["shifted_pairs"], SUBPIXEL)
         for finding, kinds in kinds_of.items():
             of_kinds = _with_faults(compared, kinds)
             if sum(bool(pair.faults) for pair in of_kinds) >= max(2, len(compared) / 2):
@@ -223,6 +226,11 @@ def check_pairs(key: str, dataset: Any) -> None:
             log.warning("datasets.%s: %s", key, warning)
         for note in notes:
             log.info("datasets.%s: %s", key, note)
+
+
+def _is_displaced(pair: Compared) -> bool:
+    """Return whether a pair is displaced by half a pixel or more, but by less than a whole one."""
+    return any(fault.kind == SUBPIXEL and fault.values[0] > HALF_PIXEL for fault in pair.faults)
 
 
 def _with_faults(compared: Sequence[Compared], kinds: Collection[str]) -> list[Compared]:
@@ -242,6 +250,7 @@ def _first_few(pairs: Iterator[Compared], begun: float) -> list[Compared]:
     for pair in pairs:
         compared.append(pair)
         is_faulty = any(fault.kind not in HARMLESS for each in compared for fault in each.faults)
+        is_faulty = is_faulty or all(map(_is_displaced, compared))
         enough = len(compared) >= AT_START or time.process_time() - begun > SECONDS
         if enough and not is_faulty:  # a fault needs confirmation
             break

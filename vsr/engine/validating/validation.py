@@ -16,7 +16,6 @@ from vsr.engine.evaluation.evaluate import evaluate, save_outputs
 from vsr.engine.evaluation.frame_pictures import frame_writer, pictures_of
 from vsr.engine.evaluation.methods import network_of
 from vsr.engine.evaluation.sets import LoadedSet
-from vsr.engine.guards.below_input import log_if_below_input
 from vsr.engine.guards.stopping import StopRequest
 from vsr.engine.machines.folders import collect_pictures
 from vsr.engine.run_folder import RunFolder
@@ -71,7 +70,7 @@ class Validation:
         self._best = BestWeights(model, sets, folder)
         self._state = ValidationState()  # as it was last read or stored
         self._is_unwritten = False  # True: storing it has failed, so the file is outdated
-        self._last: tuple[LoadedSet, Results] | None = None  # of the set that selects the best weights
+        self.last: tuple[LoadedSet, Results] | None = None  # of the set that selects the best weights
         self._first_frames: dict[str, tuple[str, np.ndarray]] = {}  # key and picture by set, for TensorBoard
         self._explained: list[object] = []  # the columns of the tables so far
         if options.val.metrics and options.datasets.keys() == {"train"}:
@@ -104,7 +103,7 @@ class Validation:
         note_infinite_values(state, results)
         results = self._best.comparable(state, val_set, results)
         if val_set is self._best.selecting_set:
-            self._last = (val_set, results)
+            self.last = (val_set, results)
         self._log_table(results, step)
 
         self._show_first_frame(val_set, step)
@@ -188,9 +187,8 @@ class Validation:
         else:
             self._agree_on_stop()
 
-    def conclude(self, train_set: Any = None) -> None:
-        """At the end of a run, compare its weights with its input, and with the weights that it started from."""
-        log_if_below_input(self.model, self._last, train_set, self.stop)
+    def compare_with_start(self) -> None:
+        """At the end of a fine-tuning, compare its weights with those that it started from."""
         if self.options.path.pretrain_network_g is None or not self.sets:
             return
         state = self._load_state()

@@ -3,7 +3,6 @@
 import logging
 from dataclasses import replace
 from pathlib import Path
-from typing import Any
 
 import torch
 from torch import Tensor, nn
@@ -124,7 +123,7 @@ def _failure(network: ModelAsNetwork) -> str:
     spec = spec_of(network)
     side = spec.valid_side(TRIAL_SIDE)
     shape, *_ = input_shapes(network, spec.fixed_size or (side, side), TRIAL_FRAMES)
-    results: list[Any] = []
+    results: list[Tensor] = []
     for _ in range(2):
         with seeded(0):
             x = torch.rand(shape).to(network.model.device)
@@ -132,4 +131,8 @@ def _failure(network: ModelAsNetwork) -> str:
                 results.append(network(x, **example_extras(network.network, x)))
             except Exception as error:  # whatever the user's code raises, such as KeyError for GT
                 return f"fails on them ({type(error).__name__}: {error})"
-    return "" if torch.allclose(*results, atol=1e-3, equal_nan=True) else "keeps a state from one call to the next"
+    return (
+        ""
+        if torch.allclose(results[0], results[1], atol=1e-3, equal_nan=True)
+        else "keeps a state from one call to the next"
+    )
