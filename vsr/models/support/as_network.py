@@ -131,8 +131,5 @@ def _failure(network: ModelAsNetwork) -> str:
                 results.append(network(x, **example_extras(network.network, x)))
             except Exception as error:  # whatever the user's code raises, such as KeyError for GT
                 return f"fails on them ({type(error).__name__}: {error})"
-    return (
-        ""
-        if torch.allclose(results[0], results[1], atol=1e-3, equal_nan=True)
-        else "keeps a state from one call to the next"
-    )
+    is_repeated = torch.allclose(results[0], results[1], atol=1e-3, equal_nan=True)
+    return "" if is_repeated else "keeps a state from one call to the next"
