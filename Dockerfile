@@ -13,7 +13,7 @@ RUN apt-get update \
     && rm -rf /var/lib/apt/lists/*
 
 COPY requirements.txt /opt/vsr/
-RUN python -m pip install -r /opt/vsr/requirements.txt "cuda-toolkit[nvcc,cccl]==13.0.*" "setuptools>=77" "pytest==9.*"
+RUN python -m pip install -r /opt/vsr/requirements.txt "cuda-toolkit[nvcc,crt,nvvm,cccl]==13.0.*" "setuptools>=77" "pytest==9.*"
 
 # An editable install keeps benchmarks/ beside the package, for `vsr doctor --gpu`.
 # With VSR_OPS=require the build fails if a kernel does not compile.
