@@ -28,6 +28,7 @@ def project(tmp_path: Path) -> Path:
     (root / "csrc").mkdir()
     (root / "csrc" / "tiny_cpu.cpp").write_text(TINY)
     (root / "csrc" / "tiny.h").write_text("")
+    shutil.copytree(ROOT / "csrc" / "glibc", root / "csrc" / "glibc")
     return root
 
 
@@ -54,6 +55,7 @@ def test_without_kernels_a_wheel_is_pure_and_holds_their_sources(project: Path) 
     assert wheel.name.endswith("-py3-none-any.whl")
     names = zipfile.ZipFile(wheel).namelist()
     assert {"vsr/csrc/tiny_cpu.cpp", "vsr/csrc/tiny.h", "vsr/py.typed"} <= set(names)
+    assert "vsr/csrc/glibc/bits/mathcalls.h" in names
     recipes = {f"vsr/share/{path.relative_to(ROOT).as_posix()}" for path in (ROOT / "options").rglob("*.yml")}
     assert {"vsr/weights/builtin/builtin_x4.pth", "vsr/inference/player.vpy"} <= set(names)
     assert {*recipes, "vsr/share/datasets/demo/bigbuckbunny.mp4"} <= set(names)
@@ -123,6 +125,7 @@ def test_a_sdist_holds_the_sources(project: Path) -> None:
         names = {name.partition("/")[2] for name in archive.getnames()}
     assert {"options/demo/edvr_bunny_x4.yml", "datasets/demo/bigbuckbunny.mp4"} <= names
     assert {"csrc/tiny_cpu.cpp", "csrc/tiny.h", "setup.py", "vsr/ops/build.py", "train.py", "docs"} <= names
+    assert "csrc/glibc/bits/mathcalls.h" in names
 
 
 @pytest.mark.slow

@@ -4,7 +4,9 @@ import hashlib
 import json
 import platform
 import shutil
+from contextlib import nullcontext
 from dataclasses import replace
+from pathlib import Path
 
 import pytest
 from ops.conftest import Workshop
@@ -13,6 +15,7 @@ from vsr.ops import build
 from vsr.ops.build import BuildError, Torch
 
 NVCC = "echo nvcc; echo 'Cuda compilation tools, release 13.0, V13.0.88'"
+GLIBC_HEADERS = build.SOURCES / "glibc"
 
 
 def with_cuda(cuda: str | None = "13.0") -> Torch:
@@ -131,13 +134,103 @@ def test_the_nvcc_of_pip_is_found(workshop: Workshop, monkeypatch: pytest.Monkey
     toolkit = workshop.root / "site" / "nvidia" / "cu13"
     (toolkit / "bin").mkdir(parents=True)
     monkeypatch.setenv("NVCC", "absent")
-    with pytest.raises(BuildError, match=r"pip install 'cuda-toolkit\[nvcc,cccl\]==13\.0\.\*'"):
-        build.find_compiler("cuda", with_cuda())
+    with pytest.raises(BuildError, match=r"pip install 'cuda-toolkit\[nvcc,crt,nvvm,cccl\]==13\.2\.\*'"):
+        build.find_compiler("cuda", with_cuda("13.2"))
+    with pytest.raises(BuildError, match=r"conda install -c conda-forge cuda-nvcc=12\.6"):
+        build.find_compiler("cuda", with_cuda("12.6"))
     workshop.tool("other", NVCC).rename(toolkit / "bin" / "nvcc")
     for variable in ("NVCC", "CUDA_HOME", "CUDA_PATH"):
         monkeypatch.delenv(variable, raising=False)
     monkeypatch.setattr("sys.path", [str(workshop.root / "site")])
     assert build.find_compiler("cuda", with_cuda()).command[0] == str(toolkit / "bin" / "nvcc")
+
+
+@pytest.mark.parametrize(("nvvm", "is_refused"), [("13.5.79", True), ("13.0.88", False)])
+def test_parts_of_the_nvcc_of_pip_that_do_not_fit_are_named(
+    workshop: Workshop, monkeypatch: pytest.MonkeyPatch, nvvm: str, is_refused: bool
+) -> None:
+    nvcc = workshop.root / "nvidia" / "cu13" / "bin" / "nvcc"
+    nvcc.parent.mkdir(parents=True)
+    monkeypatch.setenv("NVCC", str(workshop.tool("nvcc", NVCC).rename(nvcc)))
+    for name, version in (("nvidia-cuda-nvcc", "13.0.88"), ("nvidia-nvvm", nvvm)):
+        record = workshop.root / f"{name.replace('-', '_')}-{version}.dist-info"
+        record.mkdir()
+        (record / "METADATA").write_text(f"Name: {name}\nVersion: {version}\n")
+    refusal = pytest.raises(BuildError, match=r"expected nvidia-nvvm 13\.0, got 13\.5\.79\..*nvvm,cccl\]==13\.0")
+    with refusal if is_refused else nullcontext():
+        build.find_compiler("cuda")
+
+
+# What nvcc 13.0 prints with GCC 16, with GCC 7 and without a compiler, and the #error of its host_config.h for clang.
+TOO_NEW = "error: #error -- unsupported GNU version! gcc versions later than 15 are not supported!"
+TOO_OLD = "nvcc warning : The -std=c++20 flag is not supported with the configured host compiler. Flag will be ignored."
+NO_HOST = "nvcc fatal   : Failed to preprocess host compiler properties."
+CLANG = "error: -- unsupported clang version! clang version must be less than 21 and greater than 3.2 ."
+
+
+def use_nvcc_that_prints(text: str, workshop: Workshop, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """Set a stand-in for nvcc, whose toolkit accepts GCC up to 14; return its host_config.h."""
+    header = workshop.root / "a toolkit" / "crt" / "host_config.h"
+    header.parent.mkdir(parents=True)
+    header.write_text("#if defined(__GNUC__)\n#if __GNUC__ > 14\n")
+    script = f"""case "$*" in *--version*) {NVCC};; *) echo '# 1 "{header}" 1'; echo '{text}' >&2;; esac"""
+    monkeypatch.setenv("NVCC", str(workshop.tool("nvcc", script)))
+    return header
+
+
+@pytest.mark.parametrize(
+    ("printed", "named"), [(TOO_NEW, "a newer GCC"), (TOO_OLD, "too old for C++20"), (CLANG, "version of clang")]
+)
+def test_a_host_compiler_that_nvcc_cannot_use_is_named_with_one_that_it_can(
+    workshop: Workshop, monkeypatch: pytest.MonkeyPatch, printed: str, named: str
+) -> None:
+    use_nvcc_that_prints(printed, workshop, monkeypatch)
+    with pytest.raises(BuildError) as error:
+        build.find_compiler("cuda")
+    for part in ("expected GCC 10 to 14", named, str(workshop.compiler), "conda-forge gxx=14", "apt install g++-14"):
+        assert part in str(error.value)
+    assert workshop.compiled == 0
+
+
+def test_without_the_limit_of_the_toolkit_the_oldest_gcc_is_advised(
+    workshop: Workshop, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    use_nvcc_that_prints(TOO_OLD, workshop, monkeypatch).unlink()
+    with pytest.raises(BuildError, match=r"expected GCC 10 or newer .* gxx=10"):
+        build.find_compiler("cuda")
+
+
+def test_nvcc_without_a_host_compiler_is_named(workshop: Workshop, monkeypatch: pytest.MonkeyPatch) -> None:
+    use_nvcc_that_prints(NO_HOST, workshop, monkeypatch)
+    with pytest.raises(BuildError, match=r"expected a C\+\+ compiler, found none that starts.*apt install g\+\+"):
+        build.find_compiler("cuda")
+
+
+def test_another_warning_of_nvcc_is_no_refusal(workshop: Workshop, monkeypatch: pytest.MonkeyPatch) -> None:
+    use_nvcc_that_prints("nvcc warning : incompatible redefinition for option compiler-bindir", workshop, monkeypatch)
+    build.find_compiler("cuda")
+
+
+@pytest.mark.parametrize(
+    ("minor", "is_needed", "is_refused"), [(12, True, True), (12, False, False), (17, True, False)]
+)
+def test_a_glibc_that_is_too_old_for_its_gcc_is_named(
+    workshop: Workshop, monkeypatch: pytest.MonkeyPatch, minor: int, is_needed: bool, is_refused: bool
+) -> None:
+    macros = f"#define __GLIBC_MINOR__ {minor}\n" + ("#define _GLIBCXX_HAVE_TIMESPEC_GET 1" if is_needed else "")
+    monkeypatch.setenv("NVCC", str(workshop.tool("nvcc", f"{NVCC}; echo '{macros}'")))
+    refusal = pytest.raises(BuildError, match=r"got the headers of 2\.12\. .*sysroot_linux-64=2\.17")
+    with refusal if is_refused else nullcontext():
+        build.find_compiler("cuda")
+
+
+def test_a_header_in_a_subfolder_counts_for_the_cache(workshop: Workshop) -> None:
+    header = workshop.sources / "glibc" / "bits" / "mathcalls.h"
+    header.parent.mkdir(parents=True)
+    header.write_text("")
+    before = workshop.recipe().key
+    header.write_text("// changed")
+    assert workshop.recipe().key != before
 
 
 def test_an_invalid_cuda_setting_is_an_error(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -225,7 +318,8 @@ def test_gpus_unknown_to_nvcc_are_left_out(workshop: Workshop, monkeypatch: pyte
     assert json.loads(made.with_suffix(".json").read_text())["architectures"] == ["8.0"]
     calls = (nvcc.parent / "calls").read_text()
     assert "sm_80" in calls
-    assert "120" not in calls
+    assert "120" not in calls.replace(str(workshop.root), "")
+    assert f"-isystem {workshop.sources / 'glibc'} " in calls
     monkeypatch.setattr(build, "present_gpus", lambda: ("12.0",))
     recipe = build.recipe("cuda", build.installed_torch())
     assert recipe is not None
@@ -249,3 +343,22 @@ def test_gpu_code_compiles_without_a_gpu(workshop: Workshop, monkeypatch: pytest
     made = build.compile_library(recipe, build.find_compiler("cuda"), workshop.temporary, workshop.root / "log")
     assert b"vsr_twice" in made.read_bytes()
     assert json.loads(made.with_suffix(".json").read_text())["architectures"] == ["8.0"]
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(shutil.which("nvcc") is None, reason="no nvcc")
+def test_gpu_code_compiles_with_the_math_functions_of_a_new_glibc(
+    workshop: Workshop, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    header = workshop.root / "new" / "bits" / "mathcalls.h"
+    header.parent.mkdir(parents=True)
+    added = [f"__MATHCALL ({name},, (_Mdouble_ __x));" for name in ("cospi", "sinpi", "rsqrt")]  # as glibc 2.42 does
+    header.write_text("\n".join(["#include_next <bits/mathcalls.h>", *added, ""]))
+    monkeypatch.setenv("CPLUS_INCLUDE_PATH", str(header.parents[1]))
+    monkeypatch.setenv("TORCH_CUDA_ARCH_LIST", "8.0")
+    shutil.copytree(GLIBC_HEADERS, workshop.sources / "glibc")
+    (workshop.sources / "tiny.cu").write_text("__global__ void root(float* x) { x[0] = rsqrtf(x[0]); }\n")
+    recipe = build.recipe("cuda", build.installed_torch())
+    assert recipe is not None
+    made = build.compile_library(recipe, build.find_compiler("cuda"), workshop.temporary, workshop.root / "log")
+    assert made.is_file()

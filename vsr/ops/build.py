@@ -22,6 +22,7 @@ from concurrent.futures import FIRST_EXCEPTION, Future, ThreadPoolExecutor, wait
 from dataclasses import dataclass
 from pathlib import Path
 
+from vsr.ops.toolchain import STANDARD
 from vsr.ops.toolchain import BuildError as BuildError
 from vsr.ops.toolchain import Compiler as Compiler
 from vsr.ops.toolchain import Torch as Torch
@@ -37,7 +38,7 @@ COMPILE_SECONDS = 900  # time limit for one call of a compiler
 _HERE = Path(__file__).resolve()
 SOURCES = next((p for p in (_HERE.parents[1] / "csrc", _HERE.parents[2] / "csrc") if p.is_dir()), _HERE.parents[2])
 
-COMMON = ("-std=c++20", "-O3", f"-DTORCH_TARGET_VERSION=0x{OLDEST_TORCH[0]:02x}{OLDEST_TORCH[1]:02x}000000000000")
+COMMON = (STANDARD, "-O3", f"-DTORCH_TARGET_VERSION=0x{OLDEST_TORCH[0]:02x}{OLDEST_TORCH[1]:02x}000000000000")
 # Without traps a comparison with NaN needs no branch; branches would prevent vectorised loops.
 CXX_FLAGS = (*COMMON, "-Wall", "-fPIC", "-fno-math-errno", "-fno-trapping-math", "-ffp-contract=fast")
 NVCC_FLAGS = (*COMMON, "-Xcompiler=-fPIC", "--expt-relaxed-constexpr", "-DUSE_CUDA", "--threads=0")
@@ -130,7 +131,7 @@ def recipe(kind: str, torch: Torch) -> Recipe | None:
         ]
     if not units:
         return None
-    files = {path for path, _, _ in units}.union(SOURCES.glob("*.h"))
+    files = {path for path, _, _ in units}.union(SOURCES.rglob("*.h"))
     digest = hashlib.sha256()
     for path in sorted(files):
         digest.update(f"{path.name}\0{hashlib.sha256(path.read_bytes()).hexdigest()}\0".encode())
@@ -250,7 +251,9 @@ def compile_library(
     unknown = {
         f"-gencode={code}" for name in recipe.architectures if name not in architectures for code in _codes(name)
     }
-    include = ("-isystem", str(recipe.torch.headers))
+    include = ["-isystem", str(recipe.torch.headers)]
+    if recipe.kind == "cuda":
+        include += ["-isystem", str(SOURCES / "glibc")]  # see its bits/mathcalls.h
     objects = [folder / name for _, name, _ in recipe.units]
     commands = []
     for source, name, flags in recipe.units:

@@ -1,6 +1,7 @@
 """Finds the installed torch and the compilers for ``build``; like that, it can be imported without torch."""
 
 import hashlib
+import importlib.metadata
 import os
 import re
 import shlex
@@ -9,6 +10,14 @@ import subprocess
 import sys
 from dataclasses import dataclass
 from pathlib import Path
+
+STANDARD = "-std=c++20"
+OLDEST_GCC = 10  # the first with that flag
+HOST_FAULTS = {  # what nvcc prints -> what is wrong with its C++ compiler
+    "unsupported GNU version": "a newer GCC",
+    "unsupported clang version": "a version of clang that it does not support",
+    "flag is not supported with the configured host compiler": "one that is too old for C++20",
+}
 
 
 class BuildError(RuntimeError):
@@ -77,29 +86,96 @@ def find_compiler(kind: str, torch: Torch | None = None) -> Compiler:
         torch: If given, nvcc must have the same major CUDA version, unless VSR_BUILD_CUDA=1.
 
     Raises:
-        BuildError: there is none, or it does not start.
+        BuildError: there is none, it does not start, or nvcc does not fit its own parts, the C++ compiler or glibc.
     """
     if sys.platform == "win32":
         raise BuildError("the compiled kernels do not support Windows; use WSL for them")
-    if kind == "cpu":
-        compiler = _started(_cxx())
-    else:
-        nvcc = _nvcc()
-        if nvcc is None:
-            raise BuildError(
-                "no CUDA compiler: expected nvcc in $NVCC, $CUDA_HOME/bin, $CUDA_PATH/bin, this Python's packages, "
-                f"PATH or /usr/local/cuda/bin, found none. {_how_to_get_nvcc(torch)}"
-            )
-        host = _cxx() if os.environ.get("CXX") else ()
-        compiler = _started((nvcc, f"-ccbin={host[0]}") if len(host) == 1 else (nvcc,))
-        release = re.search(r"release (\d+)", compiler.version)
-        wanted = torch.cuda.split(".")[0] if torch and torch.cuda else None
-        if wanted and release and release[1] != wanted and os.environ.get("VSR_BUILD_CUDA") != "1":
-            raise BuildError(
-                f"{nvcc} belongs to CUDA {release[1]}, but torch is built with CUDA {torch.cuda if torch else ''}. "
-                f"Set the folder of a toolkit for CUDA {wanted} in CUDA_HOME, or set VSR_BUILD_CUDA=1 to try this one"
-            )
+    return _started(_cxx()) if kind == "cpu" else _cuda_compiler(torch)
+
+
+def _cuda_compiler(torch: Torch | None) -> Compiler:
+    nvcc = _nvcc()
+    cuda = torch.cuda if torch else None
+    if nvcc is None:
+        raise BuildError(
+            "no CUDA compiler: expected nvcc in $NVCC, $CUDA_HOME/bin, $CUDA_PATH/bin, this Python's packages, "
+            f"PATH or /usr/local/cuda/bin, found none. {_how_to_get_nvcc(cuda)}"
+        )
+    host = _cxx() if os.environ.get("CXX") else ()
+    compiler = _started((nvcc, f"-ccbin={host[0]}") if len(host) == 1 else (nvcc,))
+    release = re.search(r"release (\d+)", compiler.version)
+    if cuda and release and release[1] != cuda.split(".")[0] and os.environ.get("VSR_BUILD_CUDA") != "1":
+        raise BuildError(
+            f"{nvcc} belongs to CUDA {release[1]}, but torch is built with CUDA {cuda}. {_how_to_get_nvcc(cuda)}. "
+            "Set the folder of that toolkit in CUDA_HOME, or set VSR_BUILD_CUDA=1 to try this one"
+        )
+    _check_packages(Path(nvcc))
+    probe = _preprocess_empty_file(compiler)
+    _check_host_compiler(compiler, probe)
+    _check_glibc(compiler, probe.stdout)
     return compiler
+
+
+def _check_packages(nvcc: Path) -> None:
+    """Raise BuildError if this is pip's nvcc, and its part nvvm is newer: it writes code that nvcc cannot assemble."""
+    if not nvcc.match("nvidia/cu*/bin/nvcc"):
+        return
+    installed = {each.name: each.version for each in importlib.metadata.distributions(path=[str(nvcc.parents[3])])}
+    own, nvvm = installed.get("nvidia-cuda-nvcc"), installed.get("nvidia-nvvm")
+    if own and nvvm and torch_version(nvvm) > torch_version(own):
+        cuda = "{}.{}".format(*torch_version(own))
+        raise BuildError(f"{nvcc}: expected nvidia-nvvm {cuda}, got {nvvm}. {_how_to_get_nvcc(cuda)}")
+
+
+def _preprocess_empty_file(nvcc: Compiler) -> subprocess.CompletedProcess[str]:
+    """Return the headers and macros that nvcc puts before every source, and its complaints; takes under a second.
+
+    So the toolkit's own limits decide, and nvcc's own variables count: NVCC_APPEND_FLAGS=-allow-unsupported-compiler.
+    """
+    command = [*nvcc.command, STANDARD, "-E", "-Xcompiler=-dD", "-x", "cu", os.devnull]
+    try:
+        return subprocess.run(command, capture_output=True, text=True, errors="replace", timeout=60, check=False)
+    except subprocess.TimeoutExpired:
+        raise BuildError(f"{shlex.join(command)} hangs. Install or set another compiler") from None
+
+
+def _check_host_compiler(nvcc: Compiler, probe: subprocess.CompletedProcess[str]) -> None:
+    """Raise BuildError if nvcc cannot use the C++ compiler that it calls. Other errors are left to the compilation."""
+    if "Failed to preprocess host compiler properties" in probe.stderr:
+        raise BuildError(
+            f"{nvcc.command[0]}: expected a C++ compiler, found none that starts. "
+            "Install one: apt install g++, or conda install -c conda-forge gxx. Or set one in CXX"
+        )
+    faults = [fault for complaint, fault in HOST_FAULTS.items() if complaint in probe.stderr]
+    if not faults:
+        return
+    newest = _newest_gcc(probe.stdout)
+    expected = f"GCC {OLDEST_GCC} to {newest}" if newest else f"GCC {OLDEST_GCC} or newer"
+    version = newest or OLDEST_GCC
+    raise BuildError(
+        f"{shlex.join(nvcc.command)}: expected {expected} as its C++ compiler, got {faults[0]}. "
+        f"Install one that fits: `conda install -c conda-forge gxx={version} && export CXX=g++`, "
+        f"or `apt install g++-{version} && export CXX=g++-{version}`"
+    )
+
+
+def _check_glibc(nvcc: Compiler, preprocessed: str) -> None:
+    """Raise BuildError if GCC's <ctime> uses timespec_get, and the headers of glibc lack it. conda allows this pair."""
+    minor = re.search(r"#define __GLIBC_MINOR__ (\d+)", preprocessed)
+    if minor and int(minor[1]) < 16 and "#define _GLIBCXX_HAVE_TIMESPEC_GET" in preprocessed:
+        raise BuildError(
+            f"{shlex.join(nvcc.command)}: expected glibc 2.16 or newer for this GCC, got the headers of 2.{minor[1]}. "
+            "Install newer ones: conda install -c conda-forge sysroot_linux-64=2.17"
+        )
+
+
+def _newest_gcc(preprocessed: str) -> int | None:
+    """Return the newest GCC that a toolkit accepts, from the host_config.h that its preprocessor has included."""
+    header = re.search(r'"(.*/crt/host_config\.h)"', preprocessed)
+    if header is None or not Path(header[1]).is_file():  # clang escapes some characters of a path
+        return None
+    limit = re.search(r"#if __GNUC__ > (\d+)", Path(header[1]).read_text(errors="replace"))
+    return int(limit[1]) if limit else None
 
 
 def _cxx() -> tuple[str, ...]:
@@ -111,8 +187,8 @@ def _cxx() -> tuple[str, ...]:
         raise BuildError(f"no C++ compiler: CXX is {named[0]}, which is not in PATH. Correct it, or unset it")
     raise BuildError(
         "no C++ compiler: CXX is not set, and neither g++ nor clang++ nor c++ is in PATH. "
-        "Install g++ (10 or newer; apt install g++, conda install gxx, or xcode-select --install on macOS), or set a "
-        "compiler in CXX"
+        f"Install g++ ({OLDEST_GCC} or newer; apt install g++, conda install gxx, or xcode-select --install on macOS), "
+        "or set a compiler in CXX"
     )
 
 
@@ -125,10 +201,13 @@ def _nvcc() -> str | None:
     return next(filter(None, [*places, shutil.which("nvcc"), shutil.which("/usr/local/cuda/bin/nvcc")]), None)
 
 
-def _how_to_get_nvcc(torch: Torch | None) -> str:
-    if torch and torch.cuda and torch_version(torch.cuda) >= (13, 0):  # earlier packages lack the program
-        return f"Install it: pip install 'cuda-toolkit[nvcc,cccl]=={torch.cuda}.*'"
-    return "Install the CUDA toolkit, or set its folder in CUDA_HOME"
+def _how_to_get_nvcc(cuda: str | None) -> str:
+    if cuda is None:
+        return "Install the CUDA toolkit, or set its folder in CUDA_HOME"
+    if torch_version(cuda) < (13, 0):  # pip's packages for these lack the program
+        return f"Install nvcc {cuda}: conda install -c conda-forge cuda-nvcc={cuda}"
+    # Before cuda-toolkit 13.0.3, nvcc alone brings the newest crt and nvvm, which do not fit it.
+    return f"Install nvcc {cuda}: pip install 'cuda-toolkit[nvcc,crt,nvvm,cccl]=={cuda}.*'"
 
 
 def _started(command: tuple[str, ...]) -> Compiler:
