@@ -15,7 +15,7 @@ It downloads nothing. Install before, beside the PyTorch for the GPU:
 - nvidia-ml-py, for the GPU's utilisation
 - the torchvision that fits PyTorch: the peer of the deformable convolution (else a grid_sample form is)
 
-- nvcc: pip install 'cuda-toolkit[nvcc,cccl]'
+- nvcc: pip install 'cuda-toolkit[nvcc,crt,nvvm,cccl]'
 
 and, no wheel, g++.
 """
