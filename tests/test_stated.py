@@ -105,7 +105,7 @@ def test_the_model_class_of_a_test_and_its_options_win_over_those_of_the_run(tin
     vsr.test(data, {"model_type": "VideoModel"}, weights=adapted)
     assert not adapting
     vsr.load_network(adapted)
-    assert "AdaptingModel restores in its own way, which only `vsr test` runs" in log.text
+    assert "only its network is loaded, and not the model class AdaptingModel" in log.text
 
 
 def test_a_result_keeps_its_weights_when_the_run_continues_or_refuses(tiny):

@@ -1,5 +1,6 @@
 """Subclasses and pickles that worked with the networks of 0.3.0."""
 
+import pytest
 import torch
 
 from vsr.archs.edvr import EDVR, GuidedPCDAlignment, PCDAlignment
@@ -20,15 +21,14 @@ def test_a_mixin_after_edvr_adjusts_the_levels():
     assert not any(level.any() for level in Mine(**SMALL).extract(torch.rand(1, 3, 4, 4)))
 
 
-def test_a_mixin_whose_forward_does_not_run_is_warned_of(caplog):
+def test_a_mixin_whose_forward_does_not_run_is_refused():
     class Clamping(WindowNetwork):
         def forward(self, x):
             return super().forward(x).clamp(0, 1)
 
     type("First", (Clamping, EDVR), {})
-    assert not caplog.text
-    type("Last", (EDVR, Clamping), {})
-    assert "Last: Clamping.forward never runs, because EDVR.forward comes first" in caplog.text
+    with pytest.raises(TypeError, match=r"Last: Clamping\.forward never runs, because EDVR\.forward comes first"):
+        type("Last", (EDVR, Clamping), {})
 
 
 def test_a_subclass_may_be_flow_guided_by_its_class_attribute():

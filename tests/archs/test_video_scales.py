@@ -49,7 +49,7 @@ def test_it_enlarges_by_its_scale_and_trains(name: str, scale: int) -> None:
 def test_x2_begins_with_all_of_x4_but_the_step_that_it_lacks(name: str, caplog: pytest.LogCaptureFixture) -> None:
     torch.manual_seed(0)
     four, two, three = (vsr.build_network({"type": name, **NETWORKS[name], "scale": scale}) for scale in (4, 2, 3))
-    caplog.set_level(logging.WARNING, logger="vsr")
+    caplog.set_level(logging.INFO, logger="vsr")
     assert fill(two, four.state_dict(), source="x4.pth", strict=False) == set(two.state_dict())
     assert "2 unexpected: upconv1.weight, upconv1.bias" in caplog.text
     assert two.state_dict().keys() < four.state_dict().keys()

@@ -96,7 +96,7 @@ def test_garbage_in_one_corner_of_a_large_frame_is_found(caplog):
 
 
 def test_segments_that_cannot_be_mended_are_refused(tmp_path):
-    with pytest.raises(ValueError, match=f"frame 12: {RUNS_AWAY}.* without --exact"):
+    with pytest.raises(ValueError, match=f"frame 20: {RUNS_AWAY}.* without --exact"):
         WAYS["exact"](Growing(1.5), tmp_path)
     with pytest.raises(ValueError, match="Restore fewer frames at a time"):
         list(restore_segment(OwnLoop(), Clip(STILL), 0, 40))

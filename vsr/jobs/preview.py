@@ -53,7 +53,7 @@ def preview_jobs(jobs: Mapping[str, RestoreJob], inputs: Inputs) -> Path:
     if any(job.files != first_job.files for job in jobs.values()):
         raise ValueError("--weights: expected weights for the same bands and range in a preview. Show them one by one.")
     options = first_job.options
-    options.warn_of_other_ranges([each.network for each in first_job.networks])
+    options.log_other_ranges([each.network for each in first_job.networks])
     ignored = [name for name, is_set in (("exact", first_job.settings.exact), ("compare", options.compare)) if is_set]
     if ignored:
         log.info("--%s is ignored in a preview", " and --".join(ignored))
