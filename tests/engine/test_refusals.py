@@ -14,9 +14,12 @@ import vsr
 from vsr.cli.main import main
 from vsr.config import load_options
 from vsr.config.findings import RefusalError
+from vsr.engine.planning.kept_options import kept_values, with_kept
 from vsr.engine.sweeps import sweep
 from vsr.engine.sweeps.checking import check_runs
 from vsr.media.images import read_image
+from vsr.reports.runs import read_run
+from vsr.reports.same_training import training_obstacles
 
 pytestmark = pytest.mark.slow
 
@@ -171,6 +174,15 @@ def test_the_average_follows_the_length_of_the_run():
     assert not torch.equal(*(weights(name, "params_ema")["body.0.weight"] for name in ("a", "long")))
 
 
+def test_runs_with_other_averages_are_not_compared_and_a_sweep_keeps_that_of_0_4_0():
+    for name, more in {"a": [], "long": ["accept=[long_average]", "train.fit_batch=false"]}.items():
+        vsr.train("a.yml", [f"name={name}", "train.ema_decay=0.999", f"datasets.val={VAL}", PSNR, *more])
+    obstacles = training_obstacles(*(read_run(Path("experiments", name)) for name in ("a", "long")), same_row=False)
+    assert ("the decay of the average", "0.5", "0.999") in obstacles
+    options = load_options("a.yml", ["train.ema_decay=0.999"])
+    assert with_kept(options, kept_values(options, {"train": {"fit_batch": False}})).accept == ["long_average"]
+
+
 def test_a_schedule_without_a_length_lets_a_finished_run_continue():
     vsr.train("a.yml", [LINEAR % ""])
     vsr.train("a.yml", [LINEAR % "", "train.total_iter=4"])
@@ -192,6 +204,7 @@ def test_a_run_of_0_4_0_keeps_its_mixture_of_noise_and_a_later_one_is_not_taken_
     for total in (3, 4):
         vsr.train("a.yml", [NOISE % 25, f"train.total_iter={total}"])
     torch.testing.assert_close(weights("a"), weights("whole"), rtol=0, atol=0)
+    assert load_options("experiments/a/options.yml").accept == []
     vsr.train("a.yml", [mixed, "name=later"])
     with pytest.raises(ValueError, match=r"gaussian_noise_prob was 0\.5"):
         vsr.train("a.yml", [NOISE % 25, "name=later", "train.total_iter=4"])
@@ -237,6 +250,9 @@ def test_the_model_class_restores_files_frames_and_exports(caplog):
     written = torch.from_numpy(read_image("out.png")).permute(2, 0, 1)[None] / 255
     torch.testing.assert_close(written, (0.75 * alone).clamp(0, 1), atol=1 / 255, rtol=0)
     assert main(["restore", "lq/0.png", "out.png", "--weights", str(run), "--bare"]) == 1
+    record = Path(".vsr-results.jsonl")
+    record.write_text(record.read_text().replace('"made_by": "', '"probe": {}, "made_by": "0'))  # as of 0.4.0
+    assert main(["restore", "lq/0.png", "out.png", "--weights", str(run), "--keep"]) == 1
     assert main(["export", str(run), "out.pt2", "--size", "64", "64"]) == 0
     torch.testing.assert_close(torch.export.load("out.pt2").module()(frame), 0.75 * alone)
     assert warnings_in(caplog) == []

@@ -76,7 +76,7 @@ def warnings_in(caplog):
     return [record.getMessage() for record in caplog.records if record.levelno == logging.WARNING]
 
 
-@pytest.mark.parametrize("way", [way for way in WAYS if way != "exact"])
+@pytest.mark.parametrize("way", WAYS)
 def test_every_way_names_the_first_bad_frame_and_the_remedy(way, tmp_path, caplog):
     WAYS[way](Growing(1.5), tmp_path)
     (warning,) = warnings_in(caplog)
@@ -95,11 +95,10 @@ def test_garbage_in_one_corner_of_a_large_frame_is_found(caplog):
     assert RUNS_AWAY in caplog.text
 
 
-def test_segments_that_cannot_be_mended_are_refused(tmp_path):
-    with pytest.raises(ValueError, match=f"frame 20: {RUNS_AWAY}.* without --exact"):
-        WAYS["exact"](Growing(1.5), tmp_path)
-    with pytest.raises(ValueError, match="Restore fewer frames at a time"):
-        list(restore_segment(OwnLoop(), Clip(STILL), 0, 40))
+def test_a_plain_module_gets_another_remedy(caplog):
+    list(restore_segment(OwnLoop(), Clip(STILL), 0, 40))
+    (warning,) = warnings_in(caplog)
+    assert "Restore fewer frames at a time" in warning
 
 
 @pytest.mark.parametrize("gain", [1.0, 2.5], ids=["enlarges", "brightens"])

@@ -3,6 +3,7 @@
 import collections.abc
 import contextlib
 import dataclasses
+import difflib
 import inspect
 import math
 import types
@@ -76,7 +77,8 @@ def fit(hint: Any, value: Any) -> Any:
     if origin is typing.Literal:
         if any(value == choice and type(value) is type(choice) for choice in args):
             return value
-        raise MismatchError(hint, value)
+        close = difflib.get_close_matches(str(value), [choice for choice in args if isinstance(choice, str)], 1, 0.8)
+        raise MismatchError(hint, value, advice=f" Did you mean '{close[0]}'?" if close else "")
     if origin in (*_LISTS, tuple):
         return _fit_list(hint, origin, args, value)
     if origin in _MAPPINGS:

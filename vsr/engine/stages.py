@@ -6,6 +6,7 @@ from pathlib import Path
 
 from vsr.config import Options, StageOptions, load_options
 from vsr.config.dump import flatten
+from vsr.engine.planning.kept_options import kept_values, with_kept
 from vsr.engine.records import record_of
 from vsr.reports.ema_lag import decay_of_run, log_lagging_average
 from vsr.runs.checkpoints import step_of
@@ -136,6 +137,8 @@ def for_test(options: Options, *, named: bool | None = None) -> Options:
         if named or (other and (named is None or models.resolve() == Path(start).resolve().parent)):
             return options
     weights = trained_weights(options)
+    if options.train is not None:
+        options = with_kept(options, kept_values(options, read_options(run_root(options))))
     if start is not None:  # param_key_g and strict_load_g describe the start weights, too
         key = None if path.param_key_g == started.get("path.param_key_g") else path.param_key_g
         more = ", param_key_g and strict_load_g" if key != path.param_key_g or not path.strict_load_g else ""

@@ -30,7 +30,6 @@ SHARE_OF_DETAIL = 0.65
 FARTHER = 1.3
 MARGIN = 0.01
 TRUSTED = 1.2  # times the distance of a frame that proved right: up to there, no other one is restored again
-GARBAGE = 0.5  # distance of a whole frame from which nothing of the picture is left
 NEIGHBOURS = (-1, 0, 1)
 
 FADE_IT = "Let its features fade: use `vsr restore` without --exact, or `network.stabilized()` in Python"
@@ -77,26 +76,21 @@ class Warned:
 
     Args:
         name, length: Those of the clip, if they are known.
-        refuses: Raise ValueError for a frame that has become ``GARBAGE``.
     """
 
     name: str = ""
     length: int = 0
-    refuses: bool = False
     consequences: set[str] = field(default_factory=set)
 
-    def text(self, number: int, consequence: str) -> str:
-        frame = f"{self.name}: frame {number + 1}" if self.name else f"frame {number + 1}"
-        return (
-            f"{frame}: the result runs away from its input. The network is unstable here and amplifies its own "
-            f"errors, {consequence}"
-        )
-
-    def warn(self, number: int, consequence: str, *, is_mended: bool = False) -> None:
+    def warn(self, number: int, consequence: str, level: int = logging.WARNING) -> None:
         """Log a frame that has run away, once for each consequence."""
-        if consequence not in self.consequences:
-            self.consequences.add(consequence)
-            log.log(logging.INFO if is_mended else logging.WARNING, "%s", self.text(number, consequence))
+        if consequence in self.consequences:
+            return
+        self.consequences.add(consequence)
+        log.log(
+            level, "%sframe %d: the result runs away from its input. The network is unstable here and amplifies "
+            "its own errors, %s", f"{self.name}: " if self.name else "", number + 1, consequence,
+        )  # fmt: skip
 
 
 class RunawayWatch:
@@ -111,9 +105,7 @@ class RunawayWatch:
     def __init__(self, afresh: Callable[[Inputs], Tensor], network: object, warned: Warned) -> None:
         self._afresh = afresh
         self._remedy = FADE_IT if hasattr(type(network), "stabilized") else CUT_IT
-        self._remedy += ". Or train it on longer clips"
         self._warned = warned
-        self._suspects = False  # a frame has run away, and nothing has mended that
         self._trusted = 0.0  # no frame up to this distance is suspicious; infinite: the watch has ended
 
     def frames(
@@ -136,15 +128,13 @@ class RunawayWatch:
             """Judge the frames whose values have arrived, and in any case those up to index ``due``."""
             while coming and (coming[0].position <= due or coming[0].has_arrived()):
                 measured = coming.popleft()
-                number = start + measured.position
-                if self._has_run_away(measured, chunk):
-                    if raises:
-                        raise RunawayError(number)
-                    self._warned.warn(number, f"so look at this frame and the next ones. {self._remedy}")
-                    self._suspects = True
-                    self._trusted = math.inf
-                if self._suspects and self._warned.refuses and not measured.read().of_frame < GARBAGE:  # or NaN
-                    raise ValueError(self._warned.text(number, f"so this frame is garbage. {self._remedy}."))
+                if not self._has_run_away(measured, chunk):
+                    continue
+                if raises:
+                    raise RunawayError(start + measured.position)
+                remedy = f"{self._remedy}. Or train it on longer clips"
+                self._warned.warn(start + measured.position, f"so look at this frame and the next ones. {remedy}")
+                self._trusted = math.inf
 
         held: deque[Tensor] = deque()
         for index, frame in enumerate(restored, first):

@@ -2,6 +2,7 @@
 
 import contextlib
 import itertools
+import logging
 import sys
 import weakref
 from collections.abc import Hashable, Iterable, Iterator, Sequence, Sized
@@ -171,7 +172,7 @@ class Runner:
         takes_clips = self.temporal == "clip"
         self._start(extras, stabilize=takes_clips and total > SHORT and not settings.exact)
         if first == 0 or total != self._warned.length:  # another clip
-            self._warned = Warned(length=total, refuses=True)
+            self._warned = Warned(length=total)
         watch = self._new_watch(self._warned)
         if takes_clips and settings.exact:
             assert states is not None, "exact needs a folder"
@@ -317,7 +318,7 @@ class Runner:
                     break
                 except RunawayError as error:
                     consequence = "so its features fade more quickly wherever that happens"
-                    self._warned.warn(error.number, consequence, is_mended=True)
+                    self._warned.warn(error.number, consequence, logging.INFO)
                 fade, *spare_fades = spare_fades
                 self._use(stabilize=True, fade=fade)
                 states = States()

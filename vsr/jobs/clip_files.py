@@ -31,6 +31,7 @@ from vsr.jobs.pipes import PipeSink, opened_pipe
 from vsr.jobs.predicted_clip import PredictedClip
 from vsr.jobs.sizes import Size
 from vsr.jobs.video import DamagedSegmentError, Segments, remove_joined_parts
+from vsr.jobs.work_folder import has_segments
 from vsr.media.array_files import ARRAY_SUFFIXES
 from vsr.media.encoding.encoders import CONTAINERS
 from vsr.media.encoding.pipes import PipeSource, Y4mWriter
@@ -226,10 +227,18 @@ def _video_sink(
 ) -> Sink:
     assert isinstance(clip, VideoSource)
     results.create()
-    plan = plan_output(clip, target, **job.options.encoding(*size), keep_form=grey_network)
-    for note in plan.notes:
+    encoding = job.options.encoding(*size)
+
+    def segments_with(codec: str | None) -> Segments:
+        plan = plan_output(clip, target, **encoding | {"codec": codec}, keep_form=grey_network)
+        return Segments(plan, results, wait=wait)
+
+    segments = segments_with(job.options.codec)
+    has_chosen_hevc = job.options.codec is None and segments.plan.encoding.codec == "hevc" and not clip.hdr
+    if has_chosen_hevc and segments.work.others() and has_segments((as_h264 := segments_with("h264")).folder):
+        segments = as_h264  # as a job of 0.4.0 has begun
+    for note in segments.plan.notes:
         log.info("%s: %s", target, note)
-    segments = Segments(plan, results, wait=wait)
     segments.report_others()
     return segments
 

@@ -15,6 +15,7 @@ from vsr.inference.complexity import input_shapes
 from vsr.inference.identity import network_source
 from vsr.inference.inputs import frames_first
 from vsr.interfaces import example_extras, spec_of
+from vsr.models.support.as_network import ModelAsNetwork
 from vsr.ops.twins import with_weights
 from vsr.runs.conflicts import described
 from vsr.runs.differences import differences
@@ -48,6 +49,7 @@ class JobRecord:
         self._record = Record(options={}, source=source, version=__version__, output=output)
         self._edits: dict[str, str] = {}
         self.keep = keep
+        self.has_model_class = any(isinstance(network, ModelAsNetwork) for network in networks)
         self.stored = self._record.to_json()
         self.digest = digest_of(self.stored)
 

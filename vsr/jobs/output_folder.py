@@ -24,6 +24,7 @@ log = logging.getLogger(__name__)
 
 _TEMPORARY = f".*.{'[0-9a-f]' * 8}.tmp"  # the names that ``atomic_write`` gives
 OF_OTHER_JOB = "a result of other weights or options"  # and of the same source
+OF_BARE_JOB = f"{OF_OTHER_JOB}: an earlier version has run no model class. --bare continues that job"
 OF_EDITED_JOB = "a result of the network before an edit"
 OF_UNKNOWN_JOB = "a result whose record does not show its network and options"
 
@@ -155,7 +156,7 @@ class ResultFolder:
             return True
         record = self.job_hash.record
         may_count = entry.job_hash in (UNKNOWN_JOB, self.job_hash.value) and (is_in_place or not self.overwrite)
-        if is_kept := bool(may_count and record and record.keep):
+        if is_kept := bool(may_count and record and record.keep and not self._is_bare(entry)):
             accepted = replace(entry, job_hash=self.job_hash.value, networks=self._record_networks())
             append_line(self.folder, accepted.line(name) | {"kept": True})
         return is_kept
@@ -283,7 +284,7 @@ class ResultFolder:
         if entry is None:
             return "one that vsr restore did not write"
         if entry.job_hash == UNKNOWN_JOB and not of_any_job:
-            return OF_UNKNOWN_JOB
+            return OF_BARE_JOB if self._is_bare(entry) else OF_UNKNOWN_JOB
         if not entry.has_sources(origins):
             return f"the result of {self._sources_text(entry)}"
         if self.job_hash.is_excerpt and EXCERPT not in entry.job_hash:
@@ -291,6 +292,11 @@ class ResultFolder:
         if of_any_job or self._is_of_this_job(entry):
             return ""
         return f"{OF_EDITED_JOB}: {self._edits(entry)}" if entry.job_hash == self.job_hash.value else OF_OTHER_JOB
+
+    def _is_bare(self, entry: Entry) -> bool:
+        """Return whether this job runs a model class, and the result is of a version that could not."""
+        record = self.job_hash.record
+        return entry.job_hash == UNKNOWN_JOB and record is not None and record.has_model_class
 
     def _is_of_this_job(self, entry: Entry) -> bool:
         return entry.job_hash == self.job_hash.value and not self._edits(entry)

@@ -11,6 +11,7 @@ from vsr.config import DatasetOptions
 from vsr.config.traits import keys_that_decide
 from vsr.reports.runs import Run, overlaps
 from vsr.reports.trainings import Training
+from vsr.runs.budget import read_budget
 from vsr.runs.differences import STARTING_WEIGHTS, Difference, differences
 from vsr.runs.names import BEST_WEIGHTS
 from vsr.runs.origin import listed
@@ -88,7 +89,7 @@ def _of_trainings(one: Training, other: Training, same_row: bool) -> Sequence[Ob
             found = of_pair
         if not found:
             break
-    return [*_of_progress(one, other), *(found or ())]
+    return [*_of_progress(one, other), *_of_average(one, other), *(found or ())]
 
 
 def _intent(one: Training, other: Training, *, same_row: bool) -> _Intent:
@@ -113,6 +114,18 @@ def _of_progress(one: Training, other: Training) -> Iterator[Obstacle]:
     is_known = one.record.options and other.record.options
     if (one.stopped_at or other.stopped_at) and is_known and rules[0] != rules[1] and not is_varied:
         yield Obstacle(EARLY_STOP, _text(rules[0]), _text(rules[1]))
+
+
+def _of_average(one: Training, other: Training) -> Iterator[Obstacle]:
+    """Yield a difference if one run has shortened the average that both state, and the other one has kept it."""
+    stated = {(each.record.options.get("train") or {}).get("ema_decay") for each in (one, other)}
+    ours, theirs = (each.root and read_budget(each.root) for each in (one, other))
+    is_varied = any(each.membership and overlaps("accept", each.membership.varied or ()) for each in (one, other))
+    if not ours or not theirs or ours.limits_average == theirs.limits_average or len(stated) > 1 or is_varied:
+        return
+    decay = stated.pop() or 0
+    if ours.ema_decay(decay) != replace(ours, limits_average=theirs.limits_average).ema_decay(decay):
+        yield Obstacle("the decay of the average", f"{ours.ema_decay(decay):g}", f"{theirs.ema_decay(decay):g}")
 
 
 def _of_stage(one: Record, other: Record, intent: _Intent) -> Iterator[Obstacle]:

@@ -30,7 +30,10 @@ def check_rates(model: RestorationModel, start: int, *, is_new: bool) -> None:
     if not train.optim_g.args["lr"]:
         log.info("train.optim_g.lr is 0, so no step changes a weight")
         return
-    advice = "Remove the length from train.scheduler, so that it follows train.total_iter, or stretch all by --fraction"
+    advice = (
+        "Remove the length from train.scheduler, so that it follows train.total_iter. Or set train.total_iter to that "
+        "length, and stretch both by --fraction"
+    )
     if idle := steps_at_rate_zero(model.rate, start + 1, total):
         text = f"the learning rate is 0 in steps {idle[0]} to {idle[1]}: they change no weight. {advice}"
         found("idle_steps", text, is_new=is_new)

@@ -12,9 +12,11 @@ from vsr.config.dump import override, to_data
 from vsr.config.fields import Component
 from vsr.config.traits import Setting, top_level
 from vsr.config.upgrade import PER_SAMPLE, SPLIT_SCENES
+from vsr.runs.budget import EMA_SHARE
 from vsr.runs.differences import Difference
 
 DRAWS = f"network_g.{PER_SAMPLE}"
+ACCEPT = "accept"
 FIT_BATCH = "train.fit_batch"
 MIXED_NOISE = {"gaussian_noise_prob": 0.5, "gray_noise_prob": 0.4}  # before 0.5.0, also where a file stated one kind
 
@@ -26,12 +28,20 @@ def kept_values(options: Options, stored: Mapping[str, Any]) -> dict[str, Any]:
         kept[SPLIT_SCENES] = stored[SPLIT_SCENES]
     if options.training.fit_batch is None and (stored.get("train") or {}).get("fit_batch") is False:
         kept[FIT_BATCH] = False
-        kept |= _mixed_noise(options, stored)  # only runs from before 0.5.0 store a false that their file lacks
+        # Only runs from before 0.5.0 store a false that their file lacks.
+        kept |= _mixed_noise(options, stored) | _long_average(options)
     arguments = options.network_g.args
     draws_per_batch = arguments.get("drop_path_rate") and arguments.get(PER_SAMPLE) is False
     if draws_per_batch and (stored.get("network_g") or {}).get(PER_SAMPLE):
         kept[DRAWS] = True
     return kept
+
+
+def _long_average(options: Options) -> dict[str, Any]:
+    """Return the option with which a new run has the average of an older one, if it would get a shorter one."""
+    train = options.training
+    is_long = train.ema_decay > 0 and 1 / (1 - train.ema_decay) > EMA_SHARE * train.total_iter
+    return {ACCEPT: [*options.accept, "long_average"]} if is_long and "long_average" not in options.accept else {}
 
 
 def _mixed_noise(options: Options, stored: Mapping[str, Any]) -> dict[str, Any]:
@@ -61,7 +71,8 @@ def with_kept(options: Options, kept: Mapping[str, Any]) -> Options:
     for key, section in options.datasets.items():
         if stages := kept.get(f"datasets.{key}.degradations"):
             sets[key] = replace(section, degradations=list(map(_component, stages)))
-    return replace(options, network_g=network, datasets=sets, split_scenes=kept.get(SPLIT_SCENES, options.split_scenes))
+    of_top_level = {key: kept[key] for key in (SPLIT_SCENES, ACCEPT) if key in kept}
+    return replace(options, network_g=network, datasets=sets, **of_top_level)
 
 
 def _component(option: Mapping[str, Any]) -> Component:

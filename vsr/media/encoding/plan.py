@@ -115,7 +115,8 @@ def draft_plan(
         raise ValueError(f"{target}: expected another file than the input. Choose another name.")
     container = container_of(target)
     is_default_h264 = not (codec or lossless or pix_fmt) and container in CODECS["h264"].containers
-    if is_default_h264 and container in CODECS["hevc"].containers and _beyond_level(*size, source.rate):
+    takes_hevc = is_default_h264 and container in CODECS["hevc"].containers and _beyond_level(*size, source.rate)
+    if takes_hevc:
         codec = "hevc"  # which phones play at that size
     encoding = choose_encoding(
         container,
@@ -131,6 +132,8 @@ def draft_plan(
     transfers, notes = plan_tracks(source.tracks, container)
     if keep_form and not pix_fmt and encoding.bits < source.bits:
         notes += (f"{source.bits} bits become {encoding.bits}; --lossless keeps them in an .mkv file",)
+    if takes_hevc:
+        notes += ("is written as HEVC, as most phones play no H.264 of this size and rate; --codec h264 is quicker",)
     if source.captions:
         notes += ("embedded closed captions are dropped",)
     if source.alpha:

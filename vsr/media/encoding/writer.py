@@ -42,7 +42,8 @@ def plan_output(
         target: The new file: .mp4, .m4v, .mov, .mkv or .webm. Only its folder is created now.
         scale: Output size / input size.
         size: (width, height) instead of ``scale``.
-        codec: h264, hevc, av1, vp9, prores or ffv1. None: h264; hevc if HDR is kept; vp9 for .webm; ffv1 for lossless.
+        codec: h264, hevc, av1, vp9, prores or ffv1. None: h264; hevc if HDR is kept, or beyond level 5.2 of H.264;
+            vp9 for .webm; ffv1 for lossless.
         crf: Lower is better quality and a larger file. None: visually lossless, 16 for h264.
         pix_fmt: ffmpeg's name. None: yuv420p, which all players support; 10 bits if HDR is kept.
         lossless: Preserve each value.
