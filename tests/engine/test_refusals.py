@@ -140,6 +140,12 @@ def test_a_finding_stops_a_run_until_it_is_accepted(finding, caplog):
     assert warnings_in(caplog) == []
 
 
+def test_an_unchanged_second_call_with_own_code_gets_no_warning(caplog):
+    for _ in range(2):
+        vsr.train("a.yml", ["model_type=AddsAnOutput", OWN_LOSS % ""])
+    assert warnings_in(caplog) == []
+
+
 def test_half_a_pixel_is_refused_only_if_all_pairs_are_displaced_by_it(caplog):
     with pytest.raises(ValueError, match=r"accept: \[shifted_pairs\]"):
         vsr.train("a.yml", lq("half_shifted"))

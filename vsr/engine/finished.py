@@ -19,8 +19,9 @@ from vsr.runs.differences import differences
 from vsr.runs.folder import newest_weights, run_root
 from vsr.runs.names import MODELS
 from vsr.runs.record import TRAINING, Record, as_trained, read_record, write_record
-from vsr.runs.source import has_own_code
+from vsr.runs.source import variables_read
 from vsr.runs.status import status_of
+from vsr.utils.text import and_more
 
 log = logging.getLogger(__name__)
 
@@ -82,10 +83,10 @@ def warn_of_no_training(trained: Record, asked: Options) -> None:
             "train.total_iter: nothing is trained, as the run has stopped early at step %d. To continue, %s",
             status.step, advice,
         )  # fmt: skip
-    if has_own_code(asked):
+    if variables := variables_read(asked):
         log.warning(
-            "%s: nothing is trained, as this run is finished. vsr cannot see a changed value that your code reads "
-            "from a variable or a file. If you have changed one, choose another name, or start over with --fresh", root,
+            "%s: nothing is trained, as this run is finished. vsr cannot see whether a variable that your code reads "
+            "has changed (%s). If so, choose another name, or start over with --fresh", root, and_more(variables),
         )  # fmt: skip
 
 

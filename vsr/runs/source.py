@@ -39,6 +39,23 @@ def has_own_code(options: Options) -> bool:
     return bool(options.basicsr) or any(map(is_users, [*options.imports, *modules]))
 
 
+def variables_read(options: Options) -> list[str]:
+    """Return the names of the outer variables that the user's code reads; no record has their values."""
+    waiting = [entry for entry in _named_entries(options) if is_users(entry.__module__)]
+    names = set()
+    for entry in waiting:  # which grow
+        functions = vars(entry).values() if inspect.isclass(entry) else [entry]
+        for function in filter(inspect.isfunction, functions):
+            with contextlib.suppress(ValueError):  # one of its variables is not assigned
+                outer = inspect.getclosurevars(function)
+                for name, value in {**outer.globals, **outer.nonlocals}.items():
+                    if not callable(value) and not inspect.ismodule(value):
+                        names.add(name)
+                    elif is_users(getattr(value, "__module__", None) or "builtins") and value not in waiting:
+                        waiting.append(value)
+    return sorted(names)
+
+
 def training_source(options: Options, files: Files) -> Source:
     """Return the definitions that train."""
     of_steps = [options.train, options.datasets.get("train"), options.network_d, options.extra]
