@@ -1,6 +1,7 @@
 """Communication between processes: the same with and without a process group."""
 
 import math
+import subprocess
 import sys
 import threading
 import time
@@ -14,6 +15,7 @@ from torch.distributed.elastic.multiprocessing.errors import ProcessFailure
 
 from vsr.processes import dist
 from vsr.processes.failures import within
+from vsr.utils import nvidia
 
 SCRIPT = """
 import json, math, sys
@@ -151,6 +153,16 @@ def test_a_gpu_that_pytorch_cannot_use_stops_several_processes_unless_the_cpu_is
     assert dist.init(60, "cpu").type == "cpu"
     monkeypatch.setenv("VSR_DEVICE", "cpu")
     assert dist.init(60).type == "cpu"
+
+
+def test_an_nvidia_smi_that_does_not_answer_still_shows_a_driver(monkeypatch, tmp_path) -> None:
+    def hang(command, **_):
+        raise subprocess.TimeoutExpired(command, nvidia.SECONDS)
+
+    monkeypatch.setattr(nvidia, "DRIVER", tmp_path / "none")
+    monkeypatch.setattr(nvidia.shutil, "which", lambda name: name)
+    monkeypatch.setattr(nvidia.subprocess, "run", hang)
+    assert (nvidia.driver_version(), nvidia.query_gpus("name")) == ("(unknown version)", [])
 
 
 def test_more_processes_than_gpus_is_an_error(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -113,7 +113,8 @@ def _report(error: BaseException) -> int:
     if isinstance(error, KeyboardInterrupt):
         log.error("stopped. The same command continues from the last state")
         return 130
-    if not isinstance(error, ValueError | OSError | RuntimeError):
+    is_missing_package = isinstance(error, ImportError) and not _own_place(error)  # its text says what to install
+    if not is_missing_package and not isinstance(error, ValueError | OSError | RuntimeError):
         dist.report_to_launcher(f"{type(error).__name__}: {error}")
         place = _own_place(error)
         text = f"error in your own code{place}" if place else "internal error; please report it with this traceback"

@@ -260,9 +260,10 @@ class Planner:
                 f"{tiling.option}: expected memory for {size} of {shape} frames, the least that is useful, "
                 f"but it ran out. {advice} ({reason})"
             ) from error
+        setting = f"{tiling.option} {half}" if tiling.option.startswith("--") else f"{tiling.option}: {half}"
         log.info(
-            "not enough memory for %s of frames of %s; continuing with tiles of %d pixels. Set %s: %d to start with "
-            "them (%s)", size, shape, half, tiling.option, half, reason,
+            "not enough memory for %s of frames of %s; continuing with tiles of %d pixels. Set %s to start with "
+            "them (%s)", size, shape, half, setting, reason,
         )  # fmt: skip
         tiling.tile = half
 

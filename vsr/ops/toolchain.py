@@ -155,7 +155,7 @@ def _check_host_compiler(nvcc: Compiler, probe: subprocess.CompletedProcess[str]
     raise BuildError(
         f"{shlex.join(nvcc.command)}: expected {expected} as its C++ compiler, got {faults[0]}. "
         f"Install one that fits: `conda install -c conda-forge gxx={version} && export CXX=g++`, "
-        f"or `apt install g++-{version} && export CXX=g++-{version}`"
+        f"or `apt install g++-{version} && export CXX=g++-{version}`, with an earlier version if apt lacks it"
     )
 
 

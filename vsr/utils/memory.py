@@ -21,7 +21,8 @@ _TEXTS = re.compile(
     r"|(not enough|insufficient|no) (memory|workspace)"
     r"|std::bad_alloc"
     r"|invalid buffer size"  # Apple's GPUs, for one tensor that is too large
-    r"|32-bit index math|canUse32BitIndexMath"  # CUDA's paddings and convolutions, for one tensor that is too large
+    # CUDA's paddings, convolutions and interpolations, for one tensor that is too large
+    r"|32-bit index math|canUse32BitIndexMath|numel\(\) <= std::numeric_limits<int|less than INT_MAX elements"
     # cuDNN tries its algorithms one by one; in practice all of them only fail if there is no memory for their
     # workspaces
     r"|unable to find (a valid cudnn algorithm|an engine to execute)",

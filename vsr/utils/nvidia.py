@@ -17,7 +17,7 @@ def driver_version() -> str | None:
     try:
         text = DRIVER.read_text(encoding="utf-8")
     except OSError:
-        text = _ask_nvidia_smi("driver_version")
+        text = _ask_nvidia_smi("driver_version", if_late="no answer")  # only an installed driver can be slow
     if not text:
         return None
     found = re.search(r"\d+\.\d[\d.]*", text)
@@ -34,13 +34,13 @@ def unused_gpu() -> str:
         return ""
     if torch.version.cuda is None:
         return (
-            f"torch {torch.__version__} was built without CUDA, as pip's default for Windows is. "
-            "Install it as https://pytorch.org/get-started shows"
+            f"torch {torch.__version__} was built without CUDA. Run `pip uninstall torch`, and install a build for "
+            "CUDA as https://pytorch.org/get-started shows"
         )
     return (
-        f"torch {torch.__version__} for CUDA {torch.version.cuda} cannot use NVIDIA's driver {driver}. "
-        "Update the driver, or install torch for an earlier CUDA as https://pytorch.org/get-started shows. "
-        "A container or a batch job must also ask for the GPUs"
+        f"torch {torch.__version__} for CUDA {torch.version.cuda} cannot use NVIDIA's driver {driver}. If nvidia-smi "
+        "fails, too, restart the machine, or let the container or batch job ask for the GPUs. Otherwise update the "
+        "driver, or install torch for an earlier CUDA as https://pytorch.org/get-started shows"
     )
 
 
@@ -50,12 +50,14 @@ def query_gpus(*fields: str) -> list[dict[str, str]]:
     return [dict(zip(fields, row, strict=True)) for row in rows if len(row) == len(fields)]
 
 
-def _ask_nvidia_smi(fields: str) -> str:
+def _ask_nvidia_smi(fields: str, if_late: str = "") -> str:
     program = shutil.which("nvidia-smi")
     if program is None:
         return ""
     command = [program, f"--query-gpu={fields}", "--format=csv,noheader,nounits"]
     try:
         return subprocess.run(command, capture_output=True, text=True, check=True, timeout=SECONDS).stdout.strip()
+    except subprocess.TimeoutExpired:
+        return if_late
     except (OSError, subprocess.SubprocessError):  # it is installed, but finds no GPU or no driver
         return ""

@@ -105,6 +105,7 @@ def test_torch_still_uses_this_message() -> None:
     [
         "CUDA error: CUBLAS_STATUS_ALLOC_FAILED",
         "cuDNN error: CUDNN_STATUS_ALLOC_FAILED",
+        "Expected output.numel() <= std::numeric_limits<int32_t>::max() to be true",
         "input tensor must fit into 32-bit index math",
         "Expected canUse32BitIndexMath(input) && canUse32BitIndexMath(output) to be true",
     ],
