@@ -139,7 +139,7 @@ def test_a_finding_stops_a_run_and_fails_the_check_until_it_is_accepted(finding,
 UNUSUAL = {
     "low light": lambda: pairs(lambda photo: photo // 6),
     "haze": lambda: pairs(hazy),
-    "two cameras": lambda: pairs(lambda photo: halved(to_bytes(moved(photo, 1.2, -0.8) * (0.9, 1, 1.1))), scale=2),
+    "two cameras": lambda: pairs(lambda photo: halved(to_bytes(moved(photo, 0.8, -0.6) * (0.9, 1, 1.1))), scale=2),
     "nearest neighbours": lambda: pairs(lambda photo: photo[::2, ::2], scale=2),
     "GT with the blocks of JPEG": lambda: pairs(lambda photo: blurred(jpeg(photo)), jpeg),
 }

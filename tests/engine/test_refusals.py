@@ -122,7 +122,10 @@ TWINS = {  # by finding: the faulty run, and the healthy one
         ["datasets.val={type: Levels, white: 1.02}", PSNR],
     ),
     "unsaved_layers": (["model_type=TrainsAGain"], ["model_type=SavesItsGain"]),
-    "unused_forward": (["model_type=HalvesInTraining"], ["model_type=AddsAnOutput"]),
+    "unused_forward": (
+        ["model_type=HalvesInTraining", f"datasets.val={VAL}"],
+        ["model_type=AddsAnOutput", f"datasets.val={VAL}"],
+    ),
     "unapplied_option": (["model_type=StepsAlone", MIXUP], ["model_type=StepsAlone"]),
     "random_copy": (["model_type=CopiesEarly", START], ["model_type=FillsItsCopy", START]),
 }
@@ -284,6 +287,14 @@ def test_a_model_class_that_needs_more_than_the_frames_is_refused(kind, cause, c
     assert main(["restore", "lq/0.png", "out.png", "--weights", str(run)]) == 1
     assert cause in capsys.readouterr().err
     assert main(["restore", "lq/0.png", "out.png", "--weights", str(run), "--bare"]) == 0
+
+
+@pytest.mark.parametrize(("kind", "status"), [("HalvesInTraining", 1), ("AddsAnOutput", 0)])
+def test_a_forward_with_other_pictures_may_train_alone_but_is_not_tested_or_restored(kind, status, capsys):
+    run = str(vsr.train("a.yml", [f"model_type={kind}"]).folder)
+    assert main(["test", "-opt", "a.yml", "--set", f"model_type={kind}", f"datasets.val={VAL}"]) == status
+    assert main(["restore", "lq/0.png", "out.png", "--weights", run]) == status
+    assert capsys.readouterr().err.count("which gives other pictures") == 2 * status
 
 
 def test_validation_measures_the_average_although_restore_calls_network_g():

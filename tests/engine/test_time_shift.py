@@ -1,5 +1,7 @@
 """vsr test --restored: frames that are shifted in time get a warning, and each rival gets its own results."""
 
+import shutil
+
 import cv2
 import numpy as np
 import pytest
@@ -65,8 +67,12 @@ def test_rivals_with_equal_folder_names_keep_their_results_and_the_late_one_is_n
     options["val"] = {"metrics": {"ssim": {"type": "calculate_ssim"}}}
     (tmp_path / "rival.yml").write_text(yaml.safe_dump(options), encoding="utf-8")
 
+    assert main(["test", "-opt", "rival.yml", "--restored", "rvrt/results"]) == 1
+    assert "accept: [shifted_frames]" in capsys.readouterr().err
+    shutil.rmtree("results")
     for folder in ("vrt/results", "rvrt/results", "a/out", "b/out", "b/out", "a/out"):
-        assert main(["test", "-opt", "rival.yml", "--restored", folder]) == 0
+        accepted = ["--set", "accept=[shifted_frames]"] if folder == "rvrt/results" else []
+        assert main(["test", "-opt", "rival.yml", "--restored", folder, *accepted]) == 0
         printed = "".join(capsys.readouterr())
         assert ("Set/x is 1 frame late" in printed) == (folder == "rvrt/results")
     names = {path.name for path in (tmp_path / "results").iterdir() if "archived" not in path.name}

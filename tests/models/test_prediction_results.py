@@ -256,7 +256,7 @@ def test_baselines_are_logged_beside_every_loss(
     caplog.set_level(logging.INFO)
     train(load_options(option, ["name=bad"]))
     printed = [r for r in caplog.records if "baselines: copy-last" in r.getMessage()]
-    assert [r.levelname for r in printed] == ["WARNING"] * 2
+    assert [r.levelname for r in printed] == ["INFO"] * 2
     assert all("is worse than copying the last frame" in r.getMessage() for r in printed)
     entry = validations(tmp_path / "experiments" / "bad")[2, "val"]
     assert entry["loss of copy-last"] == pytest.approx(entry["l1 of copy-last"], abs=1e-6)

@@ -83,4 +83,4 @@ def found(finding: Finding, text: str, *, is_new: bool = False) -> None:
         return
     names = ", ".join([*rule.accepted, finding])
     sentence = text if text.endswith((".", "?")) else f"{text}."
-    raise RefusalError(f"{sentence}\nIf that is meant, add to the options: accept: [{names}]")
+    raise RefusalError(f"{sentence} If that is meant, add to the options: accept: [{names}]")

@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from vsr.config import Options
-from vsr.config.findings import found, refusing
+from vsr.config.findings import Finding, found, refusing
 from vsr.config.missing_sets import without_missing_sets
 from vsr.config.schema import ValOptions
 from vsr.data.inventory import inventories
@@ -27,6 +27,7 @@ from vsr.engine.stages import run_options
 from vsr.engine.test_report import Report, Subject, subject_of
 from vsr.models.restoration import RestorationModel
 from vsr.models.support.build import build_model
+from vsr.models.support.own_forward import describe_unused_forward, forward_differs_on_noise
 from vsr.processes import dist, hangs, logs
 from vsr.processes.transfer import on_rank_0
 from vsr.reports.ema_lag import decay_of_run, log_lagging_average
@@ -102,6 +103,8 @@ def run_test(
         with naming_other_network(weights, options):
             model.load_pretrained(str(weights))
         check_pooling(options.network_g.type, weights)
+        if forward_differs_on_noise(model):
+            found("unused_forward", describe_unused_forward(model))
         with _explaining_relative_paths(options, weights):
             test_sets = [LoadedSet(key, options) for key in keys]
         for test_set in test_sets:
@@ -143,7 +146,8 @@ def measure_restored(options: Options, restored: Path) -> dict[str, list[Record]
     # The stored options must not name weights or methods that had no part in these frames.
     val = replace(options.val, self_ensemble=False, flip_seq=False, tile=ValOptions().tile, save_img=True)
     options = replace(options, val=val, path=replace(options.path, pretrain_network_g=None))
-    with refusing(options.accept), contextlib.closing(ResultsFolder(options)) as folder:
+    accepted: list[Finding] = [*options.accept, "identical_pairs"]  # LQ may only stand in: no network reads it
+    with refusing(accepted), contextlib.closing(ResultsFolder(options)) as folder:
         if restored.resolve().is_relative_to(folder.root.resolve()):
             raise ValueError(
                 f"--restored: expected frames outside {folder.root}, which this test replaces, got {restored}. "

@@ -15,8 +15,13 @@ def base_of_vsr(model_type: str) -> str | None:
 
 def restores_in_own_way(model_type: str) -> bool:
     """Return whether the user's model class replaces a method on the way from a sample to its restored frames."""
+    return defines(model_type, *_RESTORING)
+
+
+def defines(model_type: str, *methods: str) -> bool:
+    """Return whether a model class has one of these methods from the user."""
     of_user = [kind for kind in _classes_of(model_type) if not kind.__module__.startswith("vsr.")]
-    return any(method in vars(kind) for kind in of_user for method in _RESTORING)
+    return any(method in vars(kind) for kind in of_user for method in methods)
 
 
 def _classes_of(model_type: str) -> tuple[type, ...]:

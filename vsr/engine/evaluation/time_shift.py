@@ -1,6 +1,5 @@
 """Detect restored frames that are shifted in time against GT, as a dropped or repeated first frame leaves them."""
 
-import logging
 import math
 from collections import defaultdict, deque
 from collections.abc import Mapping
@@ -12,8 +11,6 @@ from torch.nn import functional
 from vsr.config.findings import found
 from vsr.processes import dist
 from vsr.utils.text import amount, and_more
-
-log = logging.getLogger(__name__)
 
 MOST_FRAMES = 5  # the largest shift that is tried, in both directions
 SIDE = 96  # pixels; the short side of frames is reduced to about this, which removes most noise but keeps the motion

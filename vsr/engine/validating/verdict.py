@@ -95,7 +95,7 @@ def log_verdict(best: BestWeights, state: ValidationState) -> None:
     elif state.best and state.best.step > 0 and sign * (state.best.value - start) > 0:
         log.info("%s", text)
     else:
-        log.warning(
+        log.info(
             "%s. Fine-tuning has gained nothing: keep the starting weights, or try a lower train.optim_g.lr, or "
             "training data that is more like %s",
             text,

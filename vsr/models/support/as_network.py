@@ -8,22 +8,21 @@ import torch
 from torch import Tensor, nn
 
 from vsr.config import Options
-from vsr.inference.complexity import input_shapes
 from vsr.inference.tiles import select_output
 from vsr.interfaces import example_extras, spec_of
 from vsr.models.restoration import Batch, RestorationModel
 from vsr.models.support.build import build_model
 from vsr.models.support.own_code import replaces
+from vsr.models.support.own_forward import describe_unused_forward, forward_differs_on_noise, noise_for
 from vsr.utils.command import with_flag
 from vsr.utils.seeds import seeded
 from vsr.weights.load import add_facts, load_network, options_beside
 from vsr.weights.loaded_from import remember_checkpoint
-from vsr.weights.model_class import OF_SAMPLES, base_of_vsr, restores_in_own_way
+from vsr.weights.model_class import OF_SAMPLES, base_of_vsr, defines, restores_in_own_way
 
 log = logging.getLogger(__name__)
 
-TRIAL_SIDE = 32  # pixels, unless the network needs more
-TRIAL_FRAMES = 3  # of a clip
+_BARE = "For the output of the network alone: "
 _FACTS = (
     "kind", "temporal", "num_frame", "center_frame_idx", "size_multiple", "min_size", "takes_photos", "extra_inputs",
     "flow_inputs", "array_settings",
@@ -72,21 +71,34 @@ def load_to_restore(
     """
     options = options or options_beside(path)
     if bare or options is None or not restores_in_own_way(options.model_type):
-        return load_network(path, options, device, param_key=param_key, keep=keep)
-    loading = replace(options.path, param_key_g=param_key, strict_load_g=True)
-    model = build_model(replace(options, path=loading, val=replace(options.val, metrics={})), device, train=False)
-    model.load_pretrained(str(path))
+        network = load_network(path, options, device, param_key=param_key, keep=keep)
+        if not bare and options is not None and defines(options.model_type, "forward"):
+            _check_forward(path, _loaded_model(path, options, device, param_key))
+        return network
+    model = _loaded_model(path, options, device, param_key)
     add_facts(model.network_g, path, options.network_g.as_option(), options, keep=keep)
     network = ModelAsNetwork(_with_plain_base(model)).eval()
     if obstacle := _obstacle(model) or _failure(network):
         raise ValueError(
             f"{path}: expected a model class that restores from frames alone, but {options.model_type} {obstacle}. "
             "Move that work into the network's forward, or restore by `vsr test`.\n"
-            f"For the output of the network alone: {with_flag('--bare')}"
+            f"{_BARE}{with_flag('--bare')}"
         )
     log.info("%s: restoring by the model class %s; --bare runs the network alone", path, options.model_type)
     remember_checkpoint(network, path)
     return network
+
+
+def _loaded_model(path: Path, options: Options, device: str | torch.device, param_key: str | None) -> RestorationModel:
+    loading = replace(options.path, param_key_g=param_key, strict_load_g=True)
+    model = build_model(replace(options, path=loading, val=replace(options.val, metrics={})), device, train=False)
+    model.load_pretrained(str(path))
+    return model
+
+
+def _check_forward(path: Path, model: RestorationModel) -> None:
+    if "unused_forward" not in model.options.accept and forward_differs_on_noise(model):
+        raise ValueError(f"{path}: the model class {describe_unused_forward(model)}.\n{_BARE}{with_flag('--bare')}")
 
 
 def _with_plain_base(model: RestorationModel) -> RestorationModel:
@@ -120,13 +132,10 @@ def _obstacle(model: RestorationModel) -> str:
 @torch.no_grad()
 def _failure(network: ModelAsNetwork) -> str:
     """Restore noise twice; return what went wrong, or ''."""
-    spec = spec_of(network)
-    side = spec.valid_side(TRIAL_SIDE)
-    shape, *_ = input_shapes(network, spec.fixed_size or (side, side), TRIAL_FRAMES)
     results: list[Tensor] = []
     for _ in range(2):
         with seeded(0):
-            x = torch.rand(shape).to(network.model.device)
+            x = noise_for(network).to(network.model.device)
             try:
                 results.append(network(x, **example_extras(network.network, x)))
             except Exception as error:  # whatever the user's code raises, such as KeyError for GT
