@@ -57,9 +57,9 @@ def test_a_resumed_run_has_the_same_verdict(tmp_path, caplog, monkeypatch) -> No
     assert "measuring the weights" not in caplog.text
 
 
-def test_a_fine_tuning_that_does_harm_ends_with_a_warning(tmp_path, caplog) -> None:
+def test_a_fine_tuning_that_does_harm_says_so(tmp_path, caplog) -> None:
     train(tuning(tmp_path, 1.0, "train.optim_g.weight_decay=0.1"))
-    assert verdict(caplog).levelname == "WARNING"
+    assert verdict(caplog).levelname == "INFO"
     assert re.search(
         r"\(\+.*of step 1; .*with the last weights, of step 3.*gained nothing", verdict(caplog).getMessage()
     )
