@@ -124,6 +124,8 @@ def broken_rule(name: str, path: str) -> str | None:
         return "fast paths are put on a network from outside"
     if own == "inference" and other == "media":
         return "vsr.inference takes tensors, not files"
+    if Path(path).name == "parts.py" and name.startswith("vsr.utils.old_checkpoints"):
+        return None  # it holds no network, and reads their files
     if own == "archs" and other not in ("archs", "ops", "registry", "interfaces", "propagation", "torch_private"):
         return "a network file is to be read alone"
     return None

@@ -100,7 +100,7 @@ def test_the_command_names_the_cpu_and_why_a_gpu_is_not_used(tmp_path, monkeypat
     monkeypatch.setattr(torch.cuda, "is_available", lambda: False)
     monkeypatch.setattr(torch.version, "cuda", None)
     monkeypatch.setattr(nvidia, "DRIVER", tmp_path / "none")  # as on Windows
-    monkeypatch.setattr(nvidia, "_ask_nvidia_smi", lambda *_: "572.16")
+    monkeypatch.setattr(nvidia, "_ask_nvidia_smi", lambda *_, **__: "572.16")
     for name in ("CUDA_VISIBLE_DEVICES", "VSR_DEVICE"):
         monkeypatch.delenv(name, raising=False)
     words = ["restore", photo(tmp_path / "a.png").name, "-w", "w.pth"]

@@ -12,8 +12,8 @@ from torch import Tensor, nn
 from vsr.runs.output import Reading, noise
 from vsr.utils.seeds import seeded
 
-# With the weights of examples, these networks amplify rounding: other processors and libraries differ by up to 4e-4.
-EXAMPLE_TOLERANCES = {"RealViformer": 3e-3, "SPAN": 3e-3}
+# With the weights of examples, these networks amplify rounding: other processors and libraries differ by up to 6e-3.
+EXAMPLE_TOLERANCES = {"RealViformer": 3e-3, "SPAN": 1e-2}
 
 
 def example_output(kind: Callable[..., nn.Module], arguments: Mapping[str, Any]) -> Reading:

@@ -37,6 +37,8 @@ def esrgan_2019(weights: Tensors) -> Tensors:
 
 
 def write_torchscript(network: nn.Module, path: Path) -> None:
+    if not hasattr(torch.jit, "trace"):
+        pytest.skip("this PyTorch writes no TorchScript")
     torch.jit.trace(network, torch.rand(1, 3, 8, 8), check_trace=False).save(path)
 
 

@@ -143,6 +143,7 @@ def others(folder: Path) -> dict[str, str]:
     }  # fmt: skip
 
 
+@pytest.mark.skipif(not hasattr(torch.jit, "freeze"), reason="this PyTorch writes no TorchScript")
 @pytest.mark.filterwarnings("ignore:`torch.jit:DeprecationWarning")
 def test_files_of_other_kinds_are_named_with_the_way_out(tmp_path: Path) -> None:
     for name, what in others(tmp_path).items():

@@ -16,6 +16,7 @@ from vsr.utils import files
 from vsr.utils.download import digest_in, fetch_once
 from vsr.utils.files import cache_root
 from vsr.utils.hub import fetch_from_hub
+from vsr.utils.old_checkpoints import load_safely
 from vsr.utils.optional import require
 
 log = logging.getLogger(__name__)
@@ -263,7 +264,7 @@ def _fill(vgg: VGGFeatures, path: Path) -> None:
         raise FileNotFoundError(f"{path}: expected the weights of a VGG (option weights), but the file does not exist.")
     safetensors = require("safetensors.torch", str(path), "safetensors") if path.suffix == ".safetensors" else None
     try:
-        content = safetensors.load_file(path) if safetensors else torch.load(path, "cpu", weights_only=True)
+        content = safetensors.load_file(path) if safetensors else load_safely(path)
     except Exception as error:  # damaged or malicious files cause many kinds of errors
         if isinstance(error, MemoryError) or (isinstance(error, OSError) and error.filename is not None):
             raise

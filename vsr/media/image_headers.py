@@ -6,11 +6,13 @@ WebP, decodes a PNG to find its Exif, and reports neither the bits nor the colou
 Sources: PNG, third edition (W3C 2025); WebP container (Google); ITU-T T.800 (JPEG 2000), annexes A and I.
 """
 
+import contextlib
 import io
 import math
 import os
 import re
 import struct
+import threading
 import zlib
 from collections.abc import Iterator
 from typing import Any, BinaryIO, NamedTuple, cast
@@ -54,6 +56,7 @@ _OTHER_KINDS = {  # by their first bytes: files of other formats that often have
     rb"version https://git-lfs": "a pointer of Git LFS. Run `git lfs pull` in its folder",
     rb"(?i:\s*<(!doctype|html|\?xml))": "a web page or XML. Download the picture itself",
 }
+_opening = threading.RLock()
 
 
 class Header(NamedTuple):
@@ -237,9 +240,25 @@ def _png(data: bytes, whole: bool) -> Header | None:
     )  # fmt: skip
 
 
+@contextlib.contextmanager
+def without_limit() -> Iterator[None]:
+    """Lift Pillow's limit for the number of pixels, which is too low for current phones; vsr has its own."""
+    with _opening:
+        limit = Image.MAX_IMAGE_PIXELS
+        Image.MAX_IMAGE_PIXELS = None
+        try:
+            yield
+        finally:
+            Image.MAX_IMAGE_PIXELS = limit
+
+
 def _jpeg(data: bytes, whole: bool) -> Header:
     file = io.BytesIO(data)
-    image = JpegImageFile(file)
+    try:
+        image = JpegImageFile(file)
+    except Image.DecompressionBombError:  # newer versions of Pillow check a JPEG even here
+        with without_limit():
+            return _jpeg(data, whole)
     orientation = _orientation(image.info.get("exif", b""))
     first_pixel = file.tell()  # a preview before it has an end mark, too
     needed = _size_with_end_mark(data, first_pixel) if whole else 0

@@ -5,20 +5,17 @@ import functools
 import importlib
 import io
 import re
-import threading
-from collections.abc import Iterator
 from typing import Any
 
 import numpy as np
 import numpy.typing as npt
 from PIL import ExifTags, Image, ImageCms, UnidentifiedImageError, features
 
-from vsr.media.image_headers import Header, read_header
+from vsr.media.image_headers import Header, read_header, without_limit
 from vsr.media.tiff_forms import CMYK
 
 _AVIF = rb"....ftypavi[fs]"
 _HEIC = rb"....ftyp(hei|hev|mif1|msf1)"
-_opening = threading.RLock()
 
 
 @functools.cache
@@ -56,7 +53,7 @@ def more_header(data: bytes) -> Header | None:
 
 def opened(data: bytes) -> Image.Image:
     """Open an image of any size, without decoding it."""
-    with _without_limit():
+    with without_limit():
         try:
             return Image.open(io.BytesIO(data))
         except UnidentifiedImageError as error:  # whose message has a memory address
@@ -65,7 +62,7 @@ def opened(data: bytes) -> Image.Image:
 
 def pillow_pixels(data: bytes) -> npt.NDArray[Any]:
     """Return the pixels with 8 bits, (h, w) or (h, w, c): grey or RGB, and alpha. Only TIFFs are rotated upright."""
-    with _without_limit():  # a TIFF is checked again when it is decoded
+    with without_limit():  # a TIFF is checked again when it is decoded
         image = opened(data)
         image.load()
     if image.mode == "CMYK":
@@ -74,18 +71,6 @@ def pillow_pixels(data: bytes) -> npt.NDArray[Any]:
     if image.has_transparency_data:
         mode += "A"
     return np.array(image if image.mode == mode else image.convert(mode))
-
-
-@contextlib.contextmanager
-def _without_limit() -> Iterator[None]:
-    """Lift Pillow's limit for the number of pixels, which is too low for current phones; vsr has its own."""
-    with _opening:
-        limit = Image.MAX_IMAGE_PIXELS
-        Image.MAX_IMAGE_PIXELS = None
-        try:
-            yield
-        finally:
-            Image.MAX_IMAGE_PIXELS = limit
 
 
 def in_srgb(image: Image.Image) -> Image.Image:

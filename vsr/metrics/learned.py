@@ -11,6 +11,7 @@ from vsr.metrics.on_device import DeviceMetric, having_float64
 from vsr.processes import dist
 from vsr.registry import METRICS
 from vsr.utils.download import InterruptedTransferError, fetch_once, one_at_a_time
+from vsr.utils.old_checkpoints import load_safely
 from vsr.utils.optional import require, require_torchvision
 from vsr.utils.perceptual_networks import TORCHMETRICS, named, perceptual_judge
 
@@ -182,7 +183,7 @@ def calculate_fid(*, weights: str | None = None, crop_border: int = 0, device: s
         path = Path(weights) if weights else fetch_once(_INCEPTION, "6726825d")
     except InterruptedTransferError as error:
         raise InterruptedTransferError(f"{name}: {error}, or name it in the option weights.") from error
-    torch.load(path, map_location="cpu", weights_only=True)  # refuses code in the file; torch-fidelity would run it
+    load_safely(path)  # refuses code in the file; torch-fidelity would run it
     device = having_float64(device)
     metric = library.FrechetInceptionDistance(feature_extractor_weights_path=str(path)).to(device)
     return FID(

@@ -18,6 +18,7 @@ from torch.serialization import get_unsafe_globals_in_checkpoint, safe_globals
 
 from vsr.runs.names import OPTIONS
 from vsr.utils.files import atomic_write
+from vsr.utils.old_checkpoints import load_safely
 from vsr.weights.torchscript import is_frozen, is_program, without_code
 
 # Classes of the standard library that trainers save with tensors. All others are rejected, because some functions there
@@ -313,7 +314,7 @@ def _opened(path: Path, program: bytes | None) -> IO[bytes]:
 
 def _load(file: IO[bytes], device: str, stand_ins: dict[str, type]) -> Any:
     with safe_globals([(stand_in, name) for name, stand_in in stand_ins.items()]), file:
-        return torch.load(file, map_location=device, weights_only=True)
+        return load_safely(file, device)
 
 
 def _stand_in(path: Path, program: bytes | None, error: str, stand_ins: dict[str, type]) -> bool:
