@@ -53,15 +53,22 @@ class RefusalError(SharedError):
 class _Rule:
     accepted: Collection[Finding]
     has_begun: bool
+    harmless: Collection[Finding]
 
 
 _rules: list[_Rule] = []  # a callback of a training may start a test
 
 
 @contextlib.contextmanager
-def refusing(accepted: Collection[Finding], *, has_begun: bool = False) -> Iterator[None]:
-    """Train or test in this block. A run that ``has_begun`` continues as it began, whatever is found now."""
-    _rules.append(_Rule(accepted, has_begun))
+def refusing(
+    accepted: Collection[Finding], *, has_begun: bool = False, harmless: Collection[Finding] = ()
+) -> Iterator[None]:
+    """Train or test in this block. A run that ``has_begun`` continues as it began, whatever is found now.
+
+    Args:
+        harmless: The findings that do not affect this kind of work.
+    """
+    _rules.append(_Rule(accepted, has_begun, harmless))
     try:
         yield
     finally:
@@ -78,6 +85,8 @@ def found(finding: Finding, text: str, *, is_new: bool = False) -> None:
         log.warning("%s", text)
         return
     rule = _rules[-1]
+    if finding in rule.harmless:
+        return
     if finding in rule.accepted or (rule.has_begun and not is_new):
         log.info("%s: %s", "accepted" if finding in rule.accepted else "as when the run began", text)
         return

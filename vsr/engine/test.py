@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from vsr.config import Options
-from vsr.config.findings import Finding, found, refusing
+from vsr.config.findings import found, refusing
 from vsr.config.missing_sets import without_missing_sets
 from vsr.config.schema import ValOptions
 from vsr.data.inventory import inventories
@@ -146,8 +146,8 @@ def measure_restored(options: Options, restored: Path) -> dict[str, list[Record]
     # The stored options must not name weights or methods that had no part in these frames.
     val = replace(options.val, self_ensemble=False, flip_seq=False, tile=ValOptions().tile, save_img=True)
     options = replace(options, val=val, path=replace(options.path, pretrain_network_g=None))
-    accepted: list[Finding] = [*options.accept, "identical_pairs"]  # LQ may only stand in: no network reads it
-    with refusing(accepted), contextlib.closing(ResultsFolder(options)) as folder:
+    # No network reads LQ here, so it may be GT.
+    with refusing(options.accept, harmless=["identical_pairs"]), contextlib.closing(ResultsFolder(options)) as folder:
         if restored.resolve().is_relative_to(folder.root.resolve()):
             raise ValueError(
                 f"--restored: expected frames outside {folder.root}, which this test replaces, got {restored}. "
