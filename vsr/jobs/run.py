@@ -233,12 +233,17 @@ def _check_for_prediction(job: RestoreJob, inputs: Inputs) -> None:
         )
 
 
+def _has_values(job: RestoreJob, path: Path) -> bool:
+    """Return whether a range applies to a file. Arrays are known by their names, so that none is opened for this."""
+    return path.suffix.lower() in ARRAY_SUFFIXES or job.files.takes_range(path)
+
+
 def _log_unused_range(job: RestoreJob, found: Found) -> None:
     """Log the inputs whose black and white stand for the ends of the range that the network was trained with."""
     if FileOptions().array_settings([job.networks[0].network]).input_rules.range is None:
         return
     first_frames = [clip / name for clip in found.clips for name in frame_names(clip)[:1]]
-    if others := [source for source in (*found.files(), *first_frames) if not job.files.takes_range(source)]:
+    if others := [source for source in (*found.files(), *first_frames) if not _has_values(job, source)]:
         ends = range_text(job.files.arrays.input_rules.range)
         log.info("%s: black and white stand for the ends of the range %s", listed(others), ends)
 
@@ -251,9 +256,7 @@ def report_unused_options(job: RestoreJob, found: Found, target: Path) -> None:
     writes_lossy = any(path.suffix.lower() in FORMATS and format_of(path).name in ("JPEG", "WEBP") for path in pictures)
     keeps_frame_formats = bool(found.clips) and not writes_video and target.suffix.lower() not in FORMATS
     is_recurrent = any(network.spec.temporal == "clip" for network in job.networks)
-    has_arrays = job.files.arrays.bands or any(
-        path.suffix.lower() in ARRAY_SUFFIXES or job.files.takes_range(path) for path in found.files()
-    )
+    has_arrays = job.files.arrays.bands or any(_has_values(job, path) for path in found.files())
     uses = [  # options, whether they are used, and for what
         (("codec", "crf", "pix_fmt", "lossless"), writes_video, "results that are videos"),
         (("start", "duration"), bool(clip_results), "videos and folders of frames"),

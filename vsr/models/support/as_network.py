@@ -12,7 +12,7 @@ from vsr.inference.tiles import select_output
 from vsr.interfaces import example_extras, spec_of
 from vsr.models.restoration import Batch, RestorationModel
 from vsr.models.support.build import build_model
-from vsr.models.support.own_code import replaces
+from vsr.models.support.own_code import class_of_vsr, replaces
 from vsr.models.support.own_forward import describe_unused_forward, forward_differs_on_noise, noise_for
 from vsr.utils.command import with_flag
 from vsr.utils.seeds import seeded
@@ -108,7 +108,7 @@ def _with_plain_base(model: RestorationModel) -> RestorationModel:
         return select_output(self.network_g(batch["lq"], **self.extra_inputs_of(batch)), "restored")
 
     kind = type(model)
-    base = next(each for each in kind.__mro__ if each.__module__.startswith("vsr."))
+    base = class_of_vsr(model)
     plain = type(base.__name__, (base,), {"restore": restore})
     model.__class__ = type(kind.__name__, (kind, plain), {})
     return model

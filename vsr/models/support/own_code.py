@@ -17,6 +17,11 @@ def replaces(model: object, *methods: str) -> bool:
     return any(method in vars(kind) for kind in users for method in methods)
 
 
+def class_of_vsr(model: object) -> Any:
+    """Return the nearest class of vsr that a model inherits from."""
+    return next(kind for kind in type(model).__mro__ if kind.__module__.startswith("vsr."))
+
+
 def check_own_step(model: object, options: TrainOptions) -> None:
     """After a step that has bypassed vsr's way from the loader to the network: refuse the options on that way."""
     keys = [f"train.{key}" for key in ("batch_augment", "teacher") if getattr(options, key)]

@@ -1,7 +1,7 @@
 """Refuse a user's ``forward`` that makes other pictures than validation, which calls only the network."""
 
 import logging
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from typing import Any
 
 import torch
@@ -10,7 +10,7 @@ from torch import Tensor, nn
 from vsr.config.findings import found
 from vsr.inference.complexity import input_shapes
 from vsr.interfaces import example_extras, outputs_of, spec_of
-from vsr.models.support.own_code import replaces
+from vsr.models.support.own_code import class_of_vsr, replaces
 from vsr.ops.twins import with_weights
 from vsr.processes import dist
 from vsr.utils.memory import out_of_memory
@@ -55,7 +55,7 @@ def forward_differs_on_noise(model: Any) -> bool:
     model.network_spec = spec_of(network)
     results = []
     try:
-        for forward in (type(model).forward, _forward_of_vsr(model)):
+        for forward in (type(model).forward, class_of_vsr(model).forward):
             with seeded(0):
                 x = noise_for(network).to(model.device)
                 results.append(outputs_of(forward(model, {"lq": x, **example_extras(network, x)}))["restored"])
@@ -84,12 +84,6 @@ def _bypass(model: Any) -> str:
         f"{type(model).__name__} replaces forward and not restore, so validation, tests and `vsr restore` call "
         "network_g with LQ and its extra_inputs only"
     )
-
-
-def _forward_of_vsr(model: Any) -> Callable[..., Any]:
-    base: Any = next(kind for kind in type(model).__mro__ if kind.__module__.startswith("vsr."))
-    forward: Callable[..., Any] = base.forward
-    return forward
 
 
 @torch.no_grad()
@@ -128,7 +122,7 @@ def _plain_result(model: Any, network: nn.Module, batch: Mapping[str, Any], seed
     try:
         with keeping_random_state(), model.gradients.autocast():
             torch.manual_seed(seed)
-            result: Tensor = _forward_of_vsr(model)(model, batch)["restored"]
+            result: Tensor = class_of_vsr(model).forward(model, batch)["restored"]
         return result.float()
     finally:
         model.network_g, model.parallel = kept
