@@ -12,6 +12,12 @@ repos:
         entry: ruff format
         language: system
         types: [python]
+      - id: lint-imports
+        name: layers of imports
+        entry: lint-imports --no-cache
+        language: system
+        types: [python]
+        pass_filenames: false
       - id: mypy
         name: mypy
         entry: mypy

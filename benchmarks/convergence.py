@@ -41,8 +41,8 @@ from matplotlib.ticker import LogLocator
 from processor_time import timed_training
 from rate_search import best_exponent, next_exponent
 
+from vsr.runs.weights.find import find_weights
 from vsr.utils.files import atomic_write
-from vsr.weights.find import find_weights
 
 DEMO = Path(__file__).parent.parent / "datasets" / "demo" / "bigbuckbunny.mp4"
 PHOTOS = {

@@ -41,8 +41,8 @@ sys.path.insert(0, str(ROOT))
 
 from vsr.data.files.images import DiskStorage  # noqa: E402
 from vsr.media.reader import read_pictures  # noqa: E402
-from vsr.prepare.lmdb_writer import Recipe, make_lmdb  # noqa: E402
 from vsr.registry import DATASETS  # noqa: E402
+from vsr.tools.prepare.lmdb_writer import Recipe, make_lmdb  # noqa: E402
 
 SECONDS = 0.06  # of a round
 COLD_TURNS = 5

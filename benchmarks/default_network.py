@@ -31,9 +31,9 @@ from rate_search import best_exponent, next_exponent
 
 from vsr.interfaces import spec_of
 from vsr.media.images import Frame, read_image, write_image
-from vsr.prepare.recipe.network import Sizes
-from vsr.prepare.recipe.tasks import SCALES, degradations_for
 from vsr.runs.origin import digest_of
+from vsr.tools.new_recipe.network import Sizes
+from vsr.tools.new_recipe.tasks import SCALES, degradations_for
 from vsr.utils.files import atomic_write
 from vsr.utils.resize import imresize
 from vsr.weights.build import build_network

@@ -24,7 +24,7 @@ from PIL import Image
 import vsr
 from vsr.inference import restore_segment
 from vsr.jobs.mixing import bicubic_share, mix_with_bicubic
-from vsr.weights.find import find_weights
+from vsr.runs.weights.find import find_weights
 
 DEMO = Path(__file__).parent.parent / "datasets" / "demo" / "bigbuckbunny.mp4"
 PANS = {"slow": (0, 1), "fast": (3, 5), "fixed": (0, 0)}  # rows and columns of GT per frame

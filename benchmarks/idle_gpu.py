@@ -108,7 +108,7 @@ def write_data() -> None:
 
 def write_file(name: str, file: str) -> None:
     """Write the option file of a row, with the sizes for a card whose memory suffices."""
-    from vsr.prepare.recipe import network, option_file
+    from vsr.tools.new_recipe import network, option_file
 
     def sizes(chosen: Any, *_: Any, **__: Any) -> Any:
         return network._usual_sizes(network.spec_of(chosen), on_cpu=False)

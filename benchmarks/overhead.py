@@ -33,12 +33,12 @@ from vsr.config import LoggerOptions, Options, load_options  # noqa: E402
 from vsr.engine import checkpoint  # noqa: E402
 from vsr.engine.evaluation.methods import network_of  # noqa: E402
 from vsr.engine.evaluation.sets import LoadedSet  # noqa: E402
-from vsr.engine.guards.soak import read_use  # noqa: E402
 from vsr.engine.run_folder import RunFolder  # noqa: E402
 from vsr.media.images import write_image  # noqa: E402
 from vsr.models.restoration import RestorationModel  # noqa: E402
 from vsr.registry import MODELS  # noqa: E402
 from vsr.reports.tracking.log import TrainLog  # noqa: E402
+from vsr.tools.soak import read_use  # noqa: E402
 
 OPTIONS = """
 name: overhead

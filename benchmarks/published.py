@@ -47,8 +47,7 @@ from vsr.inference import Precision, computing  # noqa: E402
 from vsr.inference.complexity import allocated_by  # noqa: E402
 from vsr.ops import accelerate  # noqa: E402
 from vsr.ops.recompute import checkpoint_activations  # noqa: E402
-from vsr.weights.build import build_network  # noqa: E402
-from vsr.weights.load import for_inference  # noqa: E402
+from vsr.weights.build import build_network, for_inference  # noqa: E402
 
 CPU = torch.device("cpu")
 RECOMPUTING = "vsr, checkpoint_activations"

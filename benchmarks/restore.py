@@ -23,7 +23,7 @@ from vsr.jobs.chain import to_frame
 from vsr.jobs.run import restore as restore_file
 from vsr.media.source import VideoSource
 from vsr.ops import accelerate
-from vsr.weights.find import find_weights
+from vsr.runs.weights.find import find_weights
 
 CLIP = Path(__file__).parent.parent / "datasets" / "demo" / "bigbuckbunny.mp4"
 EDVR_M = {"type": "EDVR", "num_feat": 64, "num_reconstruct_block": 10, "with_tsa": False}

@@ -26,7 +26,7 @@ from av.filter import Graph
 
 from vsr.data.files.shots import read_shots
 from vsr.media.reader import read_pictures
-from vsr.prepare.scan.folder import LIST, scan
+from vsr.tools.prepare.scan.folder import LIST, scan
 
 JOINTS = ("cut", "cut", "jump", "fade", "dissolve")
 RATE = 25

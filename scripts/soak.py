@@ -8,7 +8,7 @@ The run is train.py as it is, looked at from outside (/proc, so on Linux only). 
 With --opt it is that file's run: its network, data and losses; its folder is a temporary one, which is removed again.
 
 Exit status: 0 if all is flat, 1 if something grows, 2 if the run failed. What is
-flat: see vsr.engine.guards.soak.
+flat: see vsr.tools.soak.
 """
 
 import argparse
@@ -20,7 +20,7 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).parents[1]))  # vsr need not be installed
 
 from vsr.config import load_options
-from vsr.engine.guards import soak
+from vsr.tools import soak
 
 TRAIN = Path(__file__).parents[1] / "train.py"
 

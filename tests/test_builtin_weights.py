@@ -20,9 +20,9 @@ from vsr.config import load_options
 from vsr.data.degradations.video_compression import through
 from vsr.engine.train import train
 from vsr.jobs.origins import short_hash
+from vsr.runs.weights import find
 from vsr.utils.files import sha256
 from vsr.utils.own_files import append_line
-from vsr.weights import find
 from vsr.weights.published import TABLE
 
 FOR_COMPRESSED = ["builtin_x4", "builtin_x2", "builtin_live_x4", "builtin_live_x2"]

@@ -22,9 +22,9 @@ from vsr.data.files.video_cache import frames_of_video
 from vsr.data.grey import luma, with_grey_noise
 from vsr.data.sample import collated, stacked, to_float
 from vsr.media.images import read_image
-from vsr.prepare.lmdb_writer import Recipe, make_lmdb
-from vsr.reports.pages.originals import originals
 from vsr.reports.runs import read_run
+from vsr.tools.pages.originals import originals
+from vsr.tools.prepare.lmdb_writer import Recipe, make_lmdb
 
 
 def deep(seed: int = 0, side: int = 32) -> np.ndarray:

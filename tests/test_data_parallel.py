@@ -8,7 +8,7 @@ from kit import run
 from torch import Tensor
 
 from vsr.config import load_options
-from vsr.weights.load import build_network, read_weights
+from vsr.runs.weights.load import build_network, read_weights
 
 
 def change_after_one_step(tiny: Path, root: Path, *, world: int, batch: int, reduction: str) -> dict[str, Tensor]:

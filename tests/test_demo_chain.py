@@ -12,7 +12,7 @@ from vsr.config import load_options
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
 from vsr.reports.measured import read_measured
-from vsr.weights.load import read_weights
+from vsr.runs.weights.load import read_weights
 
 pytestmark = pytest.mark.slow
 SHORT = ["logger.save_checkpoint_freq=2", "logger.print_freq=1", "logger.use_tb_logger=false"]

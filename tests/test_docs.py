@@ -20,8 +20,8 @@ from videos import counting, write_video
 
 from vsr.cli.main import COMMANDS, make_parser
 from vsr.config import OptionError, load_options
-from vsr.engine.sweeps.sweep import read_sweep
-from vsr.reports.tables.quoted import read_quoted
+from vsr.tools.sweep.sweep import read_sweep
+from vsr.tools.tables.quoted import read_quoted
 
 PAGES = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *sorted((ROOT / "docs").glob("*.md"))]
 SYSTEM = [
@@ -38,6 +38,7 @@ SYSTEM = [
     "mlflow",
     "mpv",
     "mypy",
+    "lint-imports",
     "pip",
     "pre-commit",
     "python3",

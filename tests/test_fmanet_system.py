@@ -17,13 +17,13 @@ from vsr.engine.train import train
 from vsr.media.images import read_image, write_image
 from vsr.metrics.ssim import calculate_ssim
 from vsr.metrics.tof import calculate_tof
-from vsr.prepare import reds as reds_preparation
-from vsr.prepare import reds_files
-from vsr.prepare.generate_flow import generate_flow
-from vsr.prepare.reds import RedsOptions, prepare_reds
 from vsr.reports.results import totals
+from vsr.runs.weights.load import build_network, read_weights
+from vsr.tools.prepare import reds as reds_preparation
+from vsr.tools.prepare import reds_files
+from vsr.tools.prepare.generate_flow import generate_flow
+from vsr.tools.prepare.reds import RedsOptions, prepare_reds
 from vsr.utils.resize import imresize
-from vsr.weights.load import build_network, read_weights
 
 pytestmark = pytest.mark.slow
 

@@ -13,8 +13,8 @@ import vsr
 from vsr.data.sample import to_float
 from vsr.engine.test import test as run_test
 from vsr.media.images import write_image
-from vsr.prepare.contact_sheet import contact_sheet
 from vsr.registry import BATCH_AUGMENTS, DATASETS
+from vsr.tools.prepare.contact_sheet import contact_sheet
 from vsr.weights.detect import UnknownNetworkError, deduce_option
 
 NOISE = {"type": "Noise", "gaussian_noise_prob": 1, "gray_noise_prob": 0, "noise_range": [25, 25], "clip": False}

@@ -11,10 +11,10 @@ from kit import ROOT, history
 
 import vsr
 from vsr.config import load_options
-from vsr.engine.sweeps.sweep import read_sweep
 from vsr.engine.train import train
 from vsr.media.images import write_image
 from vsr.registry import LOSSES, NETWORKS
+from vsr.tools.sweep.sweep import read_sweep
 
 SHORT = [
     "train.total_iter=2",

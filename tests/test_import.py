@@ -20,7 +20,7 @@ def modules_after(*steps: str) -> list[set[str]]:
 
 @pytest.mark.slow
 def test_importing_vsr_loads_nothing_heavy_and_its_packages_need_no_import_of_their_own() -> None:
-    heavy = {"cv2", "lmdb", "tensorboard", "skimage", "torchvision", "scipy"}
+    heavy = {"cv2", "av", "lmdb", "tensorboard", "skimage", "torchvision", "PIL", "scipy", "matplotlib"}
     light, packages, used = modules_after(
         "import vsr",
         "vsr.config, vsr.registry, vsr.ops, vsr.archs",

@@ -12,8 +12,8 @@ import torch
 from kit import assert_same_run, run_in_processes
 
 import vsr
+from vsr.api.results import history_of
 from vsr.registry import DATASETS, LOSSES
-from vsr.results import history_of
 
 SHORT = {"train.total_iter": 2, "train.scheduler": None}
 

@@ -18,7 +18,7 @@ from vsr.engine.test import test as run_test
 from vsr.engine.train import train
 from vsr.media.images import read_image
 from vsr.models.support.weight_pictures import WORDS_HEIGHT
-from vsr.weights.load import read_weights
+from vsr.runs.weights.load import read_weights
 
 EDVR_OPTIONS = {
     "num_feat": 8, "num_frame": 3, "deformable_groups": 2, "num_extract_block": 1, "num_reconstruct_block": 1,

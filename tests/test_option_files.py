@@ -26,7 +26,7 @@ from vsr.data import build_dataset
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
 from vsr.registry import MODELS
-from vsr.weights.load import build_network
+from vsr.runs.weights.load import build_network
 
 ROOT = Path(__file__).parent.parent
 FILES = sorted(path.relative_to(ROOT).as_posix() for path in (ROOT / "options").rglob("*.yml"))

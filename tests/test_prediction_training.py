@@ -17,8 +17,8 @@ from vsr.engine.test import test as run_test
 from vsr.engine.train import train
 from vsr.media.images import write_image
 from vsr.models.restoration import RestorationModel
-from vsr.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.registry import MODELS
+from vsr.tools.prepare.lmdb_writer import Recipe, make_lmdb
 
 # A network of windows, and nothing of what belongs to PredictionModel.
 WINDOWS = [

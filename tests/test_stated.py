@@ -12,14 +12,14 @@ import torch
 import yaml
 
 import vsr
+from vsr.api.results import metrics_of
 from vsr.engine.validating.callback import Callback
 from vsr.engine.validating.validation import Validation
 from vsr.models import VideoModel
 from vsr.processes import dist
 from vsr.registry import METRICS, MODELS, NETWORKS
-from vsr.results import metrics_of
+from vsr.runs.weights.tested import options_for_weights
 from vsr.utils.loaded_text import text_of
-from vsr.weights.tested import options_for_weights
 
 SHORT = {"train.total_iter": 2, "train.scheduler": None, "val.val_freq": 1}
 LAB = """

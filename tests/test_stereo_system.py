@@ -22,8 +22,8 @@ from vsr.config import load_options
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
 from vsr.media.images import read_image, write_image
-from vsr.prepare.lmdb_writer import Recipe, make_lmdb
-from vsr.prepare.stereo_sets import prepare_flickr1024, prepare_stereo
+from vsr.tools.prepare.lmdb_writer import Recipe, make_lmdb
+from vsr.tools.prepare.stereo_sets import prepare_flickr1024, prepare_stereo
 
 pytestmark = pytest.mark.slow
 

@@ -12,10 +12,10 @@ from offenders import assert_no_offenders, dead_links, place
 from stereo_pairs import made_pair, write_pair
 
 from vsr.cli.main import run_command
-from vsr.engine.sweeps.sweep import read_sweep
-from vsr.engine.sweeps.sweep_run import numbered
 from vsr.engine.train import train
 from vsr.media.images import read_image
+from vsr.tools.sweep.sweep import read_sweep
+from vsr.tools.sweep.sweep_run import numbered
 
 FOLDER = ROOT / "examples" / "studies"
 STUDIES = sorted(file.parent.name for file in FOLDER.glob("*/sweep.yml"))

@@ -10,7 +10,7 @@ from runs_in_parts import options_of
 
 from vsr.config import load_options
 from vsr.engine.train import train
-from vsr.weights.load import read_weights
+from vsr.runs.weights.load import read_weights
 
 TWO = "train.accumulate=2"
 
@@ -46,7 +46,7 @@ def test_frozen_parts_stay_to_the_bit_and_train_from_the_step_named(tiny: Path, 
 
 
 def initial(tiny: Path) -> dict[str, Any]:
-    from vsr.weights.load import build_network
+    from vsr.runs.weights.load import build_network
 
     options = load_options(tiny)
     torch.manual_seed(options.manual_seed)

@@ -7,8 +7,8 @@ import vsr
 from benchmarks.noisy_footage.footage import CLEAN, Frames
 from benchmarks.processor_time import timed_training
 from vsr.interfaces import spec_of
+from vsr.runs.weights.load import load_network
 from vsr.weights.build import build_network
-from vsr.weights.load import load_network
 
 TIMED_STEPS = 100
 

@@ -198,8 +198,8 @@ def test_inductor_gives_the_same_frames() -> None:
 @pytest.mark.slow
 def test_the_published_weights_reach_their_figure_on_a_real_video() -> None:
     cv2 = pytest.importorskip("cv2")
+    from vsr.runs.weights.load import load_network
     from vsr.utils.resize import imresize
-    from vsr.weights.load import load_network
     from vsr.weights.zoo import FOLDER, TABLE
 
     weights = ROOT / FOLDER / TABLE["basicvsr_reds4"].file

@@ -19,7 +19,7 @@ from vsr.models.support.offset_watch import OffsetWatch
 from vsr.ops import accelerated
 from vsr.ops.deform_conv import ModulatedDeformConv2dPack
 from vsr.ops.warp import flow_warp
-from vsr.weights.load import fill
+from vsr.weights.fill import fill
 
 SMALL = {"num_feat": 8, "num_frame": 3, "deformable_groups": 2, "num_extract_block": 1, "num_reconstruct_block": 1}
 FORMS = {

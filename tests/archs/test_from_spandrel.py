@@ -19,8 +19,8 @@ from vsr.inference.export import export_program
 from vsr.interfaces import outputs_of
 from vsr.models.support.gradients import check_gradients
 from vsr.registry import NETWORKS
-from vsr.weights.describe import describe_use
-from vsr.weights.load import convert
+from vsr.runs.weights.describe import describe_use
+from vsr.runs.weights.load import convert
 
 # Fewer blocks than published, of the same width.
 FEWER: dict[str, Any] = {"depths": [2], "num_heads": [6], "depth": [2], "n_blocks": 2, "config": [2] * 7, "res_num": 1}

@@ -6,7 +6,7 @@ from vsr.archs.basicvsr import BasicVSR
 from vsr.archs.fast import accelerate
 from vsr.archs.fast import head as fast
 from vsr.inference.complexity import allocated_by
-from vsr.weights.load import build_network
+from vsr.runs.weights.load import build_network
 
 
 @pytest.mark.parametrize("scale", [2, 3, 4])

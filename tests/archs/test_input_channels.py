@@ -10,7 +10,7 @@ import vsr
 from vsr.archs.blocks import LUMA
 from vsr.inference.inputs import frames_first
 from vsr.registry import NETWORKS, parameters_of
-from vsr.weights.load import fill
+from vsr.weights.fill import fill
 
 CHANNELS = ("num_in_ch", "num_out_ch", "in_chans", "in_channels", "out_channels", "in_nc", "out_nc", "img_channel")
 NAMES = named("restoration", "stereo")

@@ -9,7 +9,7 @@ from golden.verify import check_official, manifest
 
 from vsr.archs.realbasicvsr import RealBasicVSRNet
 from vsr.archs.spynet import SpyNet
-from vsr.propagation import Chunk, is_backward
+from vsr.interfaces.propagation import Chunk, is_backward
 
 
 def small(**arguments: Any) -> RealBasicVSRNet:

@@ -7,7 +7,7 @@ import torch
 from golden.verify import check_official
 
 from vsr.archs.realviformer import RealViformer
-from vsr.propagation import Chunk
+from vsr.interfaces.propagation import Chunk
 
 
 def small(**arguments: Any) -> RealViformer:

@@ -8,13 +8,12 @@ import pytest
 import torch
 from torch import Tensor, nn
 
-from vsr import propagation
 from vsr.archs.spynet import SpyNet
 from vsr.inference import describe_network
 from vsr.inference.shortcuts import streams
-from vsr.interfaces import Chunk, RecurrentNetwork
-from vsr.propagation import is_backward
-from vsr.weights.load import build_network
+from vsr.interfaces import Chunk, RecurrentNetwork, propagation
+from vsr.interfaces.propagation import is_backward
+from vsr.runs.weights.load import build_network
 
 SWIN = {"mid_channels": 4, "embed_dim": 8, "depths": [1], "num_heads": [1]}
 SMALL: dict[str, dict[str, Any]] = {

@@ -5,7 +5,7 @@ import torch
 
 import vsr
 from vsr.inference.recurrent import stabilized, stronger_fades
-from vsr.prepare.recipe.network import fitting_sizes
+from vsr.tools.new_recipe.network import fitting_sizes
 
 SMALL = {"num_feat": 16, "num_block": 1, "num_decoder_block": 0}
 

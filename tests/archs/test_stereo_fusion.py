@@ -12,7 +12,7 @@ from vsr.archs.stereo_fusion import BiPAM
 from vsr.config import OptionError, dump_options, load_options
 from vsr.ops import accelerate
 from vsr.registry import FUSIONS
-from vsr.weights.load import build_network
+from vsr.runs.weights.load import build_network
 
 SMALL: dict[str, Any] = {"width": 8, "num_blks": 2, "up_scale": 2}
 

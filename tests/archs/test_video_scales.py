@@ -7,7 +7,7 @@ import pytest
 import torch
 
 import vsr
-from vsr.weights.load import fill
+from vsr.weights.fill import fill
 
 NETWORKS: dict[str, dict[str, Any]] = {
     "EDVR": {"num_feat": 8, "num_frame": 3, "deformable_groups": 2, "num_extract_block": 1, "num_reconstruct_block": 1},

@@ -9,9 +9,9 @@ import pytest
 from kit import ROOT, write_frames
 
 from vsr.models.restoration import RestorationModel
-from vsr.prepare.recipe.network import choose_network
-from vsr.prepare.recipe.tasks import SCALES
-from vsr.weights.load import build_network
+from vsr.runs.weights.load import build_network
+from vsr.tools.new_recipe.network import choose_network
+from vsr.tools.new_recipe.tasks import SCALES
 
 
 @pytest.fixture

@@ -6,7 +6,7 @@ import pytest
 from benchmarks.noisy_footage import footage, training
 from benchmarks.noisy_footage.filters import Filter, best_settings
 from benchmarks.noisy_footage.still import read_scene
-from vsr.prepare.recipe import noisy
+from vsr.tools.new_recipe import noisy
 
 
 def test_the_search_finds_the_best_value_of_each_setting():

@@ -8,7 +8,7 @@ from vsr.data.files import lmdb_encodings
 from vsr.data.sets.vimeo90k_lr import LR
 from vsr.inference import complexity, export_forms
 from vsr.media.optical_flow import PRESETS
-from vsr.prepare import (
+from vsr.tools.prepare import (
     generate_flow,
     gopro_sidd,
     lmdb_writer,
@@ -19,8 +19,8 @@ from vsr.prepare import (
     stereo_sets,
     subimages,
 )
-from vsr.prepare import reds as reds_preparation
-from vsr.prepare import vimeo90k as vimeo90k_preparation
+from vsr.tools.prepare import reds as reds_preparation
+from vsr.tools.prepare import vimeo90k as vimeo90k_preparation
 from vsr.weights import zoo
 
 

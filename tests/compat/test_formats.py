@@ -15,11 +15,9 @@ import vsr
 from vsr.config import load_options
 from vsr.config.dump import stored_options
 from vsr.data import build_dataset
+from vsr.data.inspect.pairing.aligned import AlignedShot
 from vsr.data.inventory import content_of
-from vsr.data.pairing.aligned import AlignedShot
 from vsr.engine import states
-from vsr.engine.sweeps.flags import stored_flags
-from vsr.engine.sweeps.sweep import jobs_of, read_sweep
 from vsr.registry import LOSSES, NETWORKS
 from vsr.reports.measured import read_measured
 from vsr.runs.budget import read_budget
@@ -28,8 +26,10 @@ from vsr.runs.membership import Membership, read_membership
 from vsr.runs.record import Record, read_record, write_record
 from vsr.runs.status import status_of
 from vsr.runs.validations import read_state
+from vsr.runs.weights.noise_output import output_like
+from vsr.tools.sweep.flags import stored_flags
+from vsr.tools.sweep.sweep import jobs_of, read_sweep
 from vsr.utils.formats import UnknownFormatError
-from vsr.weights.noise_output import output_like
 from vsr.weights.trained_with import TrainedWith
 
 COMMITS = STORED / "commits"

@@ -12,8 +12,8 @@ from videos import write_video
 
 from vsr.data import build_dataset, to_device
 from vsr.media.images import write_image
-from vsr.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.registry import DATASETS, parameters_of
+from vsr.tools.prepare.lmdb_writer import Recipe, make_lmdb
 
 SIZE = (32, 48)
 SHIFT = 2  # GT pixels by which the scene moves to the left in each frame

@@ -16,8 +16,8 @@ from PIL import Image
 
 from vsr.data.files.lmdb_encodings import ENCODINGS
 from vsr.media.images import read_image, write_image
-from vsr.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.registry import DATASETS
+from vsr.tools.prepare.lmdb_writer import Recipe, make_lmdb
 
 LMDB = {"type": "lmdb"}
 

@@ -12,8 +12,8 @@ from vsr.data.build import build_dataset
 from vsr.data.files.lmdb_encodings import ENCODINGS
 from vsr.data.fingerprint import differs, fingerprint, spread
 from vsr.media.images import read_image, write_image
-from vsr.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.registry import DATASETS
+from vsr.tools.prepare.lmdb_writer import Recipe, make_lmdb
 
 
 @pytest.fixture

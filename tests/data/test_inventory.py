@@ -18,8 +18,8 @@ from vsr.data import build_dataset, file_list
 from vsr.data.file_list import FileList, Group
 from vsr.data.inventory import compare_inventories, content_of, inventory
 from vsr.engine.records import data_record
-from vsr.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.registry import DATASETS
+from vsr.tools.prepare.lmdb_writer import Recipe, make_lmdb
 
 
 def clips_in(root: Path) -> object:

@@ -7,8 +7,8 @@ from torch.utils.data import Dataset
 
 from vsr.data import file_list
 from vsr.data.fingerprint import fingerprint
+from vsr.data.inspect.overlap import shared_frames
 from vsr.data.inventory import compare_inventories, inventory
-from vsr.data.overlap import shared_frames
 from vsr.interfaces import EvaluationSet
 
 

@@ -11,8 +11,8 @@ from videos import counting, write_video
 from vsr.config import load_options
 from vsr.data.files.roots import absolute
 from vsr.media.images import write_image
-from vsr.prepare.check import check_data
 from vsr.registry import DATASETS
+from vsr.tools.prepare.check import check_data
 
 CLIPS = {"scale": 2, "num_frame": 1, "gt_size": 4}
 

@@ -11,9 +11,9 @@ from skimage import data
 from vsr.config import load_options
 from vsr.data import build_dataset
 from vsr.data.files.names import gaps
-from vsr.data.pairing.noisy_truth import noise_level, noise_warning
-from vsr.prepare.check import check_data
-from vsr.prepare.recipe.option_file import write_recipe
+from vsr.data.inspect.pairing.noisy_truth import noise_level, noise_warning
+from vsr.tools.new_recipe.option_file import write_recipe
+from vsr.tools.prepare.check import check_data
 
 MINUTES = datetime.timedelta(minutes=5)
 

@@ -10,15 +10,15 @@ from killing import tree
 from kit import write_frames
 
 from vsr.media.images import write_image
-from vsr.prepare import reds_files
-from vsr.prepare.charades_humaneva import prepare_charades
-from vsr.prepare.generate_flow import generate_flow
-from vsr.prepare.gopro_sidd import prepare_gopro
-from vsr.prepare.lmdb_writer import Recipe, make_lmdb
-from vsr.prepare.reds import RedsOptions, prepare_reds
-from vsr.prepare.stereo_sets import prepare_stereo
-from vsr.prepare.subimages import Grid, extract_subimages
-from vsr.prepare.vimeo90k import VimeoOptions, prepare_vimeo90k
+from vsr.tools.prepare import reds_files
+from vsr.tools.prepare.charades_humaneva import prepare_charades
+from vsr.tools.prepare.generate_flow import generate_flow
+from vsr.tools.prepare.gopro_sidd import prepare_gopro
+from vsr.tools.prepare.lmdb_writer import Recipe, make_lmdb
+from vsr.tools.prepare.reds import RedsOptions, prepare_reds
+from vsr.tools.prepare.stereo_sets import prepare_stereo
+from vsr.tools.prepare.subimages import Grid, extract_subimages
+from vsr.tools.prepare.vimeo90k import VimeoOptions, prepare_vimeo90k
 
 
 def reds(root: Path) -> None:

@@ -8,13 +8,13 @@ import numpy as np
 import pytest
 
 from vsr import load_options
-from vsr.data.overlap import shared_frames
+from vsr.data.inspect.overlap import shared_frames
 from vsr.data.sets.prediction_lists import hash_partition, split_by_scene
 from vsr.media.images import write_image
-from vsr.prepare.check import check_data
-from vsr.prepare.stereo_sets import prepare_stereo
-from vsr.prepare.subimages import Grid, extract_subimages
 from vsr.registry import DATASETS
+from vsr.tools.prepare.check import check_data
+from vsr.tools.prepare.stereo_sets import prepare_stereo
+from vsr.tools.prepare.subimages import Grid, extract_subimages
 
 CLIPS = ("000", "001", "011", "240")
 SEPTUPLETS = ("00001/0001", "00001/0002", "00002/0001")

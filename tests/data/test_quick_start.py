@@ -11,8 +11,8 @@ import pytest
 from vsr.data import build_dataset, file_list
 from vsr.data.files import clips, folders
 from vsr.data.files.listing import quick_start
+from vsr.data.inspect.overlap import shared_frames
 from vsr.data.inventory import inventory
-from vsr.data.overlap import shared_frames
 from vsr.engine.evaluation import trials
 
 CLIPS = 40

@@ -10,8 +10,8 @@ import torch
 from vsr.data.files.lmdb_encodings import ENCODINGS
 from vsr.data.fingerprint import fingerprint
 from vsr.media.reader import read_pictures
-from vsr.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.registry import DATASETS
+from vsr.tools.prepare.lmdb_writer import Recipe, make_lmdb
 
 VIDEO = Path(__file__).parents[2] / "datasets" / "demo" / "bigbuckbunny.mp4"
 FRAMES = 5

@@ -9,8 +9,8 @@ from differences import assert_identical
 
 from vsr.data.files.images import pair_roots
 from vsr.media.images import write_image
-from vsr.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.registry import DATASETS
+from vsr.tools.prepare.lmdb_writer import Recipe, make_lmdb
 
 KINDS = ("VideoTrainDataset", "VideoRecurrentTrainDataset", "PairedImageDataset")
 

@@ -13,7 +13,7 @@ from vsr.config.effects import differences
 from vsr.data.build import dataset_of
 from vsr.data.files.scenes import doubtful_times, scene_ranges
 from vsr.engine.planning.kept_options import kept_values, with_kept
-from vsr.engine.sweeps.sweep import read_sweep
+from vsr.tools.sweep.sweep import read_sweep
 
 
 def named(pattern, scenes, frames):

@@ -21,8 +21,8 @@ from vsr.engine.test import test as run_test
 from vsr.engine.train import train
 from vsr.interfaces import Network
 from vsr.registry import MODELS, NETWORKS
-from vsr.reports.pages.pictures import shown_picture
 from vsr.reports.runs import read_run
+from vsr.tools.pages.pictures import shown_picture
 
 NAFNET = {"type": "NAFNet", "width": 4, "enc_blk_nums": [1], "dec_blk_nums": [1], "middle_blk_num": 0}
 EDVR = {

@@ -20,12 +20,12 @@ from vsr.engine.test import test as run_test
 from vsr.engine.train import train
 from vsr.models.restoration import RestorationModel
 from vsr.reports.runs import read_run
-from vsr.reports.tables.table import make_table
-from vsr.reports.tables.text import compare_text
 from vsr.runs.checkpoints import checkpoint_digests
 from vsr.runs.origin import weights_digest
+from vsr.runs.weights.load import build_network, read_weights
+from vsr.tools.tables.table import make_table
+from vsr.tools.tables.text import compare_text
 from vsr.utils.records import Record
-from vsr.weights.load import build_network, read_weights
 
 QUICK = ["val.val_freq=1", "val.compare_bicubic=false", "val.metrics.ssim=null", "val.save_img=false"]
 

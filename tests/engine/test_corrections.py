@@ -13,13 +13,13 @@ from vsr.config import dump_options, load_options
 from vsr.config.dump import stored_options, to_data
 from vsr.config.effects import differences
 from vsr.engine.planning.kept_options import how_to_keep, kept_values, with_kept
-from vsr.engine.sweeps.flags import Flags
-from vsr.engine.sweeps.sweep import read_sweep
-from vsr.engine.sweeps.sweep_file import override
 from vsr.engine.train import train
 from vsr.media.images import write_image
 from vsr.runs.differences import differences as of_runs
 from vsr.runs.record import Record
+from vsr.tools.sweep.flags import Flags
+from vsr.tools.sweep.sweep import read_sweep
+from vsr.tools.sweep.sweep_file import override
 
 STAGE_1, STAGE_2 = (f"options/train/FMANet/stage{number}_reds_x4.yml" for number in (1, 2))
 BORDER = "val.metrics.psnr.crop_border"

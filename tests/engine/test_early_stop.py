@@ -11,9 +11,9 @@ from test_best import quick, script
 
 from vsr.config import OptionError, dump_options
 from vsr.engine.stages import starting_weights
-from vsr.engine.sweeps.sweep import SweepRun
 from vsr.engine.train import train
 from vsr.runs.validations import since_improvement
+from vsr.tools.sweep.sweep import SweepRun
 
 PATIENT = "val.early_stop={patience: 2, min_delta: 0.1}"
 VALUES = [(30.0,), (31.0,), (31.05,), (30.0,), (29.0,), (28.0,)]  # the last improvement is in step 2

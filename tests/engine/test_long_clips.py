@@ -25,7 +25,7 @@ from vsr.inference.complexity import allocated_by
 from vsr.inference.runaway import RunawayWatch
 from vsr.jobs.clips import segments_of
 from vsr.models.video import VideoModel
-from vsr.weights.load import build_network
+from vsr.runs.weights.load import build_network
 
 
 @pytest.fixture

@@ -8,7 +8,7 @@ from vsr.config import load_options
 from vsr.data.build import dataset_of
 from vsr.engine.records import input_shapes
 from vsr.models.support.build import build_model
-from vsr.weights.noise_output import output_of
+from vsr.runs.weights.noise_output import output_of
 
 TRAININGS = [file for file in RUNS if "/test/" not in file]
 CPU = torch.device("cpu")

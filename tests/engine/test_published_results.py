@@ -6,15 +6,15 @@ import pytest
 import torch
 from kit import write_frames
 
-from vsr import recipes
 from vsr.config import dump_options, load_options
 from vsr.config.published import PublishedResult, PublishedSet, published
 from vsr.config.published_match import match_recipe
 from vsr.engine.test import test as run_test
 from vsr.reports.published import format_published, notes_on_bicubic, with_bicubic, with_data, with_shifted_lq
 from vsr.reports.summary import Results
+from vsr.runs.weights.load import build_network
+from vsr.tools import recipes
 from vsr.utils.records import Record
-from vsr.weights.load import build_network
 
 VID4 = "test/BasicVSR/basicvsr_vid4"
 OWN_WEIGHTS = "path.pretrain_network_g=mine.pth"

@@ -15,11 +15,11 @@ from vsr.cli.main import main
 from vsr.config import load_options
 from vsr.config.findings import RefusalError
 from vsr.engine.planning.kept_options import kept_values, with_kept
-from vsr.engine.sweeps import sweep
-from vsr.engine.sweeps.checking import check_runs
 from vsr.media.images import read_image
 from vsr.reports.runs import read_run
-from vsr.reports.same_training import training_obstacles
+from vsr.tools.comparing.same_training import training_obstacles
+from vsr.tools.sweep import sweep
+from vsr.tools.sweep.checking import check_runs
 
 pytestmark = pytest.mark.slow
 

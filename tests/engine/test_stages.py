@@ -12,7 +12,7 @@ from vsr.engine.stages import for_test, starting_weights, trained_weights
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
 from vsr.runs.budget import Budget, write_budget
-from vsr.weights.load import read_weights
+from vsr.runs.weights.load import read_weights
 
 STILL = ["train.optim_g.lr=0.0", "train.scheduler=null", "train.total_iter=1"]
 

@@ -10,8 +10,8 @@ from vsr.engine.stages import is_finished
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
 from vsr.media.images import write_image
-from vsr.prepare.check import check_data
 from vsr.runs.folder import read_log
+from vsr.tools.prepare.check import check_data
 
 
 def held_out(folder):

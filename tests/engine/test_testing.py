@@ -17,7 +17,7 @@ from vsr.engine.run_folder import ResultsFolder
 from vsr.engine.test import check_pooling
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
-from vsr.weights.load import build_network
+from vsr.runs.weights.load import build_network
 
 RECIPE = Path(__file__).parents[2] / "options/test/NAFNet/nafnet_w32_gopro.yml"
 SMALL = ["network_g.width=8", "network_g.enc_blk_nums=[1]", "network_g.dec_blk_nums=[1]", "network_g.middle_blk_num=1"]

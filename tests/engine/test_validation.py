@@ -25,8 +25,8 @@ from vsr.models.video import VideoModel
 from vsr.registry import MODELS
 from vsr.reports.results import Best, format_bests
 from vsr.runs.validations import beats
+from vsr.runs.weights.load import build_network
 from vsr.utils.records import Record
-from vsr.weights.load import build_network
 
 SHORT = ["train.total_iter=4", "val.val_freq=2", "val.compare_bicubic=false"]
 TWO_SETS = "datasets.val_2={type: VideoTestDataset, dataroot_gt: %s/val, num_frame: 3, num_worker_per_gpu: 0}"

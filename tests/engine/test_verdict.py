@@ -12,7 +12,7 @@ from runs_in_parts import interrupted
 
 from vsr.config import load_options
 from vsr.engine.train import train
-from vsr.weights.of_run import run_weights
+from vsr.runs.weights.of_run import run_weights
 
 RECIPES = Path(__file__).parents[2] / "options" / "train"
 

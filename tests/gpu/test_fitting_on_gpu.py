@@ -8,7 +8,7 @@ from tiny_networks import WindowNet
 
 from vsr import load_options
 from vsr.engine.train import train
-from vsr.prepare.recipe.option_file import write_recipe
+from vsr.tools.new_recipe.option_file import write_recipe
 
 pytestmark = pytest.mark.cuda
 GIB = 2**30

@@ -5,7 +5,7 @@ import torch
 
 from vsr.archs.spynet import SpyNet
 from vsr.inference import Tiling, describe_network, restore, restore_segment
-from vsr.weights.load import build_network
+from vsr.runs.weights.load import build_network
 
 SWIN = {"mid_channels": 4, "embed_dim": 8, "depths": [1], "num_heads": [1]}
 NETWORKS = {

@@ -11,7 +11,7 @@ from torch import nn
 from tests.inference.test_segments import Frames
 from vsr.archs.spynet import SpyNet
 from vsr.inference import Tiling, restore, restore_segment
-from vsr.weights.load import build_network
+from vsr.runs.weights.load import build_network
 
 TRANSFORMER = {"mid_channels": 8, "embed_dim": 8, "depths": [2], "num_heads": [2], "window_size": [3, 4, 4]}
 VIFORMER = {"num_feat": 8, "num_blocks": [1, 1, 1, 1]}

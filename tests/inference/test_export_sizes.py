@@ -8,7 +8,7 @@ from vsr.archs.local import LocalAvgPool2d
 from vsr.inference.export import export_onnx, export_program
 from vsr.inference.export_sizes import AnySizePool
 from vsr.inference.players import export_for_players, for_players
-from vsr.weights.load import build_network
+from vsr.runs.weights.load import build_network
 
 
 @pytest.mark.parametrize("size", [(3, 4), (6, 5), (7, 5), (3, 12), (13, 14)])

@@ -11,7 +11,7 @@ from vsr.archs.basicvsr import BasicVSR
 from vsr.inference import restore
 from vsr.inference.recurrent import States
 from vsr.interfaces import Chunk, RecurrentNetwork
-from vsr.weights.load import build_network
+from vsr.runs.weights.load import build_network
 
 
 class Recurrent(RecurrentNetwork):

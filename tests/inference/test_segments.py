@@ -8,7 +8,7 @@ from torch import Tensor
 
 from tests.inference.test_recurrent_chunks import Recurrent
 from vsr.inference import restore, restore_segment
-from vsr.weights.load import build_network
+from vsr.runs.weights.load import build_network
 
 
 class Frames:

@@ -10,8 +10,8 @@ import vsr
 from vsr.cli.main import main
 from vsr.interfaces import Network
 from vsr.jobs import clips, inputs, photos
+from vsr.runs.weights import find
 from vsr.utils import nvidia
-from vsr.weights import find
 
 
 @pytest.fixture(autouse=True)

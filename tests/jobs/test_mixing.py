@@ -14,8 +14,8 @@ from videos import write_video
 from vsr.interfaces import RecurrentNetwork
 from vsr.jobs import clips, mixing
 from vsr.jobs.mixing import fingerprint
-from vsr.weights.load import load_network
-from vsr.weights.suggestion import compression_of
+from vsr.jobs.suggestion import compression_of
+from vsr.runs.weights.load import load_network
 from vsr.weights.zoo import FOLDER, TABLE
 
 

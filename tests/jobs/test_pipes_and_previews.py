@@ -17,9 +17,8 @@ import vsr
 from vsr.cli.main import main
 from vsr.inference import Settings
 from vsr.interfaces import Network
-from vsr.jobs import clips
+from vsr.jobs import clips, side_by_side
 from vsr.media.source import VideoSource
-from vsr.reports.pages import side_by_side
 
 
 @pytest.fixture(autouse=True)

@@ -7,7 +7,7 @@ import torch
 import yaml
 
 from vsr.cli.main import main
-from vsr.weights.load import build_network
+from vsr.runs.weights.load import build_network
 
 SIZE = {"width": 4, "enc_blk_nums": [1], "middle_blk_num": 1, "dec_blk_nums": [1]}
 PLAIN = {"type": "NAFNet", **SIZE}

@@ -20,9 +20,9 @@ from vsr.media.source import VideoSource
 from vsr.models.prediction import PredictionModel, constant_frame
 from vsr.models.support.prediction_verdict import default_metric, log_verdict
 from vsr.reports.summary import Results
+from vsr.runs.weights.load import convert
 from vsr.utils.records import Record
 from vsr.weights.detect import deduce_option
-from vsr.weights.load import convert
 from vsr.weights.trained_with import PredictionSettings, stored_with
 
 DATA = {

@@ -12,7 +12,7 @@ from vsr.cli.main import main
 from vsr.interfaces import Network
 from vsr.jobs import clips
 from vsr.media.source import VideoSource
-from vsr.weights.load import build_network
+from vsr.runs.weights.load import build_network
 
 RANDOM = np.random.default_rng(0)
 

@@ -16,11 +16,11 @@ from vsr.config import load_options
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
 from vsr.inference import Runner
+from vsr.interfaces.network_spec import NetworkSpec
 from vsr.models import build_model
 from vsr.models.noisy_video import local_error, residual_of, targets_of, trust
 from vsr.models.support.noisy_video_checks import check_noisy_sample
-from vsr.network_spec import NetworkSpec
-from vsr.weights.load import build_network, load_network
+from vsr.runs.weights.load import build_network, load_network
 
 WINDOW = 3  # in samples of 5 frames: the network sees 0, 2 and 4, and the targets are 1 and 3
 PSNR = "val.metrics={psnr: {type: calculate_psnr}}"

@@ -24,7 +24,7 @@ from vsr.inference.tiles import flip_pairs
 from vsr.media.images import read_image
 from vsr.models.restoration import RestorationModel
 from vsr.registry import FUSIONS, MODELS
-from vsr.weights.load import load_network
+from vsr.runs.weights.load import load_network
 
 # The keys and values of NAFNet's options/train/NAFSSR files; a smaller network and other folders.
 OFFICIAL = """\

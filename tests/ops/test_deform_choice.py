@@ -9,9 +9,9 @@ import pytest
 import torch
 from torch.distributed import HashStore
 
-from vsr import doctor
 from vsr.ops import deform_choice, deform_trial, library
 from vsr.processes import dist
+from vsr.tools import doctor
 from vsr.utils.precision import tf32
 
 CPU = torch.device("cpu")

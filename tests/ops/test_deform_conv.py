@@ -21,7 +21,7 @@ from torch.library import opcheck
 from vsr.ops import build, deform_conv, library, modulated_deform_conv2d
 from vsr.ops.deform_conv import ModulatedDeformConv2d, ModulatedDeformConv2dPack
 from vsr.ops.deform_definition import BLOCK_BYTES, format_of
-from vsr.weights.load import build_network
+from vsr.runs.weights.load import build_network
 
 CASES = list(deform_conv_cases())
 INPUTS = ("input", "offset", "mask", "weight", "bias")

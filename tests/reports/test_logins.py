@@ -15,11 +15,11 @@ from servers import serving, without_proxy
 from vsr.cli.main import main
 from vsr.config import OptionError, load_options
 from vsr.config.effects import differences
-from vsr.engine.sweeps import slurm
-from vsr.engine.sweeps.flags import Flags, store_flags, stored_flags
-from vsr.engine.sweeps.sweep_file import read_sweep_file
 from vsr.reports.tracking.sender import Sender
 from vsr.runs.source import files_of_run, read_copy, write_copy
+from vsr.tools.sweep import slurm
+from vsr.tools.sweep.flags import Flags, store_flags, stored_flags
+from vsr.tools.sweep.sweep_file import read_sweep_file
 from vsr.utils.download import download
 from vsr.utils.logins import without_logins
 

@@ -10,17 +10,17 @@ from edits import edit_window_net
 from vsr.config import load_options
 from vsr.engine.records import record_of_state
 from vsr.engine.stages import is_finished
-from vsr.engine.sweeps.sweep import SweepRun
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
 from vsr.inference.runner import Runner
-from vsr.reports.checks import sources
 from vsr.reports.runs import read_run, read_runs
-from vsr.reports.tables.variants import variants_of
 from vsr.runs.data_record import DataRecord
 from vsr.runs.differences import differences
 from vsr.runs.folder import run_root
 from vsr.runs.record import Edit, Record, Start, read_record
+from vsr.tools.comparing.checks import sources
+from vsr.tools.sweep.sweep import SweepRun
+from vsr.tools.tables.variants import variants_of
 
 SHORT = ["train.total_iter=1", "val.metrics.ssim=null", "val.compare_bicubic=false"]
 WEIGHTY = ("rates", "result", "length", "measurement")

@@ -11,7 +11,7 @@ from killing import kill_and_repeat, tree
 from kit import ROOT
 
 from vsr.media.images import write_image
-from vsr.prepare.generate_flow import generate_flow
+from vsr.tools.prepare.generate_flow import generate_flow
 
 SCRIPT = ROOT / "scripts/generate_flow.py"
 

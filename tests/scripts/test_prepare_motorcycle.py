@@ -18,7 +18,7 @@ from vsr.data.sets.paired_stereo_image import PairedStereoImageDataset
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
 from vsr.media.images import read_image
-from vsr.prepare.motorcycle import TRAIN, VAL
+from vsr.tools.prepare.motorcycle import TRAIN, VAL
 
 METRICS = ["psnr", "ssim", "disparity", "bad", "warped"]
 

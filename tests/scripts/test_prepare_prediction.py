@@ -16,7 +16,7 @@ from kit import ROOT
 from vsr.data.sets.prediction import CharadesDataset, HumanEvaDataset
 from vsr.data.sets.prediction_lists import split_by_hash
 from vsr.media.images import read_image, write_image
-from vsr.prepare.charades_humaneva import prepare_charades, prepare_humaneva
+from vsr.tools.prepare.charades_humaneva import prepare_charades, prepare_humaneva
 
 SMALL: dict[str, Any] = {"input_size": 2, "frame_interval": 3, "W": 16, "H": 12}
 SHORT = ("--input_size", "2", "--frame_interval", "3", "--quality", "80")

@@ -16,8 +16,8 @@ from killing import kill_and_repeat, run_script, tree
 from kit import ROOT
 
 from vsr.cli.data.prepare.reds import make_flows
-from vsr.prepare.reds_files import Reds
 from vsr.processes import logs
+from vsr.tools.prepare.reds_files import Reds
 
 SCRIPT = str(ROOT / "scripts" / "prepare_reds.py")
 
@@ -103,7 +103,7 @@ def test_flow_by_raft_needs_its_weights(
 @pytest.mark.parametrize(("record", "bgr"), [({}, True), ({"recipe": {"bgr": False}}, False)])
 def test_raft_gets_bgr_as_in_fmanets_script_unless_the_flows_were_begun_in_rgb(tmp_path, monkeypatch, record, bgr):
     generate = mock.Mock()
-    monkeypatch.setattr("vsr.prepare.generate_flow.generate_flow", generate)
+    monkeypatch.setattr("vsr.tools.prepare.generate_flow.generate_flow", generate)
     monkeypatch.setattr("vsr.utils.provenance.FolderRecord.read", lambda _: record)
     reds = Reds(tmp_path, {"train_sharp_bicubic/X4": {}}, {})
     make_flows(reds, argparse.Namespace(flow="raft", flow_weights="raft.pth", workers=0))

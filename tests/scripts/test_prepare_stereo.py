@@ -14,7 +14,7 @@ from stereo_pairs import made_pair, photographed_pair
 from vsr.data.files.lmdb_encodings import ENCODINGS
 from vsr.data.sets.paired_stereo_image import PairedStereoImageDataset
 from vsr.media.images import Frame, write_image
-from vsr.prepare.stereo_sets import prepare_flickr1024
+from vsr.tools.prepare.stereo_sets import prepare_flickr1024
 
 ROOT = Path(__file__).parents[2]
 SCRIPTS = {name: str(ROOT / "scripts" / f"{name}.py") for name in ("prepare_flickr1024", "prepare_stereo")}

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from kit import ROOT
 
-from vsr.engine.guards.soak import Use, read_use, trends
+from vsr.tools.soak import Use, read_use, trends
 
 LEAKING = '''\
 """A network that keeps a little of each step: memory, and now and then an open file."""

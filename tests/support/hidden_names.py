@@ -1,4 +1,4 @@
-"""Import vsr.torch_private under a PyTorch that lacks some of its private names."""
+"""Import vsr.utils.torch_private under a PyTorch that lacks some of its private names."""
 
 import contextlib
 import importlib.util
@@ -9,12 +9,12 @@ from unittest import mock
 
 import torch
 
-SOURCE = Path(__file__).parents[2] / "vsr" / "torch_private.py"
+SOURCE = Path(__file__).parents[2] / "vsr" / "utils" / "torch_private.py"
 
 
 def load():
     """Return a new copy of the module, which has looked for its names again and has warned of none."""
-    spec = importlib.util.spec_from_file_location("vsr.torch_private", SOURCE)
+    spec = importlib.util.spec_from_file_location("vsr.utils.torch_private", SOURCE)
     module = importlib.util.module_from_spec(spec)
     spec.loader.exec_module(module)
     return module

@@ -21,7 +21,7 @@ def assert_no_offenders(rule: str, offenders: Iterable[str]) -> None:
 
 
 def place(path: Path, line: int) -> str:
-    """Return 'vsr/calls.py:12' for a line of a file of the repository."""
+    """Return 'vsr/api/calls.py:12' for a line of a file of the repository."""
     return f"{path.relative_to(ROOT).as_posix()}:{line}"
 
 

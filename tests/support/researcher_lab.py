@@ -8,7 +8,7 @@ import researcher
 from researcher import edit
 
 from vsr.cli.main import main, run_command
-from vsr.engine.sweeps import sweep
+from vsr.tools.sweep import sweep
 
 
 class Lab:

@@ -12,8 +12,8 @@ from vsr.inference.inputs import frames_first
 from vsr.interfaces import example_extras, outputs_of, spec_of
 from vsr.jobs.job_record import _plain_copy
 from vsr.runs.output import Reading, noise, sketch
-from vsr.torch_private import tree_leaves
 from vsr.utils.seeds import keeping_random_state, seeded
+from vsr.utils.torch_private import tree_leaves
 
 SIDE = 16  # pixels of the square input, unless the network needs more
 # The other input is so much higher and wider. Its sides are odd and differ, so that a network pads it.

@@ -10,9 +10,9 @@ from hub import Hub, hub  # noqa: F401  (a fixture)
 
 import vsr
 from vsr.cli.main import main
-from vsr.weights.find import find_weights
-from vsr.weights.hub import push
-from vsr.weights.load import read_weights, write_file
+from vsr.runs.weights.find import find_weights
+from vsr.runs.weights.load import read_weights, write_file
+from vsr.tools.hub import push
 
 # ruff: noqa: F811
 OPTION = {"type": "MSRResNet", "num_feat": 4, "num_block": 1, "upscale": 2}

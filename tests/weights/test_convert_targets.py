@@ -8,8 +8,9 @@ import torch
 
 import vsr
 from vsr.cli.main import main
-from vsr.weights.describe import describe_file, describe_use
-from vsr.weights.load import convert, fill
+from vsr.runs.weights.describe import describe_file, describe_use
+from vsr.runs.weights.load import convert
+from vsr.weights.fill import fill
 
 
 def tensors(seed: int = 0, blocks: int = 1) -> dict[str, torch.Tensor]:

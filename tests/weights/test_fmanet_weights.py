@@ -13,7 +13,7 @@ from torch import Tensor, nn
 import vsr
 from vsr.cli.main import run_command
 from vsr.processes import logs
-from vsr.weights.load import read_weights
+from vsr.runs.weights.load import read_weights
 
 ROOT = Path(__file__).parents[2]
 OPTION: dict[str, Any] = {

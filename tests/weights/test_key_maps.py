@@ -13,8 +13,9 @@ from torch import Tensor, nn
 import vsr
 from vsr.cli.main import run_command
 from vsr.processes import logs
+from vsr.runs.weights.load import read_weights
+from vsr.weights.fill import fill
 from vsr.weights.key_maps import translate, unwrap
-from vsr.weights.load import fill, read_weights
 
 GOLDEN = Path(__file__).parents[1] / "golden"
 DIALECTS = sorted(path.stem for path in (GOLDEN / "dialects").glob("*.json"))

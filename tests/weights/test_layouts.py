@@ -11,8 +11,8 @@ from differences import assert_identical
 from torch import Tensor, nn
 
 import vsr
-from vsr.weights.describe import describe_file
-from vsr.weights.load import convert, read_weights
+from vsr.runs.weights.describe import describe_file
+from vsr.runs.weights.load import convert, read_weights
 
 Tensors = dict[str, Tensor]
 

@@ -10,7 +10,8 @@ from differences import assert_identical
 import vsr
 from vsr.config import load_options
 from vsr.engine.train import train
-from vsr.weights.load import convert, fill, read_weights
+from vsr.runs.weights.load import convert, read_weights
+from vsr.weights.fill import fill
 
 
 @pytest.fixture

@@ -12,8 +12,8 @@ import yaml
 
 import vsr
 from vsr.cli.main import main
+from vsr.runs.weights.tested import options_for_weights
 from vsr.utils import working_folder
-from vsr.weights.tested import options_for_weights
 
 NETWORK = {"type": "SRVGGNetCompact", "num_feat": 4, "num_conv": 1, "upscale": 2}
 OPTIONS = {"name": "a", "model_type": "ImageModel", "scale": 2, "network_g": NETWORK}

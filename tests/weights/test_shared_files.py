@@ -15,7 +15,7 @@ from torch import nn
 import vsr
 from vsr.cli.main import main
 from vsr.processes import logs
-from vsr.weights.describe import describe_use
+from vsr.runs.weights.describe import describe_use
 
 SMALL = {"type": "RRDBNet", "num_feat": 8, "num_block": 1, "num_grow_ch": 4}
 

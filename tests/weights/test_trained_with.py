@@ -13,8 +13,8 @@ import yaml
 
 import vsr
 from vsr.cli.main import main
-from vsr.weights.describe import describe_use
-from vsr.weights.load import convert
+from vsr.runs.weights.describe import describe_use
+from vsr.runs.weights.load import convert
 
 pytestmark = pytest.mark.slow
 
@@ -81,6 +81,7 @@ def test_basicsr_loads_the_checkpoint_whose_keys_are_all_networks():
 
 
 def test_a_test_takes_the_range_of_its_checkpoint_and_warns_of_another(caplog):
+    caplog.set_level("INFO", "vsr")
     expected = vsr.test("run.yml").metrics
     shutil.copy(CHECKPOINT, "sent/away/copy.pth")
     options = {key: value for key, value in OPTIONS.items() if key not in ("train", "arrays")}
@@ -93,6 +94,7 @@ def test_a_test_takes_the_range_of_its_checkpoint_and_warns_of_another(caplog):
 
 
 def test_weights_keep_their_range_when_the_run_resumes_with_another(caplog):
+    caplog.set_level("INFO", "vsr")
     vsr.train({**OPTIONS, "arrays": {"range": [0, 8191]}, "train": {**OPTIONS["train"], "total_iter": 3}}, keep=True)
     assert vsr.load_network(CHECKPOINT).array_settings.range == (0, 4095)
     assert vsr.load_network("experiments/run/models/net_g_3.pth").array_settings.range == (0, 8191)

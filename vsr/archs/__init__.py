@@ -1,4 +1,8 @@
-"""Networks, by the names of option files: ``from vsr.archs import EDVR``."""
+"""Networks, by the names of option files: ``from vsr.archs import EDVR``.
+
+One file holds one paper, and can be read alone; ``edsr.py`` is a short one to read first. A file may import torch, its
+siblings, ``ops``, ``interfaces`` and ``registry``.
+"""
 
 from typing import TYPE_CHECKING
 

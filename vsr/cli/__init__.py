@@ -1,1 +1,4 @@
-"""The command ``vsr``: one module per subcommand, found by ``vsr.cli.main``."""
+"""The command ``vsr``: one module for each subcommand.
+
+Read ``main.py`` first, which finds them. The package may import all of vsr, and only ``__main__.py`` imports it.
+"""

@@ -67,7 +67,7 @@ def run(given: argparse.Namespace) -> int:
         runs = renamed(runs, given.names, "run")
     show(runs, Path(given.output) if writes_page else None, pictures=given.pictures, curves=given.curves)
     if given.figure:
-        from vsr.reports.pages.figure import Box, write_figure
+        from vsr.tools.pages.figure import Box, write_figure
 
         box = Box(*given.box) if given.box else None
         print("", *write_figure(given.figure, runs, frame=given.frame, box=box), sep="\n")
@@ -79,9 +79,9 @@ def show(runs: "Sequence[Run]", page: Path | None, *, pictures: int = PICTURES, 
 
     ``curves`` is a file for the validation curves, which are written as PNG and PDF.
     """
-    from vsr.reports.pages.page import make_room, write_page
-    from vsr.reports.pages.pictures import collect
-    from vsr.reports.tables.text import compare_text
+    from vsr.tools.pages.page import make_room, write_page
+    from vsr.tools.pages.pictures import collect
+    from vsr.tools.tables.text import compare_text
 
     print(compare_text(runs))
     if page is not None:
@@ -90,6 +90,6 @@ def show(runs: "Sequence[Run]", page: Path | None, *, pictures: int = PICTURES, 
         write_page(page, runs, collect(runs, page, pictures) if pictures else [])
         print(f"\n{page}")
     if curves is not None:
-        from vsr.reports.pages.curves_figure import write_curves
+        from vsr.tools.pages.curves_figure import write_curves
 
         print(*write_curves(curves, runs), sep="\n")

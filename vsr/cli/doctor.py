@@ -21,8 +21,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(given: argparse.Namespace) -> int:
-    from vsr import doctor
     from vsr.ops import library
+    from vsr.tools import doctor
 
     logging.basicConfig(level=logging.INFO, format="%(message)s")
     library.mode()  # raises an error if VSR_OPS has an unknown value

@@ -94,11 +94,11 @@ def run(given: argparse.Namespace) -> int:
     from vsr.media.array_settings import array_settings_of
     from vsr.models.support.as_network import load_to_restore
     from vsr.processes import logs
+    from vsr.runs.weights.find import weights_to_hand_out
+    from vsr.runs.weights.load import options_beside
+    from vsr.runs.weights.tested import names_weights, with_trained_network
     from vsr.utils.files import atomic_write, sha256
     from vsr.weights.files import ENTRY
-    from vsr.weights.find import weights_to_hand_out
-    from vsr.weights.load import options_beside
-    from vsr.weights.tested import names_weights, with_trained_network
     from vsr.weights.trained_with import TrainedWith
 
     logs.setup()

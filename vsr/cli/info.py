@@ -27,10 +27,10 @@ def run(given: argparse.Namespace) -> int:
         raise argparse.ArgumentError(None, "expected a name or -opt, got both. Remove one.")
     if not (given.name or given.opt) and (given.size or given.memory):
         raise argparse.ArgumentError(None, "--size and --memory: expected a name or -opt FILE as well, got neither.")
-    from vsr import info
     from vsr.config import load_options
     from vsr.config.packaged import docs_page
     from vsr.registry import NETWORKS
+    from vsr.tools import info
     from vsr.utils.files import atomic_write
     from vsr.utils.text import aligned
 

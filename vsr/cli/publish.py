@@ -36,9 +36,9 @@ def run(given: argparse.Namespace) -> int:
     from pathlib import Path
 
     from vsr.processes import logs
-    from vsr.reports.publish import publish
     from vsr.reports.runs import read_runs
-    from vsr.weights.hub import check_push, push
+    from vsr.tools.hub import check_push, push
+    from vsr.tools.publish import publish
 
     logs.setup()
     if given.push is not None:

@@ -292,7 +292,7 @@ def _option_file(given: argparse.Namespace) -> "Options | None":
         return None
     from vsr.config import load_options
     from vsr.engine.stages import for_test
-    from vsr.weights.tested import names_weights, with_trained_network
+    from vsr.runs.weights.tested import names_weights, with_trained_network
 
     options = load_options(given.opt, given.overrides)
     if given.weights:
@@ -307,7 +307,7 @@ def _load_networks(
     """Load the weights of ``names``, which the option file describes, and those of ``--then``."""
     from vsr.jobs.pooling import set_pooling, training_crop
     from vsr.models.support.as_network import load_to_restore
-    from vsr.weights.find import weights_to_hand_out
+    from vsr.runs.weights.find import weights_to_hand_out
 
     networks, crops = {}, {}
     for name in dict.fromkeys([*names, *(given.then or [])]):

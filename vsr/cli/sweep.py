@@ -36,8 +36,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:  # these import PyTorch
-    from vsr.engine.sweeps.flags import Flags
-    from vsr.engine.sweeps.sweep_run import SweepRun
+    from vsr.tools.sweep.flags import Flags
+    from vsr.tools.sweep.sweep_run import SweepRun
 
 log = logging.getLogger(__name__)
 
@@ -87,8 +87,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(given: argparse.Namespace) -> int:
     from vsr.cli.train import overrides_of_flags
-    from vsr.engine.sweeps.flags import Flags, stored_flags
     from vsr.processes import logs
+    from vsr.tools.sweep.flags import Flags, stored_flags
 
     logs.setup()
     file = Path(given.file)
@@ -101,13 +101,13 @@ def run(given: argparse.Namespace) -> int:
 
 def _sweep(given: argparse.Namespace, flags: "Flags") -> int:
     """Check, list, submit or train the runs, as the flags say; return the exit status."""
-    from vsr.engine.sweeps.checking import check_names, check_runs
-    from vsr.engine.sweeps.flags import store_flags
-    from vsr.engine.sweeps.slurm import submit
-    from vsr.engine.sweeps.sweep import read_sweep, train_all
-    from vsr.engine.sweeps.sweep_run import numbered
-    from vsr.reports.pages.figure_files import figure_files
-    from vsr.reports.pages.page import earlier_page
+    from vsr.tools.pages.figure_files import figure_files
+    from vsr.tools.pages.page import earlier_page
+    from vsr.tools.sweep.checking import check_names, check_runs
+    from vsr.tools.sweep.flags import store_flags
+    from vsr.tools.sweep.slurm import submit
+    from vsr.tools.sweep.sweep import read_sweep, train_all
+    from vsr.tools.sweep.sweep_run import numbered
 
     file = Path(given.file)
     runs = read_sweep(file, flags, with_code=not given.list)
@@ -149,8 +149,8 @@ def _sweep(given: argparse.Namespace, flags: "Flags") -> int:
 def _train_here(chosen: "SweepRun") -> int:
     """Do what is left for one run in this process, which a scheduler's signals reach; return the exit status."""
     from vsr.cli.main import run_command
-    from vsr.engine.sweeps.equal_time import share_steps
-    from vsr.engine.sweeps.sweep import jobs_of
+    from vsr.tools.sweep.equal_time import share_steps
+    from vsr.tools.sweep.sweep import jobs_of
 
     chosen.store_membership()
     jobs = jobs_of(chosen)
@@ -168,9 +168,9 @@ def _summarize(file: Path, runs: "Sequence[SweepRun]", page: Path, curves: Path 
     """Compare the runs that count, and print the table of their tests; return the exit status."""
     from vsr.cli.compare import show
     from vsr.cli.main import run_command
-    from vsr.engine.sweeps.sweep import split_counted
-    from vsr.reports.checks import below_baseline
     from vsr.reports.runs import read_runs
+    from vsr.tools.comparing.checks import below_baseline
+    from vsr.tools.sweep.sweep import split_counted
 
     counted, others = split_counted(runs)
     for note in others:

@@ -20,10 +20,10 @@ from pathlib import Path
 from typing import TYPE_CHECKING, TypeVar
 
 if TYPE_CHECKING:  # these import PyTorch
-    from vsr.reports.notes import Note
     from vsr.reports.runs import Run
-    from vsr.reports.tables.variants import Variant
     from vsr.runs.membership import Membership
+    from vsr.tools.comparing.notes import Note
+    from vsr.tools.tables.variants import Variant
 
 Named = TypeVar("Named", "Run", "Variant")
 log = logging.getLogger(__name__)
@@ -52,8 +52,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(given: argparse.Namespace) -> int:
     from vsr.processes import logs
-    from vsr.reports.tables.table import make_table
-    from vsr.reports.tables.variants import variants_of
+    from vsr.tools.tables.table import make_table
+    from vsr.tools.tables.variants import variants_of
     from vsr.utils.devices import choose_device
 
     logs.setup()
@@ -83,7 +83,7 @@ def _read(names: Sequence[str]) -> "tuple[list[Run], list[Note]]":
         if not path.is_file():
             folders.append(path)
             continue
-        from vsr.engine.sweeps.sweep import counted_runs, how_to_finish
+        from vsr.tools.sweep.sweep import counted_runs, how_to_finish
 
         counted, others = counted_runs(path)
         if not counted:

@@ -48,7 +48,7 @@ def run(given: argparse.Namespace) -> int:
         from vsr.cli import launch
         from vsr.engine.stages import check_repeated_test
         from vsr.engine.test import measure_restored, test
-        from vsr.weights.tested import names_weights, options_for_weights, options_in
+        from vsr.runs.weights.tested import names_weights, options_for_weights, options_in
 
     given.opt = options_in(given.opt)
     with launch.reporting() as outcome:

@@ -54,7 +54,7 @@ def run(given: argparse.Namespace) -> int:
         from vsr.engine.all_stages import RecipeStage, read_stages, train_all_stages
         from vsr.engine.planning.early_finish import request_finish
         from vsr.engine.train import train
-        from vsr.torch_private import import_compiler
+        from vsr.utils.torch_private import import_compiler
 
     if given.where:
         return launch.print_folder(given)

@@ -28,7 +28,7 @@ def run(given: argparse.Namespace) -> int:
     from pathlib import Path
 
     from vsr.processes import logs
-    from vsr.reports.pages.watch import WatchedPage, make_server
+    from vsr.tools.pages.watch import WatchedPage, make_server
 
     logs.setup()
     if given.every < 1:

@@ -24,9 +24,10 @@ from vsr.interfaces import spec_of
 from vsr.models.restoration import Batch
 from vsr.optim.optional import Skipping
 from vsr.processes import dist
+from vsr.runs.weights.load import read_weights
 from vsr.utils.records import Record
 from vsr.utils.seeds import derive_seed
-from vsr.weights.load import fill, read_weights
+from vsr.weights.fill import fill
 
 _KNOWN_OPTIMIZERS = (torch.optim.Adam, torch.optim.AdamW, torch.optim.SGD, Skipping)
 

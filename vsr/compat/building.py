@@ -28,10 +28,11 @@ from vsr.config import Options
 from vsr.config.steps import STRETCH
 from vsr.interfaces import Metric
 from vsr.models.restoration import RestorationModel
+from vsr.runs.weights.find import local_path
+from vsr.runs.weights.load import read_weights
 from vsr.utils.files import same_file
 from vsr.weights.files import read_file
-from vsr.weights.find import local_path
-from vsr.weights.load import fill, read_weights
+from vsr.weights.fill import fill
 
 log = logging.getLogger(__name__)
 

@@ -9,12 +9,12 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from vsr import torch_private
 from vsr.archs import blocks, ecbsr
 from vsr.archs.blocks import Upsample as Upsample
 from vsr.losses.perceptual import PerceptualLoss
 from vsr.ops import warp
 from vsr.ops.deform_conv import ModulatedDeformConv2d, ModulatedDeformConv2dPack, modulated_deform_conv2d
+from vsr.utils import torch_private
 
 pixel_unshuffle = F.pixel_unshuffle
 

@@ -30,9 +30,10 @@ from vsr.models.support.parallel import parallel
 from vsr.optim import build_optimizer
 from vsr.processes import dist
 from vsr.registry import OPTIMIZERS
+from vsr.runs.weights.load import read_weights
 from vsr.utils.files import atomic_write
 from vsr.weights.build import build_network
-from vsr.weights.load import fill, read_weights
+from vsr.weights.fill import fill
 
 
 class Methods:

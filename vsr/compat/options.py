@@ -14,7 +14,7 @@ from vsr.config.dialects.renames import MOVES
 from vsr.config.dialects.unread import SECTIONS
 from vsr.config.dump import to_data
 from vsr.processes import dist
-from vsr.runs.names import BEST_WEIGHTS, MODELS, PICTURES, STATES
+from vsr.utils.names import BEST_WEIGHTS, MODELS, PICTURES, STATES
 
 log = logging.getLogger(__name__)
 

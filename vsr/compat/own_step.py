@@ -11,7 +11,6 @@ from torch import Tensor, nn
 from torch.nn.parallel import DistributedDataParallel
 from torch.optim import Optimizer
 
-from vsr import torch_private
 from vsr.compat.adapter import PortedModel
 from vsr.compat.datasets import as_basicsr_batch
 from vsr.compat.listening import Board
@@ -27,6 +26,7 @@ from vsr.models.support.gradients import check_gradients
 from vsr.ops.recompute import checkpoint_activations
 from vsr.optim.optional import ScheduleFree
 from vsr.processes import dist
+from vsr.utils import torch_private
 from vsr.utils.log_names import apart_from
 
 

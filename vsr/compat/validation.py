@@ -13,7 +13,6 @@ import torch
 from torch import Tensor, nn
 from torch.nn.parallel import DistributedDataParallel
 
-from vsr import torch_private
 from vsr.compat.datasets import BasicsrView
 from vsr.compat.listening import WHOLE_SET, Board, Listener, Value, as_records, stated_totals
 from vsr.compat.metrics import calculate_metric, metric_data
@@ -22,6 +21,7 @@ from vsr.compat.own_code import OwnCode, call
 from vsr.compat.saved_attributes import networks_of
 from vsr.data.loading.loader import build_val_loader
 from vsr.processes import dist
+from vsr.utils import torch_private
 from vsr.utils.records import Record
 from vsr.utils.seeds import seeded
 

@@ -1,4 +1,8 @@
-"""Read, check and write option files."""
+"""Read, check and write option files.
+
+Read ``schema.py`` first, which defines the options, and then ``load.py``. The package may import ``processes``,
+``interfaces``, ``utils`` and ``registry``.
+"""
 
 from vsr.config.dump import dump_options, hash_options
 from vsr.config.fields import Trait

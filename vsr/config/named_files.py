@@ -10,8 +10,8 @@ from typing import Literal
 
 from vsr.config.packaged import RECIPES, find_recipe, recipe_names
 from vsr.config.reader import Mark, Node, OptionError
-from vsr.runs.names import OPTIONS
 from vsr.utils.files import same_file
+from vsr.utils.names import OPTIONS
 
 log = logging.getLogger(__name__)
 

@@ -9,7 +9,7 @@ from pathlib import Path, PureWindowsPath
 from vsr.config.dump import stored_options
 from vsr.config.reader import Node
 from vsr.config.schema import Options
-from vsr.runs import names
+from vsr.utils import names
 from vsr.utils.files import read_json
 
 log = logging.getLogger(__name__)

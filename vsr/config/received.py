@@ -13,10 +13,10 @@ from vsr.config.own_folder import root_option
 from vsr.config.packaged import option_file
 from vsr.config.reader import Node, OptionError, read_file, show
 from vsr.config.schema import PathOptions
-from vsr.runs.names import OPTIONS
 from vsr.utils import working_folder
 from vsr.utils.files import cache_root
 from vsr.utils.hub import WEIGHTS
+from vsr.utils.names import OPTIONS
 from vsr.utils.provenance import short_digest
 
 

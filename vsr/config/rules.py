@@ -13,7 +13,7 @@ from vsr.config.reader import Node, show
 from vsr.config.schema import Component, Options
 from vsr.config.traits import out_of_range, top_level, walk
 from vsr.registry import suggest
-from vsr.runs.names import TOTALS
+from vsr.utils.names import TOTALS
 
 MAX_NAME = 200  # bytes: file systems allow 255, and archived run folders get a suffix
 

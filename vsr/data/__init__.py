@@ -1,9 +1,8 @@
-"""Data: sets/ has the data sets, files/ finds their images, degradations/ makes LQ, loading/ makes batches.
+"""Data: ``sets/`` has the data sets, ``files/`` finds their images, ``degradations/`` makes LQ, ``loading/`` makes
+batches, and ``inspect/`` refuses data that would give a wrong result.
 
-build.py builds the data sets of an option file; augment.py crops and flips; sample.py defines a sample.
-
-To see how a sample is made, read ``__getitem__`` of its data set in sets/: that of REDS and of all other training sets
-of clips is in train_clips.py.
+Read ``__getitem__`` in ``sets/train_clips.py`` first: it makes a sample of REDS and of all other sets of clips. The
+package may import ``config``, ``media``, ``ops`` and all below them.
 """
 
 from typing import TYPE_CHECKING

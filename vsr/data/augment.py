@@ -9,7 +9,7 @@ import numpy as np
 import numpy.typing as npt
 import torch
 
-from vsr.network_io import turn_vectors
+from vsr.interfaces.network_io import turn_vectors
 
 Planes: TypeAlias = npt.NDArray[Any]  # (..., h, w): uint8, uint16, or float32 with white at 1
 Flow: TypeAlias = npt.NDArray[np.float32]  # (..., 2, h, w): pixel (y, x) of a frame is (y + dy, x + dx) of the other

@@ -18,7 +18,7 @@ from torch import Tensor
 from vsr.data.checks import check_prob, check_range
 from vsr.data.files.reading import reading_as, require_rgb
 from vsr.interfaces import size_factor, with_defaults
-from vsr.network_io import flows_among
+from vsr.interfaces.network_io import flows_among
 from vsr.registry import BATCH_AUGMENTS
 
 log = logging.getLogger(__name__)

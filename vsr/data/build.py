@@ -18,7 +18,7 @@ from vsr.data.loading.bad_samples import ReplacingDataset
 from vsr.data.named_files import note_places
 from vsr.data.plain import completed
 from vsr.interfaces import DataSet, with_defaults
-from vsr.network_spec import flow_inputs_of
+from vsr.interfaces.network_spec import flow_inputs_of
 from vsr.processes import dist
 from vsr.registry import DATASETS, DEGRADATIONS, NETWORKS, Registry, parameters_of
 from vsr.utils.text import amount

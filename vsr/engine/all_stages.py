@@ -36,12 +36,12 @@ from vsr.runs.budget import read_budget, write_budget
 from vsr.runs.conflicts import conflicts, described, lines_of
 from vsr.runs.differences import differences
 from vsr.runs.folder import run_root
-from vsr.runs.names import PREEMPTED, STATES, state_name
 from vsr.runs.record import TRAINING, Record, read_record, write_record
 from vsr.utils.command import with_flag
 from vsr.utils.devices import describe_device
 from vsr.utils.files import atomic_write
 from vsr.utils.memory import empty_cache
+from vsr.utils.names import PREEMPTED, STATES, state_name
 
 log = logging.getLogger(__name__)
 

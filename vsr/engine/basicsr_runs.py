@@ -15,11 +15,11 @@ from vsr.engine.run_folder import RunFolder
 from vsr.engine.states import traces
 from vsr.models.restoration import RestorationModel
 from vsr.runs.folder import by_step, root_of
-from vsr.runs.names import DESCRIPTION_SUFFIX, MODELS, weights_name
+from vsr.runs.weights.load import read_weights
 from vsr.utils.files import same_file
+from vsr.utils.names import DESCRIPTION_SUFFIX, MODELS, weights_name
 from vsr.weights.files import read_file
 from vsr.weights.key_maps import red_first
-from vsr.weights.load import read_weights
 
 log = logging.getLogger(__name__)
 

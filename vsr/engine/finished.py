@@ -17,10 +17,10 @@ from vsr.processes.transfer import on_rank_0
 from vsr.runs.conflicts import EARLY_STOP, described, stops_sooner
 from vsr.runs.differences import differences
 from vsr.runs.folder import newest_weights, run_root
-from vsr.runs.names import MODELS
 from vsr.runs.record import TRAINING, Record, as_trained, read_record, write_record
 from vsr.runs.source import variables_read
 from vsr.runs.status import status_of
+from vsr.utils.names import MODELS
 from vsr.utils.text import and_more
 
 log = logging.getLogger(__name__)

@@ -17,9 +17,10 @@ from vsr.engine.stages import starting_weights
 from vsr.runs.folder import run_root
 from vsr.runs.record import Record, Start, start_of
 from vsr.runs.source import files_of_run
+from vsr.runs.weights.find import local_path
+from vsr.runs.weights.noise_output import attempt, output_like
 from vsr.utils.source_files import Files
-from vsr.weights.find import is_download, local_path
-from vsr.weights.noise_output import attempt, output_like
+from vsr.weights.named import is_download
 
 Found = TypeVar("Found")
 

@@ -23,9 +23,10 @@ from vsr.runs.origin import DIGITS, digest_of
 from vsr.runs.output import Shapes
 from vsr.runs.record import FOLDER, Record, Start, start_of
 from vsr.runs.source import measuring_source, restoring_source, training_source
+from vsr.runs.weights.load import read_weights
 from vsr.utils.provenance import content_mark
 from vsr.utils.source_files import Files
-from vsr.weights.load import fits_as_stage, read_weights
+from vsr.weights.fill import fits_as_stage
 
 SIDE = 32  # of the noise that a network gets
 

@@ -8,11 +8,11 @@ from typing import Any
 
 from torch.distributed.distributed_c10d import Store
 
-from vsr import torch_private
 from vsr.engine import checkpoint
 from vsr.engine.machines.folders import sees_folder
 from vsr.processes import dist
 from vsr.processes.failures import within
+from vsr.utils import torch_private
 
 log = logging.getLogger(__name__)
 

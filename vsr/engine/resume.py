@@ -16,8 +16,8 @@ from vsr.engine.states import choose_state, load
 from vsr.models.restoration import RestorationModel
 from vsr.processes import dist, logs, machines
 from vsr.processes.transfer import broadcast_state
-from vsr.runs import names
-from vsr.weights.find import local_path
+from vsr.runs.weights.find import local_path
+from vsr.utils import names
 
 log = logging.getLogger(__name__)
 

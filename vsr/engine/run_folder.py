@@ -16,11 +16,11 @@ from vsr.config.dump import flatten, to_data
 from vsr.config.traits import trait_at
 from vsr.processes import dist, logs
 from vsr.reports.file_names import archived_name
-from vsr.runs import names
 from vsr.runs.budget import Budget
 from vsr.runs.folder import has_started, run_root
 from vsr.runs.places import write_id
 from vsr.runs.record import Record, write_record
+from vsr.utils import names
 from vsr.utils.files import atomic_write
 from vsr.utils.locks import UNPROTECTED, LockedError, NoLocksError, lock_file
 from vsr.utils.source_files import Files

@@ -23,16 +23,16 @@ from vsr.models.restoration import RestorationModel
 from vsr.optim import build_schedule
 from vsr.processes import dist
 from vsr.processes.transfer import on_rank_0
-from vsr.runs import names
 from vsr.runs.conflicts import BUDGET_KEYS, conflicts, described, is_of_length, lines_of
 from vsr.runs.differences import STARTING_WEIGHTS, Difference, differences
 from vsr.runs.record import TRAINING, Edit, Record, read_record
 from vsr.runs.source import changed_lines, read_copy, write_copy
 from vsr.runs.status import status_of
 from vsr.runs.validations import read_state, write_state
+from vsr.runs.weights.noise_output import output_like, output_of
+from vsr.utils import names
 from vsr.utils.command import with_flag
 from vsr.utils.source_files import Files
-from vsr.weights.noise_output import output_like, output_of
 
 log = logging.getLogger(__name__)
 

@@ -13,11 +13,11 @@ from vsr.runs.checkpoints import step_of
 from vsr.runs.conflicts import described
 from vsr.runs.differences import differences
 from vsr.runs.folder import best_weights, is_test, newest_weights, numbered_weights, read_options, run_root
-from vsr.runs.names import MODELS, OPTIONS
 from vsr.runs.record import TRAINING, read_record, start_of
 from vsr.runs.source import files_of_run
 from vsr.runs.status import status_of
-from vsr.weights.of_run import run_weights
+from vsr.runs.weights.of_run import run_weights
+from vsr.utils.names import MODELS, OPTIONS
 
 log = logging.getLogger(__name__)
 

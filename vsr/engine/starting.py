@@ -10,7 +10,7 @@ from vsr.data.inventory import inventories
 from vsr.data.loading.bad_samples import with_advice_on_bad_files
 from vsr.engine import checkpoint
 from vsr.engine.building import checked_model, plan_memory
-from vsr.engine.checks import Start, check_first_step, check_sets
+from vsr.engine.checks.in_order import Start, check_first_step, check_sets
 from vsr.engine.evaluation.sets import LoadedSet
 from vsr.engine.machines.checks import check_data, share_weights
 from vsr.engine.planning.plan import Launch, RunPlan, plan_run
@@ -24,8 +24,8 @@ from vsr.optim.schedules import open_ended
 from vsr.processes import dist
 from vsr.runs.budget import write_budget
 from vsr.runs.folder import has_started
-from vsr.runs.names import DIVERGED, FINISH_REQUEST, PREEMPTED, SOURCE
 from vsr.runs.source import files_of_run, write_copy
+from vsr.utils.names import DIVERGED, FINISH_REQUEST, PREEMPTED, SOURCE
 from vsr.utils.precision import set_tf32
 from vsr.utils.text import amount
 

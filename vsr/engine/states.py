@@ -12,13 +12,13 @@ import torch
 
 from vsr.engine.run_folder import RunFolder
 from vsr.media.images import natural_key
-from vsr.runs import names
 from vsr.runs.folder import by_step, numbered_weights, root_of
+from vsr.runs.weights.describe import describe_file
+from vsr.utils import names
 from vsr.utils.drives import read_again
 from vsr.utils.files import atomic_write, sha256
 from vsr.utils.formats import format_of
 from vsr.utils.text import amount, and_more
-from vsr.weights.describe import describe_file
 
 log = logging.getLogger(__name__)
 

@@ -20,8 +20,8 @@ from vsr.engine.planning.size_schedule import Phase, phases_of, values_of
 from vsr.models.restoration import Batch, RestorationModel
 from vsr.processes import dist, logs
 from vsr.reports.tracking.log import TrainLog
-from vsr.runs.names import BAD_SAMPLES
 from vsr.utils.memory import empty_cache
+from vsr.utils.names import BAD_SAMPLES
 from vsr.utils.progress import note_progress
 
 log = logging.getLogger(__name__)

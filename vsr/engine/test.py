@@ -12,7 +12,7 @@ from vsr.config.findings import found, refusing
 from vsr.config.missing_sets import without_missing_sets
 from vsr.config.schema import ValOptions
 from vsr.data.inventory import inventories
-from vsr.engine.checks import check_sets
+from vsr.engine.checks.in_order import check_sets
 from vsr.engine.evaluation.evaluate import evaluate, save_outputs
 from vsr.engine.evaluation.methods import NETWORK, Method, network_of
 from vsr.engine.evaluation.restored_frames import find_restored
@@ -34,16 +34,16 @@ from vsr.reports.ema_lag import decay_of_run, log_lagging_average
 from vsr.reports.summary import Results
 from vsr.reports.tracking.signs_of_life import breaking_silence
 from vsr.runs.folder import is_of_run, read_options, root_of
-from vsr.runs.names import TEST_LOG
 from vsr.runs.record import start_of, write_record
 from vsr.runs.source import files_of_run
+from vsr.runs.weights.edited_network import check_network
+from vsr.runs.weights.find import find_checkpoint
+from vsr.runs.weights.tested import advice_on_runs, with_trained_network
+from vsr.runs.weights.trained_network import naming_other_network
 from vsr.utils.devices import describe_device
+from vsr.utils.names import TEST_LOG
 from vsr.utils.records import Record
-from vsr.weights.edited_network import check_network
-from vsr.weights.find import find_checkpoint
 from vsr.weights.published import TABLE
-from vsr.weights.tested import advice_on_runs, with_trained_network
-from vsr.weights.trained_network import naming_other_network
 
 log = logging.getLogger(__name__)
 
@@ -64,8 +64,8 @@ def test(
 ) -> dict[str, list[Record]]:
     """Test on every section of ``datasets`` except ``train``; option files for training work as well.
 
-    An option file with a section ``train`` tests its run, if that has weights: see ``vsr.weights.of_run``. Other files
-    test path.pretrain_network_g.
+    An option file with a section ``train`` tests its run, if that has weights: see ``vsr.runs.weights.of_run``.
+    Other files test path.pretrain_network_g.
 
     Args:
         options: A checked option file.

@@ -11,7 +11,7 @@ import torch
 from vsr import __version__
 from vsr.config import Options
 from vsr.config.published_match import match_recipe
-from vsr.data.pairing.report import keeps_first_pixel
+from vsr.data.inspect.pairing.report import keeps_first_pixel
 from vsr.engine.evaluation.definitions import origin_of
 from vsr.engine.evaluation.frame_pictures import frame_writer
 from vsr.engine.evaluation.methods import input_of, network_of
@@ -38,9 +38,9 @@ from vsr.reports.summary import Results
 from vsr.reports.trainings import budget_note
 from vsr.runs.checkpoints import step_of
 from vsr.runs.folder import root_of
-from vsr.runs.names import BEST_WEIGHTS, PICTURES, REPORT, TOTALS, values_name
 from vsr.runs.origin import weights_digest
 from vsr.utils.devices import device_name
+from vsr.utils.names import BEST_WEIGHTS, PICTURES, REPORT, TOTALS, values_name
 from vsr.utils.records import totals
 
 log = logging.getLogger(__name__)

@@ -11,7 +11,7 @@ from vsr.config.findings import refusing
 from vsr.config.missing_sets import without_missing_sets
 from vsr.data.loading.bad_samples import BadSamples
 from vsr.engine import checkpoint
-from vsr.engine.checks import End, check_result
+from vsr.engine.checks.in_order import End, check_result
 from vsr.engine.finished import as_finished
 from vsr.engine.guards.diverged import FaultWatch
 from vsr.engine.guards.memory import memory_advice
@@ -36,9 +36,9 @@ from vsr.processes import dist, hangs, logs
 from vsr.processes.transfer import on_rank_0
 from vsr.reports.tracking.log import TrainLog
 from vsr.reports.tracking.signs_of_life import breaking_silence
-from vsr.runs.names import BAD_SAMPLES, TRAIN_LOG
 from vsr.runs.status import status_of
 from vsr.utils.devices import describe_device
+from vsr.utils.names import BAD_SAMPLES, TRAIN_LOG
 
 __all__ = ["Outcome", "train"]
 

@@ -1,4 +1,8 @@
-"""Inference on tensors with any callable: padding, tiles, self-ensemble, windows and chunks. See ``Runner``."""
+"""Run any callable on tensors: padding, tiles, self-ensemble, windows, chunks, and exports.
+
+Read ``runner.py`` first. The package may import ``ops``, ``config`` and all below them, but not ``media``: it knows no
+files of pictures.
+"""
 
 from vsr.inference.descriptor import NetworkDescriptor, RunMode, describe_network
 from vsr.inference.identity import NetworkIdentity

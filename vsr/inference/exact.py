@@ -22,7 +22,7 @@ from vsr.inference.inputs import trial_frames
 from vsr.inference.recurrent import ChunkProgress, LoopRunner, OnFrames, bytes_of
 from vsr.inference.runaway import RunawayWatch
 from vsr.interfaces import Chunk
-from vsr.propagation import is_backward
+from vsr.interfaces.propagation import is_backward
 from vsr.utils.files import atomic_write
 from vsr.utils.progress import Progress
 

@@ -30,9 +30,9 @@ from vsr.inference.inputs import evaluating, frames_first
 from vsr.interfaces import outputs_of, spec_of
 from vsr.ops.deform_definition import by_grid_sample
 from vsr.ops.folding import folded
-from vsr.torch_private import tree_leaves
 from vsr.utils.files import atomic_write
 from vsr.utils.precision import full_float32
+from vsr.utils.torch_private import tree_leaves
 
 log = logging.getLogger(__name__)
 

@@ -10,9 +10,9 @@ import torch.nn.functional as F
 from torch import Tensor, nn
 from torch.export import ExportedProgram
 
-from vsr import torch_private
 from vsr.ops.fast_paths import is_hooked
 from vsr.ops.twins import with_weights
+from vsr.utils import torch_private
 
 SHORTEST_SIDE = 64
 LONGEST_SIDE = 8192

@@ -10,8 +10,8 @@ from torch import Tensor
 
 from vsr.inference.inputs import upload
 from vsr.interfaces import NetworkSpec, has_frames, size_factor
-from vsr.network_io import Extras, is_clip_flow
-from vsr.network_spec import FLOW
+from vsr.interfaces.network_io import Extras, is_clip_flow
+from vsr.interfaces.network_spec import FLOW
 
 WHITE = {torch.uint8: 255, torch.uint16: 65535}
 

@@ -9,7 +9,7 @@ import torch
 from torch import Tensor
 
 from vsr.interfaces import WINDOW_STEPS, WindowNetwork, has_frames, spec_of
-from vsr.network_io import Extras, check_taken, extras_for
+from vsr.interfaces.network_io import Extras, check_taken, extras_for
 
 
 class FeatureCache:

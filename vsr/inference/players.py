@@ -20,12 +20,12 @@ from vsr.inference.export import Exported, UntraceableError, write_onnx
 from vsr.inference.export_forms import CHECKED, Form, FreeForm
 from vsr.inference.inputs import evaluating, frames_first
 from vsr.interfaces import Chunk, RecurrentNetwork, outputs_of, spec_of
+from vsr.interfaces.propagation import is_backward
 from vsr.ops.comparison import agree, noise
 from vsr.ops.folding import folded
-from vsr.propagation import is_backward
-from vsr.torch_private import tree_flatten, tree_unflatten
 from vsr.utils.files import atomic_write
 from vsr.utils.provenance import Seal
+from vsr.utils.torch_private import tree_flatten, tree_unflatten
 
 log = logging.getLogger(__name__)
 

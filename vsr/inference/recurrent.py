@@ -16,8 +16,8 @@ from vsr.inference.prepared import PreparedNetwork
 from vsr.inference.settings import AnyNetwork
 from vsr.inference.tiles import Mosaic
 from vsr.interfaces import Chunk, RecurrentNetwork, name_of
-from vsr.propagation import is_backward
-from vsr.torch_private import tree_leaves, tree_map_only
+from vsr.interfaces.propagation import is_backward
+from vsr.utils.torch_private import tree_leaves, tree_map_only
 
 log = logging.getLogger(__name__)
 

@@ -14,7 +14,7 @@ from vsr.inference.recurrent import OnFrames
 from vsr.inference.runner import FrameSource, Runner
 from vsr.inference.settings import AHEAD, BEHIND, AnyNetwork, Precision, Settings, Tiling
 from vsr.interfaces import Array
-from vsr.network_io import Extras
+from vsr.interfaces.network_io import Extras
 from vsr.utils.levels import check_finite, to_levels
 
 LEVELS = {"uint8": 255, "uint16": 65535}  # value of white

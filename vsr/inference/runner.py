@@ -36,8 +36,8 @@ from vsr.inference.runaway import RunawayError, RunawayWatch, Warned
 from vsr.inference.settings import AnyNetwork, Settings
 from vsr.inference.tiles import select_output
 from vsr.interfaces import Chunk, WindowNetwork
-from vsr.network_io import Extras
-from vsr.network_spec import FLOW
+from vsr.interfaces.network_io import Extras
+from vsr.interfaces.network_spec import FLOW
 from vsr.utils.frame_indices import shortest_clip
 from vsr.utils.memory import empty_cache
 

@@ -26,11 +26,11 @@ from vsr.interfaces import (
     outputs_of,
     spec_of,
 )
-from vsr.network_io import Extras, extras_for
+from vsr.interfaces.network_io import Extras, extras_for
+from vsr.interfaces.propagation import is_backward, stacked
 from vsr.ops.comparison import agree, code_of, fingerprint
 from vsr.ops.library import is_hooked
 from vsr.ops.twins import with_weights
-from vsr.propagation import is_backward, stacked
 
 log = logging.getLogger(__name__)
 

@@ -14,7 +14,7 @@ from vsr.inference.extras import Inputs
 from vsr.inference.inputs import upload
 from vsr.inference.settings import AnyNetwork, Tiling
 from vsr.interfaces import NetworkSpec, outputs_of
-from vsr.network_io import Extras, flows_among, turn_vectors
+from vsr.interfaces.network_io import Extras, flows_among, turn_vectors
 
 # This share of the overlap is discarded at each tile's edge, because the network saw padding instead of neighbours
 # there; over the rest the tiles are blended.

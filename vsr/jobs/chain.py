@@ -19,12 +19,12 @@ from torch.nn import functional as F
 from vsr.inference import AnyNetwork, FrameSource, NetworkDescriptor, Runner, Settings, Tiling
 from vsr.inference.inputs import upload
 from vsr.interfaces import Array
+from vsr.jobs.comparison import Frames
 from vsr.jobs.feed import Extra, Feed, Trial
 from vsr.jobs.grey_clips import CHANNELS, GreyRunner
 from vsr.jobs.mixing import mix_with_bicubic
 from vsr.media.colour import is_grey
 from vsr.media.pictures import Picture
-from vsr.reports.pages.comparison import Frames
 from vsr.utils.background import working_ahead
 from vsr.utils.levels import check_finite, extremes_sum, to_levels
 

@@ -13,6 +13,7 @@ from vsr.inference import Settings, describe_network
 from vsr.jobs.array_clips import ArrayClip, ArraySegments
 from vsr.jobs.chain import AHEAD, Chain, SomeFrames
 from vsr.jobs.clips import Sink, restore_segments
+from vsr.jobs.comparison import page_of_clips
 from vsr.jobs.excerpts import Clip, cut_excerpt, find_excerpt
 from vsr.jobs.extra_inputs import check_count
 from vsr.jobs.extras import Extras
@@ -29,7 +30,9 @@ from vsr.jobs.output_folder import ResultFolder
 from vsr.jobs.picture_files import LOST_PLACE, PictureFiles
 from vsr.jobs.pipes import PipeSink, opened_pipe
 from vsr.jobs.predicted_clip import PredictedClip
+from vsr.jobs.side_by_side import compare_frames
 from vsr.jobs.sizes import Size
+from vsr.jobs.suggestion import better_weights
 from vsr.jobs.video import DamagedSegmentError, Segments, remove_joined_parts
 from vsr.jobs.work_folder import has_segments
 from vsr.media.array_files import ARRAY_SUFFIXES
@@ -40,12 +43,9 @@ from vsr.media.photo_files import check_room
 from vsr.media.source import VideoSource
 from vsr.media.tiff_marks import TIFF_SUFFIXES
 from vsr.processes import dist
-from vsr.reports.pages.comparison import page_of_clips
-from vsr.reports.pages.side_by_side import compare_frames
 from vsr.utils.memory import free_memory
 from vsr.utils.progress import size_text
 from vsr.weights.loaded_from import checkpoint_of
-from vsr.weights.suggestion import better_weights
 
 log = logging.getLogger(__name__)
 

@@ -11,11 +11,11 @@ from pathlib import Path
 from typing import Protocol
 
 from vsr.jobs.chain import AHEAD, Chain
+from vsr.jobs.comparison import Frames
 from vsr.jobs.forecast import Forecast, Space
 from vsr.jobs.pipes import PipeBuffer
 from vsr.media.encoding.pipes import PipeSource
 from vsr.media.pictures import Picture
-from vsr.reports.pages.comparison import Frames
 from vsr.utils.background import handing_over
 from vsr.utils.progress import Progress
 

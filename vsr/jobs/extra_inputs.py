@@ -17,6 +17,7 @@ from vsr.data.files.affixes import Affixes, find_affixes
 from vsr.data.files.folders import walk
 from vsr.inference import NetworkDescriptor
 from vsr.interfaces import name_of
+from vsr.interfaces.network_spec import FLOW
 from vsr.jobs.extra_levels import check_level, levels_of
 from vsr.jobs.extra_values import ExtraValues
 from vsr.jobs.feed import Extra, ExtraFrames, Feed, Trial, of_pair
@@ -24,7 +25,6 @@ from vsr.jobs.names import absolute
 from vsr.jobs.origins import short_hash
 from vsr.jobs.picture_files import NPY
 from vsr.media.images import natural_key
-from vsr.network_spec import FLOW
 from vsr.utils.files import sha256
 from vsr.utils.text import some
 

@@ -11,6 +11,7 @@ import torch
 from torch import Tensor
 
 from vsr.interfaces import Array
+from vsr.jobs.comparison import spread
 from vsr.jobs.feed import Extra, ExtraFrames
 from vsr.jobs.inputs import is_picture
 from vsr.jobs.picture_files import NPY, PictureFiles
@@ -20,7 +21,6 @@ from vsr.media.colour import is_grey
 from vsr.media.images import read_image
 from vsr.media.opening import is_animated
 from vsr.media.source import VideoSource
-from vsr.reports.pages.comparison import spread
 
 log = logging.getLogger(__name__)
 

@@ -11,7 +11,7 @@ from torch import Tensor
 from vsr.data.grey import luma
 from vsr.inference import FrameSource, Runner
 from vsr.inference.recurrent import OnFrames
-from vsr.network_io import Extras
+from vsr.interfaces.network_io import Extras
 
 CHANNELS = ("red", "green", "blue")
 

@@ -22,7 +22,7 @@ from vsr.runs.differences import differences
 from vsr.runs.origin import digest_of
 from vsr.runs.output import Output, Reading
 from vsr.runs.record import Record
-from vsr.weights.noise_output import attempt, reading_of
+from vsr.runs.weights.noise_output import attempt, reading_of
 
 log = logging.getLogger(__name__)
 

@@ -13,8 +13,8 @@ from torch.nn import functional as F
 
 from vsr.inference import AnyNetwork
 from vsr.interfaces import RecurrentNetwork
+from vsr.jobs.suggestion import compression_of
 from vsr.utils.tensor_bytes import tensor_bytes
-from vsr.weights.suggestion import compression_of
 
 log = logging.getLogger(__name__)
 

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from vsr.jobs.chain import FLOAT_BITS, Chain, SomeFrames
 from vsr.jobs.clip_files import chain_for, feed_of, open_clip, result_size
+from vsr.jobs.comparison import Shot, detailed_part, page_of_preview, spread
 from vsr.jobs.excerpts import Clip, cut_excerpt, find_excerpt
 from vsr.jobs.extra_inputs import PhotoExtras
 from vsr.jobs.extras import Extras
@@ -18,10 +19,9 @@ from vsr.jobs.inputs import Found, Inputs
 from vsr.jobs.job import RestoreJob, leading_spec
 from vsr.jobs.names import is_pattern
 from vsr.jobs.origins import InputFiles
+from vsr.jobs.side_by_side import PLAIN, grid, lanczos, largest_panel
 from vsr.media.pictures import Picture
 from vsr.media.source import VideoSource
-from vsr.reports.pages.comparison import Shot, detailed_part, page_of_preview, spread
-from vsr.reports.pages.side_by_side import PLAIN, grid, lanczos, largest_panel
 from vsr.utils.progress import Progress, duration_text
 
 log = logging.getLogger(__name__)

@@ -15,7 +15,9 @@ from torch import Tensor
 from vsr.inference import AnyNetwork, Precision, Settings, Tiling
 from vsr.inference import restore as restore_frames
 from vsr.interfaces import Array, spec_of
+from vsr.interfaces.network_spec import extra_inputs_of
 from vsr.jobs.clip_files import restore_source
+from vsr.jobs.comparison import page_of_photos
 from vsr.jobs.extra_levels import checked_numbers_for_maps, with_maps
 from vsr.jobs.extras import Extras
 from vsr.jobs.file_values import OF_ARRAYS, with_file_values
@@ -34,11 +36,9 @@ from vsr.media.clipping import counting_clipped
 from vsr.media.encoding.encoders import CONTAINERS
 from vsr.media.photo_files import FORMATS, format_of
 from vsr.models.support.as_network import load_to_restore
-from vsr.network_spec import extra_inputs_of
 from vsr.processes import dist
-from vsr.reports.pages.comparison import page_of_photos
+from vsr.runs.weights.find import weights_to_hand_out
 from vsr.utils.devices import choose_device
-from vsr.weights.find import weights_to_hand_out
 
 log = logging.getLogger(__name__)
 

@@ -1,4 +1,7 @@
-"""Losses: ``from vsr.losses import CharbonnierLoss``, or built by their names in option files."""
+"""Losses: ``from vsr.losses import CharbonnierLoss``, or built by their names in option files.
+
+Read ``pixel.py`` first. The package may import ``ops``, ``config``, ``media`` and all below them.
+"""
 
 from collections.abc import Mapping
 from typing import TYPE_CHECKING

@@ -1,2 +1,6 @@
-"""Read and write images and videos. Videos use PyAV (ffmpeg): reader.py for training data, source.py for inputs to
-restore, encoding/ for results. images.py reads training images, photo_files.py photos with their metadata."""
+"""Read and write images, arrays and videos.
+
+Read ``images.py`` first, which reads training images. ``photo_files.py`` reads photos with their metadata. Videos use
+PyAV: ``reader.py`` for training data, ``source.py`` for inputs to restore, and ``encoding/`` for results. The package
+may import ``processes``, ``interfaces``, ``utils`` and ``registry``.
+"""

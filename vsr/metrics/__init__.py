@@ -1,4 +1,8 @@
-"""Metrics: functions of two images, and classes built by their names in option files."""
+"""Metrics: functions of two images, and classes built by their names in option files.
+
+Read ``psnr.py`` first, and then ``meter.py``, which applies the metrics to a set. The package may import ``ops``,
+``config``, ``media`` and all below them.
+"""
 
 import importlib
 from typing import TYPE_CHECKING, Any

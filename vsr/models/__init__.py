@@ -1,7 +1,8 @@
 """Model classes: a network with its losses, optimiser, moving average and inference.
 
-``restoration.py`` has their base class with the training step. Each other file has the class for one kind of data or
-one network, and begins with what it computes: ``forward``, ``losses`` and ``restore``. ``support/`` has the rest.
+Read ``restoration.py`` first, which has their base class with the training step. Each other file has the class for one
+kind of data or one network, and begins with what it computes: ``forward``, ``losses`` and ``restore``. ``support/`` has
+the rest. The package may import ``runs``, ``weights`` and all below them.
 """
 
 from typing import TYPE_CHECKING

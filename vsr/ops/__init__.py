@@ -1,4 +1,8 @@
-"""Operators that PyTorch lacks: defined in PyTorch, with optional compiled kernels for CPUs and NVIDIA GPUs."""
+"""Operators that PyTorch lacks: defined in PyTorch, with optional compiled kernels for CPUs and NVIDIA GPUs.
+
+Read ``deform_conv.py`` first; ``library.py`` loads the kernels. The package may import ``processes``, ``interfaces``,
+``utils`` and ``registry``.
+"""
 
 from vsr.ops.deform_conv import modulated_deform_conv2d
 from vsr.ops.fast_paths import accelerate

@@ -4,8 +4,8 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from vsr import torch_private
 from vsr.ops import winograd
+from vsr.utils import torch_private
 
 _OF_PYTORCH = torch_private.methods_of_convolution(nn.Conv3d)  # to detect a patch
 

@@ -32,10 +32,10 @@ import torch
 from filelock import BaseFileLock, FileLock, Timeout
 from torch import nn
 
-from vsr import torch_private
 from vsr.ops import build
 from vsr.ops.build import BuildError, Compiler, Recipe
 from vsr.processes import dist
+from vsr.utils import torch_private
 from vsr.utils.files import cache_root
 from vsr.utils.progress import duration_text, note_progress
 

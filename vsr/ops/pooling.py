@@ -10,7 +10,7 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor
 
-from vsr import torch_private
+from vsr.utils import torch_private
 
 Sides = int | tuple[int, int]
 

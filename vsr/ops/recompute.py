@@ -10,8 +10,8 @@ from torch import Tensor, nn
 from torch.utils.checkpoint import checkpoint
 from torch.utils.module_tracker import ModuleTracker
 
-from vsr import torch_private
 from vsr.ops.library import is_hooked
+from vsr.utils import torch_private
 
 
 def checkpoint_activations(network: nn.Module) -> None:

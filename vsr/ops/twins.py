@@ -11,10 +11,10 @@ from typing import Any, TypeVar
 import torch
 from torch import Tensor, nn
 
-from vsr import torch_private
 from vsr.ops.fast_paths import accelerate_modules
 from vsr.ops.library import is_hooked
 from vsr.ops.recompute import recomputed_forward
+from vsr.utils import torch_private
 
 T = TypeVar("T")
 

@@ -8,7 +8,7 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor
 
-from vsr.torch_private import is_fake
+from vsr.utils.torch_private import is_fake
 
 log = logging.getLogger(__name__)
 

@@ -18,7 +18,7 @@ from torch import Tensor
 from torch.nn.attention import SDPBackend, sdpa_kernel
 
 from vsr.ops import library
-from vsr.torch_private import is_fake
+from vsr.utils.torch_private import is_fake
 
 MOST_BIASES = 2**26  # values of a bias with a mask for each window, which is as large as the attention weights
 Projection = Callable[[Tensor], Sequence[Tensor]]

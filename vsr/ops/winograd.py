@@ -13,8 +13,8 @@ import torch.nn.functional as F
 from torch import Tensor, nn
 from torch.jit import is_scripting  # type: ignore[attr-defined]
 
-from vsr import torch_private
 from vsr.ops import library
+from vsr.utils import torch_private
 
 LEAST_PIXELS = 256  # per image, so that its result does not depend on the batch; below, transforming weights costs more
 LEAST_CHANNELS = 48  # in and out, if both change their memory format for the kernel; below, that costs more

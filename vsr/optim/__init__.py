@@ -1,4 +1,7 @@
-"""Optimisers, and learning rate schedules: ``from vsr.optim import Muon, CosineAnnealingRestartLR``."""
+"""Optimisers, and learning rate schedules: ``from vsr.optim import Muon, CosineAnnealingRestartLR``.
+
+Read ``schedules.py`` first. The package may import ``ops``, ``config``, ``media`` and all below them.
+"""
 
 from typing import TYPE_CHECKING
 

@@ -17,11 +17,11 @@ from torch import Tensor
 from torch.optim.adamw import adamw
 from torch.optim.sgd import sgd
 
-from vsr import torch_private
 from vsr.optim.groups import Groups, copied_groups, params_first
 from vsr.optim.optimizers import check_parts
 from vsr.optim.optional import Skipping
 from vsr.registry import OPTIMIZERS
+from vsr.utils import torch_private
 
 NEWTON_SCHULZ = (3.4445, -4.7750, 2.0315)  # coefficients of the polynomial that pushes singular values towards 1
 NEWTON_SCHULZ_STEPS = 5

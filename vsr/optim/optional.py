@@ -8,10 +8,10 @@ import torch
 from torch import Tensor
 from torch.optim.sgd import sgd
 
-from vsr import torch_private
 from vsr.config import Trait
 from vsr.optim.groups import Groups, copied_groups, params_first
 from vsr.registry import OPTIMIZERS
+from vsr.utils import torch_private
 from vsr.utils.optional import require
 
 

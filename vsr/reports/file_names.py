@@ -7,8 +7,8 @@ import re
 from pathlib import Path
 
 from vsr.config.rules import MAX_NAME
-from vsr.runs.names import ARCHIVED
 from vsr.runs.origin import digest_of
+from vsr.utils.names import ARCHIVED
 
 
 def frame_file(root: Path, suffix: str | None, key: str) -> Path:

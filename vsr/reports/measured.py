@@ -12,12 +12,12 @@ from typing import Any
 from vsr.reports.costs import Cost
 from vsr.reports.results import BESIDE, write_csv
 from vsr.reports.summary import Results
-from vsr.runs.names import MEASURED, values_name
 from vsr.runs.origin import Origin, read_origin
 from vsr.utils.csv_names import from_cell
 from vsr.utils.files import atomic_write, read_json, sha256
 from vsr.utils.formats import format_of
 from vsr.utils.log_names import IN_TABLES
+from vsr.utils.names import MEASURED, values_name
 from vsr.utils.records import Record, totals
 
 FORMAT = 1  # of measured.json; each entry is optional

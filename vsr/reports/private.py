@@ -9,8 +9,8 @@ from typing import Any
 
 from vsr.config.traits import Setting, top_level
 from vsr.registry import DATASETS
-from vsr.runs.names import weights_name
 from vsr.utils.logins import without_logins
+from vsr.utils.names import weights_name
 from vsr.weights.published import TABLE
 
 STAND_IN = "private_"  # with a number, in place of a name

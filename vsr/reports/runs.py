@@ -20,13 +20,13 @@ from vsr.reports.trainings import Training, budget_note, training_of_run, traini
 from vsr.runs.differences import EDITED_OUTPUT, differences
 from vsr.runs.folder import has_started, is_test, read_log, root_of
 from vsr.runs.membership import Membership, read_membership
-from vsr.runs.names import LOG, PICTURES, VALIDATION, values_name
 from vsr.runs.origin import read_origin
 from vsr.runs.record import Record, read_record
 from vsr.runs.status import Status, status_of
+from vsr.runs.weights.of_run import trades_metric_for_texture
 from vsr.utils.log_names import IN_LOG
+from vsr.utils.names import LOG, PICTURES, VALIDATION, values_name
 from vsr.utils.text import and_more
-from vsr.weights.of_run import trades_metric_for_texture
 
 log = logging.getLogger(__name__)
 

@@ -8,10 +8,10 @@ from pathlib import Path
 import torch
 from torch import Tensor
 
-from vsr.runs import names
 from vsr.runs.folder import numbered_weights, read_log, root_of
 from vsr.runs.origin import read_origin, weights_digest
 from vsr.runs.validations import ValidationState, read_state
+from vsr.utils import names
 
 log = logging.getLogger(__name__)
 

@@ -5,10 +5,10 @@ from pathlib import Path
 from typing import Any
 
 from vsr.config.traits import keys_that_decide, trait_at
-from vsr.runs import names
 from vsr.runs.differences import Difference, differences
 from vsr.runs.record import TRAINING, Record
 from vsr.runs.source import changed_lines, read_copy
+from vsr.utils import names
 from vsr.utils.source_files import Files, module_of
 
 BUDGET_KEYS = keys_that_decide("budget")

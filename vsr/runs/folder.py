@@ -10,7 +10,7 @@ from typing import Any
 from vsr.config import OptionError, Options
 from vsr.config.reader import plain, read_file
 from vsr.config.upgrade import upgraded
-from vsr.runs import names
+from vsr.utils import names
 
 log = logging.getLogger(__name__)
 

@@ -6,7 +6,7 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any
 
-from vsr.runs import names
+from vsr.utils import names
 from vsr.utils.files import atomic_write, read_json
 from vsr.utils.formats import format_of
 

@@ -4,9 +4,9 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from vsr.runs import names
 from vsr.runs.folder import is_test
 from vsr.runs.output import TRAINED
+from vsr.utils import names
 from vsr.utils.files import read_json
 from vsr.utils.formats import format_of
 

@@ -7,9 +7,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Self
 
-from vsr.runs import names
 from vsr.runs.checkpoints import checkpoint_digests, validated_step
 from vsr.runs.folder import has_started, is_of_run, root_of
+from vsr.utils import names
 
 # A result whose files are lost has a path without a file, which ends in one of these. Its real path is another's now.
 REPLACED = "_was_replaced"  # of weights that their run no longer has

@@ -12,7 +12,6 @@ import yaml
 from vsr.config.dump import TextDumper, stored_options
 from vsr.config.effects import effect_of
 from vsr.config.fields import Effect
-from vsr.runs import names
 from vsr.runs.checkpoints import checkpoint_digests
 from vsr.runs.data_record import DataRecord
 from vsr.runs.folder import is_of_run, is_test, numbered_weights, read_options, root_of
@@ -20,6 +19,7 @@ from vsr.runs.older_records import FORMAT, NO_RECORD, upgraded
 from vsr.runs.origin import DIGITS, digest_of
 from vsr.runs.output import Output
 from vsr.runs.status import status_of
+from vsr.utils import names
 from vsr.utils.files import atomic_write, read_json, sha256
 from vsr.utils.logins import without_logins
 from vsr.utils.source_files import Source

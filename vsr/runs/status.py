@@ -8,10 +8,10 @@ from typing import Any
 
 from vsr.config import Options
 from vsr.config.dump import to_data
-from vsr.runs import names
 from vsr.runs.budget import read_budget
 from vsr.runs.folder import by_step, numbered_weights, read_log, read_options
 from vsr.runs.validations import ValidationState, read_state
+from vsr.utils import names
 from vsr.utils.files import read_json
 
 

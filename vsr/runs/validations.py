@@ -8,7 +8,7 @@ from pathlib import Path
 from types import NoneType
 from typing import Any
 
-from vsr.runs import names
+from vsr.utils import names
 from vsr.utils.files import atomic_write
 from vsr.utils.formats import format_of
 

@@ -1,1 +1,4 @@
-"""Helpers that do not depend on networks or data sets: files, locks, downloads, devices, text."""
+"""Helpers that know of no network and no data set: files, locks, downloads, devices, text.
+
+Each file stands alone; ``files.py`` is the one that most code uses. The package may import only ``registry``.
+"""

@@ -8,7 +8,7 @@ from typing import Any
 
 import torch
 
-from vsr import torch_private
+from vsr.utils import torch_private
 
 VARIABLE = "VSR_DEVICE"  # environment variable with the default device
 

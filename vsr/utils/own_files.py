@@ -14,7 +14,7 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
-from vsr.runs import names as run_names
+from vsr.utils import names as run_names
 from vsr.utils.files import sha256
 from vsr.utils.hub import WEIGHTS
 from vsr.utils.provenance import FOLDER_RECORD, FolderRecord, current_sha256

@@ -6,9 +6,10 @@ from typing import Any
 import torch
 from torch import nn
 
+from vsr.interfaces import spec_of
 from vsr.registry import NETWORKS, Option
-from vsr.weights.find import is_download, local_path
 from vsr.weights.input_kind import state_temporal
+from vsr.weights.named import download, is_download
 from vsr.weights.trained_with import PARTS_FROM
 
 
@@ -32,4 +33,19 @@ def _with_downloads(option: Mapping[str, Any]) -> dict[str, Any]:
     if torch.get_default_device().type == "meta":  # nothing is loaded
         return dict(option)
     named = {key: option[key] for key in PARTS_FROM if isinstance(option.get(key), str)}
-    return {**option, **{key: str(local_path(name)) for key, name in named.items() if is_download(name)}}
+    return {**option, **{key: str(download(name)) for key, name in named.items() if is_download(name)}}
+
+
+def list_networks() -> list[str]:
+    """Return the names that ``network_g.type`` may have."""
+    return NETWORKS.names()
+
+
+def for_inference(network: nn.Module) -> nn.Module:
+    """Switch a network to eval mode and to its fastest memory format; return it.
+
+    ``channels_last`` was measured for inference on a CPU; training is slower with it.
+    """
+    if spec_of(network).channels_last and next(network.parameters()).device.type == "cpu":
+        network.to(memory_format=torch.channels_last)  # type: ignore[call-overload]
+    return network.eval()

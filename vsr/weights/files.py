@@ -16,8 +16,8 @@ import torch
 from torch import Tensor
 from torch.serialization import get_unsafe_globals_in_checkpoint, safe_globals
 
-from vsr.runs.names import OPTIONS
 from vsr.utils.files import atomic_write
+from vsr.utils.names import OPTIONS
 from vsr.utils.old_checkpoints import load_safely
 from vsr.weights.torchscript import is_frozen, is_program, without_code
 

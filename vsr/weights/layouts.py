@@ -5,7 +5,6 @@ from typing import Any, TypeGuard
 
 from torch import Tensor
 
-from vsr.runs.names import MODELS, weights_name
 from vsr.weights.files import Unread
 from vsr.weights.key_maps import unwrap
 
@@ -87,8 +86,8 @@ def describe_state(content: Any) -> tuple[str, str] | None:
     parts = as_mapping(content) or {}
     if "optimizers" in parts and "schedulers" in parts:  # BasicSR, and neosr and traiNNer, which are based on it
         step = parts.get("iter")
-        name = weights_name(step if isinstance(step, int) else "*")
-        return "a training state of BasicSR, which has no weights", f"the run's {MODELS}/{name}"
+        name = f"net_g_{step if isinstance(step, int) else '*'}.pth"  # as BasicSR names it
+        return "a training state of BasicSR, which has no weights", f"the run's models/{name}"
     if "param_groups" in parts and "state" in parts:
         return "the state of an optimiser, which has no weights", "the file of the network beside it (KAIR's *_G.pth)"
     return None

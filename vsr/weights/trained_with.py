@@ -12,12 +12,10 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Self
 
-from vsr.config import Options, PredictionOptions, findings
+from vsr.config import Options, findings
 from vsr.config.dump import stored_options, to_data
 from vsr.media.array_settings import ArraySettings, range_text
 from vsr.registry import NETWORKS
-from vsr.runs.folder import is_of_run, read_options, root_of
-from vsr.runs.names import weights_name
 from vsr.utils.formats import format_of
 from vsr.weights.files import ENTRY, read_entries
 from vsr.weights.model_class import base_of_vsr
@@ -164,14 +162,6 @@ def stored_with(path: Path) -> TrainedWith | None:
         ) from error
 
 
-def trained_with(path: Path) -> TrainedWith:
-    """Return the record of a checkpoint; without one, that of the options in its run folder."""
-    stored = stored_with(path)
-    if stored is None and is_of_run(path) and path.match(weights_name("*")):  # not those of a discriminator
-        return TrainedWith.of(read_options(root_of(path)))
-    return stored or TrainedWith()
-
-
 def check_settings(source: str | Path, trained: TrainedWith, options: Options, *, trains: bool) -> None:
     """Compare how options scale and interpret the data with the training of a checkpoint.
 
@@ -188,22 +178,6 @@ def check_settings(source: str | Path, trained: TrainedWith, options: Options, *
         findings.found("unfitting_weights", f"{text}. Remove prediction.test_type from the options")
     else:
         log.info("%s. The options apply", text)
-
-
-def completed(options: Options, path: Path) -> Options:
-    """Return the options of a test with the ranges and the test_type of its checkpoint, unless they state their own."""
-    trained = trained_with(path)
-    then, now = trained.arrays, options.arrays
-    if (then.range or then.lq_range) and now.range is None and now.lq_range is None:
-        of_gt, of_lq = (None if ends is None else list(ends) for ends in (then.range, then.lq_range))
-        options = dataclasses.replace(options, arrays=dataclasses.replace(now, range=of_gt, lq_range=of_lq))
-        log.info("arrays.range: using %s, with which %s was trained", range_text(then.range), path)
-    prediction = options.prediction or PredictionOptions()
-    test_type: Any = trained.prediction.test_type if trained.prediction else prediction.test_type
-    if prediction.test_type == PredictionOptions().test_type != test_type:
-        options = dataclasses.replace(options, prediction=dataclasses.replace(prediction, test_type=test_type))
-        log.info("prediction.test_type: using %s, with which %s was trained", test_type, path)
-    return options
 
 
 def _prediction(data: Mapping[str, Any]) -> PredictionSettings | None:

@@ -8,7 +8,7 @@ import pytest
 
 from vsr.config import OptionError, load_options
 from vsr.config.dialects.convert import convert
-from vsr.weights.find import find_checkpoint
+from vsr.runs.weights.find import find_checkpoint
 
 ROOT = Path(__file__).parents[3]
 PUBLISHED = """\

@@ -13,7 +13,7 @@ from stereo_pairs import made_pair, write_pair
 from vsr.data.files.disparity import find_disparities, read_disparity
 from vsr.data.sets.paired_stereo_image import PairedStereoImageDataset
 from vsr.media.images import write_image
-from vsr.prepare.check_names import roots_of
+from vsr.tools.prepare.check_names import roots_of
 
 KNOWN = np.array([[1.5, 2.25, 0], [30, 0.00390625, 255.5]], np.float32)  # multiples of 1/256, one unknown
 

@@ -9,7 +9,7 @@ import pytest
 from vsr.config.schema import Component, DatasetOptions
 from vsr.data.sets.paired_image import PairedImageDataset
 from vsr.data.sets.single_image import SingleImageDataset
-from vsr.prepare.check_names import search
+from vsr.tools.prepare.check_names import search
 
 
 @pytest.fixture(autouse=True)

@@ -16,12 +16,12 @@ from vsr.data.sets.paired_image import PairedImageDataset
 from vsr.data.sets.single_image import SingleImageDataset
 from vsr.jobs.job_hash import JobHash
 from vsr.jobs.output_folder import ResultFolder
-from vsr.prepare.jobs import target_folder
-from vsr.prepare.lmdb_sources import find_sources
-from vsr.prepare.recipe.left_out import LeftOut
-from vsr.prepare.recipe.material import find_material
-from vsr.prepare.recipe.option_file import write_all
-from vsr.prepare.recipe.taken import _entries
+from vsr.tools.new_recipe.left_out import LeftOut
+from vsr.tools.new_recipe.material import find_material
+from vsr.tools.new_recipe.option_file import write_all
+from vsr.tools.new_recipe.taken import _entries
+from vsr.tools.prepare.jobs import target_folder
+from vsr.tools.prepare.lmdb_sources import find_sources
 from vsr.utils.own_files import without_own
 from vsr.utils.patterns import expand
 

@@ -9,8 +9,8 @@ import pytest
 from vsr.data.files.stereo_layouts import find_views, pairs_among, pairs_in
 from vsr.data.sets.paired_stereo_image import PairedStereoImageDataset
 from vsr.media.images import write_image
-from vsr.prepare.lmdb_writer import Recipe, make_lmdb
-from vsr.prepare.stereo_files import find_marked
+from vsr.tools.prepare.lmdb_writer import Recipe, make_lmdb
+from vsr.tools.prepare.stereo_files import find_marked
 
 
 @pytest.mark.parametrize(

@@ -10,11 +10,11 @@ from videos import write_video
 
 from vsr.config.schema import Component, DatasetOptions, Options
 from vsr.data.fingerprint import fingerprint
-from vsr.data.overlap import shared_frames
+from vsr.data.inspect.overlap import shared_frames
 from vsr.data.sets.paired_stereo_image import PairedStereoImageDataset
 from vsr.media.images import write_image
-from vsr.prepare.check import check_data
-from vsr.prepare.lmdb_writer import Recipe, make_lmdb
+from vsr.tools.prepare.check import check_data
+from vsr.tools.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.utils.resize import imresize
 
 PACK = {

@@ -21,8 +21,8 @@ from vsr.data.loading import forked_worker, worker_start
 from vsr.data.loading.bad_samples import ReplacingDataset
 from vsr.data.loading.loader import build_val_loader
 from vsr.data.loading.workers import WatchedLoader
-from vsr.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.registry import DATASETS
+from vsr.tools.prepare.lmdb_writer import Recipe, make_lmdb
 
 pytestmark = pytest.mark.fault
 VIDEO = {"num_frame": 3, "gt_size": 16}

@@ -16,12 +16,12 @@ from differences import assert_identical
 from golden.fmanet_recipe import FOLDER
 
 from vsr.data.files.flow import flow_name, flow_pairs
-from vsr.data.overlap import shared_frames
+from vsr.data.inspect.overlap import shared_frames
 from vsr.data.sets.reds import PARTITIONS
 from vsr.media.images import write_image
-from vsr.prepare.generate_flow import generate_flow
-from vsr.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.registry import DATASETS
+from vsr.tools.prepare.generate_flow import generate_flow
+from vsr.tools.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.utils.resize import imresize
 
 CLIPS, FRAMES, SIZE = ("000", "001", "011", "240"), 5, (24, 36)  # (height, width) of LQ

@@ -12,8 +12,8 @@ from vsr.config import load_options
 from vsr.data import TrainSampler, build_dataset, build_train_loader
 from vsr.data.files.lmdb_encodings import ENCODINGS
 from vsr.media.images import write_image
-from vsr.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.registry import DATASETS, MODELS
+from vsr.tools.prepare.lmdb_writer import Recipe, make_lmdb
 
 LMDB = {"type": "lmdb"}
 

@@ -14,7 +14,7 @@ from vsr.data.batch_augment import augment_batch, build_batch_augments
 from vsr.data.files.lmdb_encodings import ENCODINGS
 from vsr.data.sets.paired_stereo_image import PairedStereoImageDataset
 from vsr.media.images import read_image, write_image
-from vsr.prepare.lmdb_writer import Recipe, make_lmdb
+from vsr.tools.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.utils.resize import imresize
 
 SCALE = 2

@@ -17,12 +17,12 @@ from vsr.config import load_options
 from vsr.data import TrainSampler, build_dataset, build_train_loader
 from vsr.data.files.lmdb_encodings import ENCODINGS
 from vsr.data.fingerprint import fingerprint
-from vsr.data.overlap import shared_frames
+from vsr.data.inspect.overlap import shared_frames
 from vsr.data.sets.prediction import CharadesDataset, HumanEvaDataset, NextFrameDataset
 from vsr.data.sets.prediction_lists import hash_partition, split_by_hash, split_by_scene
 from vsr.media.images import read_image, write_image
 from vsr.media.reader import read_pictures
-from vsr.prepare.lmdb_writer import Recipe, make_lmdb
+from vsr.tools.prepare.lmdb_writer import Recipe, make_lmdb
 
 BUNNY = Path(__file__).parents[3] / "datasets" / "demo" / "bigbuckbunny.mp4"
 SMALL: dict[str, Any] = {"input_size": 4, "frame_interval": 3, "W": 12, "H": 8}

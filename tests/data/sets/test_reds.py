@@ -12,8 +12,8 @@ from kit import final_state, history
 from vsr.config import load_options
 from vsr.data.files.lmdb_encodings import ENCODINGS
 from vsr.engine.train import train
-from vsr.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.registry import DATASETS
+from vsr.tools.prepare.lmdb_writer import Recipe, make_lmdb
 
 NUMBERS = (0, 1, 11, 15, 20, 239, 240, 269)
 GIVEN: dict[str, Any] = {"scale": 4, "num_frame": 5, "gt_size": 16}

@@ -15,7 +15,7 @@ from vsr.data.loading.loader import build_val_loader
 from vsr.data.sets.single_image import SingleImageDataset
 from vsr.engine.test import test as run_test
 from vsr.media.images import read_image, write_image
-from vsr.prepare.lmdb_writer import Recipe, make_lmdb
+from vsr.tools.prepare.lmdb_writer import Recipe, make_lmdb
 
 NAMES = ["b (1)", "img2", "img10", "sub/ä ö"]  # in natural order
 

@@ -14,8 +14,8 @@ from vsr.data.sets.vimeo90k import middle_frames
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
 from vsr.media.images import read_image, write_image
-from vsr.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.registry import DATASETS
+from vsr.tools.prepare.lmdb_writer import Recipe, make_lmdb
 
 NAMES = [f"im{i}" for i in range(1, 8)]
 CLIPS = ["00001/0001", "00001/0002", "00002/0001", "00002/0002"]  # the last one is of the test list

@@ -13,7 +13,7 @@ from vsr.config import Options, load_options
 from vsr.engine.train import train
 from vsr.models.restoration import RestorationModel
 from vsr.reports.tracking.log import TrainLog
-from vsr.weights.load import build_network
+from vsr.runs.weights.load import build_network
 
 EDVR = "{type: EDVR, num_feat: 8, num_frame: 3, deformable_groups: 2, num_extract_block: 0, num_reconstruct_block: 0}"
 RUN = [f"network_g={EDVR}", "scale=4", "val.metrics.ssim=null", "val.val_freq=null", "train.total_iter=4"]

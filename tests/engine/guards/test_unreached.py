@@ -9,8 +9,8 @@ from idea_lab import OPTIONS
 from kit import validations
 
 from vsr.config import load_options
+from vsr.engine.checks.unreached import log_unreached
 from vsr.engine.guards.below_input import log_if_below_input
-from vsr.engine.guards.unreached import log_unreached
 from vsr.engine.planning.plan import as_planned
 from vsr.engine.train import train
 from vsr.registry import MODELS

@@ -9,12 +9,12 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from vsr import torch_private
 from vsr.archs import nafnet
 from vsr.ops import naf_block
 from vsr.ops.comparison import noise
 from vsr.ops.fast_paths import Example, is_conv, is_plain, replaces, small_images
 from vsr.ops.winograd import in_layout_of
+from vsr.utils import torch_private
 
 
 def _has_kernels(block: nafnet.NAFBlock, x: Tensor) -> bool:

@@ -43,9 +43,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 @printing
 def run(given: argparse.Namespace) -> list[str]:
     from vsr.data.files.roots import absolute
-    from vsr.prepare.align.job import align, summary
-    from vsr.prepare.align.settings import Settings
-    from vsr.reports.pages.pairs_page import write_pairs_page
+    from vsr.tools.pages.pairs_page import write_pairs_page
+    from vsr.tools.prepare.align.job import align, summary
+    from vsr.tools.prepare.align.settings import Settings
 
     settings = Settings(**{field.name: getattr(given, field.name) for field in fields(Settings)})
     shots = align(given.lq, given.gt, given.output, settings)

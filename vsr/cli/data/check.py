@@ -20,7 +20,7 @@ from vsr.cli.arguments import add_option_file
 from vsr.utils.text import aligned, amount
 
 if TYPE_CHECKING:
-    from vsr.prepare.check import SetCheck
+    from vsr.tools.prepare.check import SetCheck
 
 HEADINGS = ("set", "type", "clips", "images", "GT", "LQ", "storage", "decoded", "ok")
 
@@ -34,8 +34,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(given: argparse.Namespace) -> int:
     from vsr.config import load_options
-    from vsr.prepare.check import check_data
     from vsr.processes import logs
+    from vsr.tools.prepare.check import check_data
 
     logs.setup()
     options = load_options(given.opt, given.overrides)

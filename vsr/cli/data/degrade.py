@@ -41,7 +41,7 @@ def run(given: argparse.Namespace) -> int:
     from vsr.config.reader import parse, plain
     from vsr.data.files.reading import reading_as
     from vsr.media.images import write_image
-    from vsr.prepare.contact_sheet import Stages, check_sheet_file, contact_sheet
+    from vsr.tools.prepare.contact_sheet import Stages, check_sheet_file, contact_sheet
     from vsr.utils.own_files import record_own
 
     if bool(given.stages) == bool(given.opt):

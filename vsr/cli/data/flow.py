@@ -49,7 +49,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 @printing
 def run(given: argparse.Namespace) -> Iterator[str]:
-    from vsr.prepare.generate_flow import generate_flow
+    from vsr.tools.prepare.generate_flow import generate_flow
     from vsr.utils.progress import size_text
 
     check_outputs(given.output, given.roots)

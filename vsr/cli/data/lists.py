@@ -41,7 +41,7 @@ def beside(root: str) -> str:
 
 @printing
 def run(given: argparse.Namespace) -> Iterator[str]:
-    from vsr.prepare.meta_info import meta_info, write_meta_info
+    from vsr.tools.prepare.meta_info import meta_info, write_meta_info
 
     check_outputs(given.output, given.roots)
     for root, output in zip(given.roots, given.output or map(beside, given.roots), strict=True):

@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING
 from vsr.cli.data.shared import ENCODINGS, check_outputs, printing
 
 if TYPE_CHECKING:
-    from vsr.prepare.lmdb_writer import Recipe
+    from vsr.tools.prepare.lmdb_writer import Recipe
 
 VERIFY = ("sample", "all", "none")
 STOPPED = "interrupted; the same command with --resume continues"
@@ -62,7 +62,7 @@ def beside(root: str) -> str:
 
 @printing
 def run(given: argparse.Namespace) -> Iterator[str]:
-    from vsr.prepare.lmdb_writer import make_lmdb, plan_lmdb
+    from vsr.tools.prepare.lmdb_writer import make_lmdb, plan_lmdb
 
     for recipe in recipes(given):
         if given.dry_run:
@@ -78,8 +78,8 @@ def run(given: argparse.Namespace) -> Iterator[str]:
 
 def recipes(given: argparse.Namespace) -> "list[Recipe]":
     """Return what to build from each root, after checking that GT and LQ fit together."""
-    from vsr.prepare.lmdb_sources import check_pair, find_sources
-    from vsr.prepare.lmdb_writer import Recipe
+    from vsr.tools.prepare.lmdb_sources import check_pair, find_sources
+    from vsr.tools.prepare.lmdb_writer import Recipe
 
     roots = given.roots + [root for root in (given.gt, given.lq) if root is not None]
     if not roots:

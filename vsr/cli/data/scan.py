@@ -32,7 +32,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 @printing
 def run(given: argparse.Namespace) -> list[str]:
-    from vsr.prepare.scan.folder import scan, scan_folder
+    from vsr.tools.prepare.scan.folder import scan, scan_folder
 
     return scan(
         given.root, given.output or scan_folder(given.root), deinterlace=given.deinterlace, keep=given.keep,

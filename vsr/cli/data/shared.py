@@ -1,7 +1,7 @@
 """Arguments and choices shared by the commands that prepare data.
 
-The choices repeat those of vsr.data and vsr.prepare, because importing these takes seconds; tests/cli/test_data.py
-compares them.
+The choices repeat those of vsr.data and vsr.tools.prepare, because importing these takes seconds;
+tests/cli/test_data.py compares them.
 """
 
 import argparse
@@ -34,7 +34,7 @@ def _count(text: str) -> int:
 
 
 def add_grid(parser: argparse.ArgumentParser, crop_size: int, step: int, thresh_size: int = 0) -> None:
-    """Add the arguments of vsr.prepare.subimages.Grid with these defaults."""
+    """Add the arguments of vsr.tools.prepare.subimages.Grid with these defaults."""
     parser.add_argument("--crop_size", type=int, default=crop_size, help="side of a crop in pixels (%(default)s)")
     parser.add_argument("--step", type=int, default=step, help="distance between crops in pixels (%(default)s)")
     parser.add_argument(

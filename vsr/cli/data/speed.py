@@ -27,7 +27,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(given: argparse.Namespace) -> int:
     from vsr.config import load_options
     from vsr.data.files.pairs import free_memory
-    from vsr.prepare.storage_speed import advice, compare
+    from vsr.tools.prepare.storage_speed import advice, compare
 
     options = load_options(given.opt, given.overrides, kind="train")
     with tempfile.TemporaryDirectory(prefix="vsr-bench-", dir=given.folder) as folder:

@@ -37,7 +37,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 @printing
 def run(given: argparse.Namespace) -> list[str]:
-    from vsr.prepare.subimages import Grid, extract_subimages
+    from vsr.tools.prepare.subimages import Grid, extract_subimages
 
     folders = [given.root, *given.lq]
     check_outputs(given.output, folders, "folders")

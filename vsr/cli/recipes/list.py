@@ -17,7 +17,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(given: argparse.Namespace) -> int:
     from vsr.config.packaged import RECIPES, recipe_names
-    from vsr.recipes import header
+    from vsr.tools.recipes import header
 
     lines = {name: _first_sentence(header(RECIPES / f"{name}.yml")[0]) for name in recipe_names()}
     words = [word.lower() for word in given.words]

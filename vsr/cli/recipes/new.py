@@ -73,9 +73,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 @printing
 def run(given: argparse.Namespace) -> Iterator[str]:
-    from vsr.engine.planning.forecast import training_time
-    from vsr.prepare.recipe.noisy import write_noisy_recipe
-    from vsr.prepare.recipe.option_file import write_recipe
+    from vsr.tools.new_recipe.forecast import training_time
+    from vsr.tools.new_recipe.noisy import write_noisy_recipe
+    from vsr.tools.new_recipe.option_file import write_recipe
     from vsr.utils.devices import choose_device
 
     device = choose_device()

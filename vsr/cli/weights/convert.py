@@ -30,7 +30,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(given: argparse.Namespace) -> int:
     from vsr.processes import logs
-    from vsr.weights.load import convert
+    from vsr.runs.weights.load import convert
 
     logs.setup()
     convert(

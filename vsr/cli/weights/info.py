@@ -19,8 +19,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(given: argparse.Namespace) -> int:
     from pathlib import Path
 
-    from vsr.weights.describe import describe_file, describe_use
-    from vsr.weights.find import find_weights
+    from vsr.runs.weights.describe import describe_file, describe_use
+    from vsr.runs.weights.find import find_weights
     from vsr.weights.published import TABLE
     from vsr.weights.zoo import describe_published
 

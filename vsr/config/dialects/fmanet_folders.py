@@ -3,7 +3,7 @@
 import os
 from pathlib import Path
 
-from vsr.runs.names import BEST_WEIGHTS, MODELS
+from vsr.utils.names import BEST_WEIGHTS, MODELS
 
 REDS4 = frozenset(("000", "011", "015", "020"))
 REDS_FRAMES = 100  # of each clip

@@ -1,4 +1,4 @@
-"""Read images from LMDBs: of BasicSR (current and 2018), EDVR (2019), OpenMMLab, vsr (``vsr.prepare.lmdb_writer``).
+"""Read images from LMDBs: of BasicSR (current and 2018), EDVR (2019), OpenMMLab, and `vsr data lmdb`.
 
 An LMDB is a folder with data.mdb and a list of its content: meta_info.txt of BasicSR and vsr, with lines
 ``key.png (h,w,c) level``, or meta_info.pkl of 2019. The format of 2018 (also used by traiNNer) has no list, but a shape

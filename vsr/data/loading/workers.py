@@ -14,11 +14,11 @@ from typing import Any
 import torch
 from torch.utils.data import DataLoader, Dataset, get_worker_info
 
-from vsr import torch_private
 from vsr.data import worker_status as activity
 from vsr.data.loading import worker_start
 from vsr.data.sample import prefixed
 from vsr.processes import orphans
+from vsr.utils import torch_private
 from vsr.utils.allocator import keep_freed_memory
 from vsr.utils.progress import note_progress
 

@@ -26,7 +26,7 @@ from vsr.data.files.short_clips import NAMED
 from vsr.data.sample import Item, Sample, naming, stacked, with_entries
 from vsr.data.sets.train_clips import TrainClips
 from vsr.data.sets.video import TestClips
-from vsr.network_io import flow_there_and_back
+from vsr.interfaces.network_io import flow_there_and_back
 from vsr.registry import DATASETS
 
 log = logging.getLogger(__name__)

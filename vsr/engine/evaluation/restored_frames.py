@@ -20,7 +20,7 @@ from vsr.media.arrays import ArrayRules, Axes, array_header
 from vsr.media.images import Frame, natural_key, quick_header
 from vsr.media.reader import count_frames, read_pictures
 from vsr.models.restoration import Batch
-from vsr.runs.names import PICTURES
+from vsr.utils.names import PICTURES
 from vsr.utils.text import amount, and_more
 
 log = logging.getLogger(__name__)

@@ -19,8 +19,8 @@ from vsr.models.support.examine import describe, examine
 from vsr.models.support.gradients import FIRST_SCALE
 from vsr.optim import check_parts
 from vsr.processes import dist
-from vsr.runs.names import BAD_STEPS, DIVERGED, bad_step_name, description_of, state_name
 from vsr.utils.files import atomic_write
+from vsr.utils.names import BAD_STEPS, DIVERGED, bad_step_name, description_of, state_name
 from vsr.utils.precision import half_precision
 
 log = logging.getLogger(__name__)

@@ -14,8 +14,8 @@ from typing import Any, Self, TypeVar
 from vsr.processes import dist, machines
 from vsr.processes.failures import MachineLeftError
 from vsr.processes.orphans import by_torchrun
-from vsr.runs.names import PREEMPTED
 from vsr.utils.files import atomic_write
+from vsr.utils.names import PREEMPTED
 
 log = logging.getLogger(__name__)
 

@@ -17,8 +17,8 @@ from vsr.engine.states import has_description, set_aside
 from vsr.processes import dist, machines
 from vsr.processes.errors import SharedError
 from vsr.processes.transfer import move_to_rank_0
-from vsr.runs import names
 from vsr.runs.folder import by_step, has_started
+from vsr.utils import names
 
 log = logging.getLogger(__name__)
 

@@ -13,10 +13,10 @@ from vsr.engine import stages
 from vsr.engine.machines.folders import newest_step
 from vsr.processes import dist, machines
 from vsr.processes.transfer import broadcast_bytes
-from vsr.runs import names
 from vsr.runs.folder import is_of_run, root_of, run_root
+from vsr.runs.weights.settings import completed
+from vsr.utils import names
 from vsr.utils.files import sha256
-from vsr.weights.trained_with import completed
 
 log = logging.getLogger(__name__)
 

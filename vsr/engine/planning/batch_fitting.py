@@ -10,7 +10,6 @@ import psutil
 import torch
 from torch import Tensor
 
-from vsr import torch_private
 from vsr.archs.nafssr import StochasticDepth
 from vsr.engine.guards.memory import memory_advice, trial_step
 from vsr.engine.planning.size_schedule import Phase
@@ -19,6 +18,7 @@ from vsr.models.restoration import Batch, RestorationModel
 from vsr.models.support.criteria import terms_of_pair
 from vsr.processes import dist, logs
 from vsr.reports.tracking.log import memory as peak_megabytes
+from vsr.utils import torch_private
 from vsr.utils.devices import device_name
 from vsr.utils.memory import empty_cache, free_memory, out_of_memory, without_spilling
 

@@ -14,9 +14,9 @@ from vsr.config import Options
 from vsr.optim.schedules import WarmupStableDecayLR, open_ended
 from vsr.processes import dist
 from vsr.runs.folder import by_step, run_root
-from vsr.runs.names import FINISH_REQUEST, LOCK, STATES
 from vsr.utils.files import atomic_write
 from vsr.utils.locks import LockedError, NoLocksError, lock_file
+from vsr.utils.names import FINISH_REQUEST, LOCK, STATES
 
 log = logging.getLogger(__name__)
 

@@ -14,7 +14,7 @@ from vsr.data.build import dataset_of
 from vsr.data.cropped import CroppedDataset
 from vsr.data.sample import collated
 from vsr.engine.planning.reference_batch import samples_a_step
-from vsr.torch_private import tree_leaves
+from vsr.utils.torch_private import tree_leaves
 
 log = logging.getLogger(__name__)
 

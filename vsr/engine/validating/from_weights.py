@@ -7,6 +7,7 @@ from dataclasses import replace
 from vsr.config import Options
 from vsr.config.sections.datasets import validation_keys
 from vsr.data.inventory import inventories
+from vsr.engine.checks.validation import check_validation
 from vsr.engine.evaluation.sets import LoadedSet
 from vsr.engine.guards.stopping import StopRequest
 from vsr.engine.machines.checks import check_data, share_weights
@@ -16,21 +17,20 @@ from vsr.engine.present import Present
 from vsr.engine.records import record_of
 from vsr.engine.run_folder import RunFolder, write_options
 from vsr.engine.same_run import expire_validations, refusal_of, take_measuring
-from vsr.engine.validating.checks import check_validation
 from vsr.engine.validating.validation import Validation
 from vsr.models.restoration import RestorationModel
 from vsr.processes import dist
 from vsr.processes.transfer import on_rank_0
 from vsr.registry import MODELS
 from vsr.reports.tracking.log import TrainLog
-from vsr.runs import names
 from vsr.runs.checkpoints import checkpoint_entries
 from vsr.runs.conflicts import conflicts
 from vsr.runs.folder import by_step, numbered_weights
 from vsr.runs.record import read_record
 from vsr.runs.source import files_of_run
 from vsr.runs.status import status_of
-from vsr.weights.load import fill
+from vsr.utils import names
+from vsr.weights.fill import fill
 
 log = logging.getLogger(__name__)
 

@@ -30,11 +30,11 @@ from vsr.reports.ema_lag import log_lagging_average
 from vsr.reports.measured import finite, write_newest
 from vsr.reports.summary import Results
 from vsr.reports.tracking.log import TrainLog
-from vsr.runs.names import VALIDATION, VALIDATION_STATE
 from vsr.runs.validations import BestValue, ValidationState, read_state, since_improvement
 from vsr.utils.devices import device_name
 from vsr.utils.files import atomic_write
 from vsr.utils.log_names import IN_LOG, apart_from
+from vsr.utils.names import VALIDATION, VALIDATION_STATE
 
 log = logging.getLogger(__name__)
 

@@ -13,11 +13,11 @@ from vsr.engine.validating.best_weights import BestWeights
 from vsr.models.restoration import RestorationModel
 from vsr.processes import dist
 from vsr.runs.checkpoints import checkpoint_entries
-from vsr.runs.names import STARTING_WEIGHTS
 from vsr.runs.validations import StartValue, ValidationState
+from vsr.runs.weights.of_run import SHARPEN_GT, source_of_texture, trades_metric_for_texture
 from vsr.utils.files import atomic_write
+from vsr.utils.names import STARTING_WEIGHTS
 from vsr.utils.trash import remove
-from vsr.weights.of_run import SHARPEN_GT, source_of_texture, trades_metric_for_texture
 
 log = logging.getLogger(__name__)
 

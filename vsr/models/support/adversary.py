@@ -16,8 +16,10 @@ from vsr.models.support.parallel import averaging, parallel
 from vsr.ops import accelerate
 from vsr.optim import build_optimizer, build_schedule, load_by_name, take_step
 from vsr.processes import dist
+from vsr.runs.weights.find import find_checkpoint
 from vsr.weights.build import build_network
-from vsr.weights.load import fill, read_discriminator
+from vsr.weights.fill import fill
+from vsr.weights.read import read_discriminator
 
 
 class Adversary:
@@ -72,7 +74,7 @@ class Adversary:
         """Load path.pretrain_network_d, if set; not for a resumed run, which has its own weights."""
         source = self.path.pretrain_network_d
         if source:
-            weights = read_discriminator(source, self.path.param_key_d)
+            weights = read_discriminator(find_checkpoint(source), self.path.param_key_d)
             fill(
                 self.network, weights, source=source, strict=self.path.strict_load_d, fold_rgb=True, option="network_d"
             )

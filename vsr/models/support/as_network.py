@@ -14,9 +14,9 @@ from vsr.models.restoration import Batch, RestorationModel
 from vsr.models.support.build import build_model
 from vsr.models.support.own_code import class_of_vsr, replaces
 from vsr.models.support.own_forward import describe_unused_forward, forward_differs_on_noise, noise_for
+from vsr.runs.weights.load import add_facts, load_network, options_beside
 from vsr.utils.command import with_flag
 from vsr.utils.seeds import seeded
-from vsr.weights.load import add_facts, load_network, options_beside
 from vsr.weights.loaded_from import remember_checkpoint
 from vsr.weights.model_class import OF_SAMPLES, base_of_vsr, defines, restores_in_own_way
 

@@ -3,8 +3,8 @@
 import torch
 from torch import Tensor, nn
 
-from vsr import torch_private
 from vsr.optim.optional import ScheduleFree
+from vsr.utils import torch_private
 
 
 @torch.no_grad()

@@ -12,9 +12,9 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from vsr import torch_private
 from vsr.models.restoration import Batch, RestorationModel
 from vsr.ops.recompute import is_in_backward_pass
+from vsr.utils import torch_private
 
 Finding = dict[str, Any]  # {"pass": "input" | "weights" | "forward" | "loss" | "backward", "where": ..., "what": ...}
 

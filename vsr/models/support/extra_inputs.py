@@ -9,7 +9,7 @@ from torch import Tensor
 
 from vsr.inference.descriptor import has_default
 from vsr.interfaces import has_frames, size_factor
-from vsr.network_spec import FLOW, extra_inputs_of, flow_inputs_of
+from vsr.interfaces.network_spec import FLOW, extra_inputs_of, flow_inputs_of
 
 log = logging.getLogger(__name__)
 

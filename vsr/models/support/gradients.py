@@ -8,10 +8,10 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from vsr import torch_private
 from vsr.config import ClipGradOptions
 from vsr.config.findings import found
 from vsr.processes import dist
+from vsr.utils import torch_private
 
 log = logging.getLogger(__name__)
 

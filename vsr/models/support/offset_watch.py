@@ -5,10 +5,10 @@ import math
 import torch
 from torch import Tensor, nn
 
-from vsr import torch_private
 from vsr.config import OffsetWatchOptions
 from vsr.ops.deform_conv import ModulatedDeformConv2d
 from vsr.processes import dist
+from vsr.utils import torch_private
 
 PREFIX = "offset/"  # of the layers' names in the scalars of a step
 

@@ -9,8 +9,8 @@ from torch import Tensor, nn
 from torch import distributed as torch_dist
 from torch.nn.parallel import DistributedDataParallel
 
-from vsr import torch_private
 from vsr.processes import dist
+from vsr.utils import torch_private
 from vsr.utils.text import some
 
 TOLERANCE = 1e-5  # of a tensor's norm: GPUs of different kinds may round an update differently

@@ -8,9 +8,9 @@ from typing import Any, NamedTuple
 from torch import Tensor, nn
 
 from vsr.interfaces import RecurrentNetwork, has_frames, is_called_plainly
-from vsr.network_io import is_clip_flow
-from vsr.network_spec import FLOW
-from vsr.torch_private import tree_map_only
+from vsr.interfaces.network_io import is_clip_flow
+from vsr.interfaces.network_spec import FLOW
+from vsr.utils.torch_private import tree_map_only
 
 log = logging.getLogger(__name__)
 

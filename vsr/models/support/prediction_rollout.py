@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 import torch
 from torch import Tensor, nn
 
-from vsr.network_io import has_frames, outputs_of
+from vsr.interfaces.network_io import has_frames, outputs_of
 from vsr.ops.warp import flow_warp
 
 Feed = Callable[[int, Tensor], Tensor]  # (index of a predicted frame, that frame) -> the frame that the network reads

@@ -8,10 +8,10 @@ import torch
 
 from vsr.config import Options
 from vsr.inference.prepared import PreparedNetwork
+from vsr.interfaces.network_io import has_frames
 from vsr.models.support.extra_inputs import take_extra_inputs
 from vsr.models.support.prediction_rollout import Rollout, with_time
 from vsr.models.support.teacher import Teacher
-from vsr.network_io import has_frames
 from vsr.weights.trained_with import PredictionSettings
 
 log = logging.getLogger(__name__)

@@ -15,9 +15,9 @@ from vsr.inference.inputs import check_restores
 from vsr.interfaces import has_frames, spec_of
 from vsr.media.array_settings import array_settings_of
 from vsr.models.support.extra_inputs import DefaultInputs, is_image, per_view, take_extra_inputs
+from vsr.runs.weights.edited_network import EditedNetworkError
+from vsr.runs.weights.load import load_network
 from vsr.utils.frame_indices import generate_frame_indices
-from vsr.weights.edited_network import EditedNetworkError
-from vsr.weights.load import load_network
 from vsr.weights.trained_with import TrainedWith, check_settings
 
 log = logging.getLogger(__name__)

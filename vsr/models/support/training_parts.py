@@ -16,6 +16,7 @@ from vsr.config.model_rules import NO_GT
 from vsr.data.batch_augment import build_batch_augments, with_attributes
 from vsr.inference import Settings, Tiling
 from vsr.interfaces import Metric, has_own_objective, spec_of
+from vsr.interfaces.network_spec import extra_inputs_of
 from vsr.losses import build as build_loss
 from vsr.losses.routes import split_route
 from vsr.models.support import criteria
@@ -32,16 +33,17 @@ from vsr.models.support.parallel import share_buffers
 from vsr.models.support.samples import check_sizes
 from vsr.models.support.showing import Showing
 from vsr.models.support.teacher import Teacher
-from vsr.network_spec import extra_inputs_of
 from vsr.optim import build_optimizer, build_schedule, load_by_name, state_by_name
 from vsr.optim.optional import ScheduleFree
 from vsr.processes import dist, logs
 from vsr.runs.folder import is_of_run
+from vsr.runs.weights.find import find_checkpoint
+from vsr.runs.weights.load import read_weights
+from vsr.runs.weights.settings import trained_with
 from vsr.utils.records import Record
-from vsr.weights.build import build_network
-from vsr.weights.find import find_checkpoint
-from vsr.weights.load import fill, for_inference, read_weights
-from vsr.weights.trained_with import check_settings, trained_with
+from vsr.weights.build import build_network, for_inference
+from vsr.weights.fill import fill
+from vsr.weights.trained_with import check_settings
 
 log = logging.getLogger(__name__)
 

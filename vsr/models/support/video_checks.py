@@ -4,9 +4,9 @@ from torch import nn
 
 from vsr.config import Options
 from vsr.interfaces import spec_of
+from vsr.interfaces.network_io import flows_among
+from vsr.interfaces.network_spec import FLOW
 from vsr.models.support.inference_parts import Batch
-from vsr.network_io import flows_among
-from vsr.network_spec import FLOW
 
 
 def check_is_video(sample: Batch, where: str) -> None:

@@ -1,1 +1,1 @@
-"""HTML pages and figures that show results."""
+"""The page of a test, and what all HTML pages share. Read ``report.py`` first."""

@@ -14,7 +14,7 @@ from vsr.config.dump import flatten
 from vsr.config.reader import plain, read_file
 from vsr.media.images import Frame
 from vsr.reports.private import without_folders
-from vsr.runs.names import OPTIONS
+from vsr.utils.names import OPTIONS
 from vsr.utils.optional import may_be_too_old, require
 
 log = logging.getLogger(__name__)

@@ -12,8 +12,8 @@ from vsr.media.images import Frame
 from vsr.reports.tracking.sender import Sender
 from vsr.reports.tracking.tracker_clients import Client, Mlflow, Start, Trackio, Wandb
 from vsr.reports.tracking.visdom_plots import VisdomPlots
-from vsr.runs.names import TRACKERS
 from vsr.utils.files import atomic_write, read_json
+from vsr.utils.names import TRACKERS
 
 
 class Tracker(Protocol):

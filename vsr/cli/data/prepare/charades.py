@@ -35,7 +35,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 @printing
 def run(given: argparse.Namespace) -> list[str]:
-    from vsr.prepare.charades_humaneva import prepare_charades
+    from vsr.tools.prepare.charades_humaneva import prepare_charades
 
     return prepare_charades(
         given.source,

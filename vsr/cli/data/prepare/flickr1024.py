@@ -33,7 +33,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 @printing
 def run(given: argparse.Namespace) -> list[str]:
-    from vsr.prepare.stereo_sets import prepare_flickr1024
+    from vsr.tools.prepare.stereo_sets import prepare_flickr1024
 
     return prepare_flickr1024(
         given.root,

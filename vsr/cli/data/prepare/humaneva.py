@@ -31,7 +31,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 @printing
 def run(given: argparse.Namespace) -> list[str]:
-    from vsr.prepare.charades_humaneva import prepare_humaneva
+    from vsr.tools.prepare.charades_humaneva import prepare_humaneva
 
     return prepare_humaneva(
         given.root,

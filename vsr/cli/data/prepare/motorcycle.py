@@ -17,6 +17,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 @printing
 def run(given: argparse.Namespace) -> list[str]:
-    from vsr.prepare.motorcycle import prepare_motorcycle
+    from vsr.tools.prepare.motorcycle import prepare_motorcycle
 
     return prepare_motorcycle(given.output)

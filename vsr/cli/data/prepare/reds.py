@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING
 from vsr.cli.data.shared import CONTINUES, ENCODINGS, FLOW_METHODS, add_work, printing
 
 if TYPE_CHECKING:
-    from vsr.prepare.reds_files import Reds
+    from vsr.tools.prepare.reds_files import Reds
 
 REGROUP = ("links", "copy", "none")
 SERVERS = ("huggingface", "snu")
@@ -66,7 +66,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def make_flows(reds: "Reds", given: argparse.Namespace) -> dict[str, Path]:
     """Compute the flow of every folder of sharp LQ frames; return the flow folders."""
     from vsr.data.files.flow import default_flow_root
-    from vsr.prepare.generate_flow import generate_flow
+    from vsr.tools.prepare.generate_flow import generate_flow
     from vsr.utils.provenance import FolderRecord
 
     folders = {}
@@ -82,8 +82,8 @@ def make_flows(reds: "Reds", given: argparse.Namespace) -> dict[str, Path]:
 
 @printing
 def run(given: argparse.Namespace) -> Iterator[str]:
-    from vsr.prepare.reds import RedsOptions, prepare_reds
-    from vsr.prepare.reds_options import write_option_lines
+    from vsr.tools.prepare.reds import RedsOptions, prepare_reds
+    from vsr.tools.prepare.reds_options import write_option_lines
 
     if (given.flow == "raft") != (given.flow_weights is not None):
         raise argparse.ArgumentError(None, "--flow raft and --flow_weights must be given together")

@@ -26,8 +26,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 @printing
 def run(given: argparse.Namespace) -> list[str]:
-    from vsr.prepare.gopro_sidd import prepare_sidd
-    from vsr.prepare.subimages import Grid
+    from vsr.tools.prepare.gopro_sidd import prepare_sidd
+    from vsr.tools.prepare.subimages import Grid
 
     return prepare_sidd(
         given.sources or [given.root],

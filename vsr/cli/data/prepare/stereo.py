@@ -40,7 +40,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 @printing
 def run(given: argparse.Namespace) -> list[str]:
-    from vsr.prepare.stereo_sets import prepare_stereo
+    from vsr.tools.prepare.stereo_sets import prepare_stereo
 
     return prepare_stereo(
         given.kind,

@@ -25,6 +25,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 @printing
 def run(given: argparse.Namespace) -> list[str]:
-    from vsr.prepare.vid4 import prepare_vid4
+    from vsr.tools.prepare.vid4 import prepare_vid4
 
     return prepare_vid4(given.source, given.root, fetch=given.download, workers=given.workers, dry_run=given.dry_run)

@@ -41,7 +41,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 @printing
 def run(given: argparse.Namespace) -> Iterator[str]:
-    from vsr.prepare.vimeo90k import VimeoOptions, option_lines, prepare_vimeo90k
+    from vsr.tools.prepare.vimeo90k import VimeoOptions, option_lines, prepare_vimeo90k
 
     options = {name: value for name, value in vars(given).items() if name not in ("workers", "dry_run")}
     made = prepare_vimeo90k(VimeoOptions(**options), workers=given.workers, dry_run=given.dry_run)

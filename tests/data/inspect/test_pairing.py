@@ -1,0 +1,218 @@
+"""Expected values are the distortions that the tests apply themselves."""
+
+import logging
+from collections.abc import Callable, Sequence
+from pathlib import Path
+
+import cv2
+import numpy as np
+import pytest
+from scenes import halved, moved, shot, to_bytes, write_folder
+
+from vsr.cli.main import main
+from vsr.config.schema import Component, DatasetOptions, Options
+from vsr.data.inspect.pairing import report
+from vsr.data.inspect.pairing.faults import Fault, find_faults
+from vsr.data.sets.paired_image import PairedImageDataset
+from vsr.data.sets.paired_stereo_image import PairedStereoImageDataset
+from vsr.media.images import write_image
+from vsr.tools.prepare.check import check_data
+
+Change = Callable[[np.ndarray], np.ndarray]
+
+
+def judged(lq: Sequence[np.ndarray], gt: Sequence[np.ndarray]) -> list[Fault] | None:
+    """Return the faults of the fifth pair."""
+    return find_faults(*({at - 4: frame for at, frame in enumerate(frames)}.get for frames in (lq, gt)))
+
+
+def faults(lq: Sequence[np.ndarray], gt: Sequence[np.ndarray] = shot(0)) -> dict[str, tuple[float, ...]]:
+    found = judged(lq, gt)
+    assert found is not None
+    return dict(found)
+
+
+def noisy(frame: np.ndarray, sigma: float = 50) -> np.ndarray:
+    return to_bytes(frame + np.random.default_rng(int(frame.sum())).normal(0, sigma, frame.shape))
+
+
+def jpeg(frame: np.ndarray) -> np.ndarray:
+    return cv2.imdecode(cv2.imencode(".jpg", frame, [cv2.IMWRITE_JPEG_QUALITY, 10])[1], cv2.IMREAD_COLOR)
+
+
+def blurred(frame: np.ndarray) -> np.ndarray:
+    return cv2.GaussianBlur(frame, (0, 0), 2)
+
+
+def bt709_read_as_bt601(frame: np.ndarray) -> np.ndarray:
+    """The formulas of the two standards."""
+    red, _, blue = frame.transpose(2, 0, 1)
+    luma = frame @ np.array([0.2126, 0.7152, 0.0722])
+    cb, cr = (blue - luma) / 1.8556, (red - luma) / 1.5748
+    return to_bytes(np.dstack([luma + 1.402 * cr, luma - 0.3441 * cb - 0.7141 * cr, luma + 1.772 * cb]))
+
+
+HARMLESS: dict[str, Change] = {
+    "halved": halved,
+    "noise": noisy,
+    "blur": blurred,
+    "jpeg": jpeg,
+    "motion blur beside the centre": lambda frame: cv2.blur(frame, (10, 1)),
+    "16 bits": lambda frame: frame * np.uint16(257),
+}
+
+
+@pytest.mark.parametrize("name", HARMLESS)
+def test_a_degradation_is_no_fault(name: str) -> None:
+    assert faults(list(map(HARMLESS[name], shot(0)))) == {}
+
+
+def test_the_mean_of_neighbouring_frames_and_a_still_scene_are_no_faults() -> None:
+    frames = shot(0, 15)
+    assert faults([to_bytes(np.mean(frames[at : at + 7], 0)) for at in range(9)], frames[3:]) == {}
+    assert faults([noisy(frames[0], 5 + at / 100) for at in range(9)], frames[:1] * 9) == {}
+
+
+def test_flat_tiny_drowned_and_still_pictures_are_not_judged() -> None:
+    flat, tiny, still = np.full((64, 64, 3), 90, np.uint8), shot(0)[0][:16, :16], shot(0)[0]
+    assert judged([noisy(flat)] * 9, [flat] * 9) is None
+    assert judged([tiny] * 9, [tiny] * 9) is None
+    assert judged([noisy(still // 4 + 90, 75)] * 9, [still // 4 + 90] * 9) is None
+    assert judged([noisy(still, 2 if at == 5 else 20) for at in range(9)], [still] * 9) is None  # as with a key frame
+
+
+@pytest.mark.parametrize(
+    ("change", "kind", "values"),
+    [
+        (lambda frame: moved(frame, 0.6, -6), "shift", (0.3, -3)),
+        (lambda frame: moved(frame, zoom=1.04), "scale", (104, 104)),
+        (lambda frame: moved(frame, degrees=2), "rotation", (-2,)),
+        (lambda frame: frame[..., ::-1], "red and blue", ()),
+        (lambda frame: to_bytes(frame * (219 / 255) + 16), "limited range", ()),
+        (lambda frame: to_bytes((frame - 16.0) * (255 / 219)), "full range", ()),
+        (bt709_read_as_bt601, "BT.601", ()),
+        (lambda frame: to_bytes(0.9 * 255 * (frame / 255) ** 1.2), "colour", (0.9, 1.2)),
+        (lambda frame: shot(1)[0], "unrelated", ()),
+    ],
+)
+def test_a_fault_is_found_and_measured(change: Change, kind: str, values: tuple[float, ...]) -> None:
+    found = faults([halved(change(frame)) for frame in shot(0)])
+    assert list(found) == [kind]
+    assert found[kind][-2:] == pytest.approx(values, abs=0.1)
+
+
+def test_an_offset_in_time_is_not_taken_for_the_shift_of_a_pan_and_is_found_beside_one() -> None:
+    assert faults(list(map(halved, shot(0)[3:]))) == {"time": (-3,)}
+    both = faults([halved(moved(frame, 0, 4)) for frame in shot(0)], shot(0)[2:])
+    assert both == {"time": (2,), "shift": pytest.approx((0, 2), abs=0.1)}
+
+
+@pytest.mark.parametrize(("change", "kind"), [(blurred, "sharper"), (lambda frame: noisy(frame, 15), "cleaner")])
+def test_exchanged_lq_and_gt_are_found(change: Change, kind: str) -> None:
+    assert list(faults(shot(0), list(map(change, shot(0))))) == [kind]
+
+
+@pytest.mark.parametrize(
+    ("lq", "gt", "kinds"), [((0, 6), (0, 6), []), ((6, 0), (0, 6), ["views"]), ((6, 0), (6, 0), ["crossed"])]
+)
+def test_exchanged_views_are_found(tmp_path: Path, lq: tuple[int, int], gt: tuple[int, int], kinds: list[str]) -> None:
+    (tmp_path / "0001").mkdir()
+    for view in (0, 1):  # a camera that has panned to the right sees what the right eye sees
+        write_image(tmp_path / "0001" / f"lr{view}.png", halved(shot(0)[lq[view]]))
+        write_image(tmp_path / "0001" / f"hr{view}.png", shot(0)[gt[view]])
+    dataset = PairedStereoImageDataset(dataroot_gt=str(tmp_path), dataroot_lq=str(tmp_path), scale=2)
+    (pair,) = report.compare_pairs(dataset, None)
+    assert [fault.kind for fault in pair.faults] == kinds
+
+
+def test_data_check_names_the_clip_that_is_late_and_what_to_do(tmp_path: Path) -> None:
+    for clip, late in (("good", 0), ("late", 2)):
+        write_folder(tmp_path / "gt" / clip, shot(0)[2:8])
+        write_folder(tmp_path / "lq" / clip, map(halved, shot(0)[2 - late : 8 - late]))
+    roots = {"dataroot_gt": str(tmp_path / "gt"), "dataroot_lq": str(tmp_path / "lq")}
+    sets = {"val": DatasetOptions(dataset=Component(type="VideoRecurrentTestDataset", args=roots))}
+    (result,) = check_data(
+        Options(name="x", model_type="VideoModel", scale=2, datasets=sets, network_g=Component(type="BasicVSR"))
+    )
+    (warning,) = (note for note in result.notes if note.startswith("warning: "))
+    assert warning.startswith("warning: LQ is offset in time: frame n of GT is frame n+2 of LQ")
+    assert "late/000" in warning
+    assert "vsr data align" in warning
+    assert "good/" not in warning
+
+
+def test_a_rare_fault_is_a_note_and_one_of_most_of_a_clip_a_warning() -> None:
+    good = [report.Compared("a", "a/0", [])] * 20
+    bad = [report.Compared("b", "b/0", [Fault("shift", (1, 0))])]
+    assert list(map(len, report.describe(good + bad))) == [0, 1]
+    assert list(map(len, report.describe(good + 2 * bad))) == [1, 0]
+
+
+def test_a_run_warns_of_faulty_pairs_and_survives_a_failure_of_the_check(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    photos = [shot(seed)[0] for seed in range(3)]
+    gt, lq = write_folder(tmp_path / "gt", photos), write_folder(tmp_path / "lq", (moved(each, 6) for each in photos))
+    dataset = PairedImageDataset(dataroot_gt=gt, dataroot_lq=lq, scale=1, gt_size=32)
+    with caplog.at_level(logging.INFO):
+        report.check_pairs("train", dataset)
+        monkeypatch.setattr(report, "find_faults", lambda *_, reach: 1 / 0)
+        report.check_pairs("train", dataset)
+    assert len(caplog.messages) == 2
+    assert caplog.messages[0].startswith(
+        "datasets.train: the pairs do not match: LQ is shifted against GT by x +6.0, y +0.0 LQ pixels"
+    )
+    assert caplog.messages[1].startswith("datasets.train: could not compare LQ with GT: ZeroDivisionError")
+
+
+@pytest.mark.slow
+def test_training_and_testing_refuse_faulty_pairs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    for seed, key in enumerate(("train", "val")):
+        write_folder(tmp_path / key / "gt", shot(seed)[:2])
+        write_folder(tmp_path / key / "lq", (halved(frame)[..., ::-1] for frame in shot(seed)[:2]))
+    Path("x.yml").write_text(
+        """
+        name: x
+        model_type: ImageModel
+        scale: 2
+        datasets:
+          train: {type: PairedImageDataset, dataroot_gt: train/gt, dataroot_lq: train/lq, gt_size: 16,
+                  num_worker_per_gpu: 0}
+          val: {type: PairedImageDataset, dataroot_gt: val/gt, dataroot_lq: val/lq}
+        network_g: {type: SRVGGNetCompact, num_feat: 4, num_conv: 1, upscale: 2}
+        train: {total_iter: 1, optim_g: {type: Adam, lr: 1e-3}, pixel_opt: {type: L1Loss}}
+        logger: {use_tb_logger: false}
+        """
+    )
+    for command, log, key in (("train", "experiments/x/train.log", "train"), ("test", "results/x/test.log", "val")):
+        assert main([command, "-opt", "x.yml"]) == 1
+        assert main([command, "-opt", "x.yml", "--set", "accept=[swapped_colours]"]) == 0
+        assert f"accepted: datasets.{key}: the pairs do not match: red and blue are exchanged" in Path(log).read_text(
+            encoding="utf-8"
+        )
+
+
+def test_the_lq_of_duf_is_named(tmp_path, caplog) -> None:
+    write_folder(tmp_path / "gt", shot(0))
+    write_folder(tmp_path / "lq", (cv2.GaussianBlur(frame, (13, 13), 1.6)[::4, ::4] for frame in shot(0)))
+    dataset = PairedImageDataset(dataroot_gt=str(tmp_path / "gt"), dataroot_lq=str(tmp_path / "lq"), scale=4)
+    with caplog.at_level(logging.INFO):
+        report.check_pairs("test", dataset)
+    assert "UDM10's blur4" in caplog.text
+    assert report.keeps_first_pixel(dataset)
+    problems, (note,) = report.describe(list(report.compare_pairs(dataset, None)))
+    assert not problems
+    assert "BlurDown" in note
+
+
+@pytest.mark.parametrize("damage", ["noise", "blur"])
+def test_damage_on_a_dense_texture_is_no_exchange(tmp_path, damage):
+    rng = np.random.default_rng(0)
+    textures = [rng.integers(0, 256, (side, side, 3), np.uint8) for side in (8, 8, 8, 24, 24)]
+    photos = [cv2.resize(texture, (64, 64), interpolation=cv2.INTER_CUBIC) for texture in textures]
+    damaged = [cv2.blur(each, (3, 3)) if damage == "blur" else each + rng.normal(0, 12, each.shape) for each in photos]
+    gt = write_folder(tmp_path / "gt", photos)
+    lq = write_folder(tmp_path / "lq", (each.clip(0, 255).astype(np.uint8) for each in damaged))
+    compared = report.compare_pairs(PairedImageDataset(dataroot_gt=gt, dataroot_lq=lq, scale=1), None)
+    assert [fault for pair in compared for fault in pair.faults] == []

@@ -1,0 +1,335 @@
+"""Detect overlap between training and validation data."""
+
+import filecmp
+import functools
+import hashlib
+import itertools
+import os
+from collections import Counter, defaultdict
+from collections.abc import Container, Hashable, Iterator, Sequence
+from dataclasses import replace
+from itertools import islice
+from pathlib import Path
+from typing import Any, NamedTuple, TypeVar
+
+import numpy as np
+
+from vsr.data.files.array_parts import glimpse
+from vsr.data.files.clips import ClipSet
+from vsr.data.files.images import Storage
+from vsr.data.files.listing import facts_of, without_garbage_collection
+from vsr.data.files.picture_files import RGB_BYTES
+from vsr.data.files.roots import Clip, stem
+from vsr.data.files.stereo_layouts import FOLDERS, MARKS
+from vsr.data.inspect.part_overlap import Source, shared_part
+from vsr.data.known_files import KnownFiles, known_files, parts_of
+from vsr.media.array_files import ARRAY_SUFFIXES
+from vsr.media.images import IMAGE_SUFFIXES, MORE_IMAGE_SUFFIXES
+
+COMPARED = 100  # maximum number of clips or folders with equal names, and of validation pictures, to compare by pixels
+LOOKED_AT = 5000  # maximum number of training pictures to compare with them, whatever their names
+OF_LARGE_SET = 500  # the same if there are more
+OPENED = 300  # of those, to compare by pixels and not only by bytes
+DECODED = 50_000_000  # RGB pixels to decode for this, about a second
+SAMPLED_BYTES = 4096  # of two files of one size, to compare before all others
+# Names that do not distinguish pictures.
+_VIEWS = {mark.strip("_").lower() for marks in (*MARKS, *FOLDERS) for mark in marks}
+_ENDINGS = {"", *(suffix[1:] for suffix in (*IMAGE_SUFFIXES, *MORE_IMAGE_SUFFIXES, *ARRAY_SUFFIXES))}
+
+Item = TypeVar("Item")
+
+
+class _Frames(NamedTuple):
+    """Images in the same folder, and their reader."""
+
+    storage: Storage
+    clip: Clip
+
+
+class _Picture(NamedTuple):
+    """An image of a set, or the middle frame of a clip, which represents it.
+
+    Args:
+        name: Name in its set.
+        path: Path used by the storage.
+    """
+
+    storage: Storage
+    name: str
+    path: str
+    clip: _Frames | None = None
+
+
+@without_garbage_collection()
+def shared_frames(train_set: Any, val_set: Any, *, sub_images: bool = True) -> str:
+    """Describe which frames two data sets share; '' if none.
+
+    They share frames if they use the same files, even through links; if clips or folders with the same name have frames
+    with the same name and pixels, such as a copy, or a folder and its LMDB; or if pictures are equal under any name and
+    in any layout, including a single view of a stereo pair. For the last check only a part of a large set is searched.
+    Of large arrays only the middle is compared. With ``sub_images`` they also share different cuts of a picture.
+    """
+    if shared := _shared_files(train_set, val_set):
+        return f"{len(shared)}, such as {min(shared)}"
+    for one, other in islice(_of_one_name(train_set, val_set), COMPARED):
+        if frames := _equal_frame(one, other):
+            where = f"those of '{other.clip.name}': " if other.clip.name else ""
+            return f"{where}{frames[1]} has the same pixels as {frames[0]} there"
+    train, val = _pictures(train_set), _pictures(val_set)
+    pictures = [_picture(source) for source in _spread(val, COMPARED)]
+    names = Counter(stem(os.path.basename(picture.path)) for picture in pictures if picture.clip is not None)
+    ((usual, _),) = names.most_common(1) or [("", 0)]
+    if copied := _copied(train, pictures, usual):
+        return f"{copied[1].path} has the same pixels as {copied[0].path} there"
+    return _shared_cuts(train, val) if sub_images else ""
+
+
+def _shared_cuts(train: Sequence[Source], val: Sequence[Source]) -> str:
+    paths = shared_part(train, val)
+    return f"sub-images: {paths[1]} overlaps {paths[0]} there" if paths else ""
+
+
+def _shared_files(train_set: Any, val_set: Any) -> set[str]:
+    """Return the ground truth files that both sets use, links resolved."""
+    parts = [known_files(part) for part in parts_of(train_set).values()]
+    val_parts = [known_files(part) for part in parts_of(val_set).values()]
+    if all(map(_clip_folders, parts)):  # then the folders show for most sets that no frame needs a look
+        val_folders = {_identity(folder) for part in val_parts for folder in _clip_folders(part) or _folders_of(part)}
+        if val_folders.isdisjoint(_identity(folder) for part in parts for folder in _clip_folders(part)):
+            return set()
+    val_files = {file for part in val_parts for file in _gt_files(part)}
+    return val_files.intersection(itertools.chain.from_iterable(map(_gt_files, parts)))
+
+
+def _gt_files(part: KnownFiles) -> Sequence[str]:
+    return part.view_files or part.gt_files
+
+
+def _folders_of(part: KnownFiles) -> set[str]:
+    return set(map(os.path.dirname, _gt_files(part)))
+
+
+def _clip_folders(part: KnownFiles) -> list[str]:
+    """Return the folder of each clip of a set; nothing for a set of single images."""
+    if isinstance(part.clips, ClipSet):
+        return [str(clip.main.folder) for clip in part.clips.clips]
+    return [str(clip.folder) for clip in part.clips or () if isinstance(clip, Clip)] if part.storage else []
+
+
+def _identity(folder: str) -> Hashable:
+    """Return what is the same for all paths to a folder, also to one in an LMDB."""
+    if facts := facts_of(folder):
+        return facts.identity
+    above, name = os.path.split(folder)
+    return (_identity(above), name) if name else above
+
+
+def _of_one_name(train_set: Any, val_set: Any) -> Iterator[tuple[_Frames, _Frames]]:
+    """Yield frames of both sets, with ground truth, whose folders have the same name, ignoring parent folders."""
+    val = list(_folders(val_set))
+    by_name = defaultdict(list)
+    for known in _folders(train_set, {_last_name(found.clip.name) for found in val}):
+        by_name[_last_name(known.clip.name)].append(known)
+    for found in val:
+        for known in by_name.get(_last_name(found.clip.name), ()):
+            shorter, longer = sorted((f"/{known.clip.name}", f"/{found.clip.name}"), key=len)
+            if longer.endswith(shorter):
+                yield known, found
+
+
+def _last_name(name: str) -> str:
+    return name.rpartition("/")[2]
+
+
+def _folders(dataset: Any, names: Container[str] | None = None) -> Iterator[_Frames]:
+    """Yield the ground truth of a set by clip, and single images by folder; those with other ``names`` may lack."""
+    for part in map(known_files, parts_of(dataset).values()):
+        for storage, name, clip in _clips(part):
+            if names is None or _last_name(name) in names:
+                yield _Frames(storage, replace(clip, name=name))
+        if part.gt_images and part.reader:
+            images = part.gt_images()
+            if names is not None:
+                images = [image for image in images if "/" not in image[0] or image[0].rsplit("/", 2)[-2] in names]
+            yield from _folders_of_images(images, part.reader.storage)
+
+
+def _clips(part: KnownFiles) -> list[tuple[Storage, str, Clip]]:
+    """Return the clips of a set that have ground truth, with their names; nothing for a set of single images."""
+    clips, storage = part.clips, part.storage
+    if isinstance(clips, ClipSet):
+        return [(clips.storage, clip.name, clip.gt) for clip in clips.clips if clip.gt is not None]
+    if clips is not None and storage:  # a set for prediction
+        return [(storage, clip.name, clip) for clip in clips if isinstance(clip, Clip)]
+    return []
+
+
+def _folders_of_images(images: Sequence[tuple[str, str]], storage: Storage) -> Iterator[_Frames]:
+    files: dict[tuple[str, str], list[str]] = defaultdict(list)
+    for key, path in images:
+        folder, file = os.path.split(path)
+        files[os.path.dirname(key), folder].append(file)
+    for (name, folder), found in files.items():
+        clip = Clip(name, Path(folder), tuple(found))
+        yield _Frames(storage, clip)
+        if not name:  # the root has no subfolders; in the other set it may be a folder with the root's name
+            yield _Frames(storage, replace(clip, name=os.path.basename(folder).removesuffix(".lmdb")))
+
+
+def _equal_frame(one: _Frames, other: _Frames) -> tuple[str, str] | None:
+    """Return the paths of an equal frame if the first, middle and last of the common names have equal pixels.
+
+    Frames of a single colour are ignored: many clips start in black.
+    """
+    known = {stem(file): number for number, file in enumerate(one.clip.files)}
+    common = [(known[stem(file)], number) for number, file in enumerate(other.clip.files) if stem(file) in known]
+    shared = None
+    for number in dict.fromkeys((len(common) // 2, 0, len(common) - 1) if common else ()):
+        paths = one.clip.path(common[number][0]), other.clip.path(common[number][1])
+        try:
+            if one.storage.size(paths[0]) != other.storage.size(paths[1]):
+                return None
+            pixels = glimpse(other.storage, paths[1])
+            if not np.array_equal(glimpse(one.storage, paths[0]), pixels):
+                return None
+        except (ValueError, OSError):  # reported when the frame is used
+            return None
+        if (pixels != pixels[:1, :1]).any():
+            shared = paths
+    return shared
+
+
+# --- pictures with any name ----------------------------------------------------------------------
+
+
+def _pictures(dataset: Any) -> list[Source]:
+    """Return every image and every clip of a set's ground truth."""
+    found: list[Source] = []
+    for part in map(known_files, parts_of(dataset).values()):
+        found += _clips(part)
+        if part.gt_images and part.reader:
+            storage = part.reader.storage
+            found += [(storage, name, path) for name, path in part.gt_images()]
+    return found
+
+
+def _picture(source: Source, frame: str = "") -> _Picture:
+    """Return an image; for a clip the frame with this name, or else the middle one."""
+    storage, name, clip = source
+    if isinstance(clip, str):
+        return _Picture(storage, name, clip)
+    return _Picture(storage, name, clip.path(_position(clip.files, frame)), _Frames(storage, replace(clip, name=name)))
+
+
+@functools.lru_cache(64)
+def _position(files: tuple[str, ...], frame: str) -> int:
+    named = (i for i, file in enumerate(files) if file.startswith(frame) and stem(file) == frame)
+    return next(named, len(files) // 2) if frame else len(files) // 2
+
+
+def _copied(train: list[Source], val: Sequence[_Picture], frame: str) -> tuple[_Picture, _Picture] | None:
+    """Return a training picture that is also a validation picture: compare first the files' bytes, then pixels."""
+    parents = {picture.clip.clip.folder.parent if picture.clip else None for picture in val}
+    if len(parents) == 1 and None not in parents:  # ``_same_clip`` would reject those beside them
+        beside = str(parents.pop())
+        train = [each for each in train if isinstance(each[2], str) or os.path.dirname(each[2].folder) != beside]
+    if not val or not train:
+        return None
+    wanted = {word for picture in val for word in _words(picture.name)} - _VIEWS - _ENDINGS
+    similar = [source for source in train if not wanted.isdisjoint(_words(source[1]))]
+    count = len(train) if len(train) <= LOOKED_AT else min(OF_LARGE_SET, LOOKED_AT)
+    first = _spread(similar, count) if len(train) > min(OPENED, count) else []  # those with similar names
+    chosen = [_picture(source, frame) for source in (*first, *_spread(train, count))]
+    opened = _spread(chosen[: len(first)], OPENED) + _spread(chosen[len(first) :], OPENED)
+    each_once = list({picture.path: picture for picture in opened}.values())
+    pairs = itertools.chain(_of_equal_bytes(chosen, val), _of_equal_pixels(each_once, val))
+    return next((pair for pair in pairs if _same_clip(*pair)), None)
+
+
+def _words(name: str) -> list[str]:
+    """Return the parts of a name, of which some may identify the picture."""
+    return f"{name.lower()}/".replace(".", "/").replace("_l/", "/").replace("_r/", "/").split("/")
+
+
+def _of_equal_bytes(train: Sequence[_Picture], val: Sequence[_Picture]) -> Iterator[tuple[_Picture, _Picture]]:
+    by_size: dict[int, list[_Picture]] = defaultdict(list)
+    for picture in val:
+        by_size[_file_size(picture.path)].append(picture)
+    by_size.pop(-1, None)
+    # Arrays of one shape all have the same size, so a few of their bytes have to tell them apart.
+    sample = functools.cache(_middle_bytes)
+    for picture in train:
+        for other in by_size.get(_file_size(picture.path), ()) if by_size else ():
+            seem_equal = sample(picture.path) == sample(other.path)
+            if seem_equal and filecmp.cmp(picture.path, other.path, shallow=False) and _digest(other) is not None:
+                yield picture, other
+
+
+def _middle_bytes(path: str) -> bytes:
+    with open(path, "rb") as file:
+        file.seek(file.seek(0, os.SEEK_END) // 2)
+        return file.read(SAMPLED_BYTES)
+
+
+def _file_size(path: str) -> int:
+    """Return the size of a file in bytes; -1 if it is not a file, such as an image in an LMDB."""
+    facts = facts_of(path)
+    return -1 if facts is None else facts.size
+
+
+def _of_equal_pixels(train: Sequence[_Picture], val: Sequence[_Picture]) -> Iterator[tuple[_Picture, _Picture]]:
+    by_size: dict[tuple[int, int], list[_Picture]] = defaultdict(list)
+    for picture in val:
+        by_size[_size(picture)].append(picture)
+    by_size.pop((0, 0), None)
+    digests: dict[tuple[int, int], dict[bytes | None, _Picture]] = {}
+    left = DECODED
+    for picture in train:
+        size = _size(picture)
+        if size not in by_size:
+            continue
+        cost = size[0] * size[1] * picture.storage.pixel_bytes // RGB_BYTES
+        if size not in digests:
+            digests[size] = {_digest(other): other for other in by_size[size]}
+            left -= len(by_size[size]) * cost
+        left -= cost
+        digest = _digest(picture)
+        if digest is not None and digest in digests[size]:
+            yield picture, digests[size][digest]
+        if left < 0:
+            return
+
+
+def _size(picture: _Picture) -> tuple[int, int]:
+    try:
+        return picture.storage.size(picture.path)
+    except (ValueError, OSError):  # reported when the picture is used
+        return 0, 0
+
+
+def _digest(picture: _Picture) -> bytes | None:
+    """Return a hash of a picture's pixels; None if it cannot be read, or has a single colour."""
+    try:
+        pixels = glimpse(picture.storage, picture.path)
+    except (ValueError, OSError):
+        return None
+    if not (pixels != pixels[:1, :1]).any():
+        return None
+    return hashlib.blake2b(np.ascontiguousarray(pixels).tobytes(), digest_size=16).digest()
+
+
+def _same_clip(one: _Picture, other: _Picture) -> bool:
+    """Return whether two clips with one equal frame are the same clip; True for single images.
+
+    Clips in the same folder are assumed to be different: users who select them by name know both.
+    """
+    if one.clip is None or other.clip is None:
+        return True
+    if one.clip.clip.folder.parent == other.clip.clip.folder.parent:
+        return False
+    return _equal_frame(one.clip, other.clip) is not None
+
+
+def _spread(pictures: list[Item], count: int) -> list[Item]:
+    """Return up to ``count`` pictures, evenly spaced."""
+    return pictures[:: max(1, -(-len(pictures) // count))] if count > 0 else []

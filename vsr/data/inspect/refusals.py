@@ -1,0 +1,111 @@
+"""The checks of the data, which a training, a test and `vsr data check` run for each set. Each raises or logs."""
+
+import logging
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from vsr.config import Options
+from vsr.config.doubtful import check_units
+from vsr.config.dump import to_data
+from vsr.config.findings import found
+from vsr.config.sections.datasets import validation_keys
+from vsr.config.traits import keys_that_decide
+from vsr.data.build import dataset_of
+from vsr.data.files.folders import note_change
+from vsr.data.inspect.copies import copied_photo
+from vsr.data.inspect.overlap import shared_frames
+from vsr.data.inspect.pairing.misnamed import lq_among_truth
+from vsr.data.inspect.pairing.noisy_truth import noisy_truth
+from vsr.data.inspect.pairing.own_lq import OWN_LQ, has_own_lq
+from vsr.data.inspect.pairing.report import check_pairs
+from vsr.processes.transfer import on_rank_0
+from vsr.registry import LOSSES, MODELS, NETWORKS
+
+log = logging.getLogger(__name__)
+
+Sets = Mapping[str, Any]  # the data sets that a run or a test reads, by their keys
+Check = Callable[[Options, str, Sets], None]  # of the set with this key
+
+
+def _units(options: Options, key: str, sets: Sets) -> None:
+    of_steps = [options.network_g, options.train] if key == "train" else []
+    check_units(to_data([*of_steps, options.datasets[key]]), options.color)
+
+
+def _ldl(options: Options, key: str, sets: Sets) -> None:
+    """Raise ValueError for BasicSR's ldl_opt, which names a pixel loss that only its model classes weight."""
+    loss = options.training.losses.get("ldl") if key == "train" and options.train else None
+    if loss and loss.type in LOSSES.table and options.model_type in MODELS.table and options.basicsr is None:
+        raise ValueError(
+            "train.ldl_opt: expected a loss that vsr has, got that of LDL, which a map of artifacts weights. To train "
+            "without it, add --set train.ldl_opt=null; to run BasicSR's own model class, add --basicsr FOLDER."
+        )
+
+
+def _untrained(options: Options, key: str, sets: Sets) -> None:
+    """Refuse a measured set that shares frames with the training, or has copies of its photos."""
+    if key == "train" or "train" not in sets:
+        return
+    if shared := shared_frames(sets["train"], sets[key]):
+        advice = "Put them into separate folders"
+        if keys := [each.rpartition(".")[2] for each in keys_that_decide("files", options)]:
+            advice += f", or select others in datasets.train by {', '.join(keys)}"
+        raise ValueError(
+            f"datasets.{key}: expected frames that datasets.train does not hold, but they share {shared}. {advice}."
+        )
+    if options.datasets[key].allow_val_overlap:
+        return
+    if copied := on_rank_0(lambda: copied_photo(sets["train"], sets[key])):
+        found(
+            "copied_photos",
+            f"datasets.{key}: expected photos that datasets.train does not hold, but {copied}. Remove the copies from "
+            f"one of the sets, or set allow_val_overlap: true for datasets.{key}",
+        )
+
+
+def _unvalidated(options: Options, key: str, sets: Sets) -> None:
+    """Refuse a set with test_only whose frames the training validates on."""
+    section = options.datasets[key]
+    if not section.test_only or section.allow_val_overlap or "train" not in sets:
+        return
+    for val_key in validation_keys(options.datasets):
+        if val_key in sets and (shared := shared_frames(sets[val_key], sets[key])):
+            found(
+                "validated_test_set",
+                f"datasets.{key}: has test_only, but the run validates on its frames: it and datasets.{val_key} "
+                f"share {shared}. Validate on other frames, or set allow_val_overlap: true for datasets.{key}",
+            )
+
+
+def _held_out(options: Options, key: str, sets: Sets) -> None:
+    """Check the sets with test_only, which a training does not read: now, not after it. They may be missing yet."""
+    unread = [name for name, section in options.datasets.items() if section.test_only and name not in sets]
+    for test_key in unread if key == "train" else ():
+        try:
+            with_test = {**sets, test_key: dataset_of(options, test_key)}
+        except (ValueError, OSError) as error:
+            log.info("%s. Training does not need datasets.%s, but `vsr test` will", str(error).rstrip("."), test_key)
+            continue
+        _untrained(options, test_key, with_test)
+        _unvalidated(options, test_key, with_test)
+
+
+def _own_lq(options: Options, key: str, sets: Sets) -> None:
+    # The user's own network may be an autoencoder, and their model class may degrade the samples.
+    is_ours = options.network_g.type in NETWORKS.table and options.model_type in MODELS.table
+    if is_ours and has_own_lq(options, key, sets[key]):
+        advice = "Let dataroot_lq name the degraded files, or replace it by degradations"
+        found("identical_pairs", f"datasets.{key}: {OWN_LQ}. {advice}")
+
+
+def _pairs(options: Options, key: str, sets: Sets) -> None:
+    on_rank_0(lambda: check_pairs(key, sets[key]))
+
+
+def _truth(options: Options, key: str, sets: Sets) -> None:
+    if key == "train":
+        for text in filter(None, (noisy_truth(options, key, sets[key]), lq_among_truth(sets[key]))):
+            note_change(f"datasets.train: {text}", is_warning=True)
+
+
+OF_THE_DATA: tuple[Check, ...] = (_units, _ldl, _untrained, _unvalidated, _held_out, _own_lq, _pairs, _truth)

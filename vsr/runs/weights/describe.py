@@ -1,0 +1,91 @@
+"""Describe what a file contains, and which option takes it."""
+
+import math
+import shlex
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+from vsr.interfaces import spec_of
+from vsr.registry import NETWORKS
+from vsr.runs.weights.load import find_option
+from vsr.runs.weights.settings import trained_with
+from vsr.utils.optional import installed_version
+from vsr.weights.detect import deduce_option
+from vsr.weights.files import other_kind, read_file
+from vsr.weights.fmanet_weights import is_official
+from vsr.weights.key_maps import translate, unwrap
+from vsr.weights.layouts import as_mapping, describe_state, find_network
+from vsr.weights.other_networks import EXTRA_PACKAGE, IN_SPANDREL, IN_SPANDREL_EXTRA, name_other
+
+
+def describe_file(path: str | Path) -> str:
+    """Return the content of a file and the option for it: 'weights of EDSR, for path.pretrain_network_g'.
+
+    Only names and shapes are read, unless spandrel must be asked; none of the file's code is run.
+    """
+    path = Path(path)
+    if path.is_dir():
+        return "a folder"
+    if other := other_kind(path):
+        return f"{other[0]}. {other[1].removesuffix('.')}"
+    try:
+        content = read_file(path, device="meta")
+    except ValueError:
+        return "a file that is damaged, or not a checkpoint"
+    parts = as_mapping(content) or {}
+    if {"step", "draw", "model"} <= parts.keys():
+        return f"a training state of vsr after step {parts['step']}, for path.resume_state"
+    if is_official(parts):
+        return "weights of FMANet, for path.pretrain_network_g"
+    if state := describe_state(content):
+        return f"{state[0]}: use {state[1]} in path.pretrain_network_g"
+    return _describe_weights(path, content)
+
+
+def describe_use(path: str | Path, content: str | None = None) -> list[str]:
+    """Return how to use weights: their network in the form of an option file, and the command; or why they do not load.
+
+    Empty for files without weights of a network that restores. ``content`` is the result of ``describe_file``.
+    """
+    if not (content or describe_file(path)).endswith("for path.pretrain_network_g"):
+        return []
+    try:
+        option = find_option(path)
+    except ValueError as error:
+        return [f"cannot be loaded without options: {str(error).removeprefix(f'{path}: ')}"]
+    named = yaml.safe_dump(option, default_flow_style=True, sort_keys=False, width=math.inf).strip()
+    imported = ["imports: [vsr.archs.from_spandrel]"] if option["type"] == "Spandrel" else []
+    command = f"vsr restore INPUT --weights {shlex.quote(str(path))}"
+    return [*imported, f"network_g: {named}", *trained_with(Path(path)).lines(), command]
+
+
+def _describe_weights(path: Path, content: Any) -> str:
+    found = find_network(content)
+    if found is None:
+        return "a file without weights of a network"
+    weights, _ = translate({unwrap(name): value for name, value in found[1].items()})
+    try:
+        option, _ = deduce_option({name: tuple(value.shape) for name, value in weights.items()})
+    except ValueError:
+        return f"{_describe_other(path, name_other(weights))}, for path.pretrain_network_g"
+    kind = spec_of(NETWORKS.get(option["type"])).kind
+    place = {"discriminator": "path.pretrain_network_d", "flow": "network_g.spynet_path"}
+    return f"weights of {option['type']}, for {place.get(kind, 'path.pretrain_network_g')}"
+
+
+def _describe_other(path: Path, network: str | None) -> str:
+    """Describe weights of a network that vsr lacks. Names show only the family: spandrel may refuse this member."""
+    if network is None:
+        return "weights of a network"
+    if network not in IN_SPANDREL | IN_SPANDREL_EXTRA:
+        return f"weights of {network}, which vsr does not support"
+    package = EXTRA_PACKAGE if network in IN_SPANDREL_EXTRA else "spandrel"
+    if not installed_version(package):
+        return f"weights like those of {network}, which the package {package} may load (it is not installed)"
+    try:
+        find_option(path)
+    except ValueError:
+        return f"weights like those of {network}, which the package {package} cannot load"
+    return f"weights of {network}, which the package {package} loads"

@@ -1,0 +1,246 @@
+"""``load_network``: build the network of a checkpoint, with the options and the record of the run that has made it."""
+
+import logging
+import os
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+import torch
+from torch import Tensor, nn
+
+from vsr.config import Options, load_options
+from vsr.config.received import refuse_imports
+from vsr.interfaces import spec_of
+from vsr.media.array_settings import ArraySettings
+from vsr.registry import NETWORKS
+from vsr.runs.weights.edited_network import check_network
+from vsr.runs.weights.find import Named, find_checkpoint, local_path
+from vsr.runs.weights.of_run import warn_of_starting_weights
+from vsr.runs.weights.settings import trained_with
+from vsr.runs.weights.trained_network import log_other_network
+from vsr.utils.files import same_file
+from vsr.utils.names import OPTIONS
+from vsr.weights import fmanet_weights
+from vsr.weights.build import build_network
+from vsr.weights.detect import deduce
+from vsr.weights.files import holds, write_file
+from vsr.weights.fill import fill, fitting_option, in_own_names
+from vsr.weights.input_kind import state_size_multiple
+from vsr.weights.loaded_from import remember_checkpoint
+from vsr.weights.model_class import base_of_vsr, restores_in_own_way
+from vsr.weights.read import read_network
+from vsr.weights.trained_with import PARTS_FROM, TrainedWith, stored_with
+
+log = logging.getLogger(__name__)
+
+
+def load_network(
+    path: Named,
+    options: Options | Mapping[str, Any] | str | Path | None = None,
+    device: str | torch.device = "cpu",
+    *,
+    param_key: str | None = None,
+    bgr: bool | None = None,
+    keep: bool = False,
+) -> nn.Module:
+    """Build a network and load a checkpoint, ready for inference; see also ``build_network``.
+
+    ``vsr.restore`` finds the range and the bands of the training in the network's attribute ``array_settings``. A
+    predictor has ``prediction_settings``: unless their ``test_type`` is 'nextframe', its ``forward`` returns
+    differences to the last frame, or flows.
+
+    Args:
+        path: A .pth or .safetensors file from vsr, BasicSR, NAFNet, KAIR, OpenMMLab (mmagic), Lightning, or from early
+            versions of ESRGAN, EDSR, RCAN and EDVR. Other data in the file are ignored, as in a training state.
+            FMA-Net writes two files, model_D_best.pt and model_R_best.pt: name the second, or the folder with both.
+            A published name, a URL or hf://owner/repo/file is downloaded once. A run folder or the result of
+            ``vsr.train`` stands for its weights.
+        options: The network's ``{"type": ..., **arguments}``, or an option file or its path. None: the options.yml
+            beside the checkpoint or in its run folder; without one, the network is detected from the tensors, and
+            assumptions are logged.
+        device: Device for the network.
+        param_key: Entry of the checkpoint; None: params_ema, else params, else the whole. With ``val.weights: raw`` in
+            the option file, params come first.
+        bgr: Whether the network was trained on BGR images, like NAFSSR in NAFNet's code; it is then converted to RGB.
+            None: RGB for files of vsr; else path.bgr_g of ``options``; else BGR for the files published by NAFNet or
+            written by FMA-Net's code, and RGB with a warning for other files of these networks.
+        keep: Load the weights of a run although its network was edited, and computes something else now.
+
+    Raises:
+        FileNotFoundError: The checkpoint does not exist.
+        ValueError: The file is not a checkpoint, or belongs to another network, or to one that was edited since.
+    """
+    path = local_path(path)
+    options = _found_options(path, options)
+    option, weights = _with_option(path, options, param_key, bgr)
+    network = build_network(option)
+    fill(network, weights, source=str(path), fold_rgb=True)
+    if isinstance(options, Options) and restores_in_own_way(options.model_type):
+        log.info("%s: only its network is loaded, and not the model class %s", path, options.model_type)
+    add_facts(network, path, option, options, keep=keep)
+    return network.to(device).eval()
+
+
+def add_facts(
+    network: nn.Module,
+    path: Path,
+    option: Mapping[str, Any],
+    options: Options | Mapping[str, Any] | None,
+    *,
+    keep: bool,
+) -> None:
+    """Check a network that holds the weights of ``path`` against their run, and note on it how they were trained."""
+    if isinstance(options, Options):
+        log_other_network(path, options)
+        check_network(path, options, keep=keep)
+        if options.color == "gray" and spec_of(network).channels is None:  # a user's class need not state them
+            network.num_in_ch = 1  # type: ignore[assignment]
+        if base_of_vsr(options.model_type) == "NoisyVideoModel" and spec_of(network).takes_photos:
+            network.takes_photos = False  # type: ignore[assignment]  # it has learned to average the frames of a clip
+    if option["type"] not in NETWORKS.table:
+        state_size_multiple(network, option)
+    channels = spec_of(network).input_channels
+    trained = _settings(path, options)
+    returns_frames = trained.prediction is None or trained.prediction.test_type == "nextframe"
+    if lines := trained.lines():  # a program shows only warnings, and would take differences for frames
+        log.log(logging.INFO if returns_frames else logging.WARNING, "%s: %s", path, "; ".join(lines))
+    if trained.prediction:
+        network.prediction_settings = trained.prediction  # type: ignore[assignment]
+    elif spec_of(network).kind == "prediction":
+        log.info("%s: states no prediction.test_type; assuming nextframe", path)
+    if trained.arrays != ArraySettings():
+        network.array_settings = trained.arrays  # type: ignore[assignment]  # for ``vsr.restore``
+    elif channels not in (3, 6) and not trained.prediction:
+        log.info("%s: restores images with %d channel%s, not 3", path, channels, "" if channels == 1 else "s")
+    remember_checkpoint(network, path)
+
+
+def find_option(path: str | Path) -> dict[str, Any]:
+    """Return the option ``{"type": ..., **arguments}`` with which ``load_network`` builds a checkpoint's network."""
+    option, weights = _with_option(Path(path))
+    fitting_option(option, weights, str(path))
+    return option
+
+
+def _found_options(
+    path: Path, options: Options | Mapping[str, Any] | str | Path | None
+) -> Options | Mapping[str, Any] | None:
+    """Return ``options``, loaded if it is a path; without any, those that belong to the checkpoint."""
+    if options is None:
+        return options_beside(path)
+    return load_options(options) if isinstance(options, str | Path) else options
+
+
+def options_beside(path: Path) -> Options | None:
+    """Return the options of the published folder or the run folder that a checkpoint lies in.
+
+    Raises:
+        ValueError: They have errors, or name code that is not the user's own.
+    """
+    for file in (path.parent / OPTIONS, path.parent.parent / OPTIONS) if path.exists() else ():
+        if file.is_file():
+            refuse_imports(file)
+            return load_options(file)
+    return None
+
+
+def _settings(path: Path, options: Options | Mapping[str, Any] | None) -> TrainedWith:
+    """Return how a checkpoint was trained. It knows best: its run may have been resumed with another range."""
+    if not isinstance(options, Options):
+        return trained_with(path)
+    stored = stored_with(path)
+    stated = TrainedWith.of(options)
+    if stored is None:
+        return stated
+    if differences := stored.differences(stated):
+        log.info("%s: was trained with %s as the options say; using its own", path, "; ".join(differences))
+    return stored.with_options(stated)
+
+
+def _with_option(
+    path: Path,
+    options: Options | Mapping[str, Any] | str | Path | None = None,
+    param_key: str | None = None,
+    bgr: bool | None = None,
+) -> tuple[dict[str, Any], Mapping[str, Tensor]]:
+    """Return the option of a checkpoint's network, see ``load_network``, and its weights."""
+    options = _found_options(path, options)
+    raw = isinstance(options, Options) and options.val.weights == "raw"  # the run's results are of these weights
+    stated = options.path.bgr_g if isinstance(options, Options) else None
+    weights: Mapping[str, Tensor] = read_weights(path, param_key, averaged=not raw, bgr=bgr, foreign_bgr=stated)
+    if options is None:
+        weights = in_own_names(weights, str(path))
+        options = trained_with(path).network
+    return _network_option(options, weights, str(path)), weights
+
+
+def _network_option(
+    options: Options | Mapping[str, Any] | None, weights: Mapping[str, Tensor], source: str
+) -> dict[str, Any]:
+    """Return the network in ``options``, or the one detected from ``weights``, without checkpoints for its parts."""
+    if isinstance(options, Options):
+        options = options.network_g.as_option()
+    if options is None:
+        options = deduce(weights, source=source)
+    return {key: value for key, value in options.items() if key not in PARTS_FROM}
+
+
+def convert(
+    path: str | Path,
+    target: str | Path,
+    param_key: str | None = None,
+    *,
+    bgr: bool | None = None,
+    options: Options | Mapping[str, Any] | str | Path | None = None,
+    overwrite: bool = False,
+) -> None:
+    """Convert a checkpoint of any framework to vsr's names, which are those of BasicSR and NAFNet.
+
+    Args:
+        path, param_key, bgr, options: See ``load_network``.
+        target: A .pth file, which gets ``{"params": ...}``, or a .safetensors file. Both keep the range, the bands
+            and the test_type of the training.
+        overwrite: Replace an existing target that has other content. The files that are read are never replaced.
+
+    Raises:
+        ValueError: None of vsr's networks has these tensors, or several do and ``options`` is missing. Nothing is
+            written.
+        FileExistsError: The target must not be replaced.
+    """
+    target = Path(target)
+    if target.suffix in (".onnx", ".pt2"):
+        raise ValueError(f"{target}: expected a .pth or .safetensors file to write. `vsr export` exports programs.")
+    if target.is_dir():
+        raise FileExistsError(f"{target}: expected a .pth or .safetensors file to write, got a folder.")
+    path = local_path(path)
+    sources = [path, *fmanet_weights.parts_beside(path), *([options] if isinstance(options, str | Path) else [])]
+    if target.exists() and any(os.path.exists(source) and same_file(target, source) for source in sources):
+        raise FileExistsError(f"{target}: expected a new file, got one that is converted. Choose another name.")
+    if isinstance(options, str | Path):
+        options = load_options(options)
+    stated = options.path.bgr_g if isinstance(options, Options) else None
+    weights = in_own_names(read_weights(path, param_key, bgr=bgr, foreign_bgr=stated), str(path))
+    trained = _settings(path, options)
+    weights = fitting_option(_network_option(options or trained.network, weights, str(path)), weights, str(path))
+    if overwrite or not os.path.lexists(target):
+        write_file(target, weights, trained.entries())
+    elif not holds(target, weights, trained.entries()):
+        raise FileExistsError(
+            f"{target}: expected a new file, got one with other content. Choose another name, or add --overwrite."
+        )
+
+
+def read_weights(
+    path: str | Path,
+    param_key: str | None = None,
+    *,
+    averaged: bool = True,
+    bgr: bool | None = None,
+    foreign_bgr: bool | None = None,
+) -> dict[str, Tensor]:
+    """Return ``read_network`` of whatever ``load_network`` takes as a path."""
+    path = find_checkpoint(path)
+    weights = read_network(path, param_key, averaged=averaged, bgr=bgr, foreign_bgr=foreign_bgr)
+    warn_of_starting_weights(path)
+    return weights

@@ -1,0 +1,141 @@
+"""Run a network on one fixed noise. That shows a change which no text does, such as that of a variable."""
+
+import contextlib
+import logging
+import math
+import warnings
+import zlib
+from collections.abc import Callable, Iterator, Mapping
+from pathlib import Path
+from typing import Any, TypeVar
+
+import torch
+from torch import Tensor, nn
+
+from vsr.config import Options
+from vsr.config.dump import to_data
+from vsr.interfaces import outputs_of
+from vsr.processes import dist, logs
+from vsr.runs.checkpoints import checkpoint_entries
+from vsr.runs.folder import best_weights, newest_weights
+from vsr.runs.origin import weights_digest
+from vsr.runs.output import TRAINED, UNTRAINED, Output, Reading, Shapes, noise, sketch
+from vsr.runs.record import Record
+from vsr.runs.source import has_own_code
+from vsr.utils import names
+from vsr.utils.devices import choose_device
+from vsr.utils.precision import tf32
+from vsr.utils.seeds import keeping_random_state, seeded
+from vsr.utils.source_files import vsr_digest
+from vsr.utils.torch_private import tree_leaves
+from vsr.weights.build import build_network
+from vsr.weights.trained_with import PARTS_FROM
+
+log = logging.getLogger(__name__)
+
+Found = TypeVar("Found")
+
+
+def output_of(option: Mapping[str, Any], inputs: Shapes, device: torch.device, root: Path | None) -> Output | None:
+    """Return the output of a new network; None if it fails: perhaps only its model class knows how to call it.
+
+    Args:
+        root: A run folder, whose last and best weights are used, too.
+    """
+
+    def compute() -> Output:
+        network = build_network({key: value for key, value in option.items() if key not in PARTS_FROM}).to(device)
+        readings = {}
+        for name, weights in _weights_to_read(network, root):
+            with contextlib.suppress(RuntimeError, ValueError):  # layers were renamed, or the weights have diverged
+                network.load_state_dict(weights)
+                readings[name] = reading_of(network.eval(), inputs, device)
+        return Output(readings=readings, device=device.type, inputs=inputs, made_by=_made_by())
+
+    output = attempt(compute)
+    return output if output and output.readings else None
+
+
+def output_like(
+    record: Record, root: Path, options: Options, option: Any = None, device: torch.device | None = None
+) -> Output | None:
+    """Return today's output, taken like that in the record of the run in ``root``; None: it cannot be compared.
+
+    Args:
+        option: That of the network; None: network_g.
+        device: None: of the kind that has computed the stored output, if that is at hand.
+    """
+    stored = record.output
+    if stored is None:
+        return None
+    option = option or to_data(options.network_g)
+    if stored.made_by == _made_by() and option == record.options.get("network_g") and not has_own_code(options):
+        return stored
+
+    log.info("running network_g on noise, to compare its output with the one that %s has stored", root)
+    device = device or (torch.device("cpu") if stored.device == "cpu" else choose_device(None))
+    arguments = (option, stored.inputs, device, root if stored.is_trained else None)
+    output = output_of(*arguments)
+    if output and output.differs_from(stored):
+        again = output_of(*arguments)
+        if again is None or again.differs_from(output):  # it draws random numbers that no seed fixes
+            return None
+    return output
+
+
+def _made_by() -> str:
+    return f"{vsr_digest()} {torch.__version__}"
+
+
+def _weights_to_read(network: nn.Module, root: Path | None) -> Iterator[tuple[str, Mapping[str, Tensor]]]:
+    """Yield each set of weights once, with the name of its reading."""
+    yield UNTRAINED, network.state_dict() | {name: _noise_like(name, each) for name, each in network.named_parameters()}
+    files = [find(root / names.MODELS) for find in (newest_weights, best_weights)] if root else []
+    entries = map(checkpoint_entries, filter(None, files))
+    trained = [each.get("params_ema") or each.get("params") or {} for each in entries]
+    yield from {TRAINED + weights_digest(weights): weights for weights in trained}.items()
+
+
+def _noise_like(name: str, parameter: Tensor) -> Tensor:
+    """Return weights that no seed and no initialisation changes. None is 0, which would hide the layers before it."""
+    size = 1 / math.sqrt(parameter[0].numel()) if parameter.dim() > 1 and parameter.numel() else 0.5
+    return size * torch.as_tensor(noise(parameter.shape, zlib.crc32(name.encode())))
+
+
+@torch.no_grad()
+def reading_of(network: Callable[..., Any], inputs: Shapes, device: torch.device) -> Reading:
+    """Return what a network makes of noise between 0 and 1; call it in ``attempt``."""
+    given: dict[str, Tensor] = {}
+    for seed, (name, shape) in enumerate(inputs.items()):
+        given[name] = torch.from_numpy(noise(shape, seed)).to(device) / 2 + 0.5
+    positional = [given.pop(name) for name in list(given) if name.isdecimal()]
+
+    with seeded(0), torch.autocast(device.type, enabled=False):
+        if device.type == "cuda":
+            torch.cuda.manual_seed(0)
+        result = network(*positional, **given)
+    try:
+        return sketch([outputs_of(result)["restored"]])  # an output that was added for a figure is no change
+    except ValueError:  # only its model class knows which output is the picture
+        return sketch([each for each in tree_leaves(result) if isinstance(each, Tensor)])
+
+
+def attempt(find: Callable[[], Found]) -> Found | None:
+    """Return what ``find`` returns with seed 0, or None if it fails. It leaves no trace in logs or random numbers.
+
+    What the user's code prints stays on the screen: it may be the prompt of a debugger.
+    """
+    try:
+        with (
+            keeping_random_state(),
+            seeded(0),
+            tf32(False),
+            logs.muted(logging.ERROR),
+            dist.alone(),
+            dist.hidden(),
+            warnings.catch_warnings(action="ignore"),
+        ):
+            return find()
+    except Exception as error:  # the user's code may raise anything; a run reports it
+        log.debug("a part of the record stays unknown: %r", error)
+        return None

@@ -1,0 +1,129 @@
+"""Choose the checkpoint that a run folder stands for, in every command."""
+
+import json
+import logging
+import re
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+from vsr.runs.folder import best_weights, is_of_run, numbered_weights, root_of
+from vsr.utils import names
+
+log = logging.getLogger(__name__)
+
+SHARPEN_GT = "SharpenGT"
+# By their names, so that a user's own classes count, too, and nothing has to be imported.
+_TEXTURE_LOSS = re.compile(r"(?i:perceptual|lpips|dists|vgg|contextual)|GAN")
+_PERCEPTUAL_METRIC = re.compile(r"(?i:lpips|dists|niqe|musiq|iqa|brisque|ntire|(^|_)fid($|_))")
+
+
+def run_weights(models: Path) -> Path | None:
+    """Return the best weights of a run, or its newest ones; None if it has none. ``models`` is in the run folder.
+
+    The best ones are skipped where they would undo the training: if they are those before the first step, or if the run
+    trades the metric that has selected them for texture, or if it has continued without a validation set.
+    """
+    best = best_weights(models)
+    step, newest = max(numbered_weights(models).items(), default=(0, None))
+    if best is None or step == 0:
+        return best or newest
+    root = models.absolute().parent
+    selected = _selected(root)
+    options = _read(root / names.OPTIONS)
+    if selected.get("step") == step:
+        return best
+    if _has_outrun_validation(root, options, step):
+        log.info("%s: using the last weights, of step %d: the run has continued without a validation set", root, step)
+        return newest
+    if trades_metric_for_texture(options, selected.get("metric")):
+        log.info(
+            "%s: using the last weights, of step %d: %s trades %s, which has selected %s, for texture. "
+            "val.best.metric names a metric to select by",
+            root, step, source_of_texture(options), selected.get("metric") or "the metric", names.BEST_WEIGHTS,
+        )  # fmt: skip
+        return newest
+    if selected.get("step") == 0:
+        log.info(
+            "%s: using the last weights, of step %d, although the starting weights have a better %s. Those are in %s",
+            root, step, selected.get("metric"), best,
+        )  # fmt: skip
+        return newest
+    return best
+
+
+def _has_outrun_validation(root: Path, options: Mapping[str, Any], step: int) -> bool:
+    sets = _section(options, "datasets")
+    validates = any(key != "train" and not _section(sets, key).get("test_only") for key in sets)
+    return bool(sets) and not validates and _read(root / names.VALIDATION_STATE).get("step", step) < step
+
+
+def check_gain(named: str | Path, weights: Path) -> None:
+    """Raise ValueError if a run folder stands for weights that are worse than those that it has started from."""
+    root = root_of(weights)
+    selected = _selected(root) if Path(named).expanduser().is_dir() and is_of_run(weights) else {}
+    options = _read(root / names.OPTIONS) if selected.get("step") == 0 else {}
+    if _section(options, "path").get("pretrain_network_g") and not source_of_texture(options):
+        raise ValueError(
+            f"{named}: expected a fine-tuning that has gained, but its starting weights have a better "
+            f"{selected.get('metric')} than all later ones. Try a lower train.optim_g.lr, or name a file: "
+            f"{weights.with_name(names.BEST_WEIGHTS)} has the starting weights, and {weights} the last ones."
+        )
+
+
+def trades_metric_for_texture(options: Mapping[str, Any], metric: str | None) -> bool:
+    """Return whether a run's losses or targets are meant to worsen the metric that selects its best weights by default.
+
+    Args:
+        options: The options of the run, as plain data.
+        metric: The name of the metric in val.metrics; None: the first one.
+    """
+    if not source_of_texture(options) or _section(options, "val", "best").get("metric"):
+        return False
+    metrics = _section(options, "val", "metrics")
+    name = str(metric or next(iter(metrics), ""))
+    return not _PERCEPTUAL_METRIC.search(str(_section(metrics, name).get("type", name)))
+
+
+def source_of_texture(options: Mapping[str, Any]) -> str:
+    """Return the part of a training that gives up PSNR for a crisper picture, in words; '' if it has none."""
+    losses = [loss for loss in _section(options, "train", "losses").values() if isinstance(loss, Mapping)]
+    kinds = [str(loss.get("type")) for loss in losses if loss.get("loss_weight") != 0]
+    if options.get("network_d") or any(map(_TEXTURE_LOSS.search, kinds)):
+        return "a GAN or perceptual loss"
+    augments = _section(options, "train").get("batch_augment") or ()
+    sharpens = any(isinstance(augment, Mapping) and augment.get("type") == SHARPEN_GT for augment in augments)
+    return SHARPEN_GT if sharpens else ""
+
+
+def warn_of_starting_weights(file: Path) -> None:
+    """Warn if a checkpoint in a run folder holds the weights before the first step."""
+    if file.name == names.BEST_WEIGHTS:
+        is_untrained = _selected(root_of(file)).get("step") == 0
+    else:
+        is_untrained = file.name == names.weights_name(0) and is_of_run(file)
+    if is_untrained:
+        log.warning("%s: has the starting weights of its run (step 0), and nothing of what the run has learned", file)
+
+
+def _selected(root: Path) -> Mapping[str, Any]:
+    """Return the step and the metric that have selected the best weights; empty if they are unknown."""
+    return _section(_read(root / names.VALIDATION_STATE), "best")
+
+
+def _read(path: Path) -> Mapping[str, Any]:
+    """Return a JSON or YAML file of a run folder; empty if it is missing or damaged, as in a partial copy."""
+    try:
+        text = path.read_text(encoding="utf-8")
+        return _section(json.loads(text) if path.suffix == ".json" else yaml.safe_load(text))
+    except (OSError, ValueError, yaml.YAMLError) as error:
+        log.debug("%s: could not be read: %s", path, error)
+        return {}
+
+
+def _section(data: Any, *keys: str) -> Mapping[str, Any]:
+    for key in keys:
+        data = data.get(key) if isinstance(data, Mapping) else None
+    return data if isinstance(data, Mapping) else {}

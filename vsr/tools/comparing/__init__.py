@@ -1,0 +1,1 @@
+"""Decide whether the results of several runs compare, for tables, pages and sweeps. Read ``comparable.py`` first."""

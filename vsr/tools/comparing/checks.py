@@ -1,0 +1,236 @@
+"""Check that stored results belong to the weights that they are shown for, and that those of several runs compare."""
+
+import logging
+import re
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from dataclasses import replace
+from pathlib import Path, PureWindowsPath
+from statistics import fmean
+
+from vsr.reports.measured import Measured
+from vsr.reports.runs import Run, bests_of, higher_is_better, read_run, test_folder
+from vsr.runs.checkpoints import checkpoint_digests
+from vsr.runs.conflicts import edits_before_test
+from vsr.runs.folder import best_weights, newest_weights
+from vsr.runs.record import NO_WEIGHTS
+from vsr.runs.weights.of_run import trades_metric_for_texture
+from vsr.tools.comparing.comparable import all_pairs, of_measurement, of_training
+from vsr.tools.comparing.notes import Note, accepted_in_words, aspects, column_title
+from vsr.utils.names import BEST_WEIGHTS, MODELS
+from vsr.utils.text import and_more
+
+log = logging.getLogger(__name__)
+
+
+def differences(runs: Sequence[Run], set_name: str, metric: str) -> list[str]:
+    """Return in what the values of a metric on a set differ besides what the user varied; empty: they compare."""
+    pairs = all_pairs([run for run in runs if run.latest(set_name, metric)])
+    return [*of_training(pairs), *of_measurement(pairs, set_name, metric)]
+
+
+def ranked(
+    runs: Sequence[Run], set_name: str, metric: str
+) -> tuple[list[tuple[float, int | None] | None], object, int]:
+    """Return ``bests_of``, but no best value of all runs if their values do not compare."""
+    found, best, places = bests_of(runs, set_name, metric)
+    if differences(runs, set_name, metric):
+        best = None
+    return found, best, places
+
+
+def caveats(runs: Sequence[Run], metrics: Iterable[tuple[str, str]], *, compare: bool = True) -> list[Note]:
+    """Return a note for each reason to doubt the values of these sets and metrics.
+
+    Args:
+        compare: Also name in what the runs differ. ``compare_variants`` does that for each of its rows.
+    """
+    notes = []
+    pairs = all_pairs(runs) if compare else []
+    if found := of_training(pairs):
+        printed = f"the runs are not directly comparable, as they differ in their {aspects(found)}"
+        notes.append(Note(f"not comparable, the runs differ in {', '.join(found)}", printed))
+    for set_name, metric in metrics:
+        if found := of_measurement(pairs, set_name, metric):
+            text = f"{metric} on {set_name}: not comparable, the runs differ in {', '.join(found)}"
+            printed = f"{column_title(set_name, metric)} was measured in different ways, and is not comparable"
+            notes.append(Note(text, printed))
+        for run in runs:
+            part = run.latest(set_name, metric)
+            if part and part.origin is None:
+                notes.append(Note(f"{run.name}: unchecked, as its values have no record of the weights that made them"))
+            if since := run.redefined_at(set_name, metric):
+                notes.append(
+                    Note(f"{run.name}: {metric} on {set_name} was measured in another way before step {since}")
+                )
+    for run in runs:
+        if text := _outdated(run):
+            notes.append(Note(f"{run.name}: {text}", "the tested weights are not the final best ones", (run.name,)))
+    if stopped := [run for run in runs if run.trained.stopped_at]:
+        stops = ", ".join(f"{run.name} at step {run.trained.stopped_at:,}" for run in stopped)
+        notes.append(Note(f"val.early_stop has ended {stops}", "training was stopped early", _names(stopped)))
+    return list(dict.fromkeys([*notes, *_head_start(runs), *_budgets(runs), *_of_code(runs)]))
+
+
+def _names(runs: Iterable[Run]) -> tuple[str, ...]:
+    return tuple(run.name for run in runs)
+
+
+def _head_start(runs: Sequence[Run]) -> list[Note]:
+    """Return a note if some runs have started from trained weights, and others from random ones."""
+    digests = {run.name: start.digest for run in runs if (start := run.trained.record.start)}
+    pretrained = tuple(name for name, digest in digests.items() if digest != NO_WEIGHTS)
+    if len(pretrained) in (0, len(digests)):
+        return []
+    clause = "training started from pretrained instead of random weights"
+    return [Note(f"{and_more(pretrained, 3)}: {clause}", clause, pretrained)]
+
+
+def below_baseline(runs: Sequence[Run]) -> list[str]:
+    """Return a line for each variant and set on which the network does worse than its unprocessed input."""
+    gains: dict[tuple[str, str, str, str], list[float]] = {}
+    for run in runs:
+        variant = run.membership.variant if run.membership else run.name
+        for set_name, part in run.measured.items():
+            if metric := next((name for name in part.totals if name in part.baseline), None):
+                sign = 1 if higher_is_better(runs, metric) else -1
+                gain = sign * (part.totals[metric] - part.baseline[metric])
+                gains.setdefault((variant, part.beside, metric, set_name), []).append(gain)
+    return [
+        f"{variant}: worse than {beside} by {-fmean(of_seeds):.4g} in {metric} on {set_name}"
+        for (variant, beside, metric, set_name), of_seeds in gains.items()
+        if fmean(of_seeds) < 0
+    ]
+
+
+def _of_code(runs: Sequence[Run]) -> list[Note]:
+    """Return a note for each difference that the user has accepted, and for what the records leave open."""
+    sources = [run.trained.record.source or {} for run in runs]
+    has_own_code = any(not label.startswith("vsr.") for source in sources for label in source)
+    names: dict[Note, list[str]] = {}
+    for run in runs:
+        for remark in _remarks(run, among_own_code=has_own_code):
+            names.setdefault(remark, []).append(run.name)
+    notes = [Note(f"{and_more(each, 3)}: {remark}", remark.printed, tuple(each)) for remark, each in names.items()]
+    if len(versions := {run.trained.record.version for run in runs if run.trained.record.options}) > 1:
+        text = f"trained with several versions of vsr: {', '.join(sorted(v or 'unknown' for v in versions))}"
+        notes.append(Note(text, "the runs used different versions of the training software"))
+    return notes
+
+
+def _remarks(run: Run, *, among_own_code: bool) -> Iterator[Note]:
+    trained = run.trained.record
+    if run.is_of_edited_network:
+        text = "edited: not the results of the run, as its network computed something else. Tested by --keep"
+        yield Note(text, "the tested network differs from the trained one")
+    elif run.is_test and (edits := edits_before_test(run.record, trained)):
+        text = f"{and_more(edits, 3)} between the training and the test"
+        yield Note(text, "the implementation changed between training and testing")
+    if accepted := dict.fromkeys([*trained.accepted, *(() if run.is_of_edited_network else run.record.overruled)]):
+        text = f"counted by --keep, although {and_more(accepted, 3)}"
+        yield Note(text, "the results were obtained with another version of the code or the settings")
+    elif trained.source is None and among_own_code and not run.restored_by:
+        yield Note("code unchecked, as the run has no record of the code that trained it")
+    if findings := dict.fromkeys([*trained.options.get("accept", ()), *run.options.get("accept", ())]):
+        yield Note(f"accepts {', '.join(findings)}", accepted_in_words(findings))
+    if trained.retrained:
+        text = "trained again by --retrain, in place of an earlier run"
+        yield Note(text, "training was repeated, and the earlier result discarded")
+
+
+def _budgets(runs: Sequence[Run]) -> list[Note]:
+    """Return a note for each way in which runs were shortened or stretched."""
+    names: dict[str, list[str]] = {}
+    for run in runs:
+        if run.budget_note:
+            names.setdefault(run.budget_note, []).append(run.name)
+    notes = []
+    for budget, each in names.items():
+        which = "all runs" if len(each) == len(runs) > 1 else ", ".join(each)
+        without_options = re.sub(r" \(.*?\)(?=, and |$)", "", budget)
+        notes.append(Note(f"{which}: training {budget}", f"training was {without_options}", tuple(each)))
+    return notes
+
+
+def sources(runs: Sequence[Run]) -> list[str]:
+    """Return a line for each run that names the weights of its values, and options of inference such as tiles."""
+    lines = []
+    for run in runs:
+        part = next(iter(run.measured.values()), None)
+        if run.restored_by:
+            lines.append(f"{run.name}: frames of another program, from {run.restored_by}")
+        elif part and part.origin:
+            step = "" if part.step is None else f"step {part.step}"
+            facts = (part.checkpoint or "validation", step, f"digest {part.origin.weights}", part.origin.inference)
+            lines.append(f"{run.name}: {', '.join(filter(None, facts))}")
+    return lines
+
+
+def own_test(run: Run) -> Run | None:
+    """Return the test of a training run; None if it has none, or one of other than its best or newest weights."""
+    folder = test_folder(run)
+    if folder is None:
+        return None
+    test = read_run(folder, run.name)
+    if not test.measured or _is_of_edited_network(test):
+        return None
+    models = run.root / MODELS
+    best = None if trades_metric_for_texture(run.options, None) else best_weights(models)
+    files = [path for path in (best, newest_weights(models)) if path]
+    digests = {digest for path in files for digest in checkpoint_digests(path)}
+    if not files:  # only the logs were copied
+        digests = {part.origin.weights for _, part in run.validations if part.origin}
+    if _tests(test, run, digests, [path.name for path in files] or None):
+        return replace(test, trained_by=run, membership=run.membership, budget_note=run.budget_note)
+    log.info("%s: ignored, as it measured other weights than those that %s hands out", folder, run.root)
+    return None
+
+
+def results_of(run: Run, weights: Path, digest: str, step: int | None) -> Run:
+    """Return a run with the results of one checkpoint alone: those of its test, or else of a validation.
+
+    Args:
+        digest: The digest of the weights that are taken from it.
+        step: The step of the checkpoint in this run; None: it is from elsewhere.
+    """
+    folder = test_folder(run)
+    if folder and (test := read_run(folder, run.name)).measured and not _is_of_edited_network(test):
+        if _tests(test, run, {digest}, [] if step is None else [weights.name]):
+            return test
+        log.info("%s: ignored, as it measured other weights than %s", folder, weights)
+    found = [*run.validations, *run.measured.items()]  # the newest validation has the values of the baseline, too
+    own = {name: part for name, part in found if step is not None and _is_of_weights(part, digest, step)}
+    return replace(run, measured=own, validation={}, course={})
+
+
+def _is_of_edited_network(test: Run) -> bool:
+    if test.is_of_edited_network:
+        log.info("%s: ignored, as the code of the network was edited between the training and this test", test.root)
+    return test.is_of_edited_network
+
+
+def _is_of_weights(part: Measured, digest: str, step: int) -> bool:
+    if part.origin is None:
+        return part.step == step
+    return part.origin.weights == digest
+
+
+def _tests(test: Run, run: Run, digests: Collection[str], names: Collection[str] | None) -> bool:
+    """Return whether a test measured one of a run's checkpoints: by digest, or without one by name (None: any)."""
+    if measured := {part.origin.weights for part in test.measured.values() if part.origin}:
+        return measured.issubset(digests)
+    tested = PureWindowsPath(test.option("path.pretrain_network_g") or "")  # which also splits at slashes
+    if not tested.name:
+        return True
+    return tested.parts[-3:-1] == (run.root.resolve().name, MODELS) and (names is None or tested.name in names)
+
+
+def _outdated(test: Run) -> str:
+    """Return a remark if a run has replaced the best weights that a test measured."""
+    tested = Path(test.option("path.pretrain_network_g") or "")
+    measured = {part.origin.weights for part in test.measured.values() if part.origin and part.checkpoint}
+    if not measured or tested.name != BEST_WEIGHTS:
+        return ""
+    digests = checkpoint_digests(tested)
+    if digests and measured.isdisjoint(digests):
+        return f"outdated, as {tested.name} has changed since this test"
+    return ""

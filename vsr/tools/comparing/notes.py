@@ -1,0 +1,98 @@
+"""Remarks on results, each in two wordings: for the author of the runs, and for the readers of a paper."""
+
+import re
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+
+from vsr.config.findings import Finding
+
+_ACCEPTED: dict[Finding, str] = {
+    "shifted_pairs": "misaligned image pairs",
+    "exchanged_pairs": "pairs whose input and target appear exchanged",
+    "swapped_colours": "pairs with swapped colour channels",
+    "unrelated_pairs": "pairs that show different scenes",
+    "identical_pairs": "pairs whose input equals the target",
+    "other_fingerprint": "data that differ from the reference copy",
+    "no_split_list": "training data that include the test split",
+    "validated_test_set": "validation on test data",
+    "wrong_unit": "a setting far outside its usual range",
+    "clamped_gt": "ground truth that the metrics clamp to the unit range",
+    "missing_flow": "training without the flow loss",
+    "unfitting_weights": "loaded weights that cover only a part of the network",
+    "other_pooling": "another pooling in the test than in training",
+    "random_frozen": "frozen random parameters",
+    "loss_without_gradient": "a loss term without a gradient",
+    "untrained_loss": "a loss with untrained parameters",
+    "unsaved_layers": "trained layers that are not saved with the weights",
+    "undirected_metric": "model selection by a metric of unstated direction",
+    "other_batch": "another batch size than the recipe's",
+    "idle_steps": "training steps after the end of the learning rate schedule",
+    "long_average": "a weight average that spans more than a tenth of the training",
+    "fine_tuning_rate": "training from random weights at a fine-tuning learning rate",
+    "copied_photos": "evaluation on copies of training images",
+    "unused_range": "images outside the stated value range",
+    "unused_forward": "another inference in evaluation than in training",
+    "unapplied_option": "a training step that skips stated augmentations or the teacher",
+    "random_copy": "a copy of the network with random weights",
+    "wrong_gradient": "a pooling gradient that is known to be computed wrongly",
+    "left_out_code": "a training loop that omits parts of the original one",
+    "shifted_frames": "results that are shifted in time against the ground truth",
+}
+# What the key of an obstacle in vsr.tools.comparing.same_training is about; the first match counts.
+_ASPECTS = {
+    r"pretrain_network_g": "initial weights",
+    r"steps|total_iter|fraction|hours|early_stop": "length of training",
+    r"\bcode\b": "implementation",
+    r"datasets|files": "training data",
+    r"": "training settings",
+}
+
+
+@dataclass(frozen=True)
+class Note:
+    """A remark on results.
+
+    Args:
+        text: The line for the author. It may name options, commands and files.
+        printed: A clause for a paper, which names none of these; '': the remark does not concern its readers.
+        about: The runs or variants of which the clause is true; empty: the whole table.
+    """
+
+    text: str
+    printed: str = ""
+    about: tuple[str, ...] = ()
+
+    def __str__(self) -> str:
+        return self.text
+
+
+def accepted_in_words(findings: Iterable[Finding]) -> str:
+    """Return a clause that names the findings of the option ``accept``."""
+    return f"the setup knowingly allows {joined([_ACCEPTED.get(name, name.replace('_', ' ')) for name in findings])}"
+
+
+def aspects(differences: Iterable[str]) -> str:
+    """Return 'length of training' for differences of trainings such as 'train.total_iter (a: 30; b: 2)'."""
+    keys = [difference.partition(" (")[0] for difference in differences]
+    found = (next(words for pattern, words in _ASPECTS.items() if re.search(pattern, key)) for key in keys)
+    return joined(list(dict.fromkeys(found)))
+
+
+def metric_title(metric: str) -> str:
+    """Return a metric's name in the spelling of papers."""
+    return metric.upper() if metric.lower() in ("psnr", "ssim", "lpips", "dists", "niqe", "fid") else metric
+
+
+def column_title(set_name: str, metric: str) -> str:
+    """Return 'PSNR on REDS4'."""
+    return f"{metric_title(metric)} on {set_title(set_name)}"
+
+
+def set_title(set_name: str) -> str:
+    """Return the name of a set for a sentence; a set without a name has that of its section."""
+    return {"val": "the validation set", "test": "the test set"}.get(set_name, set_name)
+
+
+def joined(words: Sequence[str]) -> str:
+    """Return 'a, b and c'."""
+    return " and ".join(filter(None, (", ".join(words[:-1]), *words[-1:])))

@@ -1,0 +1,247 @@
+"""Write the option file of `vsr recipes new --noisy`, which learns to denoise a video from the video alone."""
+
+import contextlib
+import os
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import NamedTuple
+
+import numpy as np
+import torch
+
+from vsr.data.fingerprint import spread
+from vsr.data.inspect.pairing.roles import TEST, VAL
+from vsr.media.colour import is_grey
+from vsr.tools.new_recipe import option_file
+from vsr.tools.new_recipe.left_out import LeftOut
+from vsr.tools.new_recipe.material import Material, find_material, picture_at, sample_pictures
+from vsr.tools.new_recipe.network import Chosen, Sizes, choose_network
+from vsr.tools.new_recipe.pair_sheet import neighbour_sheet, sheet_file
+from vsr.tools.new_recipe.parts import fixed_folder
+from vsr.tools.new_recipe.sections import Types, dataset_lines, optimisation_lines, top_lines
+from vsr.tools.new_recipe.split import Aside, divided, whole_test_set
+from vsr.tools.new_recipe.taken import taken_lines, unused_lists
+from vsr.utils.text import amount
+from vsr.weights.build import build_network
+
+
+class Settings(NamedTuple):
+    """A new LKVSR, and how it trains. ``rate`` is Muon's learning rate."""
+
+    num_feat: int
+    num_block: int
+    batch: int
+    crop: int
+    rate: float
+    steps: int
+    validations: int
+
+
+ON_CPU = Settings(num_feat=32, num_block=4, batch=4, crop=48, rate=3e-3, steps=10_000, validations=5)
+ON_GPU = Settings(num_feat=64, num_block=8, batch=8, crop=96, rate=2e-3, steps=20_000, validations=10)
+WINDOW, SHORTEST_WINDOW = 5, 3  # frames that a new network takes
+TARGETS, FEWEST_TARGETS = 4, 2  # further frames of a sample
+MANY_CLIPS = 20  # from this number, validation takes whole clips; of fewer, the training sees each
+GREY_CLIPS, GREY_FRAMES = 8, 3  # clips that are searched for colour, and frames of each
+DIM = 2**13  # of 65535; the steps of the optimiser are made for values that span much of their range
+BRIGHT_SHARE = 0.999  # the quantile of the brightest value, which hot pixels do not reach
+TYPES = Types("VideoTrainDataset", "VideoTestDataset", "NoisyVideoModel")
+
+
+class _Lengths(NamedTuple):
+    """The frames that the network takes, and those of a sample, which also has its targets."""
+
+    window: int
+    sample: int
+
+
+def write_noisy_recipe(
+    file: Path,
+    *,
+    data: str,
+    device: torch.device,
+    weights: str | None = None,
+    steps: int | None = None,
+    kind: str | None = None,
+    force: bool = False,
+) -> list[str]:
+    """Write an option file for NoisyVideoModel, and return a summary; see ``option_file.write_recipe``."""
+    option_file.check_request(file, steps, force=force)
+    left_out = LeftOut()
+    notes = left_out.remarks
+    found = find_material(data, None, left_out, kind=kind, noisy=True)
+    _check_clips(found[0], data)
+    notes += _frames_outside_the_scan(found[0])
+    notes += _warning_if_dim(found[0])
+    texts: dict[Path, list[str]] = {}  # the lines of each file
+    found = option_file.with_lists_of_scenes(found, file, texts)
+    whole = found[0]
+    given = {part.split: part for part in found}
+
+    settings = ON_CPU if device.type == "cpu" else ON_GPU
+    steps = steps or settings.steps
+    keeps_ends = VAL not in given and len(whole.items) < MANY_CLIPS
+    chosen, frames = _choose(whole, given.get(VAL), weights, settings, notes, keeps_ends=keeps_ends)
+    sizes = option_file.sample_sizes(whole, chosen, 1, frames, device)._replace(frames=frames)
+    whole = option_file.excerpts_if_long(whole, sizes.crop, frames, file, texts, left_out)
+    # As few frames as fill a sample: each takes two passes and several flows. Their noise is new, so they need no gap.
+    aside = Aside(frames, gap=0, prefers_ends=len(whole.items) < MANY_CLIPS)
+    split = divided(whole, given.get(VAL), sizes.crop, frames, left_out, aside)
+    if TEST in given:
+        split = replace(split, test=whole_test_set(given[TEST], 1, frames, left_out))
+    notes += option_file.decoding_notes(split)
+
+    in_float16 = option_file.trains_in_float16(chosen, device, notes)
+    texts[file] = [
+        option_file.first_line("denoise --noisy", device),
+        *top_lines(option_file.run_name(file), chosen, TYPES, 1),
+        *dataset_lines(split, TYPES, sizes, "denoise", in_memory=option_file.fits_into_memory(split.train, 1)),
+        "\ntrain: # the model class has the loss: the difference from the aligned neighbouring frames",
+        f"  total_iter: {steps}",
+        *optimisation_lines(chosen, steps, device, in_float16=in_float16),
+        *_validation_lines(max(1, steps // settings.validations)),
+    ]
+    top = fixed_folder(os.path.expanduser(data))
+    sheet = sheet_file(file, top, "frames")
+    option_file.write_all(sheet, neighbour_sheet(split.sets), texts, force=force)
+    return [
+        option_file.found_line(split, guessed=False),
+        *taken_lines(split, noisy=True),
+        f"look at {sheet}: the network learns to remove the noise that differs from one frame to the next",
+        *left_out.lines(),
+        *unused_lists(top, found),
+        *dict.fromkeys(notes),
+        option_file.size_line(chosen, steps, sizes, device),
+    ]
+
+
+def _check_clips(whole: Material, data: str) -> None:
+    if whole.scale is not None:
+        raise ValueError(
+            f"--data: expected only noisy footage for --noisy, got pairs in {data}. They teach more: remove --noisy."
+        )
+    if whole.kind == "photos":
+        raise ValueError(
+            f"--data: expected videos or frames for --noisy, got photos in {data}. The network learns from frames that "
+            "show the same scene with other noise, and a photo has none. If the images are frames or a burst, name "
+            "their folder and add --kind frames."
+        )
+
+
+def _frames_outside_the_scan(whole: Material) -> Iterator[str]:
+    """Yield a warning if the list of `vsr data scan` drops frames. It looks for good GT, which this footage is not."""
+    totals = {item.clip.name: item.shot.total for item in whole.items if item.clip and item.shot}
+    total = sum(totals.values())
+    if whole.has_shots and (dropped := total - sum(item.frames for item in whole.items)) > 0:
+        yield (
+            f"warning: {whole.arguments['meta_info_file']} leaves out {dropped} of {total} frames. Cuts, bars and dark "
+            "frames do no harm with --noisy: to train on all frames, rename that list, and run this command again"
+        )
+
+
+def _warning_if_dim(whole: Material) -> Iterator[str]:
+    """Yield a warning if the footage uses only the lowest values of its files, as 12 bits in files of 16 bits do."""
+    pictures = list(sample_pictures(whole))
+    if not pictures or any(picture.dtype != np.uint16 for picture in pictures):
+        return
+    brightest = max(int(np.quantile(picture, BRIGHT_SHARE)) for picture in pictures)
+    if brightest < DIM:
+        yield (
+            f"warning: the footage reaches only about {brightest} of 65535, and the training may destroy such small "
+            "values. For TIFF files, add arrays: {range: [0, HIGHEST VALUE]} to the option file. Brighten other files"
+        )
+
+
+def _choose(
+    whole: Material,
+    val: Material | None,
+    weights: str | None,
+    settings: Settings,
+    notes: list[str],
+    *,
+    keeps_ends: bool,
+) -> tuple[Chosen, int]:
+    """Return the network and the frames of a sample; add to ``notes`` what the footage has decided."""
+    start = _from_weights(weights) if weights else None
+    window = (start.spec.num_frame or 1) if start else WINDOW
+    choices = [_Lengths(window, window + TARGETS), _Lengths(window, window + FEWEST_TARGETS)]
+    if start is None:
+        choices.append(_Lengths(SHORTEST_WINDOW, SHORTEST_WINDOW + FEWEST_TARGETS))
+    lengths = _fitting_lengths(choices, whole, val, keeps_ends=keeps_ends)
+    if lengths != choices[0]:
+        notes.append(
+            f"the footage is short, so a sample has {lengths.sample} frames instead of {choices[0].sample}, and the "
+            f"network takes {lengths.window} of them. Longer footage gives a better result"
+        )
+
+    grey = _has_no_colour(whole)
+    if start is None and grey:
+        notes.append("the footage is grey, so the network has one channel")
+    if start and start.spec.input_channels == 1 and not grey:
+        notes.append(f"{weights} has one channel, so it trains on the brightness of the footage")
+    chosen = start or _new_network(settings, lengths.window, grey=grey)
+    return chosen._replace(sizes=Sizes(settings.batch, lengths.sample, settings.crop)), lengths.sample
+
+
+def _new_network(settings: Settings, window: int, *, grey: bool) -> Chosen:
+    option = {"type": "LKVSR", "num_feat": settings.num_feat, "num_block": settings.num_block}
+    option |= {"num_frame": window, "scale": 1}
+    if grey:
+        option["num_in_ch"] = 1
+    return Chosen(build_network(option), option, weights=None, rate=settings.rate)
+
+
+def _from_weights(weights: str) -> Chosen:
+    """Return the network of a checkpoint; raise ValueError unless NoisyVideoModel can train it."""
+    chosen = choose_network(1, photos=False, weights=weights)
+    spec = chosen.spec
+    window = spec.num_frame or 1
+    restores_the_middle = window % 2 == 1 and spec.center_frame_idx in (None, window // 2)
+    if spec.temporal == "clip" or spec.model_type or not restores_the_middle:
+        raise ValueError(
+            "--from: expected a network that restores an image or the middle frame of a window for --noisy, got "
+            f"{chosen.option['type']}. The network must not see the frames that it learns from. Remove --from."
+        )
+    return chosen
+
+
+def _fitting_lengths(
+    choices: Sequence[_Lengths], whole: Material, val: Material | None, *, keeps_ends: bool
+) -> _Lengths:
+    """Return the first of the choices that most of the footage is long enough for; raise ValueError if none is."""
+    length = option_file.main_lengths(whole)[-1]
+    longest_val = max(item.frames for item in val.items) if val else length
+    shortest = choices[-1]
+    samples = 3 if keeps_ends else 1  # in a clip: validation takes one, and should leave two thirds for training
+    for choice in choices:
+        if choice.sample <= min(length // samples, longest_val):
+            return choice
+    is_single = val is None and len(whole.items) == 1
+    if shortest.sample <= min(length // 2 if is_single else length, longest_val):
+        return shortest
+    raise ValueError(
+        f"--data: expected one clip of {2 * shortest.sample} frames or several of {shortest.sample} for --noisy, got "
+        f"{amount(min(length, longest_val), 'frame')}. Training and validation each need a sample. Add more frames."
+    )
+
+
+def _has_no_colour(whole: Material) -> bool:
+    """Return whether frames from all over the footage are grey. Most grey videos are stored as YUV."""
+    for item in spread(whole.items, GREY_CLIPS):
+        assert item.clip is not None
+        assert item.shot is not None
+        for position in spread(item.shot.frames, GREY_FRAMES):
+            with contextlib.suppress(ValueError):  # a damaged file, which `vsr data check` reports
+                if not is_grey(picture_at(whole.storage, item.clip, position, whole.arguments.get("deinterlace"))):
+                    return False
+    return True
+
+
+def _validation_lines(every: int) -> Iterator[str]:
+    yield f"""
+val:
+  val_freq: {every}
+  save_img: true
+  best: {{metric: neighbour_error}} # needs no clean frames; lower is better
+logger: {{print_freq: {min(100, every)}, save_checkpoint_freq: {every}}}"""

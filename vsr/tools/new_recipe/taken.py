@@ -1,0 +1,192 @@
+"""Say which folders a new option file takes, and which lists of a split it does not use."""
+
+import contextlib
+import os
+from collections import Counter, deque
+from collections.abc import Iterator, Sequence
+from itertools import islice
+from pathlib import Path, PurePosixPath
+
+from vsr.data.files.folders import kind_of
+from vsr.data.files.images import Roots
+from vsr.data.files.roots import Clip, absolute, stem
+from vsr.data.fingerprint import spread
+from vsr.data.inspect.pairing.own_lq import COMPARED, OWN_LQ, same_file
+from vsr.data.inspect.pairing.roles import TEST, TRAIN, VAL, mentions_a_split
+from vsr.tools.new_recipe.material import Item, Material
+from vsr.tools.new_recipe.parts import shared_length
+from vsr.tools.new_recipe.split import Split
+from vsr.utils.own_files import is_own_folder
+from vsr.utils.text import amount, and_more
+
+TITLES = {TRAIN: "training", VAL: "validation", TEST: "test"}
+SHOWN = 5  # subfolders or lists
+SHOWN_ROOTS = 2  # their paths are longer
+MADE = "made from it"
+SEARCHED_FOLDERS = 200  # for lists, the upper ones first
+SEARCHED_SIBLINGS = 10  # folders beside the data
+FOLDERS_OF_A_SIBLING = 8  # that are searched in each of these
+READ_LINES = 200  # of a list
+
+
+def taken_lines(split: Split, *, noisy: bool = False) -> Iterator[str]:
+    """Yield a line for each data set, with the folders of GT and LQ, or of ``noisy`` footage, and their counts."""
+    set_line = _noisy_line if noisy else _set_line
+    for key, title in TITLES.items():
+        material = split.sets.get(key)
+        yield set_line(title, material, split.frames_of(key)) if material else f"{title}: none"
+    if any(_is_its_own_lq(material) for material in split.sets.values()):
+        yield f"warning: {OWN_LQ}. Leave out --lq, or let it name the degraded files"
+
+
+def _is_its_own_lq(material: Material) -> bool:
+    def are_same(item: Item) -> bool:
+        if item.clip and item.lq_clip:
+            return same_file(_middle_file(item.clip), _middle_file(item.lq_clip))
+        gt, lq = (material.arguments[key] for key in ("dataroot_gt", "dataroot_lq"))
+        return bool(item.partners) and same_file(os.path.join(gt, item.name), os.path.join(lq, item.partners[0]))
+
+    return all(map(are_same, spread(material.items, COMPARED)))
+
+
+def _middle_file(clip: Clip) -> str:
+    return str(clip.folder) if clip.is_video else clip.path(len(clip.files) // 2)
+
+
+def _set_line(title: str, material: Material, frames: int) -> str:
+    gt, lq = (material.arguments[key] for key in ("dataroot_gt", "dataroot_lq"))
+    items = material.items
+    count = amount(len(items), material.noun)
+    of_lq = MADE
+    if material.has_chosen_files or len(material.roots) > 1:
+        of_gt = _chosen_photos(material, gt, [item.name for item in items])
+        if lq:
+            of_lq = _chosen_photos(material, lq, [partner for item in items for partner in item.partners])
+    else:
+        if material.kind != "photos":
+            count += f", {_used_frames(material, frames)}"
+        of_gt = _used_roots(gt, [item.clip for item in items]) + _subfolders(material)
+        if lq:
+            of_lq = _used_roots(lq, [item.lq_clip for item in items])
+    return f"{title}: {count}; GT {of_gt}; LQ {of_lq}"
+
+
+def _used_frames(material: Material, used: int) -> str:
+    """Return '24 frames', or '20 of 24 frames'."""
+    stored = sum(item.frames for item in material.items)
+    if used == stored:
+        return amount(stored, "frame")
+    return f"{used} of {amount(stored, 'frame')}"
+
+
+def _noisy_line(title: str, material: Material, frames: int) -> str:
+    roots = _used_roots(material.arguments["dataroot_gt"], [item.clip for item in material.items])
+    count = amount(len(material.items), material.noun)
+    return f"{title}: {count}, {amount(frames, 'noisy frame')} of {roots}{_subfolders(material)}"
+
+
+def _chosen_photos(material: Material, root: str, names: Sequence[str]) -> str:
+    """Return the files, or their folders with counts, of photos that are only a part of their root."""
+    paths = [PurePosixPath(root, name) for name in names]
+    if material.has_chosen_files:
+        return f"{paths[0]} to {paths[-1]}" if len(paths) > 1 else str(paths[0])
+    counts = Counter(path.parent for path in paths)
+    return and_more([f"{folder} ({count})" for folder, count in counts.items()], SHOWN_ROOTS)
+
+
+def _used_roots(roots: Roots, clips: Sequence[Clip | None]) -> str:
+    """Return the roots that hold these clips: training and validation may select from one list."""
+    if isinstance(roots, str):
+        return roots
+    used = {folder for clip in clips if clip for folder in (clip.folder, *clip.folder.parents)}
+    return and_more([root for root in roots if absolute(root) in used], SHOWN_ROOTS)
+
+
+def _subfolders(material: Material) -> str:
+    """Return what a single root pools, ' (a: 12, b: 10)': the number of frames or photos in each subfolder."""
+    if not isinstance(material.arguments["dataroot_gt"], str):
+        return ""
+    paths = list(map(_folder_of, material.items))
+    depth = shared_length(path.parts for path in paths) + 1
+    counts = Counter[str]()
+    for path, item in zip(paths, material.items, strict=True):
+        counts[PurePosixPath(*path.parts[:depth]).as_posix()] += item.frames
+    is_the_root = set(counts) <= {".", Path(material.arguments["dataroot_gt"]).stem}
+    if is_the_root:
+        return ""
+    counted = [f"{name}: {count}" for name, count in counts.items()]
+    return f" ({and_more(counted, SHOWN)})"
+
+
+def _folder_of(item: Item) -> PurePosixPath:
+    """Return the path in the root of a clip, or of the folder of a photo."""
+    if item.clip:
+        return PurePosixPath(item.clip.name)
+    return PurePosixPath(item.name).parent
+
+
+def unused_lists(top: Path, found: Sequence[Material]) -> Iterator[str]:
+    """Yield a line if text files in or beside the folder ``top`` are named like a split, and name some of the data."""
+    names = {name for part in found for item in part.items for name in map(stem, item.name.split("/"))}
+    lists = [path.as_posix() for path in _text_files(top) if _is_split_list(path, names)]
+    if lists:
+        yield (
+            f"did not use {amount(len(lists), 'list')} of a split ({and_more(lists, SHOWN)}), so training may take "
+            "what they keep for tests. To follow a list, set it as meta_info_file, or name its clips in clips"
+        )
+
+
+def _text_files(top: Path) -> Iterator[Path]:
+    """Yield the files that may be lists: beside ``top``, in folders without pictures beside it, and below it."""
+    if top.parent != top:
+        beside = list(_entries(top.parent, folders=1))
+        yield from (path for path in beside if path.suffix == ".txt")
+        siblings = [path for path in beside if path.name != top.name and os.path.isdir(path)]
+        for sibling in siblings[:SEARCHED_SIBLINGS]:
+            yield from _texts_without_pictures(sibling)
+    yield from filter(_is_text, _entries(top, SEARCHED_FOLDERS))
+
+
+def _texts_without_pictures(folder: Path) -> list[Path]:
+    """Return the text files of a folder such as ImageSets of DAVIS; none if it has pictures, which they would list."""
+    texts = []
+    for path in _entries(folder, FOLDERS_OF_A_SIBLING):
+        if kind_of(path):
+            return []
+        if _is_text(path):
+            texts.append(path)
+    return texts
+
+
+def _entries(top: Path, folders: int) -> Iterator[Path]:
+    """Yield the visible entries of the upper ``folders`` of a tree, without those of runs and results."""
+    pending = deque([top])
+    for _ in range(folders):
+        if not pending:
+            return
+        folder = pending.popleft()
+        with contextlib.suppress(OSError):
+            entries = {entry.name: entry for entry in os.scandir(folder) if not entry.name.startswith(".")}
+            if folder != top and is_own_folder(str(folder), entries):
+                continue
+            for name, entry in sorted(entries.items()):
+                yield folder / name
+                if entry.is_dir():
+                    pending.append(folder / name)
+
+
+def _is_text(path: Path) -> bool:
+    return path.suffix.lower() in (".txt", ".csv", ".json", ".lst")
+
+
+def _is_split_list(path: Path, names: set[str]) -> bool:
+    is_own = path.with_name(f"{path.stem.rpartition('_')[0]}.yml").exists()  # mine_train.txt of mine.yml
+    if is_own or not mentions_a_split(path.stem):
+        return False
+    try:
+        with path.open(encoding="utf-8", errors="replace") as file:
+            text = " ".join(line[:1000] for line in islice(file, READ_LINES))
+    except OSError:
+        return False
+    words = text.translate(str.maketrans('/\\,;"[]', " " * 7)).split()
+    return not names.isdisjoint(map(stem, words))

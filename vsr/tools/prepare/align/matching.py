@@ -1,0 +1,232 @@
+"""Find the GT frame of each LQ frame of a shot, from thumbnails."""
+
+import functools
+import itertools
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
+
+import numpy as np
+
+from vsr.data.inspect.pairing.geometry import UNRELATED, find_geometry, mismatch, refine, resized, smooth, warp
+from vsr.media.images import Array
+from vsr.tools.prepare.align.edition import Edition, inside_bars, masked
+
+FASTEST = 3  # GT frames per LQ frame, at most
+SAMPLED = 6  # frames of a shot to which a geometry is fitted
+NO_PARTNER = -1
+_TINY = (12, 16)  # size of the pictures by which all of GT is searched
+_CANDIDATES = 4  # places that such a search returns
+_AROUND = 50  # GT frames before and after an expected one that are tried
+_UNEVEN = 0.1  # cost of a step that differs from the usual one, in the logarithm of a frame's squared error
+_GUESSES = [  # geometries that such a search tries
+    np.array([[x, 0, side * max(0, 1 - x)], [0, y, 0], [0, 0, 1]])
+    for x, y in itertools.product(np.geomspace(0.5, 2, 13), repeat=2)
+    for side in ((0, -0.7, 0.7) if x < 0.85 else (0,))  # pan and scan
+]
+
+
+class Match(NamedTuple):
+    """The GT frame of each frame of a shot, or NO_PARTNER; the geometry; the usual mismatch."""
+
+    partners: list[int]
+    geometry: Array
+    error: float
+
+
+class Search:
+    """Searches every ``step``-th frame of GT for a picture, at any crop and aspect ratio."""
+
+    def __init__(self, gt: Edition, step: int) -> None:
+        self._gt, self.step = gt, step
+
+    @functools.cached_property
+    def _tiny(self) -> Array:
+        numbers = range(0, len(self._gt), self.step)
+        return np.stack([resized(self._gt.thumbnails(number)[0], _TINY).ravel() - 128 for number in numbers])
+
+    def places(self, picture: Array, apart: int) -> Iterator[tuple[int, Array]]:
+        """Yield the likeliest frames, more than ``apart`` from each other, each with a rough geometry."""
+        scores = self._scores(picture)
+        best_of_frame = scores.max(1)
+        skipped = apart // self.step
+        for _ in range(_CANDIDATES):
+            at = int(best_of_frame.argmax())
+            if best_of_frame[at] > 0:
+                yield at * self.step, _GUESSES[scores[at].argmax()]
+                best_of_frame[max(0, at - skipped) : at + skipped + 1] = 0
+
+    def _scores(self, picture: Array) -> Array:
+        """Return how well a picture correlates with each searched frame at each of _GUESSES, (frames, guesses)."""
+        small = resized(picture, (4 * _TINY[0], 4 * _TINY[1]))
+        size = (2 * _TINY[0], 2 * _TINY[1])
+        views = np.stack([resized(warp(small, np.linalg.inv(guess), size), _TINY).ravel() for guess in _GUESSES])
+        covered = np.isfinite(views).astype(np.float32)  # the pixels of GT that LQ shows under each guess
+        pixels = covered.sum(1).clip(1)
+        views = np.nan_to_num(views)
+        views = (views - (views.sum(1) / pixels)[:, None]) * covered
+        gt_variance = (self._tiny**2 @ covered.T - (self._tiny @ covered.T) ** 2 / pixels).clip(pixels)
+        correlation = self._tiny @ views.T / np.sqrt(gt_variance * ((views**2).sum(1) + 1))
+        significance = pixels**0.25 * (pixels > 30)  # few pixels fit by chance
+        return np.asarray(np.arctanh(correlation.clip(0, 0.999)) * significance)
+
+
+def match_shot(shot: Array, gt: Edition, search: Search, last: Match | None) -> Match | None:
+    """Match the thumbnails of a shot, which probably follows the ``last``; None if its middle frame is not in GT."""
+    shot = masked(shot, inside_bars(shot, 1))
+    middle = len(shot) // 2
+    anchor = shot[middle]
+    if np.nanstd(anchor) < 2:  # a flat picture matches anything
+        return None
+
+    def searched() -> list[Match]:
+        places = search.places(anchor, _AROUND // 2)
+        return [_match_near(anchor, gt, number, rough, search.step - 1) for number, rough in places]
+
+    if last is None:
+        matches = searched()
+    else:
+        expected = _match_near(anchor, gt, max(last.partners) + middle, last.geometry, _AROUND + middle)
+        matches = [expected]
+        if expected.error > 2 * last.error + 0.002:  # it may be another shot from the same camera
+            matches += [match for match in searched() if match.error < 0.8 * expected.error]
+    best = min(matches, key=lambda match: match.error, default=None)
+    if best is None or not best.error < UNRELATED:
+        return None
+    return _extend(shot, gt, best)
+
+
+def _match_near(picture: Array, gt: Edition, centre: int, rough: Array, reach: int) -> Match:
+    """Match a picture with the GT frames within ``reach`` of one, from a rough geometry."""
+    first, window = _window(gt, centre, reach)
+    number = first + int(np.argmin([mismatch(picture, frame, rough) for frame in window]))
+    geometry, error = find_geometry(picture, _without_bars(gt, number), rough)
+    if error < 2 * UNRELATED:
+        return _best_offset([picture], gt, [number], geometry)
+    return Match([number], geometry, error)
+
+
+def _without_bars(gt: Edition, number: int) -> Array:
+    _, (picture,) = _window(gt, number, 0)
+    return np.asarray(picture)
+
+
+def _window(gt: Edition, centre: int, reach: int) -> tuple[int, Array]:
+    """Return the number of the first thumbnail within ``reach`` of a frame, and all of them, without their bars."""
+    centre = min(max(0, centre), len(gt) - 1)
+    first = max(0, centre - reach)
+    window = gt.thumbnails(first, centre + reach + 1 - first)
+    return first, masked(window, inside_bars(window[centre - first :][:1], 1))
+
+
+def _best_offset(frames: Sequence[Array], gt: Edition, partners: Sequence[int], geometry: Array) -> Match:
+    """Move all partners by the same number of frames while a geometry that is fitted anew matches better.
+
+    When the camera moves, a wrong geometry hides a wrong offset, so neither can be found without the other.
+    """
+    tried: dict[int, Match] = {}
+
+    def cost(offset: int) -> float:
+        # In a steady pan all offsets are equal: another one must be clearly better than none.
+        penalty = 1.04 + 0.005 * abs(offset) if offset else 1
+        return tried[offset].error * penalty
+
+    best = 0
+    while untried := [offset for offset in range(best - 2, best + 3) if offset not in tried and abs(offset) <= _AROUND]:
+        for offset in untried:
+            numbers = np.clip(np.add(partners, offset), 0, len(gt) - 1).tolist()
+            pairs = [(frame, _without_bars(gt, number)) for frame, number in zip(frames, numbers, strict=True)]
+            fitted = refine(pairs, geometry)
+            geometric_mean = np.exp(np.mean([np.log(mismatch(*pair, fitted) + 1e-4) for pair in pairs]))
+            tried[offset] = Match(numbers, fitted, float(geometric_mean))
+        best = min(tried, key=cost)
+        geometry = tried[best].geometry
+    return tried[best]
+
+
+def _extend(shot: Array, gt: Edition, anchor: Match) -> Match:
+    """Extend the match of the middle frame to the whole shot: find partners and fit the geometry, in turns."""
+    first, window = _window(gt, anchor.partners[0], FASTEST * len(shot) // 2 + _AROUND)
+    match = anchor
+    sampled = np.array([len(shot) // 2])  # the frames of the shot that ``match`` is about
+    usual_steps = np.ones(len(shot) - 1)
+    for attempt in range(4):
+        sampled_partners = np.subtract(match.partners, first).clip(0, len(window) - 1)
+        costs = _costs(shot, window, match.geometry, sampled, sampled_partners)
+        path = _cheapest_path(np.log(costs.clip(0, UNRELATED) + 2e-5), usual_steps)
+        partners = first + path
+        errors = costs[np.arange(len(shot)), path]
+        is_found = errors < min(UNRELATED, 8 * np.quantile(errors, 0.25) + 0.02)
+        if not is_found.any():
+            break
+        found = np.flatnonzero(is_found)
+        sampled = found[np.linspace(0, len(found) - 1, min(SAMPLED, len(found))).astype(int)]
+        usual_steps = _cadence(np.diff(path))
+        match = _best_offset(shot[sampled], gt, partners[sampled].tolist(), match.geometry)
+        has_settled = attempt > 0 and match.partners == partners[sampled].tolist()
+        if has_settled or match.error > UNRELATED:
+            break
+    return match._replace(partners=np.where(is_found, partners, NO_PARTNER).tolist())
+
+
+def _costs(shot: Array, window: Array, geometry: Array, sampled: Array, partners: Array) -> Array:
+    """Return the squared difference of each LQ and each GT frame, relative to the variance of the shot.
+
+    The tone curve is taken from the ``sampled`` frames and their ``partners``.
+    """
+    lq = np.stack([smooth(frame, 0.7) for frame in shot])
+    gt = np.stack([smooth(warp(frame, geometry, shot.shape[1:]), 0.7) for frame in window])
+    known = np.isfinite(lq[0] + gt[0])
+    lq = lq[:, known] / 128 - 1
+    gt = gt[:, known] / 128 - 1
+    powers = np.vander(gt[partners].ravel(), 4)
+    curve = np.linalg.lstsq(powers, lq[sampled].ravel(), rcond=1e-4)[0].astype(np.float32)
+    gt = np.polyval(curve, gt.clip(gt[partners].min() - 0.1, gt[partners].max() + 0.1))  # a cubic must not extrapolate
+    if len(sampled) > 2:  # logos, and what else differs in all frames
+        gt += np.median(lq[sampled] - gt[partners], 0)
+    variance = lq[sampled].var()
+    shared = lq.mean(0)  # without what all frames share, float32 is exact enough
+    lq = _zero_mean(lq - shared)
+    gt = _zero_mean(gt - shared)
+    squares = (lq**2).sum(1)[:, None] + (gt**2).sum(1) - 2 * lq @ gt.T
+    return np.asarray(squares / (known.sum() * variance + 1e-6))
+
+
+def _zero_mean(pictures: Array) -> Array:
+    return np.asarray(pictures - pictures.mean(1, keepdims=True))
+
+
+def _cadence(steps: Array) -> Array:
+    """Return the regular pattern in the steps from one GT frame to the next, such as 1 1 1 1 0 for 24 and 30 fps.
+
+    It decides where compression has made neighbouring frames alike.
+    """
+    periods = [period for period in range(1, 7) if 4 * period < len(steps)]
+    period = min(periods, key=lambda each: np.mean(steps[each:] != steps[:-each]), default=1)
+    usual = []
+    for at in range(len(steps)):
+        same_phase = steps[at % period :: period]
+        start = max(0, at // period - 6)  # the phase may change within a shot: only 13 cycles vote
+        usual.append(np.median(same_phase[start : start + 13]))
+    return np.array(usual)
+
+
+def _cheapest_path(costs: Array, steps: Array) -> Array:
+    """Return a column for each row, never going back, with the least sum of costs and of departures from ``steps``.
+
+    This is Viterbi's algorithm.
+    """
+    columns = np.arange(costs.shape[1])
+    total = costs[0]  # of the best path to each column of the current row
+    origins = []
+    for row, usual_step in zip(costs[1:], steps, strict=True):
+        # A column is reached by a small step, or by a jump from the cheapest column before it.
+        lowest_so_far = np.minimum.accumulate(total)
+        jump = np.maximum.accumulate(np.where(total == lowest_so_far, columns, 0))
+        ways = np.array([*((columns - step).clip(0) for step in range(FASTEST + 1)), jump])
+        sums = total[ways] + _UNEVEN * np.abs(columns - ways - usual_step).clip(0, 2 * FASTEST)
+        origins.append(ways[sums.argmin(0), columns])
+        total = sums.min(0) + row
+    path = [int(total.argmin())]
+    for origin in reversed(origins):
+        path.append(origin[path[-1]])
+    return np.array(path[::-1])

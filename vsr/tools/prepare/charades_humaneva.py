@@ -1,0 +1,302 @@
+"""Convert downloaded Charades and HumanEva into folders of frames, with lists of the clips.
+
+    ROOT/Charades_v1_480_img/0A8CF/0000000.jpg          ROOT/image/S1_Box_1_(C1)/000000.jpg
+    ROOT/train_list.csv  val_list.csv  test_list.csv    the same for the other parts
+
+Charades: Sigurdsson et al., Hollywood in Homes, ECCV 2016. HumanEva: Sigal et al., IJCV 87, 2010.
+"""
+
+import logging
+import tempfile
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import replace
+from pathlib import Path, PurePosixPath
+from typing import NamedTuple
+
+from vsr.data.files.folders import SYSTEM_FOLDERS, Skipped, unpack_hint, walk
+from vsr.data.files.roots import absolute, existing, stem
+from vsr.data.files.video_decoding import LOST_FRAMES, open_video
+from vsr.data.sets.prediction_lists import (
+    PARTITIONS,
+    Naming,
+    Split,
+    charades_name,
+    humaneva_name,
+    is_background,
+    list_name,
+    named_once,
+    settle_lists,
+    split_by_hash,
+    split_by_scene,
+)
+from vsr.media.images import IMAGE_SUFFIXES, VIDEO_SUFFIXES, natural_key
+from vsr.media.photo_files import check_quality
+from vsr.processes import logs
+from vsr.tools.prepare.clip_frames import UNPACKED, ClipJob, Need, mean_need
+from vsr.tools.prepare.jobs import images_in, run_jobs, target_folder
+from vsr.utils.archives import safe_unpack
+from vsr.utils.disk_space import announce_need, spread
+from vsr.utils.files import read_text
+from vsr.utils.provenance import FOLDER_RECORD
+from vsr.utils.text import amount
+from vsr.utils.trash import remove_tree
+
+log = logging.getLogger(__name__)
+
+MAX_FILES = 20_000_000  # limit for an archive: Charades has 7 million frames
+SAMPLES = 12  # clips from which the size of all is estimated
+RECIPE_SIZE = 64  # the recipes for prediction reduce the frames to 64x64
+
+
+def prepare_humaneva(
+    root: str, *, quality: int = 95, size: int | None = None, shortest: int = 501, workers: int, dry_run: bool = False
+) -> list[str]:
+    """Create ROOT/image from the videos in ROOT/video, or anywhere in ROOT, and the lists if there are none.
+
+    Existing clips are kept, and so is all of ROOT/image if another tool has created it completely. The videos of
+    the empty room, in Background, are skipped.
+
+    Args:
+        quality: JPEG quality, 1 to 100.
+        size: The shorter side to which larger frames are reduced; None: they keep their size.
+        shortest: Minimum number of frames of a usable clip; shorter ones are counted.
+
+    Returns:
+        Lines that describe the result, or with dry_run the plan.
+    """
+    check_quality(quality)
+    _check_size(size)
+    folder = existing(root, "root")
+    if not folder.is_dir():
+        raise ValueError(f"root: expected HumanEva's folder, got the file '{root}'.{unpack_hint(root)}")
+    found = _videos(folder / "video" if (folder / "video").is_dir() else folder)
+    paths = named_once(map(str, found), lambda path: humaneva_name(stem(str(found[path]))), root=folder)
+    clips = _without_background({name: Path(path) for name, path in paths.items()}, folder)
+    lists = _Lists(folder, humaneva_name, split_by_scene)
+    if _made_by_another(folder / "image", clips):
+        return _finish(folder / "image", clips, lists, shortest, dry_run=dry_run)
+    recipe = {"made_by": "prepare_humaneva", "quality": quality} | _size_entry(size)
+    with target_folder(folder / "image", recipe, sources=clips.values(), dry_run=dry_run) as target:
+        jobs = [ClipJob(path, target / name, 6, quality, size) for name, path in clips.items()]
+        if missing := [job for job in jobs if not job.target.exists()]:
+            _announce(target, missing, mean_need(spread(missing, SAMPLES)))
+        return _make(jobs, target, lists, shortest, workers=workers, dry_run=dry_run)
+
+
+def prepare_charades(
+    source: str,
+    root: str,
+    *,
+    quality: int = 95,
+    size: int | None = None,
+    shortest: int = 501,
+    workers: int,
+    dry_run: bool = False,
+) -> list[str]:
+    """Create ROOT/Charades_v1_480_img from an archive or folder of videos or frames, and the lists if there are none.
+
+    Videos are decoded. Existing frames are used: those of an archive are unpacked, folders are linked.
+
+    Args:
+        source: Charades_v1_480.zip, Charades_v1_rgb.tar or similar; or a folder with their content.
+        root: Folder of Charades, created if necessary.
+
+    The other arguments are as in ``prepare_humaneva``.
+    """
+    check_quality(quality)
+    _check_size(size)
+    path = existing(source, "source")
+    folder = absolute(root)
+    if path.suffix.lower() in (*VIDEO_SUFFIXES, *IMAGE_SUFFIXES):
+        raise ValueError(f"source: expected a folder, or a zip or tar archive, got the file '{source}'.")
+    packed = path.is_file()
+    names = safe_unpack(path, folder, max_members=MAX_FILES, dry_run=True, announce=False) if packed else _files(path)
+    found, kind = _clips_among(names, source)
+    encodes = kind == "videos" or size is not None
+    recipe = {"made_by": "prepare_charades", "of": kind, "quality": quality if encodes else None} | _size_entry(size)
+    videos = [path / below for below in found.values()] if kind == "videos" and not packed else []
+    with target_folder(folder / "Charades_v1_480_img", recipe, sources=videos, dry_run=dry_run) as target:
+        top = target / UNPACKED if packed else path
+        jobs = {below: ClipJob(top / below, target / name, 7, quality, size) for name, below in found.items()}
+        missing = {below: job for below, job in jobs.items() if not job.target.exists()}
+        if missing and (encodes or packed):
+            unpacked = Need(path.stat().st_size / len(jobs), len(names) / len(jobs)) if packed else Need(0, 0)
+            encoded = _mean_need(missing, path) if encodes else Need(0, 0)
+            _announce(target, list(missing.values()), unpacked, encoded)
+        if missing and packed and not dry_run:
+            _unpack_clips(path, missing, top)
+        lists = _Lists(folder, charades_name, split_by_hash)
+        return _make(list(jobs.values()), target, lists, shortest, workers=workers, dry_run=dry_run)
+
+
+def _unpack_clips(archive: Path, clips: Collection[str], folder: Path) -> None:
+    """Unpack the videos, or the folders of frames, that have these paths in an archive."""
+
+    def wanted(name: str) -> bool:
+        return name in clips or name.rpartition("/")[0] in clips
+
+    safe_unpack(archive, folder, wanted=wanted, max_members=MAX_FILES, announce=False)
+
+
+# --- the size of the frames ----------------------------------------------------------------------
+
+
+def _check_size(size: int | None) -> None:
+    if size is not None and size < 1:
+        raise ValueError(f"size: expected 1 pixel or more, got {size}. The recipes need {RECIPE_SIZE}.")
+
+
+def _size_entry(size: int | None) -> dict[str, int]:
+    return {} if size is None else {"size": size}
+
+
+def _mean_need(jobs: Mapping[str, ClipJob], source: Path) -> Need:
+    """Estimate the space for one of these clips, which are named by their paths in a folder or an archive."""
+    sample = spread(list(jobs), SAMPLES)
+    if source.is_dir():
+        return mean_need([jobs[below] for below in sample])
+    with tempfile.TemporaryDirectory() as folder, logs.muted(logging.INFO):
+        _unpack_clips(source, sample, Path(folder))
+        return mean_need([replace(jobs[below], source=Path(folder, below)) for below in sample])
+
+
+def _announce(target: Path, missing: Sequence[ClipJob], *of_a_clip: Need) -> None:
+    size, files = (len(missing) * sum(values) for values in zip(*of_a_clip, strict=True))
+    smaller = f"--size {RECIPE_SIZE} writes frames that are just large enough for the recipes"
+    announce_need(target, size, amount(len(missing), "clip"), smaller if missing[0].size is None else "", files=files)
+
+
+# --- finding clips -------------------------------------------------------------------------------
+
+
+def _videos(root: Path) -> dict[str, str]:
+    """Return the paths of all videos, each with its path relative to the root."""
+    skipped = Skipped(root)
+    found = [folder / name for folder, _, videos in walk(root, skipped=skipped) for name in videos]
+    if not found:  # HumanEva-I comes as tar archives
+        raise ValueError(
+            f"root: expected videos ({' '.join(VIDEO_SUFFIXES)}) in '{root}', got none.{skipped.reasons()}"
+        )
+    found.sort(key=lambda path: natural_key(str(path)))
+    return {str(path): path.relative_to(root).as_posix() for path in found}
+
+
+def _without_background(clips: Mapping[str, Path], root: Path) -> dict[str, Path]:
+    """Return HumanEva's clips without those of the empty room; raise ValueError if existing lists name these."""
+    with_people = {name: video for name, video in clips.items() if not is_background(name)}
+    if len(with_people) == len(clips):
+        return with_people
+    lists = [root / list_name(partition) for partition in PARTITIONS]
+    if naming := [file for file in lists if file.is_file() and "background" in read_text(file).lower()]:
+        raise ValueError(
+            f"{', '.join(map(str, naming))}: expected videos of people, got also the empty room (Background), in which "
+            "a copy of the last frame is a perfect prediction. Remove these lines."
+        )
+    if not with_people:
+        raise ValueError(f"root: expected videos of people in '{root}', got only the empty room. Add S1, S2 or S3.")
+    log.info("skipped %s of the empty room (Background)", amount(len(clips) - len(with_people), "video"))
+    return with_people
+
+
+def _files(root: Path) -> list[str]:
+    return [
+        (folder / name).relative_to(root).as_posix()
+        for folder, images, videos in walk(root, descend_below_images=False)
+        for name in [*images[:1], *videos]  # one image is sufficient to identify a clip
+    ]
+
+
+def _clips_among(names: Iterable[str], source: str) -> tuple[dict[str, str], str]:
+    """Return the clips among files, by name, and whether they are 'videos' or 'frames' (folders of images)."""
+    videos = []
+    folders = {}
+    for name in names:
+        path = PurePosixPath(name)
+        if any(part.startswith(".") or part.lower() in SYSTEM_FOLDERS for part in path.parts):
+            continue
+        if path.suffix.lower() in VIDEO_SUFFIXES:
+            videos.append(name)
+        elif path.suffix.lower() in IMAGE_SUFFIXES:
+            folders[path.parent.as_posix()] = name
+    if not videos and not folders:
+        raise ValueError(f"source: expected videos or folders of frames in '{source}', got none. Check the path.")
+    if videos and folders:
+        raise ValueError(
+            f"source: expected videos or frames in '{source}', got both: {videos[0]} and "
+            f"{next(iter(folders.values()))}. Name a folder with only one kind."
+        )
+    if "." in folders:
+        raise ValueError(f"source: expected a folder of frames for each clip, got {folders['.']} in '{source}' itself.")
+    below = sorted(videos or folders, key=natural_key)
+    found = named_once(
+        below, lambda name: charades_name((stem(name) if videos else name).rpartition("/")[2]), root=source
+    )
+    return found, "videos" if videos else "frames"
+
+
+def _made_by_another(target: Path, clips: Mapping[str, Path]) -> bool:
+    """Return whether another tool has created all clips; raise ValueError if it has created only some."""
+    if not target.is_dir() or (target / FOLDER_RECORD).exists() or not any(_frames(path) for path in _folders(target)):
+        return False
+    for name, video in clips.items():
+        with open_video(video) as (_, expected):
+            count = _frames(target / name)
+        if count < max(1, expected - LOST_FRAMES):
+            raise ValueError(
+                f"{target}: expected the frames of all {len(clips)} videos, or a new folder, got {count} of {expected} "
+                f"frames of '{name}', made by another tool. Move the folder away and run this again."
+            )
+    return True
+
+
+def _folders(target: Path) -> list[Path]:
+    return [path for path in target.iterdir() if path.is_dir() and not path.name.startswith(".")]
+
+
+def _frames(folder: Path) -> int:
+    return len(images_in(folder)) if folder.is_dir() else 0
+
+
+# --- creating clips ------------------------------------------------------------------------------
+
+
+class _Lists(NamedTuple):
+    """The folder of a data set's lists, and its rules for them."""
+
+    root: Path
+    naming: Naming
+    split: Split
+
+
+def _make(
+    jobs: Sequence[ClipJob], target: Path, lists: _Lists, shortest: int, *, workers: int, dry_run: bool
+) -> list[str]:
+    """Create missing clips, then the lists."""
+    missing = [job for job in jobs if not job.target.exists()]
+    lines = [f"{target}: {len(jobs)} clips, {len(missing)} {'to create' if dry_run else 'created now'}"]
+    known = {job.target.name for job in jobs}
+    if target.is_dir():
+        known |= {path.name for path in _folders(target)}
+    # Report errors in the lists before hours of work.
+    settle_lists(lists.root, known, lists.naming, lists.split, dry_run=True)
+    if not dry_run:
+        for leftover in target.glob(".part.*"):  # left by a killed run: a clip, or vsr.json
+            if leftover.is_dir():
+                remove_tree(leftover)
+            else:
+                leftover.unlink()
+        run_jobs(ClipJob.run, missing, workers=workers, what=target.name, unit="clips")
+        remove_tree(target / UNPACKED, ignore_errors=True)
+    return lines + _finish(target, known, lists, shortest, dry_run=dry_run)
+
+
+def _finish(target: Path, known: Collection[str], lists: _Lists, shortest: int, *, dry_run: bool) -> list[str]:
+    """Write or check the lists, and count short clips; return lines about both."""
+    lines = settle_lists(lists.root, known, lists.naming, lists.split, dry_run=dry_run)
+    counts = [_frames(target / name) for name in known if (target / name).is_dir()]
+    if short := sum(count < shortest for count in counts):
+        lines.append(
+            f"{short} of {len(counts)} clips have fewer than {shortest} frames (the longest has {max(counts)}): "
+            "data sets skip clips with fewer than input_size x frame_interval + 1"
+        )
+    return lines

@@ -1,0 +1,387 @@
+"""Check the data sets of an option file before a run, and report all problems instead of only the first."""
+
+import contextlib
+import functools
+import hashlib
+import os
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Any
+
+import numpy as np
+
+from vsr.config.findings import refusing
+from vsr.config.schema import Component, DatasetOptions, Options
+from vsr.data.augment import crop_fits, crop_size
+from vsr.data.build import dataset_of
+from vsr.data.files.array_parts import glimpse
+from vsr.data.files.extras import Extra
+from vsr.data.files.folders import noted
+from vsr.data.files.picture_files import Source
+from vsr.data.files.reading import Reading, reading_as
+from vsr.data.files.roots import holds_lmdb
+from vsr.data.fingerprint import Image, check_fingerprint, fingerprint, images_of, spread
+from vsr.data.inspect.pairing.report import compare_pairs, compare_rows, describe
+from vsr.data.inspect.refusals import OF_THE_DATA
+from vsr.data.known_files import known_files, parts_of
+from vsr.media.arrays import ArrayRules
+from vsr.media.images import Frame
+from vsr.tools.prepare.check_names import roots_of, search, sections_of_parts
+from vsr.tools.prepare.check_values import Values, describe_values, values_of, within_budget
+from vsr.utils.parallel_map import map_files
+from vsr.utils.progress import Progress
+from vsr.utils.text import some
+
+DECODED = 64  # files of a set to decode, unless all are decoded; half as many if it has no LQ files
+REACH = 4  # LQ frames before and after its own that GT is compared with
+
+
+@dataclass
+class SetCheck:
+    """The result for one data set.
+
+    Args:
+        key: Key of its section, such as 'train'.
+        type: Type of the data set.
+        storage: disk, lmdb or both.
+        clips: Number of clips; None: the set has no clips.
+        images: Number of images (GT and LQ count as one), or of frames in a set of clips.
+        gt: Height x width of GT, 'N sizes' or 'none'.
+        lq: The same for LQ; 'made' if it is made from GT.
+        files: Number of the files of GT and LQ.
+        decoded: Number of decoded files.
+        fingerprint: See ``vsr.data.fingerprint``; None: the set cannot be read.
+        problems: Errors that would stop a run or affect its result.
+        notes: Unusual properties.
+    """
+
+    key: str
+    type: str
+    storage: str
+    clips: int | None = None
+    images: int = 0
+    gt: str = "none"
+    lq: str = "none"
+    decoded: int = 0
+    fingerprint: str | None = None
+    problems: list[str] = field(default_factory=list)
+    notes: list[str] = field(default_factory=list)
+    files: int = 0
+
+    @property
+    def ok(self) -> bool:
+        return not self.problems
+
+    def problem(self, text: object) -> None:
+        """Add a problem, unless a known one already includes it."""
+        if not any(str(text) in known for known in self.problems[:1]):
+            self.problems.append(str(text))
+
+
+def check_data(options: Options, *, full: bool = False) -> list[SetCheck]:
+    """Read every data set of an option file, and run the checks of a training; errors are returned, not raised.
+
+    ``full`` decodes all images instead of a sample.
+    """
+    with refusing(options.accept):
+        checked = [_check_set(key, section, options, full=full) for key, section in options.datasets.items()]
+        sets = {result.key: dataset for result, dataset in checked if dataset is not None}
+        for result, _ in checked:
+            for check in OF_THE_DATA if result.key in sets else ():
+                with _reporting(result):
+                    check(options, result.key, sets)
+    return [result for result, _ in checked]
+
+
+@contextlib.contextmanager
+def _reporting(result: SetCheck) -> Iterator[None]:
+    """Add the notes and the error of this block to a result."""
+    prefix = f"datasets.{result.key}: "
+    with noted() as notes:
+        try:
+            yield
+        except (ValueError, OSError, ImportError) as error:
+            result.problem(str(error).removeprefix(prefix).replace("\n", " "))
+    result.notes += [note.replace(prefix, "", 1) for note in notes if note not in result.notes]
+
+
+def _check_set(key: str, section: DatasetOptions, options: Options, *, full: bool) -> tuple[SetCheck, Any]:
+    """Return the result, and the data set; None if it cannot be built."""
+    arguments = section.dataset.args
+    result = SetCheck(key, section.dataset.type, _storage(section))
+    expected = section.fingerprint
+    section = replace(section, fingerprint=None)  # it is compared below, after the other checks
+    if "cache_data" in arguments:  # decoding happens later, and may fail
+        component = Component(type=section.dataset.type, args={**arguments, "cache_data": False})
+        section = replace(section, dataset=component)
+    dataset, images = None, None
+    with _reporting(result), reading_as(options.color, options.arrays):
+        try:
+            dataset = dataset_of(options, key, section)
+            images = images_of(dataset)
+        except TypeError as error:
+            result.notes.append(f"{error} The set could be built; its images were not checked.")
+    if not result.ok:
+        with _reporting(result), reading_as(options.color, options.arrays):
+            images = search(section, options.scale, train=key == "train", tell=result.problem)
+    if images:
+        _check_images(images, section, result, options, full=full)
+    if dataset is not None and result.ok:
+        with _reporting(result):
+            result.fingerprint = fingerprint(dataset)
+            check_fingerprint(result.fingerprint, expected, key)
+    if dataset is not None and images:
+        _check_extras(dataset, result, full=full)
+        _note_pairs(dataset, result, options, full=full)
+    return result, dataset
+
+
+def _check_extras(dataset: Any, result: SetCheck, *, full: bool) -> None:
+    """Read a sample of the files of the option ``extra``, or all."""
+    for part in parts_of(dataset).values():
+        for extra in known_files(part).extras or ():
+            places = [(item, position) for item, clip in enumerate(extra.files) for position in range(len(clip.files))]
+            chosen = places if full else list(spread(places, DECODED))
+            what = f"datasets.{result.key}: reading extra.{extra.name}"
+            for error in _in_threads(functools.partial(_read_extra, extra), chosen, what):
+                if error is not None:
+                    result.problem(error)
+            result.notes.append(f"extra.{extra.name}: read {len(chosen)} of {len(places)} files")
+
+
+def _read_extra(extra: Extra, place: tuple[int, int]) -> Exception | None:
+    try:
+        extra.read(*place)
+    except (ValueError, OSError) as error:
+        return error
+    return None
+
+
+def _note_pairs(dataset: Any, result: SetCheck, options: Options, *, full: bool) -> None:
+    """Compare LQ with GT, and the rows of stereo views, in more pairs than a training has time for, or in all."""
+    count = None if full else DECODED // 2
+    for pairs, verdict in (
+        (compare_pairs(dataset, count, reach=REACH), "LQ matches GT"),
+        (compare_rows(dataset, count), "the rows of the two views correspond"),
+    ):
+        progress = Progress(f"datasets.{result.key}: comparing", None, unit="pairs")
+        compared = []
+        for pair in pairs:
+            compared.append(pair)
+            progress.step()
+        warnings, notes = describe(compared, options.accept)
+        result.notes += [*(f"warning: {text}" for text in warnings), *notes]
+        if compared and not warnings and not notes:
+            result.notes.append(f"{verdict} in all {len(compared)} compared pairs")
+
+
+def _storage(section: DatasetOptions) -> str:
+    """Return the storage of the roots: disk, lmdb or both."""
+    sections = sections_of_parts(section).values() or [section]
+    roots = [root for part in sections for roots in roots_of(part.dataset.args).values() for root in roots]
+    kinds = {holds_lmdb(os.path.expanduser(root)) for root in roots}
+    if len(kinds) > 1:
+        return "both"
+    return "lmdb" if True in kinds else "disk"
+
+
+# --- the images of a set -------------------------------------------------------------------------
+
+
+def _check_images(
+    images: Sequence[Image], section: DatasetOptions, result: SetCheck, options: Options, *, full: bool
+) -> None:
+    """Read all headers and decode a sample."""
+    sizes = _check_sizes(images, section, result, options.scale)
+    chosen = images if full else list(spread(images, max(1, DECODED // 2)))
+    chosen = [image for image in chosen if all(path in sizes for path in image.files)]
+    reading = Reading(options.color, options.arrays)
+    looks = list(_in_threads(functools.partial(_look, reading), chosen, f"datasets.{result.key}: decoding"))
+    _check_values(
+        [image for image in images if all(path in sizes for path in image.files)], chosen, looks, reading, result
+    )
+    digests: dict[bytes, str] = {}
+    duplicates: list[str] = []
+    grey: list[str] = []
+    flat: list[str] = []
+    for image, look in zip(chosen, looks, strict=True):
+        result.decoded += len(image.files) - len(look.faults)
+        for fault in look.faults:
+            result.problem(fault)
+        if look.faults:
+            continue
+        first = digests.setdefault(look.digest, image.key)
+        if first != image.key:
+            duplicates.append(f"{image.key} = {first}")
+        for names, applies in ((grey, look.grey), (flat, look.flat)):
+            if applies:
+                names.append(image.key)
+    for names, text in (
+        (grey, "are grey; they are read as three equal channels"),
+        (flat, "have a single colour"),
+        (duplicates, "have the same pixels as another image of the set"),
+    ):
+        if names:
+            result.notes.append(f"{len(names)} of {len(chosen)} decoded images {text}: {some(names)}")
+
+
+def _check_values(
+    images: Sequence[Image], chosen: Sequence[Image], looks: Sequence["_Look"], reading: Reading, result: SetCheck
+) -> None:
+    """Describe the values of the arrays. One wrong value stops a run, so more than the ``chosen`` ones are read."""
+    decoded = {image.key for image in chosen}
+    for side in ("GT", "LQ"):
+        rules = reading.rules(of_lq=side == "LQ")
+        found = [look.values[side] for look in looks if side in look.values]
+        if not found:
+            continue
+        is_fit = not any(values.fault for values in found)  # else all files may have that fault
+        others = (image for image in images if is_fit and image.key not in decoded)
+        files = (
+            (image.storage_of(path), path) for image in others for path in image.files if _side(image, path) == side
+        )
+        sources = (storage.source(path) for storage, path in files if storage.is_array(path) or reading.keeps_bands)
+        to_read, is_complete = within_budget(sources, rules)
+        for values in _in_threads(functools.partial(_values, rules), to_read, f"datasets.{result.key}: values"):
+            if isinstance(values, Values):
+                found.append(values)
+            if fault := values.fault if isinstance(values, Values) else values:
+                result.problem(fault)
+        result.notes.append(describe_values(side, found, rules))
+        if not is_complete:
+            result.notes.append(f"{side}: the values of the other images were not checked; --full reads all files")
+
+
+def _values(rules: ArrayRules, source: Source) -> Values | str:
+    try:
+        return values_of(source, rules)
+    except (ValueError, OSError) as error:
+        return str(error)
+
+
+def _side(image: Image, path: str) -> str:
+    return "GT" if path == image.pair.gt else "LQ"
+
+
+def _check_sizes(
+    images: Sequence[Image], section: DatasetOptions, result: SetCheck, scale: int
+) -> dict[str, tuple[int, int]]:
+    """Compare the sizes in the headers; return them by file, without files that cannot be read."""
+    result.images = len(images)
+    result.files = sum(len(image.files) for image in images)
+    sizes: dict[str, tuple[int, int]] = {}
+    arguments = section.dataset.args
+    gt_size = None if arguments.get("enlarge_small") else arguments.get("gt_size")
+    crop = crop_size(gt_size, 1) if gt_size else None
+    found: tuple[Counter[str], ...] = Counter(), Counter(), Counter()  # of GT, LQ, sharp LQ
+    by_clip: dict[str, dict[str, list[str]]] = defaultdict(lambda: defaultdict(list))
+    small = []
+    _headers(images[0])  # before the threads, so that the bands of the others are compared with those of the first
+    for image, answers in zip(images, _in_threads(_headers, images, f"datasets.{result.key}: headers"), strict=True):
+        for answer in answers:
+            if isinstance(answer, str):
+                result.problem(answer)
+        gt, lq, sharp = answers
+        for path, answer, counter in zip((*image.pair[:2], image.sharp), answers, found, strict=True):
+            if path is not None and isinstance(answer, tuple):
+                sizes[path] = answer
+                counter[_by(answer)] += 1
+        if isinstance(gt, str) or isinstance(lq, str) or (gt is None and lq is None):
+            continue
+        try:
+            size = image.reader.fitted(*image.pair[:2], gt, lq).size
+            if isinstance(sharp, tuple) and sharp != size:
+                result.problem(f"{image.sharp}: expected LQ of {_by(size)}, like the blurred frame, got {_by(sharp)}.")
+            if image.in_clip:
+                by_clip[os.path.dirname(image.key)][_by(size)].append(os.path.basename(image.key))
+        except ValueError as error:
+            result.problem(error)
+        downscale = image.reader.gt_downscale
+        if gt and not crop_fits((gt[0] // downscale, gt[1] // downscale), crop):
+            small.append(f"{image.reader.shown(image.pair.gt)} ({_by(gt)})")
+    if small:
+        result.problem(f"{len(small)} images are smaller than gt_size {gt_size}: {some(small)}")
+    result.gt, result.lq = map(_size_text, found[:2])
+    if found[0] and not found[1] and (scale > 1 or section.degradations):
+        result.lq = "made"
+    if by_clip:
+        _check_clips(by_clip, result)
+    return sizes
+
+
+def _check_clips(by_clip: Mapping[str, Mapping[str, Sequence[str]]], result: SetCheck) -> None:
+    """Report clips whose frames differ in size, and the lengths of the clips."""
+    for clip, frames in by_clip.items():
+        if len(frames) > 1:
+            text = ", ".join(f"{size} ({len(names)}, such as {names[0]})" for size, names in frames.items())
+            result.problem(f"clip '{clip}': expected frames of one size, got in LQ {text}.")
+    lengths = Counter(sum(map(len, frames.values())) for frames in by_clip.values())
+    result.clips = len(by_clip)
+    usual = ", ".join(f"{clips} of {length}" for length, clips in sorted(lengths.items())[:5])
+    result.notes.append(f"frames per clip: {usual}{', ...' if len(lengths) > 5 else ''}")
+
+
+@dataclass
+class _Look:
+    """The properties of a decoded image."""
+
+    digest: bytes = b""
+    grey: bool = False
+    flat: bool = False
+    values: dict[str, Values] = field(default_factory=dict)  # of the arrays of 'GT' and 'LQ'
+    faults: list[str] = field(default_factory=list)
+
+
+def _headers(image: Image) -> tuple[tuple[int, int] | str | None, ...]:
+    """Return the sizes of GT, LQ and sharp LQ: None if there is no file, a message if it cannot be read."""
+
+    def size(path: str | None) -> tuple[int, int] | str | None:
+        if path is None:
+            return None
+        try:
+            return image.storage_of(path).size(path)
+        except (ValueError, OSError) as error:
+            return str(error)
+
+    return tuple(map(size, (*image.pair[:2], image.sharp)))
+
+
+def _look(reading: Reading, image: Image) -> _Look:
+    frames: list[Frame] = []
+    look = _Look()
+    for path in image.files:
+        storage, side = image.storage_of(path), _side(image, path)
+        try:
+            if storage.is_array(path) or reading.keeps_bands:
+                look.values[side] = values_of(storage.source(path), reading.rules(of_lq=side == "LQ"))
+                if fault := look.values[side].fault:
+                    look.faults.append(fault)
+                    continue
+            video = storage.video_of(path)  # its frames at their own size would take a seek each
+            frames.append(video.reduced(path) if video else glimpse(storage, path))
+        except (ValueError, OSError) as error:
+            look.faults.append(str(error))
+    if look.faults:
+        return look
+    first = np.ascontiguousarray(frames[0])
+    look.digest = hashlib.blake2b(str(first.shape).encode() + first.tobytes(), digest_size=16).digest()
+    look.grey = reading.color == "rgb" and any(bool((f == f[..., :1]).all()) for f in frames)
+    look.flat = any(f.min() == f.max() for f in frames)
+    return look
+
+
+def _in_threads(function: Callable[[Any], Any], images: Sequence[Any], what: str) -> Iterable[Any]:
+    """Yield ``function`` of all images, in order, and log the progress."""
+    progress = Progress(what, len(images))
+    for answer in map_files(function, images):
+        progress.step()
+        yield answer
+
+
+def _size_text(found: Counter[str]) -> str:
+    return f"{len(found)} sizes" if len(found) > 1 else next(iter(found), "none")
+
+
+def _by(size: tuple[int, int]) -> str:
+    return f"{size[0]}x{size[1]}"

@@ -1,0 +1,287 @@
+"""Compute the optical flow between frames of clips, for training FMA-Net."""
+
+import errno
+import logging
+import shutil
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+from functools import partial
+from itertools import groupby, islice, takewhile
+from operator import itemgetter
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from torch import nn
+
+from vsr.data.channels import as_rgb8
+from vsr.data.files.flow import default_flow_root, flow_name, flow_pairs, read_flow, write_flow
+from vsr.data.files.images import Storage, open_storage
+from vsr.data.files.names import first_duplicate
+from vsr.data.files.reading import reading_as
+from vsr.data.files.roots import Clip, existing, holds_lmdb, stem
+from vsr.data.files.video_cache import frames_of_video
+from vsr.data.sample import naming
+from vsr.media.images import Frame
+from vsr.media.optical_flow import PRESETS, dis_flow
+from vsr.registry import suggest
+from vsr.tools.prepare.jobs import run_jobs, target_folder
+from vsr.tools.prepare.raft import ITERATIONS, load_raft, pairs_at_a_time, raft_flows
+from vsr.utils.devices import choose_device
+from vsr.utils.disk_space import announce_need
+from vsr.utils.files import sha256, way_to
+from vsr.utils.progress import Progress, size_text
+from vsr.utils.text import require_known
+
+log = logging.getLogger(__name__)
+
+METHODS = ("dis", "raft")
+
+
+class Window(NamedTuple):
+    """A frame, and the neighbours to which its flow is computed.
+
+    Args:
+        key: 'clip/frame'.
+        centre: Path of the frame, as used by the storage.
+        neighbours: (path of a neighbour, file of the flow to it).
+        size: (height, width) of the clip's frames.
+    """
+
+    key: str
+    centre: str
+    neighbours: tuple[tuple[str, Path], ...]
+    size: tuple[int, int]
+
+
+@dataclass(frozen=True)
+class FlowPlan:
+    """The plan or result of ``generate_flow``: number of clips and flows, their size in bytes, and their folder."""
+
+    folder: Path
+    clips: int
+    flows: int
+    bytes: int
+
+
+def generate_flow(
+    root: str,
+    folder: str | Path | None = None,
+    *,
+    method: str = "dis",
+    preset: str = "medium",
+    weights: str | Path | None = None,
+    iterations: int = ITERATIONS,
+    bgr: bool = False,
+    distance: int = 1,
+    ends: bool = False,
+    workers: int = 0,
+    dry_run: bool = False,
+) -> FlowPlan:
+    """Write the flows from the inner frames of clips to their neighbours: FOLDER/CLIP/{centre}_{neighbour}.npy.
+
+    For the format see ``vsr.data.files.flow``. The same call continues an interrupted run; valid existing flows are
+    kept.
+
+    Args:
+        root: Folder of clips (images or videos), or their LMDB; the sharp frames in low resolution.
+        folder: Target for the flows; None: see ``vsr.data.files.flow.default_flow_root``.
+        method: 'dis' runs on the CPU and needs no weights; 'raft' runs in batches, on the GPU if there is one.
+        weights: The path of raft-sintel.pth, raft-small.pth or other weights of RAFT.
+        iterations, bgr: The settings of RAFT; see ``vsr.tools.prepare.raft.raft_flows``.
+        distance, ends: Which pairs of frames get a flow, see ``vsr.data.files.flow.flow_pairs``.
+        workers: Number of processes for DIS; 0: use only this one.
+
+    Raises:
+        FileNotFoundError: A path is missing.
+        ValueError: An argument is out of range, a frame is damaged, a flow is not finite, or the folder belongs to
+            something else; see ``vsr.tools.prepare.jobs.target_folder``.
+        ImportError: For RAFT: torchvision is missing or does not match torch.
+        OSError: The disk is full.
+    """
+    _check_arguments(method, preset, iterations)
+    path = existing(root, "root")
+    storage = open_storage({"type": "lmdb" if holds_lmdb(path) else "disk"})
+    goal = Path(default_flow_root(root) if folder is None else folder)
+    recipe: dict[str, Any] = {"format": 1, "root": way_to(path, goal), "method": method}
+    recipe |= {"distance": distance, "ends": ends}
+    if method == "dis":
+        recipe["preset"] = preset
+    else:
+        network = _network(weights)
+        recipe |= {"weights": sha256(Path(str(weights))), "iterations": iterations, "bgr": bgr}
+    clips = storage.clips(root, "root")
+    first = next(iter(clips.values()))
+    if first.files and storage.is_array(first.path(0)):
+        with reading_as("bands"):
+            storage = open_storage(None)
+    files = [file for clip in clips.values() for file in _files_of(clip)]
+    with target_folder(
+        goal, recipe, sources=[path / "data.mdb"] if holds_lmdb(path) else files, dry_run=dry_run
+    ) as target:
+        windows = [window for clip in clips.values() for window in _windows(storage, clip, target, distance, ends)]
+        if not windows:
+            least = 2 if ends else 2 * distance + 1
+            raise ValueError(f"root: expected clips of {least} or more frames in '{root}', got shorter ones.")
+        plan = _plan(target, windows)
+        if dry_run:
+            return plan
+        _require_room(plan, windows)
+        announce_need(target, plan.bytes, f"all its {plan.flows:,} flows", files=plan.flows)
+        for parent in {output.parent for window in windows for _, output in window.neighbours}:
+            parent.mkdir(parents=True, exist_ok=True)
+        if method == "dis":
+            work: Callable[[Window], int] = partial(_by_dis, storage, preset)
+            made = run_jobs(work, windows, workers=workers, what=f"flows of {root}", unit="frames")
+        else:
+            made = _by_raft(storage, windows, network, f"flows of {root}", iterations=iterations, bgr=bgr)
+        if sum(made) < plan.flows:
+            log.info("%s: %d of %d flows already existed", target, plan.flows - sum(made), plan.flows)
+    return plan
+
+
+# --- planning ------------------------------------------------------------------------------------
+
+
+def _files_of(clip: Clip) -> list[Path]:
+    return [clip.folder] if clip.folder.is_file() else [clip.folder / file for file in clip.files]
+
+
+def _check_arguments(method: str, preset: str, iterations: int) -> None:
+    if method not in METHODS:
+        raise ValueError(f"method: expected {' or '.join(METHODS)}, got {method!r}.{suggest(method, list(METHODS))}")
+    if method == "dis":
+        require_known("preset", PRESETS, preset)
+    if method == "raft" and iterations < 1:
+        raise ValueError(f"iterations: expected 1 or more, got {iterations}.")
+
+
+def _network(weights: str | Path | None) -> nn.Module:
+    if weights is None:
+        raise ValueError(
+            "weights: expected the path of raft-sintel.pth or raft-small.pth for method raft, got none. They come with "
+            "RAFT's code. Method dis needs no weights."
+        )
+    device = choose_device()
+    network = load_raft(weights, device)
+    log.info("RAFT of %s, on %s", weights, device)
+    return network
+
+
+def _windows(storage: Storage, clip: Clip, target: Path, distance: int, ends: bool) -> list[Window]:
+    """Return the windows of a clip, whose flows are written to a folder with its name in ``target``."""
+    if clip.is_video:
+        decoded, files = frames_of_video(clip.folder)
+        clip = Clip(clip.name, decoded, files, numbered=True)
+    if twice := first_duplicate(clip.files):
+        raise ValueError(f"{clip.folder}: expected one image for each name, got {twice}. Remove one of them.")
+    pairs = flow_pairs(len(clip.files), distance, ends=ends)
+    if not pairs:
+        log.info("clip '%s' has %d frames, too few for a flow", clip.name, len(clip.files))
+        return []
+    size = storage.size(clip.path(0))
+    names = [stem(file) for file in clip.files]
+    return [
+        Window(
+            f"{clip.name}/{names[centre]}",
+            clip.path(centre),
+            tuple((clip.path(n), target / clip.name / flow_name(names[centre], names[n])) for _, n in of_centre),
+            size,
+        )
+        for centre, of_centre in groupby(pairs, itemgetter(0))
+    ]
+
+
+def _plan(target: Path, windows: Sequence[Window]) -> FlowPlan:
+    flows = sum(len(window.neighbours) for window in windows)
+    size = sum(len(window.neighbours) * (128 + 8 * window.size[0] * window.size[1]) for window in windows)
+    clips = len({output.parent for window in windows for _, output in window.neighbours})
+    return FlowPlan(target, clips, flows, size)
+
+
+def _require_room(plan: FlowPlan, windows: Sequence[Window]) -> None:
+    there = sum(output.stat().st_size for window in windows for _, output in window.neighbours if output.is_file())
+    free = shutil.disk_usage(plan.folder).free
+    if plan.bytes - there > free:
+        raise OSError(
+            errno.ENOSPC,
+            f"{plan.folder}: expected room for about {size_text(plan.bytes - there)}, but {size_text(free)} are free. "
+            "Free some space, or name another folder",
+        )
+
+
+# --- computing -----------------------------------------------------------------------------------
+
+
+def _missing(window: Window) -> list[tuple[str, Path]]:
+    """Return the neighbours without a valid flow file."""
+    missing = []
+    for neighbour, output in window.neighbours:
+        if output.exists():
+            try:
+                read_flow(output, window.size)
+                continue
+            except ValueError as error:
+                log.info("%s Computing it again.", error)
+        missing.append((neighbour, output))
+    return missing
+
+
+def _by_dis(storage: Storage, preset: str, window: Window) -> int:
+    """Write the missing flows of a window; return their number."""
+    missing = _missing(window)
+    if missing:
+        with naming(window.key):
+            centre = _read(storage, window.centre, window.size)
+            for neighbour, output in missing:
+                write_flow(output, dis_flow(centre, _read(storage, neighbour, window.size), preset))
+    return len(missing)
+
+
+def _by_raft(
+    storage: Storage, windows: Sequence[Window], network: nn.Module, what: str, *, iterations: int, bgr: bool
+) -> list[int]:
+    """Do the same as ``_by_dis`` for all windows with RAFT, in batches."""
+    progress = Progress(what, len(windows), unit="frames")
+    made = []
+    for batch in _batches(windows):
+        pairs = [(window.centre, name, output) for window in batch for name, output in _missing(window)]
+        made.append(len(pairs))
+        if pairs:
+            with naming(f"{batch[0].key} to {batch[-1].key.rpartition('/')[2]}"):
+                names = {name for pair in pairs for name in pair[:2]}
+                frames = {name: _read(storage, name, batch[0].size) for name in sorted(names)}
+                centres = [frames[pair[0]] for pair in pairs]
+                neighbours = [frames[pair[1]] for pair in pairs]
+                at_a_time = pairs_at_a_time(batch[0].size)
+                for i in range(0, len(pairs), at_a_time):
+                    part = slice(i, i + at_a_time)
+                    flows = raft_flows(network, centres[part], neighbours[part], iterations=iterations, bgr=bgr)
+                    for (_, _, output), flow in zip(pairs[part], flows, strict=True):
+                        write_flow(output, flow)
+        progress.step(len(batch))
+    progress.end()
+    return made
+
+
+def _batches(windows: Sequence[Window]) -> Iterator[list[Window]]:
+    """Yield consecutive windows of equal size, about as many as fit into one batch."""
+    start = 0
+    while start < len(windows):
+        first = windows[start]
+        count = max(1, pairs_at_a_time(first.size) // len(first.neighbours))
+        batch = list(takewhile(lambda w: w.size == first.size, islice(windows, start, start + count)))  # noqa: B023
+        yield batch
+        start += len(batch)
+
+
+def _read(storage: Storage, path: str, size: tuple[int, int]) -> Frame:
+    """Return a frame as RGB of 8 bits; of an array its first three bands."""
+    try:
+        frame = as_rgb8(storage.read(path))
+    except ValueError as error:
+        if "arrays.range" not in str(error):
+            raise
+        raise ValueError(f"{error}. `vsr data flow` has no such option: give it arrays in [0, 1]") from error
+    if frame.shape[:2] != size:
+        raise ValueError(f"{path}: expected the size of the clip's first frame, {size}, got {frame.shape[:2]}.")
+    return frame

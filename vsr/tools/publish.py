@@ -1,0 +1,236 @@
+"""``publish``: a folder for sharing a trained network: weights, options, results, model card, example."""
+
+import logging
+import re
+import shlex
+from collections.abc import Mapping
+from dataclasses import replace
+from html import escape, unescape
+from pathlib import Path, PureWindowsPath
+from typing import Any
+
+import yaml
+
+from vsr import __version__
+from vsr.config.dump import TextDumper
+from vsr.reports.ema_lag import decay_of_run, log_lagging_average
+from vsr.reports.private import STAND_IN, FileNames, without_folders, without_folders_within
+from vsr.reports.runs import Run
+from vsr.runs.checkpoints import checkpoint_entries, step_of
+from vsr.runs.folder import has_started
+from vsr.runs.origin import weights_digest
+from vsr.runs.weights.find import weights_to_hand_out
+from vsr.runs.weights.load import convert
+from vsr.tools.comparing.checks import results_of
+from vsr.tools.tables.markup import markdown, markdown_code
+from vsr.tools.tables.table import make_table
+from vsr.utils.files import atomic_write, temporary_beside
+from vsr.utils.hub import WEIGHTS
+from vsr.utils.names import MODELS, OPTIONS, REPORT
+from vsr.utils.trash import remove_tree
+from vsr.weights.files import read_file
+from vsr.weights.trained_with import TrainedWith, stored_with
+
+log = logging.getLogger(__name__)
+
+_FOR_VIDEOS = ("VideoModel", "NoisyVideoModel")
+CARD = "README.md"
+EXAMPLE = "example.py"
+PRIVATE = ("path", "logger", "dist")  # sections about this machine, which may contain names of users and servers
+_EXAMPLE = '''\
+"""Restore a video, a photo or a folder of them: python example.py INPUT OUTPUT"""
+
+import sys
+from pathlib import Path
+
+import vsr
+
+outcome = vsr.restore(str(Path(__file__).parent), sys.argv[1], sys.argv[2])
+sys.exit(1 if outcome.failed else 0)
+'''
+
+
+def publish(run: Run, folder: Path, *, licence: str, weights: Path | None = None, pictures: bool = False) -> None:
+    """Write the folder atomically.
+
+    Args:
+        folder: New, or empty.
+        licence: The licence of the weights, as an SPDX identifier such as 'cc-by-4.0'.
+        weights: The checkpoint; None: that of ``vsr.runs.weights.of_run.run_weights``.
+        pictures: Also publish the report of the test, with its pictures, and the names of the files and clips.
+
+    Raises:
+        ValueError: The folder is not empty, the run has no option file, or the weights belong to another network.
+        FileNotFoundError: The run has no weights.
+    """
+    if folder.exists() and (not folder.is_dir() or any(folder.iterdir())):
+        raise ValueError(f"{folder}: expected a new or an empty folder, got one with files. Choose another one.")
+    if not run.options or not has_started(run.root):
+        raise ValueError(f"{run.root}: expected a run folder with options.yml, found none. Name a training run.")
+    folder = folder.resolve()
+    source = weights_to_hand_out(weights or run.root)
+    is_own = source.parent.resolve() == (run.root / MODELS).resolve()
+    step = step_of(source) if is_own else None
+    entries = checkpoint_entries(source) if step is not None else {}
+    raw = run.option("val.weights") == "raw" and "params" in entries  # publish the weights that were validated
+    if "params_ema" in entries and not raw:
+        decay = decay_of_run(run.root, float(run.option("train.ema_decay") or 0))
+        log_lagging_average(decay, step or 0, "the published weights are")
+    part = temporary_beside(folder)
+    remove_tree(part, ignore_errors=True)  # left by a killed command
+    part.mkdir(parents=True)
+    try:
+        convert(source, part / WEIGHTS, "params" if raw else None, options=run.root / OPTIONS)
+        names = FileNames()
+        options = shared(run.options if pictures else names.hide_in_options(run.options))
+        if not pictures:
+            names.hide(source.name)
+            log.info("publishing weights and totals; --pictures adds the test's report and the names of your files")
+        with atomic_write(part / OPTIONS, "w") as file:
+            yaml.dump(options, file, Dumper=TextDumper, sort_keys=False, allow_unicode=True, width=120)
+        results = results_of(run, source, weights_digest(read_file(part / WEIGHTS)), step)
+        report = _report(results) if pictures else None
+        card = model_card(
+            run, options, source, licence,
+            report=report is not None, results=results, step=step, folder=folder.name, names=names,
+        )  # fmt: skip
+        for name, text in {REPORT: report, CARD: card, EXAMPLE: _EXAMPLE}.items():
+            if text is not None:
+                with atomic_write(part / name, "w") as file:
+                    file.write(text)
+        if folder.exists():
+            folder.rmdir()
+        part.rename(folder)
+    finally:
+        remove_tree(part, ignore_errors=True)
+
+
+def shared(options: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the options without this machine's folders, accounts and servers; full paths are cut to the last name."""
+    return {
+        key: without_folders(value, "datasets/" if key == "datasets" else "")
+        for key, value in options.items() if key not in PRIVATE
+    }  # fmt: skip
+
+
+def model_card(
+    run: Run,
+    options: Mapping[str, Any],
+    weights: Path,
+    licence: str,
+    *,
+    report: bool,
+    results: Run | None = None,
+    step: int | None = None,
+    folder: str | None = None,
+    names: FileNames | None = None,
+) -> str:
+    """Return the model card: purpose of the network, usage, results, data and licence.
+
+    Args:
+        options: The options, as they are shared.
+        report: Whether report.html is published.
+        results: The results of these weights, from ``results_of``; None: there are none.
+        step: The step of the weights; None: unknown.
+        folder: Name of the published folder; None: that of the run.
+        names: The file names that the card hides; None: it hides none.
+    """
+    names = names or FileNames()
+    network = options["network_g"]["type"]
+    front = {"license": licence, "library_name": "vsr", "tags": ["image-restoration", network]}
+    summary = f"{markdown(network)} {_purpose(options)}. Trained with vsr {__version__}"
+    if step is not None:
+        summary += f", {step} steps"
+    summary += f"; weights: {markdown_code(names.hide_in_text(weights.name))}."
+    if step is not None and run.budget_note:
+        summary += f" The training was {markdown(run.budget_note)}."
+
+    paragraphs = [f"---\n{yaml.safe_dump(front, sort_keys=False)}---", f"# {markdown(run.name)}", summary]
+    paragraphs += ["## Use", *_usage(options, folder or run.name, stored_with(weights) or TrainedWith.of(options))]
+    paragraphs += ["## Results", _results(results, names)]
+    if report:
+        paragraphs.append(f"Each clip, curves and pictures: [{REPORT}]({REPORT}).")
+    paragraphs += ["## Training data", "\n".join(_data(options))]
+    paragraphs += ["## Licence", _licences(run, licence, names)]
+    return "\n\n".join(paragraphs) + "\n"
+
+
+def _purpose(options: Mapping[str, Any]) -> str:
+    if TrainedWith.of(options).prediction:
+        return "predicts the frames that follow a clip"
+    material = "videos" if options["model_type"] in _FOR_VIDEOS else "pictures"
+    scale = options.get("scale", 1)
+    if scale > 1:
+        return f"restores {material} at {scale} times their size"
+    return f"restores {material}"
+
+
+def _usage(options: Mapping[str, Any], folder: str, trained: TrainedWith) -> list[str]:
+    """Return two paragraphs: the command that uses the published folder, and what it needs."""
+    if folder.startswith("-"):  # it would be read as a flag
+        folder = f"./{folder}"
+    suffix = "mp4" if options["model_type"] in _FOR_VIDEOS or trained.prediction else "png"
+    if trained.arrays.bands or trained.arrays.input_rules.range:
+        suffix = "npy"
+    command = f"vsr restore in.{suffix} out.{suffix} --weights {shlex.quote(folder)}"
+
+    needs = f"`--weights` names this folder; `{EXAMPLE}` does the same from Python."
+    if modules := [module for module in options.get("imports") or () if not module.startswith("vsr.archs.")]:
+        needs += f" The modules {', '.join(map(markdown_code, modules))} must be importable."
+        needs += " If you trust them, name each with `--import`, or import it in Python."
+    if options.get("basicsr"):
+        needs += f" Set `basicsr` in {OPTIONS} to the full path of its fork."
+    if lines := trained.lines():
+        needs += f" For a program that calls the network itself: {markdown('; '.join(lines))}."
+    return [f"```\n{command}\n```", needs]
+
+
+def _licences(run: Run, licence: str, names: FileNames) -> str:
+    text = f"The weights: {markdown(licence)}. The data sets have their own licences."
+    started = (run.options.get("path") or {}).get("pretrain_network_g")
+    if not started:
+        return text
+    if isinstance(started, Mapping):
+        started = started.get("stage")
+    name = without_folders(str(started))
+    if not name.startswith("hf://"):
+        name = PureWindowsPath(name).name  # which also splits at slashes
+    return f"{text}\nTraining started from {markdown_code(names.hide_in_text(name))}, whose licence also applies."
+
+
+def _results(results: Run | None, names: FileNames) -> str:
+    if results is None or not any(part.totals for part in results.measured.values()):
+        log.info("published without results, as these weights were not measured. `vsr test` measures them")
+        return "Not measured."
+    table = make_table([replace(results, training={}, budget_note="")])
+    caption = [names.hide_in_text(without_folders_within(line)) for line in table.caption]
+    return replace(table, caption=caption).text("markdown")
+
+
+def _data(options: Mapping[str, Any]) -> list[str]:
+    """Return a line for each training set: name, type, files, how LQ is made."""
+    section = (options.get("datasets") or {}).get("train") or {}
+    lines = []
+    for part in [section, *(section.get("datasets") or [])]:
+        words = [markdown(str(each)) for each in (part.get("name"), part.get("type")) if each]
+        files = part.get("dataroot_gt") or part.get("dataroot")
+        if files and not str(files).startswith(STAND_IN):
+            words.append(markdown_code(str(files)))
+        if not words:
+            continue
+        line = f"- {', '.join(words)}"
+        kinds = [str(stage.get("type")) for stage in part.get("degradations") or () if isinstance(stage, Mapping)]
+        if kinds:
+            line += f"; LQ made by {markdown(', '.join(kinds))}"
+        lines.append(line)
+    return lines or ["Not stated."]
+
+
+def _report(test: Run) -> str | None:
+    """Return the report of a test, with paths cut to their last name; None without a report."""
+    if not (test.root / REPORT).is_file():
+        return None
+    text = (test.root / REPORT).read_text(encoding="utf-8")
+    text = re.sub(r"(<dt>Checkpoint</dt><dd>)[^<]*[/\\]", r"\1", text)
+    head, start, body = text.partition("<body>")  # definitions of metrics may name files
+    return head + start + re.sub(r"(?<=>)[^<]+", lambda found: escape(without_folders_within(unescape(found[0]))), body)

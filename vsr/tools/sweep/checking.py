@@ -1,0 +1,111 @@
+"""Check the stored runs of a sweep before it trains, and refuse, keep or archive those that differ."""
+
+import logging
+from collections.abc import Collection, Sequence
+from pathlib import Path
+
+from vsr.config import StageOptions
+from vsr.engine.run_folder import RunFolder
+from vsr.engine.stages import starting_weights
+from vsr.processes import logs
+from vsr.runs.conflicts import lines_of
+from vsr.runs.differences import Difference
+from vsr.runs.record import Record, write_record
+from vsr.tools.sweep.starts import check_start
+from vsr.tools.sweep.sweep_run import SweepRun, numbered, trained_record
+from vsr.utils import names
+from vsr.utils.command import with_flag
+from vsr.utils.text import and_more
+
+log = logging.getLogger(__name__)
+
+WAYS_OUT = (
+    "Undo the change, or run the sweep with --fresh, which archives these runs and trains them again. "
+    "--set name=NAME trains into other folders."
+)
+
+
+def check_runs(
+    runs: Sequence[SweepRun],
+    *,
+    fresh: bool,
+    keep: Collection[str] | None = None,
+    retrain: Collection[str] = (),
+    others: Sequence[SweepRun] = (),
+) -> None:
+    """Check that the existing folders of runs and their stages hold what the sweep asks for.
+
+    Args:
+        fresh: Archive those that do not.
+        keep: Count the runs of these variants although they differ; empty: of all variants; None: of none.
+        retrain: Archive the runs of these variants although they do not differ.
+        others: The rest of the sweep, if only some runs are checked. Stages that they need are not retrained.
+
+    Raises:
+        ValueError: Some hold other runs, and no flag covers them; or a run needs a stage that nothing trains.
+    """
+    kept = _roots_of(runs, keep) if keep is not None else set()
+    needed = {stage.root for run in (*runs, *others) if not run.is_named(retrain) for stage in run.stages}
+    again = _roots_of(runs, retrain) - needed if retrain else set()
+    differing = [(run, changes) for run in numbered(runs) if run.root not in again and (changes := run.conflicts())]
+    stale = [(run, changes) for run, changes in differing if run.root not in kept]
+    if stale and not fresh:
+        raise ValueError(_refusal(stale))
+    for run, changes in differing:
+        if run.root in kept:
+            _keep(run, changes)
+
+    archived = {run.root for run, _ in stale} | {root for root in again if trained_record(root)}
+    for run in runs:
+        if run.earlier is None and (run.root in archived or not trained_record(run.root)):
+            _check_named_stage(run)
+            check_start(run)
+    for run in numbered(runs):
+        if run.root in archived:
+            RunFolder(run.options, fresh=True).close()
+            if run.root in again:
+                write_record(run.root, Record(options={}, retrained=True))
+
+
+def check_names(runs: Sequence[SweepRun], flag: str, named: Collection[str] | None) -> None:
+    """Raise ValueError unless each name is that of a variant or of a run."""
+    for name in named or ():
+        if not any(run.is_named([name]) for run in runs):
+            known = dict.fromkeys(run.membership.variant if run.membership else run.root.name for run in runs)
+            raise ValueError(f"{flag}: expected one of the variants {and_more(known, 8)}, or a run, got {name}.")
+
+
+def _roots_of(runs: Sequence[SweepRun], named: Collection[str]) -> set[Path]:
+    return {stage.root for run in runs if not named or run.is_named(named) for stage in run.stages}
+
+
+def _keep(run: SweepRun, changes: Sequence[Difference]) -> None:
+    """Store in the record of a run that it counts for what the sweep asks for."""
+    log.info("--keep: %s counts, although %s", run.root, and_more(changes, 3))
+    trained = trained_record(run.root)
+    assert trained is not None
+    write_record(run.root, trained.keeping(run.asked(trained), changes))
+
+
+def _refusal(stale: Sequence[tuple[SweepRun, Sequence[Difference]]]) -> str:
+    by_cause: dict[str, list[str]] = {}
+    for run, changes in stale:
+        cause = and_more(changes, 3) + lines_of(changes, run.root, run.present.files(run.options), " " * 6)
+        by_cause.setdefault(cause, []).append(str(run.root))
+    lines = "".join(f"\n  {and_more(roots, 3)}:\n    {cause}" for cause, roots in by_cause.items())
+    return (
+        f"expected the runs that this sweep asks for, got {len(stale)} that were trained in another way:{lines}\n"
+        f"{WAYS_OUT} Each run has a copy of your files in {names.SOURCE}/.\n"
+        f"To count them all the same, which tables then say: {with_flag('--keep')}"
+    )
+
+
+def _check_named_stage(run: SweepRun) -> None:
+    """Raise ValueError now, and not in each run, if the stage that the option file names cannot be taken."""
+    if not isinstance(run.options.path.pretrain_network_g, StageOptions):
+        return
+    try:
+        with logs.muted(logging.WARNING):  # the run logs this again
+            starting_weights(run.options)
+    except (FileNotFoundError, ValueError) as error:
+        raise ValueError(f"{error}\nOr let the sweep train the stages of each run: vsr sweep --all-stages") from error

@@ -1,0 +1,165 @@
+"""The processes of a sweep's runs: on which GPU each one starts, and how they stop with the sweep."""
+
+import contextlib
+import logging
+import os
+import re
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable, Generator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import IO
+
+from vsr.engine.guards.stopping import StopRequest
+from vsr.processes.orphans import stop_with_parent
+from vsr.tools.sweep.free_gpus import VISIBLE, ask_gpus
+from vsr.utils.cores import RUNS_AT_ONCE
+
+log = logging.getLogger(__name__)
+
+LAST_LINES = 12  # of the output of a failed run
+POLL = 0.1  # seconds between checks of the processes
+ASK_AGAIN = 30.0  # seconds after which a GPU that was taken is asked again
+# Errors of the GPU itself. A run that is too large for it ends with PyTorch's "CUDA out of memory" instead.
+_FAULT_OF_GPU = re.compile(
+    r"CUDA error: (out of memory|unknown error|initialization error)|busy or unavailable|uncorrectable (ECC|NVLink)"
+)
+
+
+@dataclass(frozen=True)
+class Ended:
+    """A run whose process has exited, with the last lines of its output and its warnings."""
+
+    label: str
+    gpu: str | None
+    status: int
+    output: str = ""
+    warnings: Sequence[str] = ()
+
+    @property
+    def error(self) -> str:
+        """The first line of the message with which it has failed; '' if it has none."""
+        found = re.search(r" error: (.*)", self.output)
+        return found[1] if found and self.status else ""
+
+
+@dataclass(frozen=True)
+class _Active:
+    label: str
+    gpu: str | None
+    process: subprocess.Popen[bytes]
+    output: IO[str]
+
+
+class RunProcesses:
+    """Starts runs, and passes a signal to stop on to them. Close it: no run outlives that.
+
+    ``start`` and ``wait`` raise KeyboardInterrupt after any signal that would stop a run.
+
+    Args:
+        at_once: The most runs that will be active together. They divide the cores and the memory.
+    """
+
+    def __init__(self, at_once: int = 1) -> None:
+        self.active: list[_Active] = []
+        self._at_once = at_once
+        self._stop = StopRequest()
+        self._files = contextlib.ExitStack()
+
+    def start(self, label: str, command: Sequence[str], gpu: str | None = None) -> None:
+        """Start a run that sees only ``gpu``, if one is given. Its output is kept instead of shown."""
+        self._check_signals()
+        output = self._files.enter_context(tempfile.TemporaryFile("w+", errors="replace"))  # noqa: SIM115
+        environment = None if gpu is None else {**os.environ, VISIBLE: gpu, RUNS_AT_ONCE: str(self._at_once)}
+        process = subprocess.Popen(
+            command, env=environment, stdout=output, stderr=output, preexec_fn=stop_with_parent()
+        )
+        self.active.append(_Active(label, gpu, process, output))
+
+    def wait(self, seconds: float = float("inf")) -> list[Ended]:
+        """Return the runs that have ended, as soon as there is one; empty after ``seconds``."""
+        end = time.monotonic() + seconds
+        while True:
+            ended = [run for run in self.active if run.process.poll() is not None]
+            self._check_signals()
+            if ended or time.monotonic() >= end:
+                return [self._collect(run) for run in ended]
+            time.sleep(POLL)
+
+    def _collect(self, run: _Active) -> Ended:
+        self.active.remove(run)
+        with run.output:
+            run.output.seek(0)
+            text = run.output.read()
+        last_lines = "\n".join(text.splitlines()[-LAST_LINES:])
+        return Ended(run.label, run.gpu, run.process.returncode, last_lines, re.findall(r" warning: (.*)", text))
+
+    def _check_signals(self) -> None:
+        if self._stop.here():
+            raise KeyboardInterrupt
+
+    def close(self) -> None:
+        """Ask the active runs to stop, and wait while they save their states; a second Ctrl-C kills them."""
+        try:
+            if sys.platform != "win32":  # there it would kill them, and the console sends them its signals anyway
+                for run in self.active:
+                    run.process.terminate()
+            for run in self.active:
+                run.process.wait()
+        finally:
+            for run in self.active:
+                run.process.kill()
+            self._files.close()
+            self._stop.close()
+
+
+def run_on_gpus(
+    commands: Mapping[str, Sequence[str]],
+    gpus: Sequence[str],
+    is_ready: Callable[[str], bool] = lambda _: True,
+) -> Generator[Ended, None, None]:
+    """Run commands, by their labels, each on a GPU that has room at that moment; yield them as they end.
+
+    A command waits until ``is_ready`` accepts its label; it is dropped if that has not happened when all others have
+    ended.
+    """
+    waiting = list(commands)
+    usable = list(gpus)
+    has_logged_wait = False
+    with contextlib.closing(RunProcesses(at_once=min(len(gpus), len(commands)))) as processes:
+        while (ready := list(filter(is_ready, waiting))) or processes.active:
+            chosen = _choose(usable, {run.gpu for run in processes.active}) if ready else []
+            for label, gpu in zip(ready, chosen, strict=False):
+                waiting.remove(label)
+                log.info("%s, on GPU %s", label, gpu)
+                processes.start(label, commands[label], gpu)
+            if not processes.active and not has_logged_wait:
+                log.info("no GPU has room (%s); the sweep asks again every %g s", ", ".join(usable), ASK_AGAIN)
+            has_logged_wait = not processes.active
+
+            for ended in processes.wait(ASK_AGAIN):
+                if len(usable) > 1 and _gpu_is_faulty(ended):
+                    log.warning("GPU %s: has failed although it is free; it gets no further run", ended.gpu)
+                    usable = [gpu for gpu in usable if gpu != ended.gpu]
+                yield ended
+
+
+def _choose(usable: Sequence[str], ours: set[str | None]) -> list[str]:
+    """Return the GPUs on which a run can start now; ``ours`` have one already."""
+    answers = ask_gpus([name for name in usable if name not in ours])
+    idle = [gpu.name for gpu in answers if gpu.is_idle]
+    if idle or ours:
+        return idle
+    if not answers:  # waiting would not help, and the run reports what is wrong
+        return [usable[0]]
+    with_room = [gpu for gpu in answers if not gpu.is_full]
+    return [max(with_room, key=lambda gpu: gpu.free).name] if with_room else []
+
+
+def _gpu_is_faulty(ended: Ended) -> bool:
+    """Return whether a run has failed because of its GPU, and asking that GPU would not protect the next run."""
+    if not (ended.status and ended.gpu and _FAULT_OF_GPU.search(ended.output)):
+        return False
+    return all(gpu.is_idle for gpu in ask_gpus([ended.gpu]))

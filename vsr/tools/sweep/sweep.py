@@ -1,0 +1,317 @@
+"""Sweeps: read the runs that a file asks for, check the folders that hold them, and train the rest."""
+
+import logging
+import re
+import shlex
+import sys
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import closing
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+import torch
+
+from vsr.config import OptionError, Options, load_options
+from vsr.config.dump import override
+from vsr.config.effects import differences
+from vsr.engine.present import Present
+from vsr.engine.records import record_of
+from vsr.processes import logs
+from vsr.runs.conflicts import conflicts
+from vsr.runs.differences import Difference
+from vsr.runs.folder import has_started
+from vsr.runs.record import read_record
+from vsr.tools.comparing.notes import Note
+from vsr.tools.sweep.checking import WAYS_OUT
+from vsr.tools.sweep.earlier_stages import with_earlier_stages
+from vsr.tools.sweep.equal_time import share_steps, with_seeds
+from vsr.tools.sweep.flags import NO_FLAGS, Flags, stored_flags
+from vsr.tools.sweep.folders import in_their_folders
+from vsr.tools.sweep.free_gpus import gpu_names
+from vsr.tools.sweep.processes import Ended, RunProcesses, run_on_gpus
+from vsr.tools.sweep.sweep_file import read_sweep_file
+from vsr.tools.sweep.sweep_run import SweepRun, numbered, trained_record
+from vsr.tools.tables.ablation import not_counted
+from vsr.utils import names
+from vsr.utils.text import and_more
+
+log = logging.getLogger(__name__)
+
+TRAIN = (sys.executable, "-m", "vsr", "train")
+TEST = (sys.executable, "-m", "vsr", "test")
+_NAMES_WEIGHTS = re.compile(r"^[^=]*(pretrain_(network|model)_g|param_key_g|strict_load_g)", re.IGNORECASE)
+
+
+def read_sweep(path: Path, flags: Flags = NO_FLAGS, *, with_code: bool = True) -> list[SweepRun]:
+    """Read a sweep file, check the options of each run, and find the folder that holds it. Nothing is written.
+
+    ``opt`` names the option file or recipe; ``grid`` has lists of values by key path, and every combination is
+    trained; ``runs`` is a list of overrides by key path, instead of the grid or for each of its combinations.
+    Each of these variants is trained with each of ``seeds``; ``baseline`` is the name or the overrides of one.
+
+    Args:
+        with_code: Compare the code of stored runs, too.
+
+    Raises:
+        OptionError: The file or an option of a run is invalid.
+        FileNotFoundError: The file does not exist.
+    """
+    file = read_sweep_file(path, flags.overrides)
+    all_stages = file.all_stages or flags.all_stages
+    if file.last_stage_only and not all_stages:
+        raise OptionError([f"{path}: expected all_stages: true for last_stage_only, got none. Add it."])
+    present = Present(with_code=with_code, device=torch.device("cpu"))  # a GPU in use would look taken to the runs
+    runs: list[SweepRun] = []
+    stages: list[SweepRun] = []
+    stated: list[Options] = []  # with the hours of all stages
+    for planned in file.runs:
+        # Warnings are the same for each seed. What the overrides replace is in the log of each run.
+        is_further_seed = planned.membership is not None and any(planned.membership == run.membership for run in runs)
+        with logs.muted(logging.WARNING if is_further_seed else logging.INFO):
+            options = load_options(planned.option_file, planned.overrides, kind="train")
+            if options.train is None:
+                raise OptionError([f"{path}: expected opt to have a section train, got none. Name a training file."])
+            stated.append(options)
+            arguments = ["-opt", planned.option_file, "--set", *planned.overrides]
+            run = SweepRun(options, arguments, planned.membership, stated_name=planned.stated_name, present=present)
+            if all_stages:
+                run = with_earlier_stages(run, planned, file.last_stage_only, stages)
+        runs.append(replace(run, tests=file.test))
+
+    roots = [run.root for run in (*runs, *stages)]
+    if twice := [root.name for root in roots if roots.count(root) > 1]:
+        raise OptionError([f"{path}: expected distinct names of runs, got {twice[0]} twice. Rename or remove one."])
+    for run in (*runs, *stages):  # now: the user may edit them while the sweep trains
+        present.files(run.options)
+    runs = in_their_folders(_with_comparison(runs, stated))
+    for run in numbered(runs):  # new runs get what a stored one keeps, so that all compare
+        trained = trained_record(run.root)
+        if trained and run.keeping(trained.options).arguments != run.arguments:
+            runs = [each.keeping(trained.options) for each in runs]
+    return with_seeds(runs)
+
+
+def _with_comparison(runs: Sequence[SweepRun], stated: Sequence[Options]) -> list[SweepRun]:
+    """Complete each membership with what only the loaded options show: BasicSR's keys have other names in them."""
+    hours = {options.training.hours for options in stated}
+    equal_time = len(hours) == 1 and None not in hours
+    changes = [
+        change for other in stated[1:] for change in differences(stated[0], other, ("rates", "result", "length"))
+    ]
+    completed = []
+    for run in runs:
+        membership = run.membership
+        if membership is not None:
+            varied = dict.fromkeys([*(membership.varied or ()), *(change.key for change in changes)])
+            membership = replace(membership, varied=tuple(varied), equal_time=equal_time)
+        completed.append(replace(run, membership=membership))
+    return completed
+
+
+def counted_runs(path: Path) -> tuple[list[SweepRun], list[Note]]:
+    """Return the runs that count for a sweep file with the flags of its last start, and remarks on its runs.
+
+    No code is run: this serves tables.
+    """
+    flags = stored_flags(path)
+    if flags.arguments():
+        log.info("%s: as it was last started, with %s", path, shlex.join(flags.arguments()))
+    counted, notes = split_counted(read_sweep(path, flags, with_code=False))
+    by_remark: dict[Note, list[str]] = {}
+    for run in counted:
+        remarks = []
+        if edits := _edits_since(run):
+            remarks.append(Note(f"{and_more(edits, 3)} since the training; `vsr sweep` shows the lines"))
+        if (run.results / names.REPORT).is_file() and (changes := run.outdated_test()):
+            text = f"the test is outdated, as {and_more(changes, 3)}; `vsr sweep --test` repeats it"
+            remarks.append(Note(text, "the test predates a change of the experiment"))
+        for remark in remarks:
+            by_remark.setdefault(remark, []).append(run.options.name)
+    notes += [Note(f"{and_more(runs, 3)}: {each}", each.printed, tuple(runs)) for each, runs in by_remark.items()]
+    return counted, notes
+
+
+def _edits_since(run: SweepRun) -> list[Difference]:
+    now = record_of(run.options, run.present.files(run.options), {})
+    found = conflicts(read_record(run.root), now, 0, finished=False)
+    return [each for each in found if each.part == "source"]
+
+
+def how_to_finish(path: Path) -> str:
+    """Return the advice for a sweep file of which no run counts."""
+    with logs.muted(logging.WARNING):
+        runs = read_sweep(path, stored_flags(path), with_code=False)
+    if any(run.conflicts() for run in runs):
+        return f"{WAYS_OUT} `vsr sweep --keep` counts them all the same."
+    if all(run.status().diverged for run in runs):
+        return f"The {names.TRAIN_LOG} of each run says where it has diverged."
+    return "Run `vsr sweep` first."
+
+
+def split_counted(runs: Sequence[SweepRun]) -> tuple[list[SweepRun], list[Note]]:
+    """Return the runs that are finished as the sweep asks for them, and a note on each other one."""
+    counted = []
+    notes = []
+    for run in runs:
+        if reason := _why_not_counted(run):
+            variant = run.membership.variant if run.membership else run.options.name
+            diverged = has_started(run.root) and run.status().diverged
+            notes.append(not_counted(run.options.name, reason, variant, diverged=diverged))
+        else:
+            counted.append(run)
+    return counted, notes
+
+
+def _why_not_counted(run: SweepRun) -> str:
+    if not has_started(run.root):
+        return "it has not started"
+    status = run.status()
+    if changes := run.conflicts():
+        return and_more(changes, 3)
+    if not status.finished:
+        return status.why_unfinished
+    return and_more(run.outdated_measurement(), 3)
+
+
+@dataclass(frozen=True)
+class Job:
+    """The training or the test of a run."""
+
+    run: SweepRun
+    is_test: bool = False
+
+    @property
+    def arguments(self) -> list[str]:
+        """For ``vsr train`` or ``vsr test``."""
+        if not self.is_test:
+            return self.run.arguments
+        # vsr test would take starting weights among the overrides for those to test.
+        file, overrides = self.run.arguments[:2], self.run.arguments[3:]
+        overrides = [text for text in overrides if not _NAMES_WEIGHTS.search(text)]
+        return [*file, "--set", *overrides, override("name", self.run.options.name)]
+
+    @property
+    def command(self) -> list[str]:
+        """The command line of its process."""
+        return [*(TEST if self.is_test else TRAIN), *self.arguments]
+
+
+def jobs_of(run: SweepRun) -> list[Job]:
+    """Return what is left to do for a run, in order."""
+    jobs = []
+    if run.has_work():
+        needs_weights = run.earlier is not None and not trained_record(run.root)
+        jobs = [*jobs_of(run.earlier), Job(run)] if run.earlier and needs_weights else [Job(run)]
+    if run.tests and (jobs or not run.is_tested()):
+        jobs.append(Job(run, is_test=True))
+    return jobs
+
+
+class _Schedule:
+    """The jobs of a sweep by their labels in the log, and which of them can start."""
+
+    def __init__(self, runs: Sequence[SweepRun]) -> None:
+        every = numbered(runs)
+        numbers = {run.root: number for number, run in enumerate(every, start=1)}
+        self.jobs: dict[str, Job] = {}
+        for run in runs:
+            run.store_membership()
+            jobs = jobs_of(run)
+            if not jobs:
+                log.info("run %d of %d: %s is finished", numbers[run.root], len(every), run.root)
+            for job in jobs:
+                label = f"run {numbers[job.run.root]} of {len(every)}: {job.run.root}"
+                self.jobs.setdefault(f"test of {label}" if job.is_test else label, job)
+        self._succeeded: set[str] = set()
+        self._ended: set[str] = set()
+        self._warned: set[str] = set()
+        self._last_error = ""
+        self._is_given_up = False
+        self._trainings = {job.run.root: label for label, job in self.jobs.items() if not job.is_test}
+
+    def is_ready(self, label: str) -> bool:
+        """Return whether a job has all that it needs from others."""
+        if self._is_given_up:
+            return False
+        job = self.jobs[label]
+        needed = job.run if job.is_test else job.run.earlier
+        training = self._trainings.get(needed.root) if needed else None
+        if training is not None and training not in self._succeeded:
+            return False
+        if job.is_test or share_steps(job.run):
+            return True
+        # The first seed that can measures the speed.
+        seeds = [self._trainings[root] for root in job.run.seeds if root in self._trainings]
+        return label == next(seed for seed in seeds if seed not in self._ended)
+
+    def end(self, label: str, ended: Ended) -> None:
+        """Record how a job has ended; warn unless it has done its work."""
+        job = self.jobs[label]
+        self._ended.add(label)
+        for warning in dict.fromkeys(ended.warnings):
+            if warning not in self._warned:
+                log.warning("%s: %s", job.run.root, warning)
+        self._warned.update(ended.warnings)
+        if ended.status == 0 and (job.run.has_test() if job.is_test else job.run.finished()):
+            self._succeeded.add(label)
+            self._last_error = ""
+            return
+
+        has_diverged = not job.is_test and job.run.status().diverged
+        what = "has diverged" if has_diverged else "failed" if ended.status else "stopped before its end"
+        log.warning("%s%s %s:\n%s", "the test of " * job.is_test, job.run.root, what, ended.output)
+        if job.is_test:
+            return
+        error = "" if has_diverged else ended.error.replace(job.run.root.name, "")
+        if error and error == self._last_error:
+            log.error("the sweep stops, as two runs in a row have failed alike. The same command continues it")
+            self._is_given_up = True
+        self._last_error = error
+        for other, waiting in self.jobs.items():
+            if other != label and any(stage.root == job.run.root for stage in waiting.run.stages):
+                log.info("%s is skipped, as it needs that run", other)
+                self._ended.add(other)
+
+    def unfinished_roots(self) -> Iterator[Path]:
+        """Yield the folder of each job that has failed or was skipped."""
+        return (job.run.root for label, job in self.jobs.items() if label not in self._succeeded)
+
+
+def train_all(runs: Sequence[SweepRun]) -> list[SweepRun]:
+    """Train each run in a separate process, side by side if several GPUs are free; return those that did not finish.
+
+    A run follows its earlier stages, and its test follows it. Finished runs are skipped, and an interrupted run
+    continues: the same command resumes the sweep.
+
+    Raises:
+        KeyboardInterrupt: A signal has stopped the sweep, after the active runs have saved their states.
+    """
+    schedule = _Schedule(runs)
+    if schedule.jobs:
+        log.info("each run logs to %s in its folder; `vsr watch` shows the curves", names.TRAIN_LOG)
+    if gpus := gpu_names():
+        _run_on_gpus(schedule, gpus)
+    else:
+        waiting = dict(schedule.jobs)
+        while label := next(filter(schedule.is_ready, waiting), None):
+            job = waiting.pop(label)
+            log.info("%s", label)
+            schedule.end(label, _execute(job))
+    unfinished = set(schedule.unfinished_roots())
+    return [run for run in runs if run.root in unfinished]
+
+
+def _run_on_gpus(schedule: _Schedule, gpus: Sequence[str]) -> None:
+    """Give each GPU the next job as soon as it is free."""
+    commands: Mapping[str, list[str]] = {label: job.command for label, job in schedule.jobs.items()}
+    with closing(run_on_gpus(commands, gpus, schedule.is_ready)) as as_they_end:
+        for ended in as_they_end:
+            schedule.end(ended.label, ended)
+
+
+def _execute(job: Job) -> Ended:
+    """Run a job in a separate process."""
+    with closing(RunProcesses()) as processes:
+        processes.start(str(job.run.root), job.command)
+        (ended,) = processes.wait()
+    return ended

@@ -1,0 +1,242 @@
+"""Lay out a table in LaTeX so that it fits a page. It needs only the package booktabs.
+
+A table that is too wide is transposed. If that does not fit either, its columns continue in another block below, and
+blocks that do not fit continue in another float.
+"""
+
+import itertools
+import logging
+import math
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+
+from vsr.tools.tables.latex_text import latex, plain, unprintable, width_of, wrapped
+from vsr.utils.text import and_more
+
+log = logging.getLogger(__name__)
+
+# Lengths are in points. The page is that of the class article.
+PAGE_WIDTH = 345
+COLUMN_WIDTH = 229  # with the option twocolumn
+PAGE_LINES = 50  # of a float, in \footnotesize
+PADDING = 3  # on each side of a cell
+NAME_WIDTH = 110  # longer names are wrapped
+TITLE_WIDTH = 30  # longer titles are wrapped, unless their numbers or words are wider
+WORD_WIDTH = 90  # longer words of titles and of the caption are broken
+BOLD = 1.16  # times as wide
+CAPTION_LENGTH = 1200  # characters; further sentences stand below the table
+MOST_NOTES = 12  # sentences in one paragraph
+MOST_ROW_LINES = 30  # of a block
+MARKS = ("{}", r"\textbf{{{}}}", r"\underline{{{}}}")  # by rank
+
+
+@dataclass(frozen=True)
+class LatexColumn:
+    """A column of numbers.
+
+    Args:
+        texts: The text of each cell, which may have several lines.
+        ranks: The rank of each text: 1 makes its first line bold, 2 underlines it.
+        stacked: The bracket that follows a number gets a line of its own.
+    """
+
+    title: str
+    texts: Sequence[str]
+    ranks: Sequence[int]
+    set_name: str = ""
+    stacked: bool = False
+
+    def lines(self, row: int) -> list[str]:
+        """Return the lines of a cell."""
+        text = re.sub(r"(?<!\w)-(?=\d)", "\N{MINUS SIGN}", self.texts[row])
+        return re.split(r"\n| (?=[(\[])" if self.stacked else r"\n", text)
+
+    @property
+    def width(self) -> float:
+        """Without the padding."""
+        cells = (
+            width_of(line) * (BOLD if rank == 1 and number == 0 else 1)
+            for row, rank in enumerate(self.ranks)
+            for number, line in enumerate(self.lines(row))
+        )
+        words = (min(width_of(word), WORD_WIDTH) for word in plain(self.title).split())
+        return max(TITLE_WIDTH, *cells, *words)
+
+
+@dataclass(frozen=True)
+class _Part:
+    """LaTeX that stays on one page, and its height in lines."""
+
+    source: Sequence[str]
+    height: float
+
+
+CONTINUED = _Part([r"Table \thetable, continued\par\smallskip"], 1)
+Block = Sequence[LatexColumn]  # the columns of one tabular
+Names = Sequence[Sequence[str]]  # the lines of each row's name
+
+
+def latex_table(names: Sequence[str], columns: Block, caption: Sequence[str], comments: Sequence[str] = ()) -> str:
+    """Return a table with a row for each name; ``caption`` has sentences without their full stops."""
+    titles = (column.set_name + column.title for column in columns)
+    if missing := unprintable(" ".join([*names, *titles, *caption])):
+        log.warning(
+            "--format latex: pdfTeX has no font for %s, and prints their codes. Use XeLaTeX or LuaLaTeX, or --names",
+            and_more(missing, 8),
+        )
+    columns = sorted(columns, key=lambda column: bool(column.set_name))  # all costs stay together
+    stacked = [replace(column, stacked=True) for column in columns]
+    layouts = [_layout("Method", names, columns), _layout("Method", names, stacked)]
+    if len((transposed := _transposed(names, stacked)).blocks) == 1:
+        layouts.append(transposed)
+    layout = min(layouts, key=lambda each: len(each.blocks))
+
+    lengths = itertools.accumulate(map(len, caption))
+    in_caption = max(1, sum(length <= CAPTION_LENGTH for length in lengths))
+    parts = [_caption(caption[:in_caption])]
+    for block in layout.blocks:
+        parts += _tabulars(layout, block)
+    parts += [_notes(caption[start : start + MOST_NOTES]) for start in range(in_caption, len(caption), MOST_NOTES)]
+    first, *further = _pages(parts, PAGE_LINES)
+    # With two columns, table* spans both; with one, it is the same as table.
+    environment = "table" if layout.width <= COLUMN_WIDTH else "table*"
+    floats = [_float(environment, page) for page in (first, *([CONTINUED, *page] for page in further))]
+    return "\n".join([r"% \usepackage{booktabs}", *(f"% {latex(line)}" for line in comments), *floats])
+
+
+@dataclass(frozen=True)
+class _Layout:
+    """The column of the names, which ``corner`` heads, and the other columns in blocks; ``width`` is the largest."""
+
+    corner: str
+    names: Names
+    blocks: Sequence[Block]
+    width: float
+
+
+def _layout(corner: str, names: Sequence[str], columns: Block) -> _Layout:
+    lines = [wrapped(name, NAME_WIDTH) for name in names]
+    of_names = 2 * PADDING + max(map(width_of, [corner, *itertools.chain(*lines)]))
+    blocks = _blocks(columns, PAGE_WIDTH - of_names)
+    return _Layout(corner, lines, blocks, of_names + max(map(_width, blocks)))
+
+
+def _transposed(names: Sequence[str], columns: Block) -> _Layout:
+    """Return the layout with a column for each name: few methods on many sets fit a page only so."""
+    of_names = []
+    for row, name in enumerate(names):
+        texts = [column.texts[row] for column in columns]
+        of_names.append(LatexColumn(name, texts, [column.ranks[row] for column in columns], stacked=True))
+    titles = [f"{column.set_name} {column.title}" for column in columns]
+    return _layout("", titles, of_names)
+
+
+def _width(columns: Block) -> float:
+    return sum(column.width + 2 * PADDING for column in columns)
+
+
+def _blocks(columns: Block, room: float) -> list[list[LatexColumn]]:
+    """Distribute the columns over blocks of at most this width; a set is split only if it is wider than a block."""
+    blocks: list[list[LatexColumn]] = [[]]
+    for _, of_set in itertools.groupby(columns, lambda column: column.set_name):
+        together = list(of_set)
+        groups = [together] if _width(together) <= room else [[column] for column in together]
+        for group in groups:
+            if blocks[-1] and _width([*blocks[-1], *group]) > room:
+                blocks.append([])
+            blocks[-1] += group
+    return blocks
+
+
+def _pages(parts: Sequence[_Part], height: float) -> list[list[_Part]]:
+    pages: list[list[_Part]] = [[]]
+    for part in parts:
+        if pages[-1] and sum(each.height for each in [*pages[-1], part]) > height:
+            pages.append([])
+        pages[-1].append(part)
+    return pages
+
+
+def _float(environment: str, parts: Sequence[_Part]) -> str:
+    body = [r"\centering", r"\footnotesize", rf"\setlength{{\tabcolsep}}{{{PADDING}pt}}"]
+    body += [line for part in parts for line in part.source]
+    return "\n".join([rf"\begin{{{environment}}}", *(f"  {line}" for line in body), rf"\end{{{environment}}}"])
+
+
+def _tabulars(layout: _Layout, columns: Block) -> list[_Part]:
+    """Return the tabular of a block; several if it has too many rows for a page."""
+    rows = []
+    for row, name in enumerate(layout.names):
+        lines = _rows([list(map(latex, name)), *(_cell(column, row) for column in columns)])
+        space = [r"\addlinespace[2pt]"] if len(lines) > 1 and row else []  # shows which lines are one row
+        rows.append(_Part([*space, *lines], len(lines) + 0.25 * len(space)))
+    head = _head(layout.corner, columns)
+    tabulars = []
+    for page in _pages(rows, MOST_ROW_LINES):
+        body = [r"\toprule", *head.source, r"\midrule", *(line for row in page for line in row.source), r"\bottomrule"]
+        begin = rf"\begin{{tabular}}{{l{'r' * len(columns)}}}"
+        source = [begin, *(f"  {line}" for line in body), r"\end{tabular}\par\medskip"]
+        rules_and_space = 3
+        tabulars.append(_Part(source, rules_and_space + head.height + sum(row.height for row in page)))
+    return tabulars
+
+
+def _head(corner: str, columns: Block) -> _Part:
+    """Return the names of the sets above their columns, and the titles."""
+    spans = [""]
+    rules = []
+    set_lines = 0
+    first = 2
+    for set_name, of_set in itertools.groupby(columns, lambda column: column.set_name):
+        spanned = list(of_set)
+        if set_name:
+            lines = wrapped(set_name, _width(spanned) - 2 * PADDING)
+            set_lines = max(set_lines, len(lines))
+            spans.append(rf"\multicolumn{{{len(spanned)}}}{{c}}{{{_stack(list(map(latex, lines)))}}}")
+            rules.append(rf"\cmidrule(lr){{{first}-{first + len(spanned) - 1}}}")
+        else:
+            spans += [""] * len(spanned)
+        first += len(spanned)
+    titles = [[corner], *(wrapped(column.title, column.width) for column in columns)]
+    source = [_row(spans), " ".join(rules)] if rules else []
+    upwards = _rows([[latex(line) for line in reversed(lines)] for lines in titles])  # titles end on the same line
+    return _Part([*source, *reversed(upwards)], set_lines + len(upwards))
+
+
+def _cell(column: LatexColumn, row: int) -> list[str]:
+    first, *further = ("--" if line == "-" else latex(line) for line in column.lines(row))
+    return [MARKS[column.ranks[row]].format(first), *further]
+
+
+def _rows(cells: Sequence[Sequence[str]]) -> list[str]:
+    """Return the rows of a tabular for cells of several lines."""
+    return [_row(line) for line in itertools.zip_longest(*cells, fillvalue="")]
+
+
+def _row(cells: Sequence[str]) -> str:
+    return rf"{' & '.join(cells)} \\"
+
+
+def _stack(lines: Sequence[str]) -> str:
+    body = r" \\ ".join(lines)
+    return body if len(lines) == 1 else rf"\shortstack{{{body}}}"
+
+
+def _caption(sentences: Sequence[str]) -> _Part:
+    larger = 1.6  # its letters are wider and higher than those of the table
+    return _Part([rf"\caption{{{_paragraph(sentences)}}}", r"\smallskip"], 2 + larger * _line_count(sentences))
+
+
+def _notes(sentences: Sequence[str]) -> _Part:
+    return _Part([rf"{{\raggedright {_paragraph(sentences)}\par}}"], 1 + _line_count(sentences))
+
+
+def _paragraph(sentences: Sequence[str]) -> str:
+    """Return running text; TeX may break its long words, such as paths."""
+    words = " ".join(f"{sentence}." for sentence in sentences).split()
+    return " ".join(r"\allowbreak{}".join(map(latex, wrapped(word, WORD_WIDTH))) for word in words)
+
+
+def _line_count(sentences: Sequence[str]) -> int:
+    return math.ceil(width_of(". ".join(sentences)) / PAGE_WIDTH)

@@ -1,0 +1,88 @@
+"""The costs in a row of a table: those of the measured weights, whatever the code of the network is today."""
+
+import logging
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from vsr.config import load_options
+from vsr.config.signatures import arguments
+from vsr.registry import DATASETS, NETWORKS
+from vsr.reports.costs import Cost, count_cost
+from vsr.reports.runs import Run
+from vsr.runs.checkpoints import checkpoint_entries
+from vsr.runs.folder import has_started, newest_weights, root_of
+from vsr.utils.meta import on_meta
+from vsr.utils.names import MODELS, OPTIONS
+
+log = logging.getLogger(__name__)
+
+
+@dataclass(frozen=True)
+class RowCost:
+    """What is known about the network of a run.
+
+    Args:
+        option: Builds the measured network, so that it can be timed; None: today's code does not.
+        remark: A remark for the caption.
+    """
+
+    cost: Cost | None = None
+    option: Mapping[str, Any] | None = None
+    remark: str = ""
+
+
+def row_cost(run: Run, size: Sequence[int] | None) -> RowCost:
+    """Return the cost of a run's network for inputs of this size; None: the size that the run has stored."""
+    if run.restored_by:
+        return RowCost()
+    stored = run.cost
+    try:
+        option = load_options(run.root / OPTIONS).network_g.as_option()
+        if _builds_measured_network(option, run):
+            return RowCost(count_cost(option, size), option)
+        reason = "the code of its network has changed since"
+    except Exception as error:  # users' networks raise anything
+        if stored is None:
+            log.info("%s: could not count parameters and multiply-adds: %s", run.root, error)
+            return RowCost()
+        reason = f"its network cannot be counted now ({str(error).splitlines()[0] if str(error) else repr(error)})"
+
+    if stored is None:
+        return RowCost(remark=f"{run.name}: no parameters or MACs, as {reason}")
+    if stored.size is None:
+        return RowCost(stored, remark=f"{run.name}: no MACs, as {reason}")
+    if size is not None and tuple(size) != stored.size:
+        height, width = stored.size
+        remark = f"{run.name}: no MACs for this size, as {reason}; --size {height} {width} shows the stored ones"
+        return RowCost(Cost(stored.parameters), remark=remark)
+    return RowCost(stored)
+
+
+def own_size(run: Run) -> tuple[int, int] | None:
+    """Return the height and width that a prediction network was trained or tested for; None for other networks."""
+    if "Prediction" not in str(run.options.get("model_type")):
+        return None
+    for section in (run.options.get("datasets") or {}).values():
+        kind = section.get("type")
+        defaults = {name: default for name, _, default in arguments("DATASETS", kind)} if kind in DATASETS.table else {}
+        height, width = (section.get(side, defaults.get(side)) for side in "HW")
+        if type(height) is int and type(width) is int and min(height, width) > 0:
+            return height, width
+    return None
+
+
+def _builds_measured_network(option: Mapping[str, Any], run: Run) -> bool:
+    """Compare today's network with the stored cost; without one, with the run's checkpoint."""
+    if run.cost is not None:
+        return count_cost(option, run.cost.size) == run.cost
+    checkpoint = run.weights if run.is_test else newest_weights(run.root / MODELS)
+    # Published files may store their tensors in another form than the network has them.
+    if checkpoint is None or not has_started(root_of(checkpoint)):
+        return True
+    weights = checkpoint_entries(checkpoint).get("params")
+    if weights is None:
+        return True
+    with on_meta():
+        built = NETWORKS.build(option).state_dict()
+    return sorted(value.shape for value in built.values()) == sorted(value.shape for value in weights.values())
