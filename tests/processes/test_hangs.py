@@ -114,13 +114,22 @@ def test_slow_work_continues(kind: str) -> None:
     assert (ended.returncode, ended.stderr) == (0, "")
 
 
-@pytest.mark.skipif(sys.platform == "win32", reason="needs the C library")
-def test_a_driver_that_holds_the_lock_of_python_ends_the_process_and_one_that_answers_does_not() -> None:
-    asking = "import ctypes\nwith hangs.asking_the_driver(): ctypes.PyDLL(None).sleep(%d)\n"
-    ended = watched(asking % 30)
-    assert ended.returncode == 1
-    assert re.search(r"Timeout.* in work", ended.stderr, re.DOTALL)
-    ended = watched(asking % 0 + SLOW["suspended"])
+@pytest.mark.skipif(sys.platform != "linux", reason="needs Linux's C library")
+def test_a_call_that_holds_the_lock_of_python_ends_with_its_stack_and_the_option(tmp_path: Path) -> None:
+    file = tmp_path / "train.log"
+    file.touch()
+    start = f"hangs.LONGEST_LOCK = 1\nhangs.log_file = pathlib.Path({str(file)!r})\nhangs.set_timeout(0.3)\n"
+    deadlock = "import ctypes\nlock = bytes(64)\nfor _ in 'ab': ctypes.PyDLL(None).pthread_mutex_lock(lock)"
+    ended = watched(start + deadlock)
+    assert ended.returncode == -signal.SIGKILL
+    assert re.search(r"in work\n.*error: dist\.timeout: expected progress within 3 x 0\.3 s", ended.stderr, re.DOTALL)
+    assert "dist.timeout" in file.read_text()
+
+
+@pytest.mark.skipif(sys.platform == "win32", reason="needs signals")
+def test_a_suspension_is_no_call_that_holds_the_lock() -> None:
+    suspended = SLOW["suspended"].replace("sleep 2", "sleep 3")
+    ended = watched(f"hangs.LONGEST_LOCK = 1\nhangs.set_timeout(0.3)\n{suspended}")
     assert (ended.returncode, ended.stderr) == (0, "")
 
 

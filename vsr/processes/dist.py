@@ -79,8 +79,7 @@ def init(timeout: float, device: str | torch.device | None = None) -> torch.devi
     """
     hangs.set_timeout(timeout)
     is_chosen = device is not None or bool(os.environ.get(VARIABLE))
-    with hangs.asking_the_driver():
-        device = _own_device(device)
+    device = _own_device(device)
     if device.type == "cpu" and not is_chosen:
         _check_idle_gpus()
     die_with_torchrun()  # otherwise they would continue to train, and block the next run

@@ -3,7 +3,7 @@
 Progress is a call of ``note_progress``. Most code never calls that, least of all the user's. So a new state of the
 working thread's stack is progress, too: a slow scan keeps changing its variables, and a blocked read does not. So is
 the work of child processes, such as compilers, and the progress of another process of the run, for which this one may
-have to wait.
+have to wait. A call that holds Python's lock stops the watching thread, too: see ``outside_watch.py``.
 
 All times are sums of pauses, not readings of a clock: a job that was suspended for a night does not hang.
 
@@ -11,7 +11,6 @@ This file does not import torch: the watch begins before that.
 """
 
 import contextlib
-import faulthandler
 import os
 import sys
 import threading
@@ -23,6 +22,7 @@ from typing import NoReturn
 import psutil
 
 from vsr.processes.launcher import is_one_of_several, report_to_launcher
+from vsr.processes.outside_watch import Orders, OutsideWatch
 from vsr.processes.stacks import is_in_debugger, is_in_exchange, stacks_text, state_of
 from vsr.utils.progress import note_progress, noted_progress
 
@@ -40,6 +40,7 @@ BUSY_SELF = 0.2  # the threads of gloo, of the heartbeat and of the watch take l
 
 LOOKS_PER_TIMEOUT = 20
 LONGEST_PAUSE = 1.0  # seconds between two looks
+LONGEST_LOCK = 10.0  # seconds for which a healthy call may hold Python's lock, as the import of a large library does
 REPORT_TIME = 5.0  # seconds for the last message: stderr may be a file on the disk that blocks
 
 log_file: Path | None = None  # of the run; it also gets the reason of an exit
@@ -59,6 +60,8 @@ def set_timeout(seconds: float) -> None:
     note_progress()  # the watch has not read the stack as early as a shorter timeout needs
     _timeout = seconds
     _is_timeout_checked = True
+    if _watch:
+        _watch.show_life()
 
 
 def expect_timeout(seconds: float) -> None:
@@ -91,22 +94,6 @@ def watching(*, is_command: bool = False) -> Iterator[None]:
     finally:
         _watch.close()
         _watch = None
-
-
-@contextlib.contextmanager
-def asking_the_driver() -> Iterator[None]:
-    """End the process, with its stacks, if this block hangs in a call that holds Python's lock and so stops the watch.
-
-    faulthandler's timer needs no lock. But it also counts a suspension, so the block must be short.
-    """
-    is_timed = _watch is not None and _watch.may_end_process() and EXIT_AFTER * _timeout < threading.TIMEOUT_MAX / 2
-    if is_timed:
-        faulthandler.dump_traceback_later(EXIT_AFTER * _timeout, exit=True, file=2)
-    try:
-        yield
-    finally:
-        if is_timed:
-            faulthandler.cancel_dump_traceback_later()
 
 
 @contextlib.contextmanager
@@ -183,14 +170,29 @@ class _Watch:
         self._since_note = 0.0
         self._since_progress = 0.0
         self._own_load = _Load(time.process_time, BUSY_SELF)
-        self._load_of_children = _Load(_time_of_children, BUSY_CHILDREN)
+        self._load_of_children = _Load(lambda: _time_of_children(self._outside), BUSY_CHILDREN)
+        self._outside = OutsideWatch() if self.may_end_process() else None
+        self.show_life()
         self._closed = threading.Event()
         self._thread = threading.Thread(target=self._run, name="hang watch", daemon=True)
         self._thread.start()
+        if self._outside:
+            self._outside.spare_this_thread()
 
     def close(self) -> None:
         self._closed.set()
         self._thread.join()
+        if self._outside:
+            self._outside.close()
+
+    def show_life(self) -> None:
+        """Tell the process that watches from outside that Python still runs, and how long it may fail to."""
+        if self._outside is None:
+            return
+        end_after = max(EXIT_AFTER * _timeout, LONGEST_LOCK)
+        show_after = max(PRINT_STACKS_AFTER * _timeout, LONGEST_LOCK) if is_one_of_several() else end_after
+        error = f"{_rank()}error: {_no_progress()}"
+        self._outside.send(Orders(show_after, end_after, error, str(log_file) if log_file else None))
 
     def may_end_process(self) -> bool:
         """Return False for a single process whose user sees it."""
@@ -198,6 +200,7 @@ class _Watch:
 
     def _run(self) -> None:
         while not self._closed.wait(_pause()):
+            self.show_life()
             if not self.may_end_process():
                 self._since_progress = 0.0
                 continue
@@ -215,10 +218,7 @@ class _Watch:
         if _overdue and self._since_progress >= _timeout:
             exit_now(_overdue)
         if self._since_progress >= EXIT_AFTER * _timeout:
-            exit_now(
-                f"dist.timeout: expected progress within {EXIT_AFTER} x {_timeout:g} s, got none. The stacks of "
-                "this process show where it hangs. If that place is only slow, raise dist.timeout."
-            )
+            exit_now(_no_progress())
         if not is_one_of_several():
             return
         if before < PRINT_STACKS_AFTER * _timeout <= self._since_progress:
@@ -284,16 +284,25 @@ class _Load:
             self._span = 0.0
 
 
-def _time_of_children() -> float:
-    """Return the processor time of all processes below this one, including those that have ended."""
+def _time_of_children(watch: OutsideWatch | None) -> float:
+    """Return the processor time of all processes below this one but the watch, including those that have ended."""
     own = os.times()
     seconds = own.children_user + own.children_system
     with contextlib.suppress(psutil.Error, OSError):
         for child in psutil.Process().children(recursive=True):
+            if watch and child.pid == watch.pid:
+                continue
             with contextlib.suppress(psutil.Error):  # it has just ended
                 times = child.cpu_times()
                 seconds += times.user + times.system + times.children_user + times.children_system
     return seconds
+
+
+def _no_progress() -> str:
+    return (
+        f"dist.timeout: expected progress within {EXIT_AFTER} x {_timeout:g} s, got none. The stacks of this process "
+        "show where it hangs. If that place is only slow, raise dist.timeout."
+    )
 
 
 def _pause() -> float:
