@@ -70,7 +70,6 @@ def test_every_form_of_a_picture_gives_the_same_values_and_is_written_back(tmp_p
     assert picture.flags.writeable
     assert np.array_equal(picture, PICTURE)
     assert np.array_equal(read_array(path, rules, crop=Crop(13, 30, 27, 19)), PICTURE[13:, 30:49])
-    assert np.array_equal(read_array("key", rules, data=path.read_bytes()), PICTURE)
 
     result = tmp_path / f"result{header.suffix}"
     write_array(result, picture, header, rules)
@@ -191,8 +190,9 @@ def test_a_truncated_file_is_refused_unless_its_values_are_complete(tmp_path, na
     stored, arguments, rules = PICTURES[name]
     data = save(tmp_path / name, stored, **arguments).read_bytes()
     for length in (9, 100, len(data) // 3, 2 * len(data) // 3):
+        (tmp_path / "cut").write_bytes(data[:length])
         with pytest.raises(ValueError, match=r"cut: expected .*(truncated|fewer)"):
-            read_stored("cut", rules, data=data[:length])
+            read_stored(tmp_path / "cut", rules)
 
 
 @pytest.mark.parametrize(("raster_type", "position"), [(1, 0), (2, 0.5)])

@@ -1,17 +1,18 @@
 """The header of a .npy file is read without Python's parser, which two threads cannot use at once."""
 
 import ast
-import io
 
 import numpy as np
 import pytest
 
-from vsr.media.array_files import map_npy, open_array
-from vsr.media.npy_header import read_npy_header
+from vsr.media.array_files import map_npy
 
 
-def with_header(text):
-    return io.BytesIO(b"\x93NUMPY\1\0" + len(text).to_bytes(2, "little") + text.encode())
+def with_header(path, text):
+    path.write_bytes(
+        b"\x93NUMPY\1\0" + len(text).to_bytes(2, "little") + text.encode() + np.arange(6, dtype="<f4").data
+    )
+    return path
 
 
 @pytest.mark.parametrize("version", [(1, 0), (2, 0), (3, 0)])
@@ -36,16 +37,15 @@ def test_what_numpy_writes_is_read_without_the_parser_of_python(tmp_path, monkey
         '{"shape":(2,3,),"fortran_order":False,"descr":"<f4"}',
     ],
 )
-def test_headers_of_other_programs_are_read(text):
-    header = read_npy_header(with_header(text))
-    assert (header.shape, header.in_fortran_order, header.dtype) == ((2, 3), False, np.float32)
+def test_headers_of_other_programs_are_read(tmp_path, text):
+    assert map_npy(with_header(tmp_path / "a.npy", text)).tolist() == [[0, 1, 2], [3, 4, 5]]
 
 
 @pytest.mark.parametrize(("kind", "shape"), [("<f4", "(-2, 3)"), ("<f4", "(2, 3"), ("<f9", "(2,)"), ("2f4,", "(2,)")])
-def test_a_damaged_header_is_refused(kind, shape):
-    data = with_header(f"{{'descr': '{kind}', 'fortran_order': False, 'shape': {shape}}}").getvalue()
-    with pytest.raises(ValueError, match=r"a\.npy: .* damaged header"), open_array("a.npy", data):
-        pass
+def test_a_damaged_header_is_refused(tmp_path, kind, shape):
+    path = with_header(tmp_path / "a.npy", f"{{'descr': '{kind}', 'fortran_order': False, 'shape': {shape}}}")
+    with pytest.raises(ValueError, match=r"a\.npy: .* damaged header"):
+        map_npy(path)
 
 
 def test_records_are_refused(tmp_path):

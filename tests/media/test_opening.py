@@ -16,7 +16,7 @@ from videos import card, corners, counting, numbers, write_video
 from vsr.data.files.video_cache import frames_of_video
 from vsr.media.colour import is_grey
 from vsr.media.describe import describe
-from vsr.media.encoding.pipes import PipeSource, write_stream
+from vsr.media.encoding.pipes import PipeSource, Y4mWriter, write_stream
 from vsr.media.opening import is_animated
 from vsr.media.source import VideoSource
 
@@ -74,10 +74,10 @@ class Pipe(io.BytesIO):
 def test_frames_pass_through_a_pipe(tmp_path: Path, pix_fmt: str | None) -> None:
     source, pipe = VideoSource(write_video(tmp_path / "a.mp4", [card()] * 5, rate=Fraction(30000, 1001))), Pipe()
     frames = (picture[:47, :63] for picture in source.read())
-    assert write_stream(source, frames, pipe, size=(63, 47), pixel_aspect=Fraction(8, 9), pix_fmt=pix_fmt) == 5
+    Y4mWriter(source, pipe, size=(63, 47), pixel_aspect=Fraction(8, 9), pix_fmt=pix_fmt).write(frames)
     piped = PipeSource(Pipe(pipe.getvalue()))
     assert (piped.width, piped.height, piped.bits) == (63, 47, 10 if pix_fmt else 8)
-    assert write_stream(piped, piped.read(), tmp_path / "b.mkv", size=(63, 47)) == 5
+    write_stream(piped, piped.read(), tmp_path / "b.mkv", size=(63, 47), record=lambda _: None)
     result = VideoSource(tmp_path / "b.mkv")
     assert (result.frames, result.rate, result.pixel_aspect) == (5, source.rate, Fraction(8, 9))
     assert corners(next(result.read())[..., ::-1]) == "RGBW"
@@ -87,7 +87,7 @@ def test_frames_pass_through_a_pipe(tmp_path: Path, pix_fmt: str | None) -> None
 def test_a_pipe_that_breaks_keeps_its_whole_frames(tmp_path: Path) -> None:
     data = write_video(tmp_path / "a.y4m", counting(5), codec="rawvideo").read_bytes()
     source, pipe = PipeSource(Pipe(data[:-100])), Pipe()
-    assert write_stream(source, source.read(), pipe, size=(64, 48)) == 4
+    Y4mWriter(source, pipe, size=(64, 48)).write(source.read())
     with av.open(io.BytesIO(pipe.getvalue())) as film:
         assert numbers(frame.to_ndarray(format="rgb24", threads=1) for frame in film.decode()) == [0, 1, 2, 3]
 
@@ -97,7 +97,7 @@ def test_a_pipe_without_video_and_options_of_encoders_are_refused(tmp_path: Path
         PipeSource(Pipe(b""))
     source = VideoSource(write_video(tmp_path / "a.mp4", counting(1)))
     with pytest.raises(ValueError, match="codec, crf, lossless: expected none for a pipe"):
-        write_stream(source, source.read(), Pipe(), size=(64, 48), crf=20)
+        Y4mWriter(source, Pipe(), size=(64, 48), crf=20)
 
 
 @pytest.mark.parametrize("pix_fmt", ["gray", "yuv420p", "yuv420p10le"])

@@ -86,6 +86,7 @@ def test_highlights_of_hdr_are_kept_and_the_log_names_it(
     ramp = np.linspace(64, 940, 512).round().astype(np.uint16)
     frame.planes[0].update(np.tile(ramp, 48).tobytes())
     path = write_flat(tmp_path / "a.mkv", tagged(frame, 9, False, transfer, 9), "yuv420p10le")
+    caplog.set_level("INFO", logger="vsr")
     row = next(read_pictures(path))[20].mean(1)
     assert (np.diff(row) >= -1).all()  # from black to white
     assert row[0] <= 1

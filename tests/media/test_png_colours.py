@@ -9,10 +9,9 @@ import numpy as np
 import pytest
 from PIL import Image, ImageCms, PngImagePlugin
 
-from vsr.media import icc
 from vsr.media.image_headers import png_chunks
 from vsr.media.photo_files import Photo, encode_photo, read_photo
-from vsr.media.png_colours import to_srgb
+from vsr.media.png_colours import SRGB_PRIMARIES, VALUES, build_profile, to_srgb
 
 LINEAR = {b"gAMA": struct.pack(">I", 100000)}
 ORDINARY = {
@@ -105,7 +104,7 @@ def test_hdr_is_tone_mapped_for_a_format_without_profiles(tmp_path):
 
 
 def test_an_icc_profile_is_converted_with_16_bits():
-    profile = icc.build_profile(icc.SRGB_PRIMARIES, icc.VALUES, grey=True)
+    profile = build_profile(SRGB_PRIMARIES, VALUES, grey=True)
     ramp = np.arange(64 * 257, 66 * 257, dtype=np.uint16).reshape(1, -1, 1)
     expected = 65535 * (1.055 * (ramp / 65535) ** (1 / 2.4) - 0.055)
     result = to_srgb(ramp, profile)

@@ -10,8 +10,7 @@ from torch import Tensor
 from vsr.interfaces import Array
 from vsr.media.array_settings import ArraySettings
 from vsr.media.array_writing import from_unit_range, result_type
-from vsr.media.arrays import MOST_COLOURS, to_unit_range
-from vsr.media.clipping import counting_clipped
+from vsr.media.arrays import MOST_COLOURS, counting_clipped, to_unit_range
 from vsr.utils.levels import in_unit_range
 
 OF_ARRAYS = ("range", "lq_range", "axes", "clip")  # the keywords of ``vsr.restore``

@@ -32,7 +32,7 @@ from vsr.jobs.photos import FATAL, Outcome, restore_photo_files
 from vsr.jobs.predicting import Predictor, predict_frames, predicts
 from vsr.media.array_files import ARRAY_SUFFIXES
 from vsr.media.array_settings import range_text
-from vsr.media.clipping import counting_clipped
+from vsr.media.arrays import counting_clipped
 from vsr.media.encoding.encoders import CONTAINERS
 from vsr.media.photo_files import FORMATS, format_of
 from vsr.models.support.as_network import load_to_restore

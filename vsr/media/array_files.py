@@ -3,15 +3,15 @@
 import contextlib
 import io
 import math
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import Any, Protocol
+from typing import Any, BinaryIO, Protocol
 
 import numpy as np
+import numpy.typing as npt
 
-from vsr.media.array_content import Array, Content
 from vsr.media.image_headers import TIFF
-from vsr.media.npy_header import read_npy_header
 from vsr.media.tiff_marks import TiffMarks
 
 ARRAY_SUFFIXES = (".npy", ".tif", ".tiff")
@@ -31,6 +31,42 @@ _SIGNATURES = (  # offset, bytes, format
 )  # fmt: skip
 _START_BYTES = 348  # enough for all signatures
 _NPY = b"\x93NUMPY"
+Array = npt.NDArray[Any]
+_MOST_HEADER = 10_000  # bytes; NumPy's own limit
+
+_TYPE = re.compile(r"""["']descr["']\s*:\s*(?:["']([^"']+)["']|\[)""")  # a list names the fields of records
+_ORDER = re.compile(r"""["']fortran_order["']\s*:\s*(True|False)""")
+_SHAPE = re.compile(r"""["']shape["']\s*:\s*\(\s*((?:\d+L?\s*,\s*)*(?:\d+L?\s*)?)\)""")  # Python 2 wrote 16L
+_PLAIN_TYPE = re.compile(r"[<>|=]?[a-zA-Z]\d*(?:\[\w+\])?")
+
+
+class Content:
+    """The bytes of an open file."""
+
+    def __init__(self, name: str | Path, file: BinaryIO) -> None:
+        self.name = name
+        self.file = file
+        self.size = file.seek(0, io.SEEK_END)
+        file.seek(0)
+
+    def check_reaches(self, end: int) -> None:
+        """Raise ValueError if the file is shorter than ``end`` bytes."""
+        if self.size < end:
+            raise ValueError(
+                f"{self.name}: expected at least {end} bytes as its header says, got {self.size}. "
+                "The file is truncated; copy it again"
+            )
+
+    def read(self, offset: int, count: int) -> bytes:
+        self.check_reaches(offset + count)
+        self.file.seek(offset)
+        return self.file.read(count)
+
+    def mapped(self, offset: int, shape: tuple[int, ...], dtype: np.dtype[Any]) -> Array:
+        """Return the array at ``offset`` without reading it."""
+        count = math.prod(shape)
+        self.check_reaches(offset + count * dtype.itemsize)
+        return np.asarray(np.memmap(self.file, dtype, "r", offset, count)).reshape(shape)
 
 
 class ArrayFile(Protocol):
@@ -46,23 +82,23 @@ class ArrayFile(Protocol):
 
 
 @contextlib.contextmanager
-def open_array(path: str | Path, data: bytes | None = None) -> Iterator[ArrayFile]:
-    """Open a .npy or TIFF file, or ``data`` as its content. The first bytes decide the format.
+def open_array(path: str | Path) -> Iterator[ArrayFile]:
+    """Open a .npy or TIFF file. The first bytes decide the format.
 
     Raises:
         FileNotFoundError: The file does not exist.
         ValueError: It has another format, or is truncated or damaged.
     """
-    if data is None and not Path(path).is_file():
+    if not Path(path).is_file():
         found = "a folder" if Path(path).is_dir() else "nothing"
         raise FileNotFoundError(f"{path}: expected a .npy or TIFF file, got {found}")
-    with Path(path).open("rb") if data is None else io.BytesIO(data) as file:
+    with Path(path).open("rb") as file:
         start = file.read(_START_BYTES)
         file.seek(0)
         if start.startswith(_NPY):
             yield NpyFile(Content(path, file))
         elif start.startswith(TIFF):
-            from vsr.media.tiff_picture import open_tiff_array  # tifffile takes 0.1 s to import
+            from vsr.media.array_tiff import open_tiff_array  # tifffile takes 0.1 s to import
 
             yield open_tiff_array(Content(path, file))
         else:
@@ -97,18 +133,18 @@ class NpyFile:
     def __init__(self, content: Content) -> None:
         self._content = content
         try:
-            header = read_npy_header(content.file)
+            self.shape, self._in_fortran_order, dtype = _npy_header(content.file)
         except ValueError as error:
             raise ValueError(
                 f"{content.name}: expected a .npy file, got a truncated or damaged header ({error}). Copy it again"
             ) from error
-        if header.dtype is None or header.dtype.hasobject:
-            got = "records with named fields" if header.dtype is None else "Python objects, which vsr does not unpickle"
+        if dtype is None or dtype.hasobject:
+            got = "records with named fields" if dtype is None else "Python objects, which vsr does not unpickle"
             raise ValueError(
                 f"{content.name}: expected an array of numbers, got {got}. "
                 "Save one array of integers or floats per file"
             )
-        self.shape, self.dtype, self._in_fortran_order = header.shape, header.dtype, header.in_fortran_order
+        self.dtype = dtype
         self.marks = TiffMarks()
         self.axes = "Q" * len(self.shape)
         self._offset = content.file.tell()
@@ -118,3 +154,28 @@ class NpyFile:
         if self._in_fortran_order:
             return self._content.mapped(self._offset, self.shape[::-1], self.dtype).T[tuple(box)]
         return self._content.mapped(self._offset, self.shape, self.dtype)[tuple(box)]
+
+
+def _npy_header(file: BinaryIO) -> tuple[tuple[int, ...], bool, np.dtype[Any] | None]:
+    """Read up to the first value; return the shape, whether the order is Fortran's, and the type (None: records).
+
+    NumPy parses the header with the module ``ast``. In some releases of Python 3.11, that raises SystemError if
+    any other thread parses Python at the same time, which a lock around NumPy's call would not prevent.
+    """
+    major, _ = np.lib.format.read_magic(file)
+    length = int.from_bytes(file.read(2 if major == 1 else 4), "little")
+    if length > _MOST_HEADER:
+        raise ValueError(f"it has {length} bytes")
+    text = file.read(length).decode("latin-1")
+    kind, order, shape = (pattern.search(text) for pattern in (_TYPE, _ORDER, _SHAPE))
+    if len(text) < length or not (kind and order and shape):
+        raise ValueError("it lacks the type, the order or the shape")
+    sides = tuple(int(side) for side in re.findall(r"\d+", shape[1]))
+    return sides, order[1] == "True", _dtype(kind[1]) if kind[1] else None
+
+
+def _dtype(name: str) -> np.dtype[Any]:
+    if name in np.sctypeDict or _PLAIN_TYPE.fullmatch(name):  # NumPy would parse other names with ast, too
+        with contextlib.suppress(TypeError):
+            return np.dtype(name)
+    raise ValueError(f"it has the type {name!r}")

@@ -8,8 +8,7 @@ from typing import IO, Any
 
 import numpy as np
 
-from vsr.media.array_content import Array
-from vsr.media.array_files import ARRAY_SUFFIXES
+from vsr.media.array_files import ARRAY_SUFFIXES, Array
 from vsr.media.arrays import ArrayHeader, ArrayRules
 from vsr.media.tiff_marks import TiffMarks
 from vsr.utils.files import atomic_write

@@ -4,19 +4,21 @@ In memory a picture is (h, w, c): uint8 or uint16 over the whole range of the ty
 ``array_writing`` writes results in the form of an input.
 """
 
+import contextlib
+import logging
 import math
-from collections.abc import Generator, Iterable
+from collections.abc import Generator, Iterable, Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Literal, NamedTuple
 
 import numpy as np
 
-from vsr.media.array_content import Array
-from vsr.media.array_files import ArrayFile, NpyFile, open_array
-from vsr.media.clipping import note_clipped
+from vsr.media.array_files import Array, ArrayFile, NpyFile, open_array
 from vsr.media.tiff_marks import TiffMarks
 from vsr.utils.text import amount
+
+log = logging.getLogger(__name__)
 
 _TIFF_LETTERS = {"Y": "h", "X": "w", "S": "c", "C": "c", "E": "c", "T": "t"}  # E: wavelengths
 _LAYOUTS = ("hw", "hwc", "chw", "thw", "thwc", "tchw")
@@ -24,6 +26,10 @@ _SLICES = "Save each slice in its own file, for example with numpy.save"
 MOST_COLOURS = 4  # RGB and alpha: a last axis of up to this length is never the width of a frame
 
 Axes = Literal["hwc", "chw", "thw"]
+
+_NAMED = 3  # clipped pictures that a process names
+
+_counts: dict[str, int] = {}  # of clipped values, by picture, which may be read several times
 
 
 @dataclass(frozen=True)
@@ -122,46 +128,32 @@ class Crop(NamedTuple):
     width: int
 
 
-def array_header(path: str | Path, rules: ArrayRules, *, data: bytes | None = None) -> ArrayHeader:
-    """Describe a .npy or TIFF file without reading its values. ``data`` is its content, if it is not on disk.
+def array_header(path: str | Path, rules: ArrayRules) -> ArrayHeader:
+    """Describe a .npy or TIFF file without reading its values.
 
     Raises:
         FileNotFoundError: The file does not exist.
         ValueError: It is truncated, of another format, no picture or clip of real numbers, or its axes are unclear.
     """
-    with open_array(path, data) as file:
+    with open_array(path) as file:
         return _header(path, file, rules)
 
 
-def read_array(
-    path: str | Path,
-    rules: ArrayRules,
-    *,
-    frame: int | None = None,
-    crop: Crop | None = None,
-    data: bytes | None = None,
-) -> Array:
+def read_array(path: str | Path, rules: ArrayRules, *, frame: int | None = None, crop: Crop | None = None) -> Array:
     """Read a picture or a frame of a clip as (h, w, c), mapped by ``to_unit_range``. Only ``crop`` is read.
 
     Raises:
         FileNotFoundError, ValueError: As in ``array_header`` and ``to_unit_range``, or a clip lacks ``frame``.
     """
-    with open_array(path, data) as file:
+    with open_array(path) as file:
         values = _read(path, file, _header(path, file, rules), frame, crop)
     name = path if frame is None else f"{path}, frame {frame}"
     return to_unit_range(values, name, rules, no_data=file.marks.no_data)
 
 
-def read_stored(
-    path: str | Path,
-    rules: ArrayRules,
-    *,
-    frame: int | None = None,
-    crop: Crop | None = None,
-    data: bytes | None = None,
-) -> Array:
+def read_stored(path: str | Path, rules: ArrayRules, *, frame: int | None = None, crop: Crop | None = None) -> Array:
     """Like ``read_array``, but return the values of the file unchanged and unchecked, in native byte order."""
-    with open_array(path, data) as file:
+    with open_array(path) as file:
         return _read(path, file, _header(path, file, rules), frame, crop)
 
 
@@ -202,7 +194,7 @@ def to_unit_range(values: Array, name: str | Path, rules: ArrayRules, *, no_data
         count = count_outside(values, rules)
         if not rules.clip:
             raise ValueError(outside_text(name, values.dtype, (smallest, largest), count, rules, no_data))
-        note_clipped(name, count, values.size, f"[{low:.9g}, {high:.9g}]")
+        _note_clipped(name, count, values.size, f"[{low:.9g}, {high:.9g}]")
     if (low, high) == (0, 1) and is_within:
         return values.astype(np.float32, copy=False)
     mapped = values.astype(np.float64)
@@ -352,3 +344,25 @@ def _is_stack(file: ArrayFile) -> bool:
     if len(file.shape) == 4:
         return file.axes.startswith("Z")
     return file.axes.endswith("YX") or (set(file.axes) == {"Q"} and file.shape[-1] > MOST_COLOURS)
+
+
+# --- values that arrays.clip and --clip have changed -----------------------------------------------
+
+
+def _note_clipped(name: str | Path, count: int, size: int, ends: str) -> None:
+    """Record that ``count`` of the ``size`` values that were read of a picture lay outside the range."""
+    is_new = str(name) not in _counts
+    _counts[str(name)] = max(count, _counts.get(str(name), 0))
+    if is_new and len(_counts) <= _NAMED:
+        more = ". Further pictures are clipped without a line of their own" * (len(_counts) == _NAMED)
+        log.warning("%s: clipped %d of %d values to %s%s", name, count, size, ends, more)
+
+
+@contextlib.contextmanager
+def counting_clipped() -> Iterator[None]:
+    """Count from zero in this block, and then log the total of this process if several pictures were clipped."""
+    _counts.clear()
+    yield
+    if len(_counts) > 1:
+        log.warning("clipped %s in %s", amount(sum(_counts.values()), "value"), amount(len(_counts), "picture"))
+    _counts.clear()

@@ -7,8 +7,6 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from fractions import Fraction
 
-from vsr.media.timeline import rising_times
-
 LONGEST_GAP = 10  # seconds; in a recording a longer one without sound is a jump of the times, as for ffmpeg
 _LOOK_AHEAD = 32  # packets within which times return to their course after damage
 _APART = 3.0  # seconds by which neighbouring packets of two tracks may differ
@@ -123,7 +121,8 @@ def steady_times(
                 time = jumps[-1]
         moved.append(time)
         last = max(last, time)
-    result = rising_times(moved, step / 2)
+    nudge = max(1, round(step / 2))  # a frame that comes too early follows the one before by this time
+    result = tuple(itertools.accumulate(moved, lambda before, time: time if time > before else before + nudge))
     if not jumps:
         return result, Clock()
     begins, moves, shown = (tuple(value / second for value in values) for values in (jumps, shifts, result))

@@ -12,9 +12,8 @@ from av.stream import Stream
 from av.video.stream import VideoStream
 
 from vsr.media.colour import ONE_THREAD
-from vsr.media.containers import Extent, extent
+from vsr.media.containers import SLACK, Extent, extent
 from vsr.media.opening import MP4, holds_fields, open_media, packets_of
-from vsr.media.zeros import SLACK
 from vsr.utils.files import file_version
 
 log = logging.getLogger(__name__)

@@ -1,4 +1,4 @@
-"""Find frames by the numbers of their packets, in videos whose times are missing, repeated or out of order."""
+"""Find the frames of videos that are damaged, or whose times are missing, repeated or out of order."""
 
 import bisect
 import contextlib
@@ -20,6 +20,7 @@ from av.video.stream import VideoStream
 from vsr.media.ending import whole_packets
 from vsr.media.opening import fraction, is_recording, packets_of
 from vsr.media.reader import open_stream
+from vsr.media.timeline import Timeline
 
 log = logging.getLogger(__name__)
 
@@ -222,3 +223,38 @@ class Bookmark:
                         decoder.recent.popleft()
                 yield decoder.recent[number - decoder.number]
         self._idle.append(decoder)
+
+
+# --- damaged videos whose packets identify the frames ----------------------------------------------
+
+
+def _decoded_despite_damage(path: Path, key_time: int) -> Generator[VideoFrame]:
+    """Yield all frames that the decoder returns from the key frame with this time on, also those with damaged parts."""
+    with open_stream(path) as (container, stream):
+        stream.codec_context.options = {}  # remove the option that makes some decoders stop at damage
+        container.seek(key_time, stream=stream)
+        for packet in itertools.chain(whole_packets(path, stream, packets_of(container, [stream])), [None]):
+            with contextlib.suppress(av.error.FFmpegError, MemoryError):  # dav1d reports damaged data as MemoryError
+                yield from stream.decode(packet)
+
+
+def mended_frames(path: Path, start: int, stop: int | None, timeline: Timeline) -> Generator[VideoFrame]:
+    """Yield the frames from number ``start`` up to ``stop``, replacing missing ones with the frame before."""
+    number, stop = start, min(len(timeline.times) if stop is None else stop, len(timeline.times))
+    latest: VideoFrame | None = None
+    for frame in _decoded_despite_damage(path, timeline.times[timeline.key_before(start, 1)]):
+        found = None if frame.pts is None else timeline.numbers.get(frame.pts)
+        if found is None:
+            continue
+        while number < min(found, stop):
+            yield latest or frame
+            number += 1
+        if number == stop:
+            return
+        latest = frame
+        if found == number:
+            yield frame
+            number += 1
+    while latest and number < stop:
+        yield latest
+        number += 1

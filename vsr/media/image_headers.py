@@ -156,10 +156,9 @@ def png_exif(data: bytes) -> bytes:
     return next(filter(None, (_exif_in(kind, data[at:end]) for kind, at, end in png_chunks(data))), b"")
 
 
-def _trouble(*, colours: str = "", frames: int = 1, what: str = "pages") -> str:
-    found = [colours] if colours else []
-    found += [f"{frames} {what}"] if frames > 1 else []
-    return " and ".join(found)
+def _several(count: int, what: str) -> str:
+    """Return the trouble of a file with several frames or pages."""
+    return f"{count} {what}" if count > 1 else ""
 
 
 def _orientation(block: bytes) -> int:
@@ -235,7 +234,7 @@ def _png(data: bytes, whole: bool) -> Header | None:
         if kind == b"IEND":
             needed = end + 4
     return Header(
-        height, width, _trouble(frames=frames, what="frames"), _orientation(exif), needed,
+        height, width, _several(frames, "frames"), _orientation(exif), needed,
         alpha=alpha, bits=max(8, depth), grey=colour in (0, 4), transparent=transparent,
     )  # fmt: skip
 
@@ -310,7 +309,7 @@ def _webp(data: bytes, whole: bool) -> Header | None:
         at += 8 + length + length % 2
     if lacks_exif and not whole:  # Exif data come after the pixels
         return None
-    trouble = _trouble(frames=max(2, frames) if is_animated else 1, what="frames")
+    trouble = f"{max(2, frames)} frames" if is_animated else ""
     return Header(height, width, trouble, orientation, needed, alpha=bool(flags & 16), coded_end=coded_end)
 
 
@@ -349,7 +348,7 @@ def _jpeg_2000(data: bytes) -> Header | None:
     if any(sample[0] & 128 for sample in samples):
         colours = "signed values"
     alpha = channels in (2, 4) and b"cdef" in boxes
-    trouble = _trouble(colours="" if alpha and channels == 4 else colours)
+    trouble = "" if alpha and channels == 4 else colours
     bits = max((sample[0] & 127) + 1 for sample in samples)
     return Header(bottom - top, right - left, trouble, needed=_size_with_end_mark(data, at), alpha=alpha, bits=bits)
 
@@ -376,7 +375,7 @@ def _tiff(file: Any) -> Header:
     return Header(
         int(page.imagelength),
         int(page.imagewidth),
-        _trouble(colours=tiff_fault(page, form), frames=frames),
+        " and ".join(filter(None, [tiff_fault(page, form), _several(frames, "pages")])),
         orientation=_valid_orientation(page.tags.valueof("Orientation")),
         needed=max(pixels_end, directories_end),
         coded_end=pixels_end if page.compression != 1 else 0,

@@ -208,10 +208,10 @@ def to_8_bits(pixels: Array) -> npt.NDArray[np.uint8]:
 # --- reading and checking files ------------------------------------------------------------------
 
 
-def read_bytes(path: str | Path, limit: int = -1, *, any_size: bool = False) -> bytes:
-    """Return the first ``limit`` bytes of a file, or all; ``any_size``: do not refuse it for its size."""
+def read_bytes(path: str | Path, *, any_size: bool = False) -> bytes:
+    """Return the content of a file; ``any_size``: do not refuse it for its size."""
     with _opened(path, any_size) as file:
-        return file.read(limit)
+        return file.read()
 
 
 def _opened(path: str | Path, any_size: bool) -> BinaryIO:

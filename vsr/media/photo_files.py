@@ -16,7 +16,6 @@ from PIL import ExifTags, Image, PngImagePlugin, TiffImagePlugin
 
 from vsr.media.array_writing import write_into
 from vsr.media.arrays import ArrayHeader
-from vsr.media.icc import for_rgb
 from vsr.media.image_decoding import decode_pixels
 from vsr.media.image_headers import PNG, Header, png_exif
 from vsr.media.images import (
@@ -29,7 +28,7 @@ from vsr.media.images import (
     to_8_bits,
 )
 from vsr.media.pillow_formats import more_header, opened
-from vsr.media.png_colours import PngProfile, png_profile, to_srgb
+from vsr.media.png_colours import PngProfile, for_rgb, png_profile, to_srgb
 from vsr.media.tiff_marks import TiffMarks, marks_of_picture
 from vsr.utils.files import atomic_write
 

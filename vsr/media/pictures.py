@@ -5,6 +5,7 @@ import functools
 import gc
 import logging
 import os
+import struct
 import sys
 import weakref
 from collections.abc import Iterable, Iterator
@@ -15,11 +16,11 @@ import cv2
 import numpy as np
 from av import VideoFrame
 from av.filter import Graph
+from av.sidedata.sidedata import Type
 from av.video.stream import VideoStream
 from numpy.typing import NDArray
 
 from vsr.media.colour import RGB, Colour
-from vsr.media.orientation import turning_filters
 
 log = logging.getLogger(__name__)
 
@@ -98,7 +99,7 @@ class Shape(NamedTuple):
 
     @classmethod
     def of(cls, frame: VideoFrame) -> "Shape":
-        return cls((frame.width, frame.height), turning_filters(frame))
+        return cls((frame.width, frame.height), _turning_filters(frame))
 
 
 class Pictures:
@@ -261,3 +262,20 @@ def _keep(graph: Graph, key: str) -> None:
     while len(_idle) > _MOST_IDLE:
         if oldest := _idle.pop(next(iter(_idle)), None):
             _dropped.append(weakref.ref(oldest))
+
+
+def _turning_filters(frame: VideoFrame) -> tuple[tuple[str, str], ...]:
+    """Return the ffmpeg filters, as (name, arguments), that rotate a frame upright; empty if it is upright.
+
+    A camera's display matrix maps the stored pixel (x, y) to (a x + c y, b x + d y). Other angles are rounded to a
+    multiple of 90 degrees.
+    """
+    matrix = frame.side_data.get(Type.DISPLAYMATRIX)
+    if matrix is None:
+        return ()
+    a, b, _, c, d = struct.unpack("=5i", bytes(matrix)[:20])
+    if abs(a) + abs(d) >= abs(b) + abs(c):
+        steps = [("hflip", a < 0), ("vflip", d < 0)]
+    else:  # rows become columns, then flip
+        steps = [("transpose", True), ("hflip", c < 0), ("vflip", b < 0)]
+    return tuple((name, "dir=cclock_flip" if name == "transpose" else "") for name, wanted in steps if wanted)

@@ -5,17 +5,22 @@ Sources: PNG, third edition (W3C 2025), sections 4.3 and 11.3.2; ITU-T H.273, ta
 
 import struct
 from collections.abc import Mapping
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import numpy as np
+import numpy.typing as npt
 from av import VideoFrame
 
-from vsr.media import icc
 from vsr.media.colour import FULL_RANGE, HDR, RGB, UNKNOWN, Colour
-from vsr.media.icc import SRGB_PRIMARIES, Array, Primaries
 from vsr.media.image_headers import png_chunks
 from vsr.media.pictures import Pictures
 
+Array = npt.NDArray[Any]
+Primaries = tuple[float, ...]  # x and y of white, red, green and blue
+
+SRGB_PRIMARIES = (0.3127, 0.3290, 0.64, 0.33, 0.30, 0.60, 0.15, 0.06)
+VALUES = np.linspace(0, 1, 1024)  # at which a curve is given
+_DATE = struct.pack(">6H", 2026, 1, 1, 0, 0, 0)  # fixed, so that equal jobs write equal files
 _SIZES = {b"cICP": 4, b"mDCV": 24, b"cLLI": 8, b"sRGB": 1, b"gAMA": 4, b"cHRM": 32}  # of the chunks, in bytes
 _UNIT = 100000  # of gAMA and cHRM
 _D65, _C = SRGB_PRIMARIES[:2], (0.310, 0.316)
@@ -101,7 +106,7 @@ def png_profile(data: bytes, embedded: bytes | None, *, grey: bool) -> bytes | N
     elif space == _Space():
         profile = PngProfile()
     else:
-        profile = PngProfile(icc.build_profile(space.primaries, space.light(icc.VALUES), grey=grey))
+        profile = PngProfile(build_profile(space.primaries, space.light(VALUES), grey=grey))
     profile.chunks, profile.embedded = chunks, embedded
     return profile
 
@@ -139,7 +144,10 @@ def to_srgb(pixels: Array, profile: bytes | None) -> Array:
         primaries, transfer = profile.chunks[b"cICP"][:2]
         if transfer in HDR and not space.narrow:
             return _tone_mapped(pixels, Colour(RGB, FULL_RANGE, transfer, primaries))
-    return icc.in_srgb(pixels, bytes(profile))
+    from imagecodecs import cms_profile
+
+    converted = _transformed(pixels, for_rgb(bytes(profile)), cms_profile("srgb"), "rgb")
+    return pixels if converted is None else converted  # a damaged profile counts as sRGB, as it does in viewers
 
 
 def _tone_mapped(rgb: Array, colour: Colour) -> Array:
@@ -149,3 +157,35 @@ def _tone_mapped(rgb: Array, colour: Colour) -> Array:
     frame.colorspace, frame.color_range, frame.color_trc, frame.color_primaries = colour
     (picture,) = Pictures("an HDR picture", "", pixels, quiet=True).convert([frame])
     return picture
+
+
+# --- ICC profiles, with Little CMS -----------------------------------------------------------------
+
+
+def build_profile(primaries: Primaries, light: Array, *, grey: bool = False) -> bytes:
+    """Return a profile, from the light, 0 to 1, of evenly spaced values such as ``VALUES``."""
+    from imagecodecs import cms_profile
+
+    white, *colours = ([x, y, 1.0] for x, y in np.reshape(primaries, (4, 2)))
+    curve = np.rint(light * 65535).astype(np.uint16)
+    flat = np.ravel(colours).tolist()
+    profile = cms_profile("gray" if grey else "rgb", whitepoint=white, primaries=flat, transferfunction=curve)
+    return profile[:24] + _DATE + profile[36:]
+
+
+def for_rgb(profile: bytes) -> bytes:
+    """Return a profile that is valid in an RGB file: viewers ignore a grey one there."""
+    if profile[16:20] != b"GRAY":
+        return profile
+    ramp = np.rint(VALUES * 65535).astype(np.uint16)[None]
+    light = _transformed(ramp, profile, build_profile(SRGB_PRIMARIES, VALUES, grey=True), "gray")
+    return profile if light is None else build_profile(SRGB_PRIMARIES, light[0] / 65535)
+
+
+def _transformed(pixels: Array, source: bytes, target: bytes, space: str) -> Array | None:
+    from imagecodecs import CmsError, cms_transform
+
+    try:
+        return cms_transform(np.ascontiguousarray(pixels), source, target, colorspace=space, outcolorspace=space)
+    except CmsError:
+        return None

@@ -24,8 +24,7 @@ from vsr.media import interlacing
 from vsr.media.clock import LONGEST_GAP, Clock, has_long_gap, steady_times
 from vsr.media.colour import ONE_THREAD, Colour
 from vsr.media.containers import unread_files
-from vsr.media.damaged import mended_frames
-from vsr.media.frame_index import Bookmark, FrameIndex, warn_of_damage
+from vsr.media.frame_index import Bookmark, FrameIndex, mended_frames, warn_of_damage
 from vsr.media.hdr import HdrLight
 from vsr.media.interlacing import CYCLE, Treatment
 from vsr.media.opening import fraction, is_recording, open_media, readable
@@ -246,7 +245,6 @@ class VideoSource:
         self.index = stream.index
         self.time_base = fraction(stream.time_base, Fraction(1, av.time_base))
         self.codec = stream.codec_context.codec.canonical_name
-        self.pixel_format = frame.format.name
         self.bits = max(part.bits for part in frame.format.components)
         self.grey = frame.format.name.startswith(("gray", "ya", "mono"))
         self.colour = Colour.of(frame)

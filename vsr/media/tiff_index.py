@@ -12,7 +12,7 @@ from typing import IO, Any
 import numpy as np
 import tifffile
 
-from vsr.media.array_content import Array, Content
+from vsr.media.array_files import Array, Content
 from vsr.media.tiff_forms import GREY, RGB
 from vsr.media.tiff_marks import TiffMarks, marks_of
 
@@ -71,7 +71,8 @@ def index_of(content: Content) -> TiffIndex:
     Raises:
         ValueError: The file is truncated or damaged, or has several arrays.
     """
-    stamp = _stamp(content)
+    state = os.fstat(content.file.fileno())
+    stamp = str(content.name), state.st_ino, state.st_size, state.st_mtime_ns, state.st_ctime_ns
     if known := _kept.get(stamp):
         return known
     with library_errors(content.name):
@@ -79,7 +80,7 @@ def index_of(content: Content) -> TiffIndex:
         all_series = file.series
     series = _only_series(content, all_series)
     index = _index(content, file, series)
-    if stamp and series.size >= _MANY_PAGES * series.keyframe.size:
+    if series.size >= _MANY_PAGES * series.keyframe.size:
         if len(_kept) >= _MOST_KEPT:
             _kept.clear()  # one operation, so threads need no lock
         _kept[stamp] = index
@@ -97,15 +98,6 @@ def library_errors(name: str | Path) -> Iterator[None]:
         raise ValueError(
             f"{name}: expected a TIFF that tifffile can read, got: {error}. It is truncated or damaged; copy it again"
         ) from error
-
-
-def _stamp(content: Content) -> tuple[Any, ...]:
-    """Return what changes with the content of a file on disk; () for bytes in memory."""
-    try:
-        state = os.fstat(content.file.fileno())
-    except OSError:
-        return ()
-    return str(content.name), state.st_ino, state.st_size, state.st_mtime_ns, state.st_ctime_ns
 
 
 def _index(content: Content, file: Any, series: Any) -> TiffIndex:

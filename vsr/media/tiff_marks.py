@@ -13,8 +13,6 @@ from typing import Any, Literal
 
 import numpy as np
 
-from vsr.media.geo_tags import GeoTag, geo_tags, resized_geo_tags
-
 log = logging.getLogger(__name__)
 
 TIFF_SUFFIXES = (".tif", ".tiff")
@@ -25,6 +23,11 @@ _OF_IMAGEJ = ("unit", "yunit", "zunit", "tunit", "spacing", "finterval", "fps", 
 _OF_OME = re.compile(r"\b((?:PhysicalSize[XYZ]|TimeIncrement)(?:Unit)?)=\"([^\"]*)\"")
 _TYPES_OF_IMAGEJ = (np.uint8, np.uint16, np.int16, np.float32)
 _TYPES_OF_OME = (*_TYPES_OF_IMAGEJ, np.int8, np.int32, np.uint32, np.float64)
+PIXEL_SCALE, TIE_POINTS, TRANSFORMATION, KEYS = 33550, 33922, 34264, 34735
+CAMERA_MODEL = 50844  # the rational polynomial coefficients (RPC) of a satellite's scene
+_TYPES = {PIXEL_SCALE: "d", TIE_POINTS: "d", TRANSFORMATION: "d", KEYS: "H", 34736: "d", 34737: "s", CAMERA_MODEL: "d"}
+_OFFSETS, _SCALES = [3, 2], [8, 7]  # the entries of the camera model for columns and rows
+_RASTER_TYPE, _PIXEL_IS_POINT = 1025, 2  # a key, and its value if coordinates name the centres of pixels
 
 
 @dataclass(frozen=True)
@@ -33,7 +36,7 @@ class TiffMarks:
 
     Attributes:
         size: The height and width of the pixels that they describe.
-        geo: The place of a GeoTIFF.
+        geo: The tags with the place of a GeoTIFF, by their codes.
         resolution: Pixels per unit, across and down.
         resolution_unit: The unit, as in the tag: 1 none, 2 inch, 3 centimetre.
         dialect: The kind of its description, if it has one of ImageJ or OME.
@@ -43,7 +46,7 @@ class TiffMarks:
     """
 
     size: tuple[int, int] = (1, 1)
-    geo: tuple[GeoTag, ...] = ()
+    geo: Mapping[int, Any] = field(default_factory=dict)
     resolution: tuple[float, float] | None = None
     resolution_unit: int = _INCH
     dialect: Literal["", "imagej", "ome"] = ""
@@ -62,7 +65,7 @@ class TiffMarks:
 
     def geo_tags_for(self, height: int, width: int) -> list[tuple[Any, ...]]:
         """Return tifffile's ``extratags`` for the same area with this size."""
-        return resized_geo_tags(self.geo, width / self.size[1], height / self.size[0])
+        return _resized_geo_tags(self.geo, width / self.size[1], height / self.size[0])
 
     def arguments_for(self, shape: tuple[int, ...], dtype: np.dtype[Any], axes: str) -> dict[str, Any]:
         """Return the arguments of ``tifffile.imwrite`` for the same area in an array of this form."""
@@ -90,7 +93,7 @@ def marks_of(file: Any, page: Any) -> TiffMarks:
     """Return the marks of a page of a file of tifffile."""
     marks = TiffMarks(
         size=(page.imagelength, page.imagewidth),
-        geo=geo_tags(page),
+        geo=_geo_tags(page),
         resolution=_resolution(page),
         resolution_unit=int(page.resolutionunit),
         no_data=_number(page.tags.valueof(_NO_DATA, "")),
@@ -153,3 +156,45 @@ def _number(text: str) -> float | None:
         return float(text)
     except (TypeError, ValueError):
         return None
+
+
+# --- the place on Earth (OGC GeoTIFF 1.1) ----------------------------------------------------------
+
+
+def _geo_tags(page: Any) -> dict[int, Any]:
+    """Return the tags of a page of tifffile that state its place."""
+    values = {code: page.tags.valueof(code) for code in _TYPES if code in page.tags}
+    return {code: tuple(value) if isinstance(value, np.ndarray) else value for code, value in values.items()}
+
+
+def _resized_geo_tags(tags: Mapping[int, Any], factor_x: float, factor_y: float) -> list[tuple[Any, ...]]:
+    """Return tifffile's ``extratags`` for the same area with so many times the columns and rows."""
+    values = dict(tags)
+    keys = np.reshape(values.get(KEYS, ()), (-1, 4))[1:]
+    names_centres = any(key[0] == _RASTER_TYPE and key[3] == _PIXEL_IS_POINT for key in keys)
+    factors = np.array([factor_x, factor_y])
+    shift = (factors - 1) / 2 * names_centres  # new position = factors * old position + shift
+
+    if PIXEL_SCALE in values:
+        values[PIXEL_SCALE] = np.array(values[PIXEL_SCALE]) / [*factors, 1]
+    if TIE_POINTS in values:
+        points = np.array(values[TIE_POINTS], float).reshape(-1, 6)
+        points[:, :2] = points[:, :2] * factors + shift
+        values[TIE_POINTS] = points
+    if TRANSFORMATION in values:
+        to_old = np.diag([*(1 / factors), 1, 1])
+        to_old[:2, 3] = -shift / factors
+        values[TRANSFORMATION] = np.reshape(values[TRANSFORMATION], (4, 4)) @ to_old
+    if CAMERA_MODEL in values:  # it always names the centres of pixels
+        model = np.array(values[CAMERA_MODEL], float)
+        model[_OFFSETS] = model[_OFFSETS] * factors + (factors - 1) / 2
+        model[_SCALES] *= factors
+        values[CAMERA_MODEL] = model
+    return [_extra_tag(code, value) for code, value in values.items()]
+
+
+def _extra_tag(code: int, value: Any) -> tuple[Any, ...]:
+    if _TYPES[code] == "s":
+        return code, "s", 0, value.encode() if isinstance(value, str) else value, True
+    numbers = np.ravel(value).tolist()
+    return code, _TYPES[code], len(numbers), numbers, True

@@ -3,7 +3,7 @@
 import bisect
 import functools
 import math
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from fractions import Fraction
 from pathlib import Path
@@ -62,7 +62,7 @@ def read_timeline(path: Path, container: InputContainer, stream: VideoStream) ->
     if not one_to_one(stream):
         return None
     times = []
-    keys = []
+    keys = set()
     recording = is_recording(container)
     latest = -math.inf
     decoded = -math.inf
@@ -78,40 +78,17 @@ def read_timeline(path: Path, container: InputContainer, stream: VideoStream) ->
         latest = max(latest, packet.pts)
         times.append(packet.pts)
         if packet.is_keyframe:
-            keys.append(packet.pts)
+            keys.add(packet.pts)
     times.sort()
-    return make_timeline(times, set(keys))
-
-
-def make_timeline(times: Sequence[int | None], keys: Collection[int | None]) -> Timeline | None:
-    """Return a timeline, or None if frames cannot be found by these times.
-
-    Args:
-        times: The times of all frames, in display order; None: unknown.
-        keys: Times of the key frames.
-    """
-    known = tuple(time for time in times if time is not None)
     # Frames before the first key frame cannot be decoded, and frames with equal times cannot be distinguished.
-    if not known or len(set(known)) < len(times) or known[0] not in keys:
+    if not times or len(set(times)) < len(times) or times[0] not in keys:
         return None
-    return Timeline(known, tuple(number for number, time in enumerate(known) if time in keys))
+    return Timeline(tuple(times), tuple(number for number, time in enumerate(times) if time in keys))
 
 
 def in_decoding_order(container: InputContainer, stream: VideoStream) -> bool:
     """Return whether the packets may lack display times: AVI files only store the order of decoding."""
     return container.format.name == "avi" and bool(stream.codec_context.has_b_frames)
-
-
-def rising_times(times: Sequence[int | None], step: Fraction) -> tuple[int, ...]:
-    """Return strictly ascending times: a missing or too early one becomes the previous time plus ``step``."""
-    result: list[int] = []
-    for time in times:
-        last = result[-1] if result else None
-        if last is None:
-            result.append(time or 0)
-        else:
-            result.append(time if time is not None and time > last else last + max(1, round(step)))
-    return tuple(result)
 
 
 def regular_times(times: Sequence[int], unit: Fraction, rate: Fraction) -> tuple[tuple[int, ...], Fraction] | None:

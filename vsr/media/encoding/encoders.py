@@ -1,6 +1,6 @@
 """Video encoders: containers, pixel formats, quality range and options of each codec."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import NamedTuple
@@ -57,7 +57,6 @@ CODECS = {
     "ffv1": Codec("ffv1", ("matroska",), _YUV, hdr=True, lossless=("bgr0", "gbrp16le"),
                   options={"level": "3", "slicecrc": "1"}),
 }  # fmt: skip
-_BY_DEFAULT = {"webm": "vp9"}  # all others: h264
 _GREY = {8: "gray", 10: "gray10le", 12: "gray12le", 16: "gray16le"}  # of FFV1, by their bits
 
 
@@ -105,7 +104,9 @@ def container_of(target: Path) -> str:
         ValueError: vsr does not write this format.
     """
     if (container := CONTAINERS.get(target.suffix.lower())) is None:
-        raise ValueError(f"{target}: expected a video file that ends in {_listed(CONTAINERS)}, got {target.suffix!r}.")
+        raise ValueError(
+            f"{target}: expected a video file that ends in {', '.join(CONTAINERS)}, got {target.suffix!r}."
+        )
     return container
 
 
@@ -132,13 +133,13 @@ def choose_encoding(
     """
     name = codec or _default_codec(container, lossless=lossless, hdr=hdr, deep=deep)
     if name not in CODECS:
-        raise ValueError(f"codec: expected one of {_listed(CODECS)}, got {name!r}.")
+        raise ValueError(f"codec: expected one of {', '.join(CODECS)}, got {name!r}.")
     kind = CODECS[name]
     if container not in kind.containers:
         fitting = [key for key, other in CODECS.items() if container in other.containers]
-        suffixes = _listed(suffix for suffix, other in CONTAINERS.items() if other in kind.containers)
+        suffixes = ", ".join(suffix for suffix, other in CONTAINERS.items() if other in kind.containers)
         raise ValueError(
-            f"codec: expected one of {_listed(fitting)} for {container} files, got {name!r}. "
+            f"codec: expected one of {', '.join(fitting)} for {container} files, got {name!r}. "
             f"Files with {name} end in {suffixes}."
         )
     lossless = lossless or (name == "ffv1" and not pix_fmt)
@@ -149,7 +150,7 @@ def choose_encoding(
         formats = _keeping(formats, kept, has_grey=name == "ffv1" and lossless)
     chosen = pix_fmt or formats[0]
     if chosen not in formats:
-        raise ValueError(f"pix_fmt: expected one of {_listed(formats)} for {name}, got {chosen!r}.")
+        raise ValueError(f"pix_fmt: expected one of {', '.join(formats)} for {name}, got {chosen!r}.")
     return Encoding(
         codec=name,
         encoder="libx264rgb" if chosen == "rgb24" else kind.encoder,
@@ -166,13 +167,13 @@ def _formats(name: str, *, lossless: bool, hdr: bool, deep: bool) -> Sequence[st
             return [CODECS[name].lossless[deep]]
         fitting = [key for key, kind in CODECS.items() if len(kind.lossless) > deep]
         bits = "frames of more than 8 bits" if deep else "frames"
-        raise ValueError(f"lossless: expected one of the codecs {_listed(fitting)} for {bits}, got {name!r}.")
+        raise ValueError(f"lossless: expected one of the codecs {', '.join(fitting)} for {bits}, got {name!r}.")
     if not hdr:
         return CODECS[name].pix_fmts
     if CODECS[name].hdr:
         return [other for other in CODECS[name].pix_fmts if "10" in other]
     fitting = [key for key, kind in CODECS.items() if kind.hdr]
-    raise ValueError(f"codec: expected one of {_listed(fitting)} to keep HDR, got {name!r}. Or convert it to BT.709.")
+    raise ValueError(f"codec: expected one of {', '.join(fitting)} to keep HDR, got {name!r}. Or convert it to BT.709.")
 
 
 def _keeping(formats: Sequence[str], form: PixelForm, *, has_grey: bool) -> Sequence[str]:
@@ -191,7 +192,7 @@ def _default_codec(container: str, *, lossless: bool, hdr: bool, deep: bool) -> 
         return "ffv1" if "ffv1" in fitting or not fitting else fitting[0]
     if hdr:
         return "av1" if container == "webm" else "hevc"
-    return _BY_DEFAULT.get(container, "h264")
+    return "vp9" if container == "webm" else "h264"
 
 
 def _quality(name: str, crf: int | None) -> dict[str, str]:
@@ -215,7 +216,3 @@ def check_available(encoding: Encoding) -> None:
             f"codec: {encoding.codec} needs the encoder {encoding.encoder}, which this build of PyAV lacks. "
             "Install PyAV's wheel with: pip install --force-reinstall av"
         ) from error
-
-
-def _listed(names: Iterable[str]) -> str:
-    return ", ".join(names)

@@ -7,16 +7,15 @@ import itertools
 import logging
 import math
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 from fractions import Fraction
 from pathlib import Path
-from typing import TYPE_CHECKING, cast
+from typing import TYPE_CHECKING, NamedTuple, cast
 
 from av.container import OutputContainer
 from av.video.stream import VideoStream
 
-from vsr.media.encoding.cropping import cropped_template
-from vsr.media.encoding.display_size import ROOM, store_display_size
+from vsr.media.encoding.matroska import ROOM, cropped_template, store_display_size
 from vsr.media.encoding.plan import Plan
 from vsr.media.encoding.tracks import AnyPacket, converted, kept_metadata, opened_tracks, time_of
 from vsr.media.opening import create_media, fraction, open_media, reason
@@ -58,68 +57,57 @@ def join(plan: Plan, segments: Sequence[str | Path], *, record: Callable[[int], 
 def _assemble_what_works(plan: Plan, segments: Sequence[Path], path: Path) -> tuple[int, list[str]]:
     """Write a file like ``assemble``, without the parts that fail; return the number of frames, and notes."""
     complete = _attempt(plan, segments, path)
-    if complete.works:
+    if complete.failure is None:
         return complete.frames, complete.notes
 
     # Find out with the first segment which parts can be written.
     bare = replace(plan, transfers=())
     changes = []
     trial = _attempt(bare, segments[:1], path)
-    if not trial.works:
+    if trial.failure is not None:
         bare = replace(bare, source=plan.source.but(chapters=[], metadata={}, track_metadata={}))
         changes.append(f"chapters and metadata are dropped, because they cannot be written: {trial.failure}")
     kept = []
     for transfer in plan.transfers:
         trial = _attempt(replace(bare, transfers=(transfer,)), segments[:1], path)
-        if trial.works:
+        if trial.failure is None:
             kept.append(transfer)
             continue
         done = "dropped"
         other = converted(transfer, plan.container)
-        if other != transfer and _attempt(replace(bare, transfers=(other,)), segments[:1], path).works:
+        if other != transfer and _attempt(replace(bare, transfers=(other,)), segments[:1], path).failure is None:
             kept.append(other)
             done = f"converted to {other.encoder.removeprefix('lib')}"
         changes.append(f"{transfer.track} is {done}, because it cannot be written as planned: {trial.failure}")
 
     reduced = _attempt(replace(bare, transfers=tuple(kept)), segments, path)
-    if reduced.works:
+    if reduced.failure is None:
         return reduced.frames, [*changes, *reduced.notes]
     changes.append(f"all other tracks are dropped, because they cannot be written: {reduced.failure}")
-    return assemble(bare, segments, path), changes
+    frames, _ = assemble(bare, segments, path)
+    return frames, changes
 
 
-@dataclass
-class _Attempt:
-    frames: int = 0
-    notes: list[str] = field(default_factory=list)
+class _Attempt(NamedTuple):
+    frames: int
+    notes: list[str]
     failure: str | None = None
-
-    @property
-    def works(self) -> bool:
-        return self.failure is None
 
 
 def _attempt(plan: Plan, segments: Sequence[Path], path: Path) -> _Attempt:
-    notes: list[str] = []
     try:
-        return _Attempt(assemble(plan, segments, path, notes=notes), notes)
+        return _Attempt(*assemble(plan, segments, path))
     except Exception as error:  # whatever is wrong with a track, it must not cost the restored frames
         if isinstance(error, OSError) and error.errno != errno.EPERM:  # ffmpeg's -1 reads as EPERM
             raise
-        return _Attempt(failure=reason(error))
+        return _Attempt(0, [], reason(error))
 
 
-def assemble(
-    plan: Plan, segments: Sequence[Path], path: Path, *, tried: int | None = None, notes: list[str] | None = None
-) -> int:
-    """Write segments and the other tracks to a file; return the number of frames.
-
-    Args:
-        tried, notes: See ``opened_tracks``.
-    """
+def assemble(plan: Plan, segments: Sequence[Path], path: Path, *, tried: int | None = None) -> tuple[int, list[str]]:
+    """Write segments and the other tracks to a file; return the number of frames, and notes. See ``opened_tracks``."""
     source = plan.source
     metadata = kept_metadata(source.metadata)
-    notes = [] if notes is None else notes
+    notes: list[str] = []
     options = {}
     if plan.container in ("mp4", "mov"):
         options["movflags"] = "+faststart"
@@ -131,7 +119,7 @@ def assemble(
         stream = _picture_stream(out, head.streams.video[0], plan)
         if shaped:
             stream.metadata["title"] = stream.metadata.get("title", "") + ROOM
-        with opened_tracks(source, plan.transfers, out, source.start, notes=notes, tried=tried) as others:
+        with opened_tracks(source, plan.transfers, out, notes, tried) as others:
             out.metadata.update(metadata)
             out.set_chapters(_chapters(source, notes))
             for packet in heapq.merge(others, _pictures(plan, segments, stream), key=time_of):
@@ -139,7 +127,7 @@ def assemble(
                 out.mux(packet)
     if shaped:
         store_display_size(path, (plan.width, plan.height), source.pixel_aspect, webm=plan.container == "webm")
-    return count
+    return count, notes
 
 
 def _chapters(source: VideoSource, notes: list[str]) -> list["Chapter"]:

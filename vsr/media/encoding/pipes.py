@@ -17,8 +17,7 @@ from av.video.stream import VideoStream
 
 from vsr.media.clock import LONGEST_GAP
 from vsr.media.encoding.plan import draft_plan
-from vsr.media.encoding.segments import Converter
-from vsr.media.encoding.writer import join, plan_output, write_segment
+from vsr.media.encoding.writer import Converter, join, plan_output, write_segment
 from vsr.media.opening import fraction, is_recording, open_pipe, packets_of, reason
 from vsr.media.pictures import Picture, Pictures, deinterlacer
 from vsr.media.source import VideoSource, check_options
@@ -220,10 +219,8 @@ class Y4mWriter:
         self._convert = Converter(self.plan)
         self._has_header = False
 
-    def write(self, frames: Iterable[Picture]) -> int:
-        """Append frames, and return their number."""
+    def write(self, frames: Iterable[Picture]) -> None:
         bytes_per_value = self.plan.bits // 8
-        count = 0
         for picture in frames:
             if not self._has_header:
                 self._write_header()
@@ -231,9 +228,7 @@ class Y4mWriter:
             for plane in self._convert(picture).planes:
                 rows = np.frombuffer(bytes(plane), np.uint8).reshape(plane.height, -1)
                 self._target.write(rows[:, : bytes_per_value * plane.width].tobytes())
-            count += 1
         self._target.flush()
-        return count
 
     def _write_header(self) -> None:
         plan = self.plan
@@ -261,21 +256,9 @@ def _ratio(value: Fraction) -> str:
 
 
 def write_stream(
-    source: VideoSource,
-    frames: Iterable[Picture],
-    target: Path | IO[bytes],
-    *,
-    record: Callable[[int], object] | None = None,
-    **encoding: Any,
-) -> int:
-    """Write frames for a source in one piece, to a video file or as y4m to a stream; return their number.
-
-    Args:
-        record: See ``join``.
-        encoding: ``size``, and further arguments of ``plan_output``.
-    """
-    if not isinstance(target, Path):
-        return Y4mWriter(source, target, **encoding).write(frames)
+    source: VideoSource, frames: Iterable[Picture], target: Path, *, record: Callable[[int], object], **encoding: Any
+) -> None:
+    """Write the frames of a source to a video file, in one piece; see ``plan_output`` and ``join``."""
     plan = plan_output(source, target, **encoding)
     segment = temporary_beside(temporary_beside(target))  # always the same: the next run replaces a killed run's file
     count = write_segment(plan, frames, 0, segment)
@@ -287,4 +270,3 @@ def write_stream(
         log.error("%s: the frames are kept in %s", target, segment)
         raise
     remove(segment)
-    return count

@@ -5,7 +5,6 @@ import heapq
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from fractions import Fraction
-from pathlib import Path
 from typing import NamedTuple, TypeAlias, cast
 
 from av import Packet
@@ -132,20 +131,17 @@ def converted(transfer: Transfer, container: str) -> Transfer:
 
 @contextlib.contextmanager
 def opened_tracks(
-    source: VideoSource | Path, transfers: Sequence[Transfer], out: OutputContainer, start: Fraction, *,
-    notes: list[str] | None = None, tried: int | None = None,
-) -> Iterator[Iterator[AnyPacket]]:  # fmt: skip
+    video: VideoSource, transfers: Sequence[Transfer], out: OutputContainer, notes: list[str], tried: int | None
+) -> Iterator[Iterator[AnyPacket]]:
     """Add tracks to a file without a header yet, and return their packets by time.
 
     Args:
-        start: Time of the source, in seconds, that becomes time 0.
         notes: Gets a line for each thing that is repaired, converted or dropped beyond the plan.
         tried: Only read about this many packets of sound, as a test; None: all.
     """
     if not transfers:  # the source may be a folder of frames, which cannot be opened
         yield iter(())
         return
-    video = (VideoSource(source) if isinstance(source, Path) else source).but(start=start)
     with contextlib.ExitStack() as stack:
 
         def opened(*tracks: Track) -> InputContainer:
@@ -168,7 +164,7 @@ def opened_tracks(
                 packets.append(way.packets())
             else:
                 new = _add_attached(opened(track), track, out, packets)
-            if way and notes is not None:
+            if way:
                 notes += way.notes
             if new is not None:
                 _label(new, track, out.format.name)
