@@ -158,12 +158,13 @@ def test_a_hostile_archive_is_refused_before_anything_is_written(tmp_path: Path,
     assert os.listdir(tmp_path) == ["evil"]
 
 
-def test_limits_of_bytes_and_of_entries_hold(tmp_path: Path) -> None:
+def test_limits_of_bytes_and_of_entries_hold(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     archive = made(tmp_path / "a.zip", FILES)
-    with pytest.raises(ValueError, match=r"expected at most 60\.0 kB of content .* it claims 70\.5 kB or more"):
-        safe_unpack(archive, tmp_path / "out", max_bytes=60_000)
     with pytest.raises(ValueError, match="expected at most 3 entries, got more"):
         safe_unpack(archive, tmp_path / "out", max_members=3)
+    monkeypatch.setattr("vsr.utils.archives.MAX_BYTES", 60_000)
+    with pytest.raises(ValueError, match=r"expected at most 60\.0 kB of content .* it claims 70\.5 kB or more"):
+        safe_unpack(archive, tmp_path / "out")
     assert not (tmp_path / "out").exists()
 
 

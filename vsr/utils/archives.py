@@ -21,7 +21,7 @@ from vsr.utils.progress import Progress, size_text
 
 log = logging.getLogger(__name__)
 
-MAX_BYTES = 4 << 40
+MAX_BYTES = 4 << 40  # of all files together
 MAX_MEMBERS = 4_000_000
 MAX_RATIO = 100  # unpacked bytes per byte of the archive; images hardly shrink at all
 SMALL = 64 << 20  # bytes that any archive may unpack to, whatever its ratio
@@ -46,7 +46,6 @@ def safe_unpack(
     folder: str | Path,
     *,
     wanted: Callable[[str], bool] | None = None,
-    max_bytes: int = MAX_BYTES,
     max_members: int = MAX_MEMBERS,
     dry_run: bool = False,
     announce: bool = True,
@@ -59,7 +58,6 @@ def safe_unpack(
 
     Args:
         wanted: Returns whether to unpack a path; None: unpack all.
-        max_bytes: Limit for all files together.
         dry_run: Check everything, write nothing.
         announce: Log the space that the missing files need.
 
@@ -76,7 +74,7 @@ def safe_unpack(
     identity = [archive.name, state.st_size, state.st_mtime_ns]
     done = [mark for mark in read_json(folder / MARKS, list) if isinstance(mark, list)]
     with _opened(archive) as (members, read):
-        chosen = _checked(archive, members, max_bytes, max_members)
+        chosen = _checked(archive, members, max_members)
         if wanted is not None:
             chosen = [member for member in chosen if wanted(member.name)]
         names = [member.name for member in chosen]
@@ -174,9 +172,9 @@ def _inside(archive: Path, name: str) -> str:
     return "/".join(parts)
 
 
-def _checked(archive: Path, members: Iterator[_Member], max_bytes: int, max_members: int) -> list[_Member]:
+def _checked(archive: Path, members: Iterator[_Member], max_members: int) -> list[_Member]:
     """Return the files among the members; raise ValueError if they are too many, too large or not distinct."""
-    allowed = min(max_bytes, max(SMALL, MAX_RATIO * archive.stat().st_size))
+    allowed = min(MAX_BYTES, max(SMALL, MAX_RATIO * archive.stat().st_size))
     files: dict[str, _Member] = {}
     folders: set[str] = set()
     total = 0

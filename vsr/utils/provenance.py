@@ -14,7 +14,7 @@ import functools
 import hashlib
 import json
 import os
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -54,27 +54,22 @@ def content_hash(path: Path) -> str:
         starts = [block * _HASH_BLOCK for block in range(count)]
     else:
         starts = [block * (size - _HASH_BLOCK) // (_MOST_HASH_BLOCKS - 1) for block in range(_MOST_HASH_BLOCKS)]
-    digest = hashlib.sha256(str(size).encode())
-    for block in _blocks(path, starts, _HASH_BLOCK):
-        digest.update(block)
-    return digest.hexdigest()
+    return _with_blocks(hashlib.sha256(str(size).encode()), path, starts, _HASH_BLOCK)
 
 
 def content_mark(file: Path) -> str:
     """Return a digest of a file's size, start, middle and end: quick enough for every file of a data set."""
     size = os.path.getsize(file)
     starts = (0, size // 2, max(0, size - _MARK_BLOCK))
-    digest = hashlib.blake2b(str(size).encode(), digest_size=8)
-    for block in _blocks(file, starts, _MARK_BLOCK):
-        digest.update(block)
-    return digest.hexdigest()
+    return _with_blocks(hashlib.blake2b(str(size).encode(), digest_size=8), file, starts, _MARK_BLOCK)
 
 
-def _blocks(path: Path, starts: Iterable[int], length: int) -> Iterator[bytes]:
+def _with_blocks(digest: Any, path: Path, starts: Iterable[int], length: int) -> str:
     with path.open("rb") as file:
         for start in starts:
             file.seek(start)
-            yield file.read(length)
+            digest.update(file.read(length))
+    return str(digest.hexdigest())
 
 
 # --- inside the file -----------------------------------------------------------------------------
