@@ -11,6 +11,7 @@ from PIL import Image
 
 from vsr.jobs.comparison import detailed_part, page_of_clips, page_of_photos, spread
 from vsr.jobs.frame_files import FrameFolder
+from vsr.jobs.picture_files import PictureFiles
 from vsr.media.photo_files import Photo, write_photo
 
 
@@ -25,7 +26,7 @@ def photos(tmp_path: Path) -> list[tuple[Path, Path]]:
 
 @needs_chromium
 def test_the_slider_moves_and_the_page_fits_a_phone(photos: list[tuple[Path, Path]], tmp_path: Path) -> None:
-    (tmp_path / "page.html").write_bytes(page_of_photos(photos))
+    (tmp_path / "page.html").write_bytes(page_of_photos(photos, PictureFiles().shown_pair))
     with chromium_page(tmp_path / "profile") as page:
         page.open(tmp_path / "page.html", width=360, height=640)
         assert page.value("document.documentElement.scrollWidth") == 360

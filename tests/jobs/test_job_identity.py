@@ -10,8 +10,8 @@ import vsr
 from vsr.cli.main import main
 from vsr.interfaces import Network
 from vsr.jobs import clips, inputs, photos
-from vsr.runs.weights import find
 from vsr.utils import nvidia
+from vsr.weights import named
 
 
 @pytest.fixture(autouse=True)
@@ -69,8 +69,8 @@ def offline(monkeypatch, tmp_path):
     def fetch(*_, **__):
         raise RuntimeError("no connection")
 
-    monkeypatch.setattr(find, "fetch", fetch)
-    monkeypatch.setattr(find, "cache_root", lambda: tmp_path / "cache")
+    monkeypatch.setattr(named, "fetch", fetch)
+    monkeypatch.setattr(named, "cache_root", lambda: tmp_path / "cache")
     network = vsr.build_network({"type": "SRVGGNetCompact", "num_feat": 4, "num_conv": 1})
     torch.save({"params": network.state_dict()}, "w.pth")
 

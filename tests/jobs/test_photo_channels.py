@@ -5,7 +5,9 @@ import pytest
 import torch
 from torch import Tensor, nn
 
-from vsr.jobs.photo_channels import _restore_alone, resize, restore_photo
+from vsr.jobs.feed import Feed
+from vsr.jobs.job import RestoreJob
+from vsr.jobs.photo_channels import PhotoRestorer, resize, restore_photo
 from vsr.media.photo_files import Photo
 from vsr.utils.resize import imresize
 
@@ -83,17 +85,21 @@ def test_resizing_is_the_bicubic_of_the_field() -> None:
     np.testing.assert_allclose(resize(image, 48, 40)[inner], imresize(image, 4)[inner], atol=1e-5)
 
 
+def restore_pair(network, left, right, **options):
+    return PhotoRestorer(RestoreJob.of(network, **options), views=2)([Photo(left), Photo(right)], Feed())
+
+
 def test_a_pair_passes_a_stereo_network_together_and_others_one_by_one() -> None:
     left, right = (np.random.default_rng(i).integers(0, 256, (4, 6, 3), np.uint8) for i in range(2))
     for network in (Repeating(kind="stereo"), Repeating()):
         for together in (False, True):
-            results = _restore_alone(network, (Photo(left), Photo(right)), {"self_ensemble": together})
+            results = restore_pair(network, left, right, self_ensemble=together)
             np.testing.assert_array_equal(results[0].pixels, doubled(left))
             np.testing.assert_array_equal(results[1].pixels, doubled(right))
     with pytest.raises(ValueError, match="takes pairs"):
         restore_photo(Repeating(kind="stereo"), Photo(left))
     with pytest.raises(ValueError, match="4x6x3 and 4x5x3"):
-        _restore_alone(Repeating(kind="stereo"), (Photo(left), Photo(right[:, 1:])), {})
+        restore_pair(Repeating(kind="stereo"), left, right[:, 1:])
 
 
 def test_values_that_are_not_finite_and_wrong_options_are_refused() -> None:

@@ -17,6 +17,7 @@ import vsr
 from vsr.interfaces import Network
 from vsr.jobs import clips
 from vsr.jobs.frame_files import FrameFolder, FrameSequence
+from vsr.jobs.job import RestoreJob
 from vsr.jobs.job_hash import JobHash
 from vsr.jobs.output_folder import ResultFolder
 from vsr.media.source import VideoSource
@@ -79,7 +80,8 @@ def test_folders_of_frames_are_shared_out(lengths, tmp_path):
 
 def test_a_late_process_takes_what_is_left_and_then_the_part_of_a_killed_one(tmp_path):
     parts, frame = [range(i, i + 1) for i in range(4)], np.zeros((4, 6, 3), np.uint8)
-    early, late = (FrameSequence(tmp_path / "out", 4, JobHash("same")) for _ in range(2))
+    source = VideoSource(write_video(tmp_path / "in.mp4", counting(4)))
+    early, late = (FrameSequence(RestoreJob.of(torch.nn.Identity()), source, tmp_path / "out") for _ in range(2))
     of_early, of_late = early.free(parts), late.free(parts)
     early.write(next(of_early), [frame])
     assert [next(of_early), next(of_late), next(of_late)] == parts[1:]

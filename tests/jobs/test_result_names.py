@@ -13,8 +13,9 @@ from videos import counting, numbers, write_video
 
 from vsr.interfaces import spec_of
 from vsr.jobs.clips import SEGMENT, segments_of
-from vsr.jobs.inputs import Found, Inputs
-from vsr.jobs.names import folded, lengthened, numbered
+from vsr.jobs.found import Found
+from vsr.jobs.inputs import Inputs
+from vsr.jobs.names import NumberedNames, folded, lengthened
 from vsr.jobs.photos import result_names
 from vsr.media.encoding.encoders import CONTAINERS
 from vsr.media.photo_files import FORMATS
@@ -76,7 +77,7 @@ def test_segments_hold_each_frame_once_and_in_order(frames):
 
 
 def test_only_the_number_of_a_pattern_is_special():
-    assert numbered(Path("50%_%%d_%02d.png"), 2) == ["50%_%d_01.png", "50%_%d_02.png"]
+    assert list(NumberedNames(Path("50%_%%d_%02d.png"), 2)) == ["50%_%d_01.png", "50%_%d_02.png"]
 
 
 @pytest.mark.parametrize("name", ["100%", "50%done", "\u96ea" * 82 + "12345"])

@@ -2,12 +2,12 @@
 
 import numpy as np
 
-from vsr.jobs.side_by_side import compare_frames, side_by_side
+from vsr.jobs.side_by_side import side_by_side
 
 
 def test_the_enlarged_input_is_at_the_left_and_the_restored_frame_at_the_right() -> None:
     before, after = np.full((30, 40, 3), 60, np.uint8), np.full((120, 160, 3), 200 * 257, np.uint16)
-    frame = next(compare_frames([before], [after]))
+    frame = side_by_side(before, after)
     assert frame.shape == (120, 322, 3)
     assert (frame[:60, :160] == 60).all()
     assert (frame[:, 160:162] == 255).all()

@@ -1,11 +1,10 @@
 """Read a clip from one array (t, h, w, c), and write a restored one through segments that survive an interruption."""
 
-import contextlib
-import copy
 import dataclasses
 import itertools
 from collections.abc import Generator, Iterator, Sequence
 from pathlib import Path
+from typing import Self
 
 import numpy as np
 
@@ -13,16 +12,14 @@ from vsr.interfaces import Array
 from vsr.jobs.chain import FLOAT_BITS
 from vsr.jobs.forecast import Space
 from vsr.jobs.frame_files import FrameFolder
-from vsr.jobs.names import numbered
-from vsr.jobs.origins import short_hash
+from vsr.jobs.names import NumberedNames
 from vsr.jobs.output_folder import ResultFolder
 from vsr.jobs.picture_files import PictureFiles
-from vsr.jobs.work_folder import WorkFolder, folder_beside
+from vsr.jobs.work_folder import JoinedSink
 from vsr.media.array_writing import write_into, write_stored
 from vsr.media.arrays import ArrayHeader, ArrayRules, array_header, stored_frames, to_unit_range
 from vsr.media.source import VideoSource
 from vsr.media.tiff_marks import TiffMarks
-from vsr.processes.work_queue import claim_segments
 from vsr.utils.files import replacing
 from vsr.utils.trash import remove
 
@@ -41,7 +38,7 @@ class ArrayClip(FrameFolder):
         self.array = array_header(path, self._rules)
         self.frames = self.array.frames or 1
         self.height, self.width = self.array.size
-        self.names = numbered(Path(f"frame_%06d{path.suffix}"), self.frames)
+        self.names = list(NumberedNames(Path(f"frame_%06d{path.suffix}"), self.frames))
         self.bits = 8 if self.array.dtype == np.uint8 else 16
         self.grey = self.array.bands == 1
         self.icc_profile = None
@@ -49,10 +46,8 @@ class ArrayClip(FrameFolder):
     def marks(self, number: int) -> TiffMarks:
         return self.array.marks
 
-    def cut(self, first: int, stop: int) -> "ArrayClip":
-        clip = copy.copy(self)
-        clip.names = self.names[first:stop]
-        clip.frames = stop - first
+    def cut(self, first: int, stop: int) -> Self:
+        clip = super().cut(first, stop)
         clip._first += first
         return clip
 
@@ -63,14 +58,8 @@ class ArrayClip(FrameFolder):
             yield to_unit_range(values, f"{self.path}, frame {number}", self._rules, no_data=self.array.marks.no_data)
 
 
-class ArraySegments:
-    """The ``Sink`` for one array of all frames. Finished segments wait in ``TARGET.parts`` until they are joined.
-
-    Args:
-        results: The target's folder, in which the joined file is recorded.
-        wait: See ``claim_segments``: several processes may share the clip.
-        grey: Store one channel of the frames, whose channels are equal.
-    """
+class ArraySegments(JoinedSink):
+    """The ``Sink`` for one array of all frames; with ``grey`` it stores one of their equal channels."""
 
     bits = FLOAT_BITS
 
@@ -82,13 +71,9 @@ class ArraySegments:
         results: ResultFolder,
         *,
         wait: bool,
-        grey: bool = False,
+        grey: bool,
     ) -> None:
-        self.name = str(target)
         self._clip = clip
-        self._target = target
-        self._results = results
-        self._wait = wait
         self._bands = slice(1 if grey else None)
         like = clip.array if isinstance(clip, FrameFolder) else None
         self._files = files if like else PictureFiles()  # no range was applied to ordinary frames
@@ -98,24 +83,7 @@ class ArraySegments:
         self._like = dataclasses.replace(self._like, marks=marks or TiffMarks())
 
         results.create()
-        self._origin = results.origin(clip.path)
-        job_hash = results.job_hash
-        name = short_hash((job_hash.value, self._origin.stored()["sha256"]))
-        self.work = WorkFolder(folder_beside(target), name, self._origin, job_hash, overwrite=results.overwrite)
-        self.features: Path | None = self.work.path / "features"
-
-    @contextlib.contextmanager
-    def running(self) -> Iterator[None]:
-        with self.work.running(self._target):
-            yield
-        if self._is_joined():
-            self.work.remove(others=not self._results.job_hash.is_excerpt)
-
-    def has(self, segment: range) -> bool:
-        return self._is_whole(segment) or self._is_joined()
-
-    def free(self, segments: Sequence[range]) -> Iterator[range]:
-        return claim_segments(segments, self.has, self.work.path, wait=self._wait)
+        super().__init__(clip.path, target, results, wait=wait)
 
     def write(self, segment: range, frames: Iterator[Array]) -> None:
         self.work.path.mkdir(parents=True, exist_ok=True)
@@ -130,16 +98,7 @@ class ArraySegments:
         size = frame_bytes * self._clip.frames
         return Space(self._target.parent, size, size + frame_bytes * left)
 
-    def finish(self, segments: Sequence[range]) -> bool:
-        """Join the segments to the target; return whether it is there. Without ``wait``, others may still work."""
-        if self._wait or all(map(self.has, segments)):
-            joining = range(self._clip.frames, self._clip.frames)  # claimed like one more segment
-            for _ in claim_segments([joining], lambda _: self._is_joined(), self.work.path, wait=self._wait):
-                self._join(segments)
-        return self._is_joined()
-
     def _join(self, segments: Sequence[range]) -> None:
-        self._origin.check_unchanged()
         parts = (stored_frames(self._path(segment), _OF_SEGMENTS, range(len(segment))) for segment in segments)
         frames = itertools.chain.from_iterable(parts)
         with replacing(self._target) as temporary:
@@ -147,14 +106,11 @@ class ArraySegments:
                 write_into(file, self._target, frames, self._clip.frames, self._like, same_area=True)
             self._results.record(self._target.name, [self._clip.path])
 
-    def _is_whole(self, segment: range) -> bool:
+    def _is_written(self, segment: range) -> bool:
         try:
             return array_header(self._path(segment), _OF_SEGMENTS).frames == len(segment)
         except (FileNotFoundError, ValueError):  # a damaged one is restored again
             return False
-
-    def _is_joined(self) -> bool:
-        return self._results.has(self._target.name, [self._clip.path])
 
     def _path(self, segment: range) -> Path:
         return self.work.path / f"{segment.start:08d}.npy"

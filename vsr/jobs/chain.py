@@ -9,7 +9,7 @@ from collections import deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TypeVar
+from typing import NamedTuple, TypeVar
 
 import numpy as np
 import torch
@@ -191,8 +191,7 @@ class Chain:
             log.info("frame %d has no colour: the results of all such frames are made grey, too", number + 1)
 
 
-@dataclass(frozen=True)
-class _Mark:
+class _Mark(NamedTuple):
     frames: int
     seconds: float
 

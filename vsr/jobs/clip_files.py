@@ -2,10 +2,12 @@
 
 import contextlib
 import dataclasses
+import itertools
 import logging
 from collections.abc import Container
 from fractions import Fraction
 from pathlib import Path
+from typing import Any, BinaryIO
 
 import torch
 
@@ -19,9 +21,8 @@ from vsr.jobs.extra_inputs import check_count
 from vsr.jobs.extras import Extras
 from vsr.jobs.feed import Feed
 from vsr.jobs.forecast import SAMPLE
-from vsr.jobs.frame_files import FrameFolder, FrameSequence, sequence_names
-from vsr.jobs.frame_video import FrameVideo
-from vsr.jobs.inputs import COMPARED, Found, is_array_result
+from vsr.jobs.found import COMPARED, Found, is_array_result
+from vsr.jobs.frame_files import FrameFolder, FrameSequence, FrameVideo, sequence_names
 from vsr.jobs.job import RestoreJob
 from vsr.jobs.mixing import bicubic_share
 from vsr.jobs.names import is_pattern, is_pipe
@@ -30,7 +31,7 @@ from vsr.jobs.output_folder import ResultFolder
 from vsr.jobs.picture_files import LOST_PLACE, PictureFiles
 from vsr.jobs.pipes import PipeSink, opened_pipe
 from vsr.jobs.predicted_clip import PredictedClip
-from vsr.jobs.side_by_side import compare_frames
+from vsr.jobs.side_by_side import side_by_side
 from vsr.jobs.sizes import Size
 from vsr.jobs.suggestion import better_weights
 from vsr.jobs.video import DamagedSegmentError, Segments, remove_joined_parts
@@ -51,13 +52,13 @@ log = logging.getLogger(__name__)
 
 
 def restore_source(
-    job: RestoreJob, source: Path, target: Path, results: ResultFolder, *, wait: bool = True, among: Found | None = None
+    job: RestoreJob, source: Path, target: Path, results: ResultFolder, among: Found, *, wait: bool
 ) -> bool:
     """Restore a video, a pipe, an array or a folder of frames to a video, a pipe, an array or pictures.
 
     Args:
         results: The target's folder, with the job's ``clip_hash``.
-        among: All inputs of the job; None: it is the only one.
+        among: All inputs of the job.
 
     Returns:
         Whether the result is complete. Without ``wait``, other processes may still work on it.
@@ -71,7 +72,7 @@ def restore_source(
         return True
 
     with contextlib.ExitStack() as pipes:
-        whole = open_clip(source, options, as_video=has_rate and not job.predictor, pipes=pipes, files=job.files)
+        whole = open_clip(source, options, job.files, as_video=has_rate and not job.predictor, pipes=pipes)
         clip = cut_excerpt(whole, options)
         if not is_complete:
             feed = feed_of(job, whole, among).starting_at(find_excerpt(whole, options).first)
@@ -83,15 +84,17 @@ def restore_source(
             _check_memory(clip, options.size, *size)
             # Arrays keep all bands that the networks return.
             stays_grey = chain.takes_grey and clip.grey and not feed.bands
+            encoding = options.encoding(*size) | {"keep_form": chain.takes_grey}
             sink: Sink
             if to_array:
                 sink = ArraySegments(clip, target, job.files, results, wait=wait, grey=stays_grey)
             elif not has_rate:
-                sink = _picture_sink(job, clip, target, results.inputs, size, wait, grey=stays_grey)
+                sink = FrameSequence(job, clip, target, results.inputs, wait=wait, grey=stays_grey)
+                check_room(sink.names[0], *size)
             elif to_video:
-                sink = _video_sink(job, clip, target, results, size, wait, grey_network=chain.takes_grey)
+                sink = _video_sink(clip, target, results, encoding, wait=wait)
             else:
-                sink = _pipe_sink(job, clip, target, size, pipes, grey_network=chain.takes_grey)
+                sink = _pipe_sink(job, clip, target, pipes.enter_context(opened_pipe(target, "wb")), encoding)
             _warn_of_lost_place(clip, target, keeps_formats=not (has_rate or to_array or is_pattern(target)))
             try:
                 is_complete = restore_segments(chain, clip, sink, size)
@@ -142,18 +145,17 @@ def _is_restored(source: Path, target: Path, results: ResultFolder) -> bool:
 def open_clip(
     source: Path,
     options: FileOptions,
+    files: PictureFiles,
     *,
     as_video: bool,
     pipes: contextlib.ExitStack | None = None,
-    files: PictureFiles | None = None,
 ) -> Clip:
     """Open a video, a pipe, or an array or a folder of frames, which has a frame rate if it is opened ``as_video``.
 
     Args:
-        pipes: Closes a pipe; required for one.
         files: Reads frames that are no video.
+        pipes: Closes a pipe; required for one.
     """
-    files = files or PictureFiles()
     if is_pipe(source):
         assert pipes is not None
         stream = pipes.enter_context(opened_pipe(source, "rb"))
@@ -165,14 +167,13 @@ def open_clip(
     return FrameVideo(frames, options.rate) if as_video else frames
 
 
-def feed_of(job: RestoreJob, whole: Clip, among: Found | None) -> Feed:
+def feed_of(job: RestoreJob, whole: Clip, among: Found) -> Feed:
     """Return the bands and the extra inputs of a whole clip; raise ValueError if they do not fit."""
     frames = whole.folder if isinstance(whole, FrameVideo) else whole
     array = frames.array if isinstance(frames, FrameFolder) else None
     bands = job.bands_for(whole.path, array.bands if array else None)
     names = frames.names if isinstance(frames, FrameFolder) and whole.path.is_dir() else None
-    root = among.root if among else whole.path.parent
-    values = job.extras.values(whole.path, root, names, alone=among is None or len(among) == 1)
+    values = job.extras.values(whole.path, among.root, names, alone=len(among) == 1)
     if not isinstance(whole, PipeSource):
         check_count(values, whole.frames, whole.path)
     size = whole.height, whole.width
@@ -215,26 +216,15 @@ def _check_memory(clip: Clip, size: Size, height: int, width: int) -> None:
         )
 
 
-def _video_sink(
-    job: RestoreJob,
-    clip: Clip,
-    target: Path,
-    results: ResultFolder,
-    size: tuple[int, int],
-    wait: bool,
-    *,
-    grey_network: bool,
-) -> Sink:
+def _video_sink(clip: Clip, target: Path, results: ResultFolder, encoding: dict[str, Any], *, wait: bool) -> Sink:
     assert isinstance(clip, VideoSource)
     results.create()
-    encoding = job.options.encoding(*size)
 
     def segments_with(codec: str | None) -> Segments:
-        plan = plan_output(clip, target, **encoding | {"codec": codec}, keep_form=grey_network)
-        return Segments(plan, results, wait=wait)
+        return Segments(plan_output(clip, target, **encoding | {"codec": codec}), results, wait=wait)
 
-    segments = segments_with(job.options.codec)
-    has_chosen_hevc = job.options.codec is None and segments.plan.encoding.codec == "hevc" and not clip.hdr
+    segments = segments_with(encoding["codec"])
+    has_chosen_hevc = encoding["codec"] is None and segments.plan.encoding.codec == "hevc" and not clip.hdr
     if has_chosen_hevc and segments.work.others() and has_segments((as_h264 := segments_with("h264")).folder):
         segments = as_h264  # as a job of 0.4.0 has begun
     for note in segments.plan.notes:
@@ -243,45 +233,12 @@ def _video_sink(
     return segments
 
 
-def _pipe_sink(
-    job: RestoreJob, clip: Clip, target: Path, size: tuple[int, int], pipes: contextlib.ExitStack, *, grey_network: bool
-) -> Sink:
+def _pipe_sink(job: RestoreJob, clip: Clip, target: Path, stream: BinaryIO, encoding: dict[str, Any]) -> Sink:
     assert isinstance(clip, VideoSource)
-    stream = pipes.enter_context(opened_pipe(target, "wb"))
-    writer = Y4mWriter(clip, stream, **job.options.encoding(*size), keep_form=grey_network)
+    writer = Y4mWriter(clip, stream, **encoding)
     for note in writer.plan.notes:
         log.info("%s: %s", target, note)
     return PipeSink(target, writer, exact=job.settings.exact)
-
-
-def _picture_sink(
-    job: RestoreJob,
-    clip: Clip,
-    target: Path,
-    inputs: Container[object],
-    size: tuple[int, int],
-    wait: bool,
-    *,
-    grey: bool,
-) -> Sink:
-    pictures = FrameSequence(
-        target,
-        clip,
-        job.clip_hash,
-        quality=job.options.quality,
-        overwrite=job.options.overwrite,
-        inputs=inputs,
-        wait=wait,
-        files=job.files,
-        suffix=_result_suffix(job, clip),
-        grey=grey,
-    )
-    check_room(pictures.names[0], *size)
-    return pictures
-
-
-def _result_suffix(job: RestoreJob, clip: Clip) -> str:
-    return job.result_suffix(clip.path / clip.names[0]) if isinstance(clip, FrameFolder) else ""
 
 
 def _open_result(job: RestoreJob, clip: Clip, target: Path) -> Clip:
@@ -290,8 +247,7 @@ def _open_result(job: RestoreJob, clip: Clip, target: Path) -> Clip:
         return ArrayClip(target, job.files.of_results(target, like))
     if target.is_file():
         return VideoSource(target, deinterlace="off")
-    known = clip.names if isinstance(clip, FrameFolder) else None
-    folder, names = sequence_names(target, known, clip.frames, _result_suffix(job, clip))
+    folder, names = sequence_names(job, clip, target)
     return FrameFolder(folder, names, limit=False, files=job.files.of_results(names[0], like))
 
 
@@ -307,5 +263,7 @@ def _compare(job: RestoreJob, clip: Clip, target: Path, inputs: Container[object
     place = Extras(named, COMPARED, [job.clip_hash], clip.path, inputs=inputs, overwrite=options.overwrite)
     log.info("comparison: %s", place.write_page(page_of_clips(clip.path.name, before, after)))
     if isinstance(clip, VideoSource):
-        frames = compare_frames(before.read(0, before.frames), after.read(0, after.frames))
+        frames = itertools.starmap(
+            side_by_side, zip(before.read(0, before.frames), after.read(0, after.frames), strict=True)
+        )
         log.info("comparison: %s", place.write_video(clip, frames, options.size.pixel_aspect))

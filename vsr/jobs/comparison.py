@@ -11,7 +11,7 @@ import numpy as np
 
 from vsr.jobs.side_by_side import PLAIN, enlarge
 from vsr.media.images import Frame, to_8_bits
-from vsr.media.photo_files import Photo, Pixels, over_white, read_photo
+from vsr.media.photo_files import Photo, Pixels, over_white
 from vsr.reports.pages.report_page import render
 from vsr.reports.pages.slider import Figure, Layer
 
@@ -28,13 +28,7 @@ class Frames(Protocol):
         """Yield the frames from number ``first`` up to ``stop``."""
 
 
-def _read_both(before: Path, after: Path) -> tuple[Photo, Photo]:
-    return read_photo(before), read_photo(after, limit=False)
-
-
-def page_of_photos(
-    photos: Sequence[tuple[Path, Path]], read: Callable[[Path, Path], tuple[Photo, Photo]] = _read_both
-) -> bytes:
+def page_of_photos(photos: Sequence[tuple[Path, Path]], read: Callable[[Path, Path], tuple[Photo, Photo]]) -> bytes:
     """Return a self-contained page with up to 8 of the photos, evenly spread.
 
     Args:

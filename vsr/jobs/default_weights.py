@@ -4,7 +4,8 @@ import logging
 from pathlib import Path
 
 from vsr.interfaces import NetworkSpec
-from vsr.jobs.inputs import Inputs, is_one_file
+from vsr.jobs.found import is_one_file
+from vsr.jobs.inputs import Inputs
 from vsr.jobs.names import is_pattern
 from vsr.jobs.origins import short_hash
 from vsr.jobs.output_folder import ResultFolder

@@ -5,6 +5,7 @@ import shutil
 import time
 from collections import deque
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
 
@@ -30,6 +31,7 @@ class Space(NamedTuple):
     files: int = 1  # that it has still to write
 
 
+@dataclass
 class Forecast:
     """Watches the first restored frames of a clip, and then logs one line.
 
@@ -41,19 +43,13 @@ class Forecast:
         space: See ``Sink.space``.
     """
 
-    def __init__(
-        self,
-        name: str,
-        chain: Chain,
-        frames: int | None,
-        done: int,
-        space: Callable[[Sequence[Picture], int], Space | None],
-    ) -> None:
-        self._name = name
-        self._chain = chain
-        self._frames = frames
-        self._done = done
-        self._space = space
+    name: str
+    chain: Chain
+    frames: int | None
+    done: int
+    space: Callable[[Sequence[Picture], int], Space | None]
+
+    def __post_init__(self) -> None:
         self._sample: deque[Picture] = deque(maxlen=SAMPLE)  # the last ones: many videos start in black
         self._times: list[float] = []
         self._logged = False
@@ -69,19 +65,19 @@ class Forecast:
 
     def log(self) -> None:
         """Log the line with what has been measured so far, unless that has been done."""
-        network_pace = self._chain.pace
+        network_pace = self.chain.pace
         if self._logged or not self._sample or network_pace is None:
             return
         writing_pace = (self._times[-1] - self._times[0]) / max(1, len(self._times) - 1)
         pace = max(network_pace, writing_pace)
         height, width = self._sample[0].shape[:2]
-        if self._frames is None:
-            log.info("%s: %dx%d; about %.3g frames per second", self._name, width, height, 1 / pace)
+        if self.frames is None:
+            log.info("%s: %dx%d; about %.3g frames per second", self.name, width, height, 1 / pace)
         else:
-            left = self._frames - self._done
+            left = self.frames - self.done
             seconds = pace * left / dist.world_size()
-            what = f"{width}x{height}, {self._frames} {'frame' if self._frames == 1 else 'frames'}"
-            log_forecast(self._name, what, seconds, self._space(list(self._sample), left))
+            what = f"{width}x{height}, {self.frames} {'frame' if self.frames == 1 else 'frames'}"
+            log_forecast(self.name, what, seconds, self.space(list(self._sample), left))
         self._logged = True
         self._sample.clear()
 

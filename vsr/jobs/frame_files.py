@@ -6,21 +6,25 @@ import dataclasses
 import logging
 from collections import Counter
 from collections.abc import Container, Generator, Iterable, Iterator, Sequence
+from fractions import Fraction
 from functools import partial
 from pathlib import Path
+from typing import Self
 
 import numpy as np
 
 from vsr.jobs.chain import FLOAT_BITS
 from vsr.jobs.forecast import Space
-from vsr.jobs.job_hash import JobHash
+from vsr.jobs.job import RestoreJob
 from vsr.jobs.names import NumberedNames, folded, frame_names, is_pattern, is_pipe, listed
 from vsr.jobs.origins import short_hash
 from vsr.jobs.output_folder import ResultFolder
 from vsr.jobs.picture_files import PictureFiles
 from vsr.jobs.work_folder import WorkFolder
 from vsr.media.arrays import ArrayHeader
-from vsr.media.photo_files import FORMATS, QUALITY, Photo, Pixels, check_quality, format_of
+from vsr.media.colour import UNKNOWN, Colour
+from vsr.media.photo_files import FORMATS, Photo, Pixels, check_quality, format_of
+from vsr.media.pictures import Picture
 from vsr.media.source import VideoSource
 from vsr.media.tiff_marks import TiffMarks
 from vsr.processes.work_queue import claim_segments
@@ -57,15 +61,10 @@ class FrameFolder:
     """
 
     def __init__(
-        self,
-        path: str | Path,
-        names: Sequence[str] | None = None,
-        *,
-        limit: bool = True,
-        files: PictureFiles | None = None,
+        self, path: Path, names: Sequence[str] | None = None, *, limit: bool = True, files: PictureFiles | None = None
     ) -> None:
         self._files = files or PictureFiles()
-        self.path = Path(path)
+        self.path = path
         self._limit = limit
         self.names = list(names or frame_names(self.path))
         paths = [self.path / name for name in self.names]
@@ -89,9 +88,6 @@ class FrameFolder:
         if transparent and self.array is None:
             log.warning("%s: the alpha channel of %d frames is ignored", self.path, transparent)
 
-    def __len__(self) -> int:
-        return self.frames
-
     def marks(self, number: int) -> TiffMarks | None:
         """Return the place and the calibration of a frame; each may lie elsewhere."""
         return self._files.marks(self.path / self.names[number])
@@ -105,7 +101,7 @@ class FrameFolder:
             log.warning("%s: the frames differ in their georeferencing, so one file of all of them has none", self.path)
         return None
 
-    def cut(self, first: int, stop: int) -> "FrameFolder":
+    def cut(self, first: int, stop: int) -> Self:
         """Return the frames from number ``first`` up to ``stop`` as a clip."""
         clip = copy.copy(self)
         clip.names = self.names[first:stop]
@@ -143,18 +139,44 @@ def _kind(array: ArrayHeader | None) -> str:
     return amount(array.bands, "band") if array else "an ordinary picture"
 
 
+class FrameVideo(VideoSource):
+    """A folder of frames as a video in sRGB, without other tracks."""
+
+    def __init__(self, folder: FrameFolder, rate: float) -> None:
+        self.folder = folder
+        self.path = folder.path
+        self.frames = folder.frames
+        self.bits = folder.bits
+        self.grey = folder.grey
+        self.width = folder.width
+        self.height = folder.height
+        self.rate = Fraction(rate).limit_denominator(1001)  # 23.976 is 24000 / 1001
+        self.time_base = 1 / self.rate
+        self.times = tuple(range(self.frames))
+        self.start = Fraction(0)
+        self.end = self.frames
+        self.pixel_aspect = Fraction(1)
+        self.rotation = 0
+        self.colour = Colour(UNKNOWN, 0, UNKNOWN, UNKNOWN)
+        self.hdr = self.light = None
+        self.interlaced = self.captions = self.alpha = False
+        self.tracks = ()
+        self.chapters = []
+        self.metadata = {}
+        self.track_metadata = {}
+
+    def read(self, first: int = 0, stop: int | None = None) -> Generator[Picture]:
+        yield from self.folder.read(first, stop)
+
+
 class FrameSequence:
     """The ``Sink`` for pictures: writes each frame atomically; segments that already exist are skipped.
 
     Args:
         target: A folder, or a pattern such as ``out/frame_%06d.png``, with numbers from 1.
-        source: The clip, or the number of its frames. In a folder the results get the names of the source's files,
-            or frame_000001.png and so on if there are none.
-        quality: JPEG and WebP quality, 1 to 100.
-        overwrite, inputs: See ``ResultFolder``.
+        source: In a folder the results get the names of its files, or frame_000001.png and so on if there are none.
+        inputs: See ``ResultFolder``.
         wait: See ``claim_segments``: several processes may share the clip.
-        files: Encodes the frames of a source of arrays.
-        suffix: The suffix of the results in a folder; '': that of each source.
         grey: Store one channel of the frames, whose channels are equal.
 
     Attributes:
@@ -168,48 +190,36 @@ class FrameSequence:
 
     def __init__(
         self,
-        target: str | Path,
-        source: FrameFolder | VideoSource | int,
-        job_hash: JobHash,
-        *,
-        quality: int = QUALITY,
-        overwrite: bool = False,
+        job: RestoreJob,
+        source: FrameFolder | VideoSource,
+        target: Path,
         inputs: Container[object] = (),
+        *,
         wait: bool = True,
-        files: PictureFiles | None = None,
-        suffix: str = "",
         grey: bool = False,
     ) -> None:
-        check_quality(quality)
+        check_quality(job.options.quality)
         self.name = str(target)
-        self._target = Path(target)
-        self._quality = quality
+        self._job = job
+        self._target = target
         self._wait = wait
         self._grey = grey
         self._complete: set[range] = set()
         self._is_finished = False
-        self._sources = [] if isinstance(source, int) else [source.path]
-        self._files = files or PictureFiles()
-        frames = source if isinstance(source, FrameFolder) else None
+        self._sources = [source.path]
+        self._frames = frames = source if isinstance(source, FrameFolder) else None
         self._profile = frames.icc_profile if frames else None
         self._array = frames.array if frames else None
-        self._frames = frames
-
-        count = source if isinstance(source, int) else source.frames
-        folder, self.names = sequence_names(self._target, frames.names if frames else None, count, suffix)
+        folder, self.names = sequence_names(job, source, target)
         of_all_formats = self.names if frames else self.names[:1]
-        is_deep = isinstance(source, int) or source.bits > 8
-        self.bits = min(16 if is_deep else 8, *(format_of(name).bits for name in of_all_formats))
+        self.bits = min(16 if source.bits > 8 else 8, *(format_of(name).bits for name in of_all_formats))
         if self._array:
             self.bits = FLOAT_BITS
-
-        self._results = ResultFolder(folder, job_hash.extended(quality), overwrite=overwrite, inputs=inputs)
+        job_hash = job.clip_hash.extended(job.options.quality)
+        self._results = ResultFolder(folder, job_hash, overwrite=job.options.overwrite, inputs=inputs)
         self._has_work = self._check_missing()
         self._results.create()
-
-        content = None
-        if self._sources and self._has_work:
-            content = self._results.origin(self._sources[0]).stored()["sha256"]
+        content = self._results.origin(source.path).stored()["sha256"] if self._has_work else None
         identity = short_hash((self._results.job_hash.value, content))
         root = temporary_beside(folder / f"{self.names[0]}.locks")
         self.work = WorkFolder(root, identity, None, self._results.job_hash)
@@ -264,7 +274,7 @@ class FrameSequence:
         count = segments[-1].stop
         if not self.exists(range(count)):
             return False
-        if self._sources and self._has_work:
+        if self._has_work:
             self._results.origin(self._sources[0]).check_unchanged()
         self._is_finished = True
         leftovers = self._remove_surplus(count) if isinstance(self.names, NumberedNames) else self._other_results()
@@ -278,7 +288,7 @@ class FrameSequence:
         marks = self._frames.marks(number) if self._frames else None
         array = self._array and dataclasses.replace(self._array, marks=marks or TiffMarks())
         photo = Photo(frame[..., :1] if self._grey else frame, self._profile, array=array, marks=marks)
-        return name, self._files.encode(name, photo, quality=self._quality)
+        return name, self._job.files.encode(name, photo, quality=self._job.options.quality)
 
     def _remove_surplus(self, count: int) -> list[str]:
         """Remove the frames after the last one, if this job replaces their sequence; return the names of the rest."""
@@ -301,17 +311,15 @@ class FrameSequence:
         return [name for name in frame_names(self._results.folder) if name not in own and self._results.knows(name)]
 
 
-def sequence_names(
-    target: Path, known: Sequence[str] | None, count: int, suffix: str = ""
-) -> tuple[Path, Sequence[str]]:
+def sequence_names(job: RestoreJob, source: FrameFolder | VideoSource, target: Path) -> tuple[Path, Sequence[str]]:
     """Return the folder of a sequence and the names of its files; see ``FrameSequence``."""
     if is_pattern(target):
         format_of(target.name)
-        return target.parent, NumberedNames(target, count)
-    if known is None:
-        return target, NumberedNames(Path("frame_%06d.png"), count)
-    names = [name if Path(name).suffix.lower() in FORMATS else f"{Path(name).stem}.png" for name in known]
-    if suffix:
+        return target.parent, NumberedNames(target, source.frames)
+    if not isinstance(source, FrameFolder):
+        return target, NumberedNames(Path("frame_%06d.png"), source.frames)
+    names = [name if Path(name).suffix.lower() in FORMATS else f"{Path(name).stem}.png" for name in source.names]
+    if suffix := job.result_suffix(source.path / source.names[0]):
         names = [Path(name).stem + suffix for name in names]
     twice = [name for name, times in Counter(map(folded, names)).items() if times > 1]
     if twice:

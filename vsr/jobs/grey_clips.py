@@ -1,8 +1,9 @@
 """Restore RGB frames with a network for one channel: a grey clip once, and a colour clip channel by channel."""
 
 from collections import deque
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
+from operator import itemgetter
 from pathlib import Path
 
 import torch
@@ -32,7 +33,8 @@ class GreyRunner:
         """Yield restored frames (3, h, w); see ``Runner.segment``."""
         runner = self.runners[0]
         if len(self.runners) == 1:
-            restored = runner.segment(_Luma(clip), first, stop, states=states, report=report, extras=extras)
+            grey = _Planes(clip, luma)  # as a training with ``color: gray`` computes it
+            restored = runner.segment(grey, first, stop, states=states, report=report, extras=extras)
             return (frame.expand(3, -1, -1) for frame in restored)
 
         # With exact, each runner passes through the whole clip before the next one starts: no memory could hold it.
@@ -41,7 +43,7 @@ class GreyRunner:
         planes = []
         for number, name in enumerate(CHANNELS):
             plane = self.runners[number].segment(
-                _Channel(clip, number),
+                _Planes(clip, itemgetter(slice(number, number + 1))),
                 first,
                 stop,
                 states=states and states / name,
@@ -53,30 +55,17 @@ class GreyRunner:
 
 
 @dataclass
-class _Luma:
-    """The luma of a clip, as a training with ``color: gray`` computes it."""
+class _Planes:
+    """A clip of one channel, which a function makes of each frame."""
 
     clip: FrameSource
+    plane_of: Callable[[Tensor], Tensor]
 
     def __len__(self) -> int:
         return len(self.clip)
 
     def read(self, first: int, stop: int) -> Iterator[Tensor]:
-        return map(luma, self.clip.read(first, stop))
-
-
-@dataclass
-class _Channel:
-    """One channel of a clip."""
-
-    clip: FrameSource
-    number: int
-
-    def __len__(self) -> int:
-        return len(self.clip)
-
-    def read(self, first: int, stop: int) -> Iterator[Tensor]:
-        return (frame[self.number, None] for frame in self.clip.read(first, stop))
+        return map(self.plane_of, self.clip.read(first, stop))
 
 
 class _SharedClip:

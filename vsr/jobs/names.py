@@ -183,11 +183,6 @@ class NumberedNames(Sequence[str]):
         return f"{self._prefix}{self._format % number}{self._suffix}"
 
 
-def numbered(pattern: Path, count: int) -> list[str]:
-    """Return the ``NumberedNames`` as a list."""
-    return list(NumberedNames(pattern, count))
-
-
 def frame_names(folder: Path) -> list[str]:
     """Return the names of the pictures in a folder, or else of its .npy files, in the order of their numbers.
 

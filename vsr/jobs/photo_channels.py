@@ -4,7 +4,7 @@ import dataclasses
 import logging
 import math
 from collections.abc import Sequence
-from typing import Literal, Unpack
+from typing import Literal, TypedDict, Unpack
 
 import numpy as np
 import torch
@@ -17,7 +17,7 @@ from vsr.interfaces import name_of
 from vsr.jobs.chain import Chain, resize
 from vsr.jobs.feed import Feed
 from vsr.jobs.job import RestoreJob
-from vsr.jobs.sizes import Size, SizeOptions
+from vsr.jobs.sizes import Size
 from vsr.media.photo_files import Photo, Pixels
 from vsr.utils.levels import check_finite
 from vsr.utils.memory import free_memory
@@ -25,16 +25,18 @@ from vsr.utils.progress import size_text
 
 log = logging.getLogger(__name__)
 
-Alpha = Literal["network", "bicubic"]
 
 COPIES = 4  # of a result's pixels while it is encoded
 FLOAT_BYTES = 4
 
 
-class PhotoOptions(SizeOptions, total=False):
+class PhotoOptions(TypedDict, total=False):
     """The options of ``restore_photo``, for functions that forward them."""
 
-    alpha: Alpha
+    outscale: float | None
+    height: int | None
+    width: int | None
+    alpha: Literal["network", "bicubic"]
     then: Sequence[AnyNetwork]
     tiling: Tiling | None
     self_ensemble: bool
@@ -59,18 +61,13 @@ def restore_photo(network: AnyNetwork, photo: Photo, **options: Unpack[PhotoOpti
         ValueError: The network does not support photos, its result is not finite or too large for the memory, or an
             option is invalid.
     """
-    return _restore_alone(network, (photo,), options)[0]
-
-
-def _restore_alone(network: AnyNetwork, photos: tuple[Photo, ...], options: PhotoOptions) -> list[Photo]:
     job = RestoreJob.of(network, **options)
     if job.extras.paths:
         raise ValueError("extra: expected numbers for a photo in memory, got files. Use vsr.restore with its file.")
-    restorer = PhotoRestorer(job, views=len(photos))
-    pixels = photos[0].pixels
-    height, width, channels = pixels.shape
-    restorer.check_memory(restorer.memory(height, width, len(photos), channels * pixels.itemsize))
-    return restorer(photos, job.extras.with_numbers(Feed((height, width))))
+    restorer = PhotoRestorer(job)
+    height, width, channels = photo.pixels.shape
+    restorer.check_memory(restorer.memory(height, width, 1, channels * photo.pixels.itemsize))
+    return restorer([photo], job.extras.with_numbers(Feed((height, width))))[0]
 
 
 class PhotoRestorer:
@@ -123,9 +120,8 @@ class PhotoRestorer:
             advice = f"{self._size.smaller_advice()}. {advice}"
         raise ValueError(f"expected memory for the result, about {size_text(need)}, got {size_text(free)}. {advice}")
 
-    def __call__(self, photos: Sequence[Photo], feed: Feed | None = None) -> list[Photo]:
+    def __call__(self, photos: Sequence[Photo], feed: Feed) -> list[Photo]:
         """Restore a photo, or the views of a pair. The result of an array is float32 in [0, 1]."""
-        feed = feed or Feed()
         if len(photos) > 1 and not any(runner.spec.is_stereo for runner in self._runners):
             return [self([photo], feed)[0] for photo in photos]
         if photos[0].pixels.shape != photos[-1].pixels.shape:

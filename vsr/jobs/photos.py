@@ -193,24 +193,19 @@ def _missing(tasks: Iterable[PhotoTask], results: ResultFolder) -> list[PhotoTas
     return todo
 
 
+@dataclass
 class _Steps:
     """Reads, restores and writes each photo or pair."""
 
-    def __init__(
-        self,
-        job: RestoreJob,
-        restorer: PhotoRestorer,
-        extras: PhotoExtras,
-        results: ResultFolder,
-        in_place: PhotosInPlace,
-        name: str,
-    ) -> None:
-        self._in_place = in_place
-        self._extras = extras
-        self._job = job
-        self._restorer = restorer
-        self._results = results
-        self._forecast = _PhotoForecast(name, restorer, results.folder, self._encode)
+    job: RestoreJob
+    restorer: PhotoRestorer
+    extras: PhotoExtras
+    results: ResultFolder
+    in_place: PhotosInPlace
+    name: str
+
+    def __post_init__(self) -> None:
+        self._forecast = _PhotoForecast(self.name, self.restorer, self.results.folder, self._encode)
 
     def run(self, tasks: Sequence[PhotoTask]) -> Iterator[PhotoTask]:
         """Yield the tasks when they are finished or have failed; first those that fail by their headers.
@@ -224,9 +219,9 @@ class _Steps:
         tasks = [task for task in tasks if task.error is None]
         if not tasks:
             return
-        self._forecast.expect(tasks)
+        self._forecast.tasks = tasks
         _report_losses(tasks)
-        self._job.files.warn_of_lost_place(
+        self.job.files.warn_of_lost_place(
             [source for task in tasks for source in task.sources], [name for task in tasks for name in task.names]
         )
         has_room = IN_MEMORY * max(task.memory for task in tasks) < free_memory(torch.device("cpu"))
@@ -239,35 +234,35 @@ class _Steps:
             yield task
 
     def inspect(self, task: PhotoTask) -> None:
-        task.headers = tuple(map(self._job.files.header, task.sources))
+        task.headers = tuple(map(self.job.files.header, task.sources))
         header = task.headers[0]
         if isinstance(header, ArrayHeader):
-            self._job.bands_for(task.sources[0], header.bands, is_photo=True)
+            self.job.bands_for(task.sources[0], header.bands, is_photo=True)
             bands, bytes_per_pixel = header.bands, FLOAT_BYTES * header.bands
         else:
             bands, bytes_per_pixel = 3, (3 + header.alpha) * math.ceil(header.bits / 8)
-        task.memory = self._restorer.memory(*header.size, len(task.headers), bytes_per_pixel, bands)
+        task.memory = self.restorer.memory(*header.size, len(task.headers), bytes_per_pixel, bands)
         for name, view in zip(task.names, task.headers, strict=True):
-            check_room(name, *self._restorer.size(*view.size))
-        self._restorer.check_memory(task.memory)
+            check_room(name, *self.restorer.size(*view.size))
+        self.restorer.check_memory(task.memory)
 
     def read(self, task: PhotoTask) -> None:
-        task.photos = tuple(map(self._job.files.read, task.sources))
+        task.photos = tuple(map(self.job.files.read, task.sources))
         for path in task.sources:
-            self._results.origin(path).stored()  # now: the file may change while the network runs
-        task.is_replaced = self._in_place.is_restored(task.sources[0])  # a second process may have been faster
+            self.results.origin(path).stored()  # now: the file may change while the network runs
+        task.is_replaced = self.in_place.is_restored(task.sources[0])  # a second process may have been faster
 
     def restore(self, task: PhotoTask) -> None:
         array = task.photos[0].array
-        bands = self._job.bands_for(task.sources[0], array.bands if array else None, is_photo=True)
-        task.photos = self._forecast.restore(task, self._extras.feed(task.sources, task.headers[0].size, bands))
+        bands = self.job.bands_for(task.sources[0], array.bands if array else None, is_photo=True)
+        task.photos = self._forecast.restore(task, self.extras.feed(task.sources, task.headers[0].size, bands))
 
     def write(self, task: PhotoTask) -> None:
         for name, photo in zip(task.names, task.photos, strict=True):
-            self._results.write(name, self._encode(name, photo), task.sources)
+            self.results.write(name, self._encode(name, photo), task.sources)
 
     def _encode(self, name: str, photo: Photo) -> bytes:
-        return self._job.files.encode(name, photo, quality=self._job.options.quality)
+        return self.job.files.encode(name, photo, quality=self.job.options.quality)
 
 
 class _PhotoForecast:
@@ -281,35 +276,32 @@ class _PhotoForecast:
         self._restorer = restorer
         self._folder = folder
         self._encode = encode
-        self._tasks: Sequence[PhotoTask] = ()  # all, until the forecast is logged
+        self.tasks: Sequence[PhotoTask] = ()  # all, until the forecast is logged
         self._paces: list[float] = []  # seconds per pixel of each measured photo
         self._seconds = 0.0  # of all of them but the first
         self._pixels = 0  # of the largest of them
 
-    def expect(self, tasks: Sequence[PhotoTask]) -> None:
-        self._tasks = tasks
-
     def restore(self, task: PhotoTask, feed: Feed) -> list[Photo]:
         """Return the restored photo or pair of a task."""
         height, width = task.headers[0].size
-        if self._tasks and height * width > 16 * SAMPLE**2:  # too large to wait for
+        if self.tasks and height * width > 16 * SAMPLE**2:  # too large to wait for
             top = max(0, height - SAMPLE) // 2
             left = max(0, width - SAMPLE) // 2
             part = slice(top, min(height, top + SAMPLE)), slice(left, min(width, left + SAMPLE))
             middle = [Photo(photo.pixels[part], array=photo.array) for photo in task.photos]
             self._measure(middle, feed.cropped(part))  # warms up
             self._log(self._measure(middle, feed.cropped(part))[0], task.names[0])
-        if not self._tasks:
+        if not self.tasks:
             return self._restorer(task.photos, feed)
         restored = self._measure(task.photos, feed)
-        if task is self._tasks[-1] or self._has_measured_enough():
+        if task is self.tasks[-1] or self._has_measured_enough():
             self._log(restored[0], task.names[0])
         return restored
 
     def _has_measured_enough(self) -> bool:
         if len(self._paces) < PHOTOS and self._seconds < SECONDS:
             return False
-        mean_pixels = sum(math.prod(task.headers[0].size) for task in self._tasks) / len(self._tasks)
+        mean_pixels = sum(math.prod(task.headers[0].size) for task in self.tasks) / len(self.tasks)
         return self._pixels >= min(SAMPLE**2, mean_pixels / 2)
 
     def _measure(self, photos: Sequence[Photo], feed: Feed) -> list[Photo]:
@@ -324,14 +316,14 @@ class _PhotoForecast:
 
     def _log(self, restored: Photo, name: str) -> None:
         bytes_per_pixel = len(self._encode(name, restored)) / _pixels_of(restored)
-        sizes = [header.size for task in self._tasks for header in task.headers]
+        sizes = [header.size for task in self.tasks for header in task.headers]
         results = [self._restorer.size(*size) for size in sizes]
         height, width = max(results, key=math.prod)
         what = f"{width}x{height}" if len(sizes) == 1 else f"{len(sizes)} photos of up to {width}x{height}"
         seconds = min(self._paces) * sum(map(math.prod, sizes))
         space = round(bytes_per_pixel * sum(map(math.prod, results))) * dist.world_size()
         log_forecast(self._name, what, seconds, Space(self._folder, space, space, files=len(sizes)))
-        self._tasks = ()
+        self.tasks = ()
 
 
 def _pixels_of(photo: Photo) -> int:

@@ -14,8 +14,9 @@ from vsr.jobs.excerpts import Clip, cut_excerpt, find_excerpt
 from vsr.jobs.extra_inputs import PhotoExtras
 from vsr.jobs.extras import Extras
 from vsr.jobs.feed import Feed
+from vsr.jobs.found import Found
 from vsr.jobs.frame_files import FrameFolder
-from vsr.jobs.inputs import Found, Inputs
+from vsr.jobs.inputs import Inputs
 from vsr.jobs.job import RestoreJob, leading_spec
 from vsr.jobs.names import is_pattern
 from vsr.jobs.origins import InputFiles
@@ -72,7 +73,7 @@ def preview_jobs(jobs: Mapping[str, RestoreJob], inputs: Inputs) -> Path:
     if clips:
         if len(found) > 1:
             log.info("%s: previewing this one of %d inputs", clips[0], len(found))
-        whole = open_clip(clips[0], dataclasses.replace(options, hdr="bt709"), as_video=True, files=first_job.files)
+        whole = open_clip(clips[0], dataclasses.replace(options, hdr="bt709"), first_job.files, as_video=True)
         page = _preview_clip(whole, found, trial, place)
     else:
         page = _preview_photos(found, trial)

@@ -21,8 +21,9 @@ from vsr.jobs.comparison import page_of_photos
 from vsr.jobs.extra_levels import checked_numbers_for_maps, with_maps
 from vsr.jobs.extras import Extras
 from vsr.jobs.file_values import OF_ARRAYS, with_file_values
+from vsr.jobs.found import COMPARED, Found
 from vsr.jobs.in_place import refuse_clips_in_place
-from vsr.jobs.inputs import COMPARED, Found, Inputs
+from vsr.jobs.inputs import Inputs
 from vsr.jobs.job import RestoreJob
 from vsr.jobs.names import frame_names, is_pipe, listed
 from vsr.jobs.options import FileOptions
@@ -199,7 +200,7 @@ def run_job(job: RestoreJob, inputs: Inputs) -> Outcome:
         if result.parent not in folders:
             folders[result.parent] = ResultFolder(result.parent, job.clip_hash, overwrite=overwrite, inputs=read)
         try:
-            if restore_source(job, source, result, folders[result.parent], wait=wait, among=found):
+            if restore_source(job, source, result, folders[result.parent], found, wait=wait):
                 outcome.finished.append((source, result))
             elif wait:
                 raise ValueError(f"{result}: was moved or changed during the job. The same command restores it again.")

@@ -1,7 +1,7 @@
 """Place restored pictures next to their enlarged input."""
 
 import math
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Mapping
 
 import cv2
 import numpy as np
@@ -23,11 +23,6 @@ def enlarge(picture: Pixels, height: int, width: int) -> Frame:
     """Resize a picture (h, w, c), uint8 or uint16, to uint8 of another size with the bicubic kernel."""
     planes = torch.tensor(to_8_bits(picture)).permute(2, 0, 1)[None]
     return F.interpolate(planes, (height, width), mode="bicubic", antialias=True)[0].permute(1, 2, 0).numpy()
-
-
-def compare_frames(before: Iterable[Pixels], after: Iterable[Pixels]) -> Iterator[Frame]:
-    """Apply ``side_by_side`` to the frames of a clip and of the restored clip."""
-    return (side_by_side(*frames) for frames in zip(before, after, strict=True))
 
 
 def side_by_side(before: Pixels, after: Pixels) -> Frame:

@@ -2,17 +2,8 @@
 
 from dataclasses import dataclass
 from fractions import Fraction
-from typing import TypedDict
 
 LOOKS_LIKE_A_HEIGHT = 100  # an outscale from here on
-
-
-class SizeOptions(TypedDict, total=False):
-    """The fields of ``Size``, for functions that forward them."""
-
-    outscale: float | None
-    height: int | None
-    width: int | None
 
 
 @dataclass(frozen=True)
@@ -32,7 +23,8 @@ class Size:
     width: int | None = None
 
     def __post_init__(self) -> None:
-        check_outscale(self.outscale)
+        if self.outscale is not None and not 0 < self.outscale < float("inf"):
+            raise ValueError(f"outscale: expected a number above 0, got {self.outscale}.")
         for name, side in (("height", self.height), ("width", self.width)):
             if side is not None and not (isinstance(side, int) and side > 0):
                 raise ValueError(f"{name}: expected a number of pixels above 0, got {side}.")
@@ -73,8 +65,3 @@ class Size:
         if self.outscale is not None and self.outscale >= LOOKS_LIKE_A_HEIGHT:
             return f"--outscale is a factor; for a height of {self.outscale:g} pixels use --height {self.outscale:g}"
         return "Choose a smaller size with --outscale, --height or --width"
-
-
-def check_outscale(outscale: float | None) -> None:
-    if outscale is not None and not 0 < outscale < float("inf"):
-        raise ValueError(f"outscale: expected a number above 0, got {outscale}.")

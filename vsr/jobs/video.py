@@ -13,12 +13,11 @@ from vsr.jobs.clips import segments_of
 from vsr.jobs.forecast import Space
 from vsr.jobs.origins import short_hash
 from vsr.jobs.output_folder import OccupiedError, ResultFolder
-from vsr.jobs.work_folder import WorkFolder, folder_beside, has_segments
+from vsr.jobs.work_folder import JoinedSink, WorkFolder, folder_beside, has_segments
 from vsr.media.encoding.plan import Plan
 from vsr.media.encoding.writer import join, write_segment
 from vsr.media.pictures import Picture
 from vsr.media.reader import count_frames
-from vsr.processes.work_queue import claim_segments
 from vsr.utils.trash import remove
 
 log = logging.getLogger(__name__)
@@ -28,31 +27,14 @@ class DamagedSegmentError(ValueError):
     """Segments were missing or damaged; the damaged ones have been removed."""
 
 
-class Segments:
-    """The ``Sink`` for a video file, which gets the sound, subtitles, chapters and timing of its source.
-
-    An interrupted job leaves its finished segments in ``TARGET.parts``, and the same job continues from them. Several
-    processes may share one video, on one machine or on several with a shared folder: each takes the next free segment,
-    and one joins them.
-
-    Args:
-        results: The target's folder, in which the joined file is recorded. Segments of other jobs are not used.
-        wait: See ``claim_segments``.
-    """
+class Segments(JoinedSink):
+    """The ``Sink`` for a video file, which gets the sound, subtitles, chapters and timing of its source."""
 
     def __init__(self, plan: Plan, results: ResultFolder, *, wait: bool = True) -> None:
+        super().__init__(plan.source.path, plan.target, results, plan.identity, wait=wait)
         self.plan = plan
-        self.name = str(plan.target)
         self.bits = plan.bits
-        self._job_hash = results.job_hash
-        self._wait = wait
-        self._results = results
-        self._origin = self._results.origin(plan.source.path)
-        name = short_hash((plan.identity, self._job_hash.value, self._origin.stored()["sha256"]))
-        root = folder_beside(plan.target)
-        self.work = WorkFolder(root, name, self._origin, self._job_hash, overwrite=self._results.overwrite)
         self.folder = self.work.path
-        self.features: Path | None = self.folder / "features"
 
     def report_others(self) -> None:
         """Log why the segments of other jobs are not used."""
@@ -66,7 +48,7 @@ class Segments:
     @contextlib.contextmanager
     def running(self) -> Iterator[None]:
         try:
-            with self.work.running(self.plan.target):
+            with super().running():
                 yield
         except BaseException:
             if self._origin.is_pipe:  # no job can continue these segments
@@ -75,19 +57,10 @@ class Segments:
                 else:
                     self.work.remove(others=False)
             raise
-        if self._is_joined():
-            self.remove()
-
-    def has(self, segment: range) -> bool:
-        return self._path(segment).exists() or self._is_joined()
 
     def write(self, segment: range, frames: Iterator[Picture]) -> None:
         self.folder.mkdir(parents=True, exist_ok=True)
         write_segment(self.plan, frames, segment.start, self._path(segment))
-
-    def free(self, segments: Sequence[range]) -> Iterator[range]:
-        """Yield the segments to write, each locked for this process."""
-        return claim_segments(segments, self.has, self.folder, wait=self._wait)
 
     def space(self, sample: Sequence[Picture], left: int) -> Space:
         """Return the disk space of the video, without sound, by encoding one frame and some consecutive ones."""
@@ -99,30 +72,17 @@ class Segments:
         missing_segments = size * left // frames
         return Space(self.plan.target.parent, size, size + missing_segments)
 
-    def remove(self) -> None:
-        """Remove the segments of the joined video, and those of the stopped jobs that it replaces."""
-        self.work.remove(others=not self._job_hash.is_excerpt)
-
     def finish(self, segments: Sequence[range]) -> bool:
-        """Join the segments to the target; return whether it is there. Without ``wait``, others may still work.
-
-        Raises:
-            ValueError: Joining has failed. The segments are kept.
-            OSError: The disk is full.
-        """
-        frames = segments[-1].stop
         if self._origin.is_pipe:  # only now its length is known
-            self.plan = dataclasses.replace(self.plan, source=self.plan.source.cut(0, frames))
-        if self._wait or all(map(self.has, segments)):
-            joining = range(frames, frames)  # claimed like one more segment
-            for _ in claim_segments([joining], lambda _: self._is_joined(), self.folder, wait=self._wait):
-                self._join(segments)
-        return self._is_joined()
+            self.plan = dataclasses.replace(self.plan, source=self.plan.source.cut(0, segments[-1].stop))
+        return super().finish(segments)
+
+    def _is_written(self, segment: range) -> bool:
+        return self._path(segment).exists()
 
     def _join(self, segments: Sequence[range]) -> None:
         source = self.plan.source.path
         target = self.plan.target
-        self._origin.check_unchanged()
         try:
             self._results.check([target.name], [source])
             join(
@@ -142,10 +102,6 @@ class Segments:
                 f"{target}: joining has failed: {error}. The restored frames are kept in {self.folder}, as videos that "
                 "can be played; the same command tries again."
             ) from error
-
-    def _is_joined(self) -> bool:
-        """Return whether the result is there, whichever process has joined it."""
-        return self._results.has(self.plan.target.name, [self.plan.source.path])
 
     def _encoded_size(self, pictures: Sequence[Picture]) -> int:
         self.folder.mkdir(parents=True, exist_ok=True)

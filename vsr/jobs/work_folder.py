@@ -1,11 +1,12 @@
-"""The folder with the segments and locks of an unfinished result."""
+"""The folder with the segments and locks of an unfinished result, and a sink that joins them to one file."""
 
+import abc
 import contextlib
 import json
 import logging
 import re
 import uuid
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import cast
 
@@ -14,6 +15,8 @@ from filelock import FileLock, Timeout
 from vsr.jobs.job_hash import JobHash
 from vsr.jobs.names import lengthened
 from vsr.jobs.origins import Origin, StoredOrigin, short_hash
+from vsr.jobs.output_folder import ResultFolder
+from vsr.processes.work_queue import claim_segments
 from vsr.utils.command import with_flag
 from vsr.utils.files import atomic_write, read_json
 from vsr.utils.trash import remove_tree
@@ -137,3 +140,63 @@ def _is_running(folder: Path) -> bool:
         except Timeout:
             return True
     return False
+
+
+class JoinedSink(abc.ABC):
+    """The base of each ``Sink`` for one file. Finished segments wait in ``TARGET.parts`` until they are joined.
+
+    An interrupted job continues from them. Several processes may share one clip, on one machine or on several with a
+    shared folder: each takes the next free segment, and one joins them.
+
+    Args:
+        results: The target's folder, in which the joined file is recorded. Segments of other jobs are not used.
+        form: What affects the segments besides the job and the source.
+        wait: See ``claim_segments``.
+    """
+
+    def __init__(self, source: Path, target: Path, results: ResultFolder, *form: str, wait: bool) -> None:
+        self.name = str(target)
+        self._target = target
+        self._results = results
+        self._wait = wait
+        self._origin = results.origin(source)
+        name = short_hash((*form, results.job_hash.value, self._origin.stored()["sha256"]))
+        self.work = WorkFolder(folder_beside(target), name, self._origin, results.job_hash, overwrite=results.overwrite)
+        self.features: Path | None = self.work.path / "features"
+
+    @contextlib.contextmanager
+    def running(self) -> Iterator[None]:
+        with self.work.running(self._target):
+            yield
+        if self._is_joined():
+            self.work.remove(others=not self._results.job_hash.is_excerpt)
+
+    def has(self, segment: range) -> bool:
+        return self._is_written(segment) or self._is_joined()
+
+    def free(self, segments: Sequence[range]) -> Iterator[range]:
+        return claim_segments(segments, self.has, self.work.path, wait=self._wait)
+
+    def finish(self, segments: Sequence[range]) -> bool:
+        """Join the segments to the target; return whether it is there. Without ``wait``, others may still work.
+
+        Raises:
+            ValueError: Joining has failed. The segments are kept.
+            OSError: The disk is full.
+        """
+        if self._wait or all(map(self.has, segments)):
+            joining = range(segments[-1].stop, segments[-1].stop)  # claimed like one more segment
+            for _ in claim_segments([joining], lambda _: self._is_joined(), self.work.path, wait=self._wait):
+                self._origin.check_unchanged()
+                self._join(segments)
+        return self._is_joined()
+
+    def _is_joined(self) -> bool:
+        """Return whether the result is there, whichever process has joined it."""
+        return self._results.has(self._target.name, [self._origin.path])
+
+    @abc.abstractmethod
+    def _is_written(self, segment: range) -> bool: ...
+
+    @abc.abstractmethod
+    def _join(self, segments: Sequence[range]) -> None: ...
