@@ -88,6 +88,7 @@ def seconds_of(path):
     ("start", "duration", "first", "count"),
     [(0.2, 2, 5, 5), (0, 5, 0, 10), (5, 7, 9, 21), (5, 6.24, 9, 2), (3.01, 2.5, 9, 1)],
 )
+@pytest.mark.long_cases("0*.mkv", "5-6*.mkv", "3*.mkv")
 def test_an_excerpt_of_a_still_scene_begins_with_its_picture_and_lasts_as_asked(
     tmp_path, output, start, duration, first, count
 ):

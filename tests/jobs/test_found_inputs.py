@@ -35,6 +35,7 @@ def run_folder():
 
 
 @pytest.mark.parametrize("given", [".", "*", "**/*.[mp][pn][4g]"])
+@pytest.mark.long_except(".", "[*]")
 def test_runs_and_results_beside_the_footage_are_no_inputs(given):
     video = write_video(Path("a.mp4"), counting(2))
     restore_files(Doubled(), [video], compare=True)

@@ -130,6 +130,7 @@ def test_what_a_network_counts_while_it_runs_is_no_edit():
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("sink", "output"), [(video.Segments, "out.mp4"), (array_clips.ArraySegments, "out.npy")])
+@pytest.mark.long_except("Segments-*")
 def test_a_stopped_job_continues_only_with_the_same_output(edited, monkeypatch, tmp_path, sink, output):
     source = write_video(tmp_path / "in.mp4", counting(4))
     write = sink.write

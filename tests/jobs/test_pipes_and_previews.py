@@ -45,6 +45,7 @@ def piped(monkeypatch, data, network, source, output, **options):
 
 
 @pytest.mark.parametrize("count", [1, 8, 13])
+@pytest.mark.long_cases("8")
 def test_a_pipe_gives_the_frames_of_a_file(tmp_path, monkeypatch, count):
     y4m = piped(monkeypatch, b"", Doubled(), write_video(tmp_path / "in.mp4", counting(count)), "-")
     (tmp_path / "in.y4m").write_bytes(y4m)

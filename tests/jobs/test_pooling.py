@@ -55,6 +55,7 @@ def result_of(option):
         ("-opt local.yml --weights run --pooling plain", PLAIN),
     ],
 )
+@pytest.mark.long_cases("--weights net.pth-*", "-opt local.yml-*")
 def test_the_result_is_that_of_the_chosen_network(flags, expected):
     assert main(["restore", *flags.split(), "--precision", "float32", "photo.png", "out.png"]) == 0
     for option in (PLAIN, LOCAL, SMALL_WINDOW):

@@ -76,6 +76,7 @@ def write_data():
 
 @pytest.mark.slow
 @pytest.mark.parametrize("test_type", ["nextframe", "subtract"])
+@pytest.mark.long_except("subtract")
 def test_a_forecast_without_the_future_is_the_prediction_of_a_test(test_type, caplog):
     write_data()
     options = {**OPTIONS, "prediction": {"test_type": test_type}}

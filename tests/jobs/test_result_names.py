@@ -81,6 +81,7 @@ def test_only_the_number_of_a_pattern_is_special():
 
 
 @pytest.mark.parametrize("name", ["100%", "50%done", "\u96ea" * 82 + "12345"])
+@pytest.mark.long_cases("100%")
 def test_percent_signs_and_long_names_work_in_all_outputs(tmp_path, name):
     video, picture = write_video(tmp_path / "in.mp4", counting(2)), photo(tmp_path / "in" / f"{name}.png")
     video = video.rename(tmp_path / f"{name}.mp4")

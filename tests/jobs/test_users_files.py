@@ -72,6 +72,7 @@ def test_the_result_of_another_source_is_neither_replaced_nor_taken_for_this_one
 
 
 @pytest.mark.parametrize(("weight", "options"), [(0.5, {}), (1.0, {"outscale": 1})])
+@pytest.mark.long_except("photo-*", "video-0.5-*", "frames-1.0-*")
 def test_a_result_of_other_weights_or_options_is_replaced_only_with_overwrite(finished, weight, options):
     given, output, content = finished
     network = DoubledClip(weight=weight)
@@ -83,6 +84,7 @@ def test_a_result_of_other_weights_or_options_is_replaced_only_with_overwrite(fi
 
 
 @pytest.mark.parametrize("output", ["out.mp4", "out.npy"])
+@pytest.mark.long_except("out.npy")
 def test_the_segments_of_other_weights_are_removed_only_with_overwrite(tmp_path, output):
     video = write_video(tmp_path / "in.mp4", counting(9))
     stop(Doubled(breaks_at=8), [video], output)
@@ -209,6 +211,7 @@ def test_a_comparison_replaces_only_comparisons(tmp_path):
 
 
 @pytest.mark.parametrize("given", ["in", "in/*", "in/**/*.*"])
+@pytest.mark.long_except("in", "in/[*]")
 def test_results_among_the_inputs_are_not_restored_again(tmp_path, given):
     photo(tmp_path / "in" / "a.png")
     write_video(tmp_path / "in" / "b.mp4", counting(6))

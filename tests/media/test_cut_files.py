@@ -44,6 +44,7 @@ def middle_of_last_frame(path):
 
 @pytest.mark.parametrize("zeros", [0, 20000])
 @pytest.mark.parametrize("name", RECORDINGS)
+@pytest.mark.long_cases("bare.h264-*", "hevc.ts-20000")
 def test_a_recording_that_ends_within_a_frame_has_its_whole_frames(tmp_path, name, zeros):
     whole = write_video(tmp_path / name, noise(), **RECORDINGS[name])
     cut = tmp_path / f"cut_{name}"

@@ -82,6 +82,7 @@ def test_film_that_is_only_marked_is_left_alone(tmp_path: Path, caplog: pytest.L
 
 @pytest.mark.parametrize(("order", "marked"), [("bff", True), ("tff", True), ("tff", False)])
 @pytest.mark.parametrize("count", [20, 34])
+@pytest.mark.long_except("20-bff-True", "34-tff-False")
 def test_pulldown_is_undone(
     tmp_path: Path, order: str, marked: bool, count: int, caplog: pytest.LogCaptureFixture
 ) -> None:

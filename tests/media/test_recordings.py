@@ -49,7 +49,9 @@ def assert_in_step(path: Path, count: int, tolerance: float = 0.035) -> list[flo
      ("mono.ts", [{"sound": "aac", "layout": "mono"}, {"sound": "aac"}]),
      ("codec.ts", [{}, {"sound": "ac3"}, {"sound": "aac"}]), ("size.ts", [{}, {"width": 96}])],
 )  # fmt: skip
-@pytest.mark.long_except("*-b.mkv", "again.ts-*", "codec.ts-*")
+@pytest.mark.long_except(
+    "again.vob*mkv", "again.ts*mp4", "again.mkv*b.mkv", "later.ts*mkv", "rate.ts*mkv", "codec.ts*mkv", "size.ts*mkv"
+)
 def test_joined_recordings_keep_all_frames_and_their_sound(
     tmp_path: Path, name: str, parts: list[dict], target: str, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -64,6 +66,7 @@ def test_joined_recordings_keep_all_frames_and_their_sound(
 
 @pytest.mark.parametrize("target", ["b.mp4", "b.mkv", "b.webm"])
 @pytest.mark.parametrize("name", ["a.ts", "a.mkv"])
+@pytest.mark.long_except("a.ts-b.mp4", "a.mkv-b.webm")
 def test_a_gap_in_the_sound_does_not_shift_it(tmp_path: Path, name: str, target: str) -> None:
     path = joined(tmp_path / name, {"heard": lambda number: not 8 < number < 20})
     if name == "a.ts":  # a transport stream packs the sound on both sides of the gap into one block, with one time
@@ -87,6 +90,7 @@ def test_sound_that_continues_without_pictures_is_kept(tmp_path: Path) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["a.vob", "a.ts"])
+@pytest.mark.long_except("a.vob")
 def test_a_track_that_begins_late_is_found(tmp_path: Path, name: str) -> None:
     path = joined(tmp_path / name, DVD | {"frames": 300, "heard": lambda number: False}, DVD | {"first": 300})
     flashes, beeps = flashes_and_beeps(rewritten(path, tmp_path / "b.mp4").target)
@@ -104,7 +108,7 @@ def test_a_track_without_sound_is_named(tmp_path: Path) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("target", ["b.mp4", "b.mkv"])
 @pytest.mark.parametrize("seed", range(3))
-@pytest.mark.long_except("0-*")
+@pytest.mark.long_except("0-b.mp4")
 def test_bad_reception_stops_nothing(tmp_path: Path, seed: int, target: str) -> None:
     path, random = tmp_path / "a.ts", np.random.default_rng(seed)
     data = np.frombuffer(write_recording(path, sound="aac") * 2 + write_recording(path, sound="aac"), np.uint8).copy()
@@ -119,6 +123,7 @@ def test_bad_reception_stops_nothing(tmp_path: Path, seed: int, target: str) -> 
 @pytest.mark.slow
 @pytest.mark.parametrize(("layout", "channels"), [("5.1(side)", 6), ("2.1", 3), ("4.0", 4), ("hexadecagonal", 8)])
 @pytest.mark.parametrize("target", ["b.mp4", "b.webm"])
+@pytest.mark.long_except("b.mp4-4.0-4", "b.webm-hexadecagonal-8")
 def test_sound_is_converted_to_what_the_encoder_takes(tmp_path: Path, layout: str, channels: int, target: str) -> None:
     path = joined(tmp_path / "a.mkv", {"frames": 35, "sound": "pcm_s16le", "layout": layout, "rate": 192000})
     assert_in_step(rewritten(path, tmp_path / target).target, 1, 0.01)
@@ -128,6 +133,7 @@ def test_sound_is_converted_to_what_the_encoder_takes(tmp_path: Path, layout: st
 
 @pytest.mark.parametrize(("name", "codec"), [("a.vob", "mpeg2video"), ("a.ts", "libx264"),
                                              ("a.h264", "libx264"), ("a.m2v", "mpeg2video")])  # fmt: skip
+@pytest.mark.long_except("a.vob-*", "a.h264-*")
 def test_a_late_part_costs_no_more_than_an_early_one(
     tmp_path: Path, name: str, codec: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -253,6 +259,7 @@ def test_odd_chapters_are_put_in_order(tmp_path: Path, target: str, caplog: pyte
 
 @pytest.mark.slow
 @pytest.mark.parametrize("target", ["b.mp4", "b.mkv", "b.webm"])
+@pytest.mark.long_except("b.mp4")
 def test_a_cut_has_its_sound_subtitles_and_chapters(tmp_path: Path, target: str) -> None:
     path = joined(tmp_path / "a.ts", {}, {"first": 3}, {})
     source = VideoSource(path).but(

@@ -53,6 +53,7 @@ def test_tracks_are_copied_or_converted_to_what_the_container_holds(
     ("name", "film"),
     [("a.mkv", {"first": 12, "sound": "pcm_s16le"}), ("a.mp4", {"sound_start": 0.4}), ("a.ts", {"sound": "mp2"})],
 )
+@pytest.mark.long_except("a.mkv*b.mp4", "a.mp4*b.mkv", "a.ts*b.mp4")
 def test_sound_that_begins_before_or_after_the_picture_stays_in_time(
     tmp_path: Path, name: str, film: dict, target: str
 ) -> None:

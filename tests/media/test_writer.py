@@ -143,6 +143,7 @@ def test_turned_and_anamorphic_videos_are_upright_with_their_shape(tmp_path: Pat
      ("b.mp4", "av1"), ("b.mov", "prores")],
 )  # fmt: skip
 @pytest.mark.parametrize("title", [{}, {"title": "Wide..."}])
+@pytest.mark.long_except("title0-*", "title1-b.mkv-ffv1", "title1-b.webm-*")
 def test_every_container_keeps_the_shape_of_the_pixels(tmp_path: Path, target: str, codec: str, title: dict) -> None:
     def prepare(stream) -> None:
         stream.codec_context.sample_aspect_ratio = Fraction(32, 27)
@@ -206,7 +207,7 @@ def test_an_encoder_leaves_the_priority_of_all_threads_alone(tmp_path: Path) -> 
         if os.geteuid() == 0:  # as SVT-AV1 does
             os.sched_setscheduler(0, os.SCHED_FIFO, os.sched_param(99))
     assert (os.sched_getscheduler(0), os.sched_getparam(0)) == (before, parameter)
-    rewritten(VideoSource(hdr_video(tmp_path / "a.mkv", 16)), tmp_path / "b.mp4", codec="av1")
+    rewritten(VideoSource(write_video(tmp_path / "a.mkv", counting(3))), tmp_path / "b.mp4", codec="av1")
     assert {os.sched_getscheduler(int(thread)) for thread in os.listdir("/proc/self/task")} == {before}
 
 

@@ -104,7 +104,7 @@ def zip_claims(size: int) -> Callable[[Path], None]:
 
 def zip_bomb(path: Path) -> None:
     with zipfile.ZipFile(path, "w", zipfile.ZIP_DEFLATED) as file:
-        for i in range(10):
+        for i in range(4):
             file.writestr(f"{i}.png", bytes(20 << 20))
 
 
@@ -132,7 +132,7 @@ HOSTILE = {
     "zip mark": (zip_with((".unpacked.json", b"[]")), "'.unpacked.json' occurs twice"),
     "zip long name": (zip_with(("n" * 300 + ".png", b"")), "is not a valid file name"),
     "zip claims 4 GB": (zip_claims(0xFFFFFFF0), "it claims 4.29 GB or more"),
-    "zip bomb": (zip_bomb, "expected at most 67.1 MB of content in 205 kB"),
+    "zip bomb": (zip_bomb, "expected at most 67.1 MB of content in 8"),
     "tar ..": (tar_with("../up.png"), "leads outside"),
     "tar absolute": (tar_with("/abs.png"), "is an absolute path"),
     "tar symlink": (tar_with("l", tarfile.SYMTYPE, "/etc"), "'l' is a link, a device"),

@@ -13,6 +13,7 @@ PACKAGE = Path(vsr.__file__).parent
 NAMES = {value for key, value in vars(names).items() if key.isupper()} - {names.DESCRIPTION_SUFFIX, names.LATEST}
 # A whole name or part of a path, not a word in a message. 'net_g_' and '.state' also begin or end names.
 SPELLED = re.compile(rf"(\S*/)?({'|'.join(map(re.escape, NAMES))}|net_[gd*]_(\S*\.pth)?|\*\.state)(/\S*)?")
+MAY_BE_SPELLED = re.compile(rf"""["'/}}](({"|".join(map(re.escape, NAMES))})["'/{{]|net_|\*\.state)""")
 OTHER_MEANINGS = {  # by file or folder: the same text, which names no file of a run
     "__init__.py": {"models"},
     "tools/hub.py": {"models"},  # a kind of repository
@@ -38,7 +39,7 @@ OTHER_MEANINGS = {  # by file or folder: the same text, which names no file of a
 
 
 def spelled_names(source):
-    if not any(part in source for part in (*NAMES, "net_")):  # parsing takes time
+    if not MAY_BE_SPELLED.search(source):  # parsing takes time
         return set()
     texts = (node.value for node in ast.walk(ast.parse(source)) if isinstance(node, ast.Constant))
     return {text for text in texts if isinstance(text, str) and SPELLED.fullmatch(text) and "://" not in text}
