@@ -263,7 +263,6 @@ def _compare(job: RestoreJob, clip: Clip, target: Path, inputs: Container[object
     place = Extras(named, COMPARED, [job.clip_hash], clip.path, inputs=inputs, overwrite=options.overwrite)
     log.info("comparison: %s", place.write_page(page_of_clips(clip.path.name, before, after)))
     if isinstance(clip, VideoSource):
-        frames = itertools.starmap(
-            side_by_side, zip(before.read(0, before.frames), after.read(0, after.frames), strict=True)
-        )
+        pairs = zip(before.read(0, before.frames), after.read(0, after.frames), strict=True)
+        frames = itertools.starmap(side_by_side, pairs)
         log.info("comparison: %s", place.write_video(clip, frames, options.size.pixel_aspect))

@@ -8,14 +8,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from vsr.data.files.folders import kind_of
-from vsr.jobs.names import (
-    absolute,
-    distinct,
-    is_pattern,
-    is_pipe,
-    lengthened,
-    listed,
-)
+from vsr.jobs.names import absolute, distinct, is_pattern, is_pipe, lengthened, listed
 from vsr.jobs.picture_files import NPY
 from vsr.media.array_files import ARRAY_SUFFIXES
 from vsr.media.encoding.encoders import CONTAINERS

@@ -14,13 +14,7 @@ from vsr.data.files.folders import ArraySearch, Skipped, kind_of, noted, walk
 from vsr.data.files.stereo_layouts import pairs_in
 from vsr.interfaces import NetworkSpec
 from vsr.jobs.found import COMPARED, Found, is_array_result, is_clip_name
-from vsr.jobs.names import (
-    frame_names,
-    is_pipe,
-    listed,
-    matching,
-    output_path,
-)
+from vsr.jobs.names import frame_names, is_pipe, listed, matching, output_path
 from vsr.jobs.output_folder import ResultFolder
 from vsr.jobs.picture_files import PictureFiles
 from vsr.media.array_files import unread_array_format
