@@ -31,9 +31,11 @@ _SIGNATURES = (  # offset, bytes, format
 )  # fmt: skip
 _START_BYTES = 348  # enough for all signatures
 _NPY = b"\x93NUMPY"
-Array = npt.NDArray[Any]
-_MOST_HEADER = 10_000  # bytes; NumPy's own limit
 
+Array = npt.NDArray[Any]
+
+# The header of a .npy file
+_MOST_HEADER = 10_000  # bytes; NumPy's own limit
 _TYPE = re.compile(r"""["']descr["']\s*:\s*(?:["']([^"']+)["']|\[)""")  # a list names the fields of records
 _ORDER = re.compile(r"""["']fortran_order["']\s*:\s*(True|False)""")
 _SHAPE = re.compile(r"""["']shape["']\s*:\s*\(\s*((?:\d+L?\s*,\s*)*(?:\d+L?\s*)?)\)""")  # Python 2 wrote 16L

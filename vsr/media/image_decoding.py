@@ -9,7 +9,6 @@ import numpy as np
 import numpy.typing as npt
 
 from vsr.media.image_headers import Header
-from vsr.media.pillow_formats import pillow_pixels
 
 Array = npt.NDArray[Any]
 
@@ -84,6 +83,12 @@ def _opencv(data: bytes) -> Array:
     return pixels
 
 
+def _pillow(data: bytes) -> Array:
+    from vsr.media.pillow_formats import pillow_pixels  # few files need it
+
+    return pillow_pixels(data)
+
+
 def _tifffile(data: bytes) -> Array:
     import tifffile  # takes 0.1 s, and few files need it
 
@@ -93,4 +98,4 @@ def _tifffile(data: bytes) -> Array:
         return np.moveaxis(pixels, 0, -1) if page.axes == "SYX" else pixels
 
 
-_DECODERS = {"opencv": _opencv, "pillow": pillow_pixels, "tifffile": _tifffile}
+_DECODERS = {"opencv": _opencv, "pillow": _pillow, "tifffile": _tifffile}

@@ -22,9 +22,8 @@ from PIL.BmpImagePlugin import BmpImageFile  # unlike Image.open, these classes 
 from PIL.JpegImagePlugin import JpegImageFile
 from PIL.PpmImagePlugin import PpmImageFile
 
-from vsr.media.tiff_forms import CMYK, RGB, WHITE_IS_ZERO, TiffForm, tiff_decoder, tiff_fault
-
 KINDS = "PNG, JPEG, JPEG 2000, BMP, TIFF, WebP or PPM"
+CMYK = "CMYK colours"  # a value of Header.trouble
 HEADER_BYTES = 1 << 16  # usually enough to reach the pixels
 MAX_PIXELS = 2**28  # 16384 x 16384, 805 MB decoded: a header with more is assumed to be damaged
 
@@ -156,7 +155,7 @@ def png_exif(data: bytes) -> bytes:
     return next(filter(None, (_exif_in(kind, data[at:end]) for kind, at, end in png_chunks(data))), b"")
 
 
-def _several(count: int, what: str) -> str:
+def several(count: int, what: str) -> str:
     """Return the trouble of a file with several frames or pages."""
     return f"{count} {what}" if count > 1 else ""
 
@@ -168,12 +167,13 @@ def _orientation(block: bytes) -> int:
     exif = Image.Exif()
     try:
         exif.load(block)
-        return _valid_orientation(exif.get(ExifTags.Base.Orientation))
+        return valid_orientation(exif.get(ExifTags.Base.Orientation))
     except _DAMAGED:
         return 1
 
 
-def _valid_orientation(value: Any) -> int:
+def valid_orientation(value: Any) -> int:
+    """Return the value of the tag Orientation; 1 if it is none."""
     return int(value) if value in range(1, 9) else 1
 
 
@@ -234,7 +234,7 @@ def _png(data: bytes, whole: bool) -> Header | None:
         if kind == b"IEND":
             needed = end + 4
     return Header(
-        height, width, _several(frames, "frames"), _orientation(exif), needed,
+        height, width, several(frames, "frames"), _orientation(exif), needed,
         alpha=alpha, bits=max(8, depth), grey=colour in (0, 4), transparent=transparent,
     )  # fmt: skip
 
@@ -357,33 +357,10 @@ def tiff_header(file: BinaryIO) -> Header | None:
     """Read the header of a TIFF, whose directories may lie anywhere in the file; None if it is damaged."""
     import tifffile  # takes 0.1 s, and few data sets need it
 
+    from vsr.media.tiff_forms import header_of
+
     try:
         with tifffile.TiffFile(file, offset=0) as tiff:
-            return _tiff(tiff)
+            return header_of(tiff)
     except Exception:  # damaged files cause many kinds
         return None
-
-
-def _tiff(file: Any) -> Header:
-    page = file.pages.first
-    form = TiffForm.of(page)
-    pages = [each.keyframe for each in file.pages[:]]  # without the slice, a circular chain would never end
-    frames = page.imagedepth * sum(not (each.is_reduced or each.is_mask) for each in pages)
-    pixels_end = max(offset + count for offset, count in zip(page.dataoffsets, page.databytecounts, strict=True))
-    directories_end = file.pages.next_page_offset + file.tiff.offsetsize
-    decoder = tiff_decoder(page, form)
-    return Header(
-        int(page.imagelength),
-        int(page.imagewidth),
-        " and ".join(filter(None, [tiff_fault(page, form), _several(frames, "pages")])),
-        orientation=_valid_orientation(page.tags.valueof("Orientation")),
-        needed=max(pixels_end, directories_end),
-        coded_end=pixels_end if page.compression != 1 else 0,
-        turned=decoder != "tifffile",
-        alpha=bool(form.extra),
-        bits=max(8, form.bits),
-        grey=form.kind < RGB,
-        decoder=decoder,
-        white=0 if form.kind == WHITE_IS_ZERO and decoder != "pillow" else None,
-        extra=form.extra if decoder != "pillow" else "",
-    )

@@ -11,8 +11,7 @@ import numpy as np
 import numpy.typing as npt
 from PIL import ExifTags, Image, ImageCms, UnidentifiedImageError, features
 
-from vsr.media.image_headers import Header, read_header, without_limit
-from vsr.media.tiff_forms import CMYK
+from vsr.media.image_headers import CMYK, Header, read_header, without_limit
 
 _AVIF = rb"....ftypavi[fs]"
 _HEIC = rb"....ftyp(hei|hev|mif1|msf1)"

@@ -4,7 +4,8 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-CMYK = "CMYK colours"  # a value of Header.trouble
+from vsr.media.image_headers import CMYK, Header, several, valid_orientation
+
 _TIFF_NUMBERS = {2: "signed values", 3: "floating-point values", **dict.fromkeys((5, 6), "complex values")}
 _TIFF_COLOURS = {  # '': read
     **dict.fromkeys((0, 1, 2, 3, 6), ""), 5: CMYK, **dict.fromkeys((8, 9, 10), "Lab colours"),
@@ -38,7 +39,33 @@ class TiffForm(NamedTuple):
         return cls(kind, samples, colours, int(np.max(page.bitspersample)), extra, page.axes == "SYX")
 
 
-def tiff_fault(page: Any, form: TiffForm) -> str:
+def header_of(file: Any) -> Header:
+    """Return the header of a file of tifffile."""
+    page = file.pages.first
+    form = TiffForm.of(page)
+    pages = [each.keyframe for each in file.pages[:]]  # without the slice, a circular chain would never end
+    frames = page.imagedepth * sum(not (each.is_reduced or each.is_mask) for each in pages)
+    pixels_end = max(offset + count for offset, count in zip(page.dataoffsets, page.databytecounts, strict=True))
+    directories_end = file.pages.next_page_offset + file.tiff.offsetsize
+    decoder = _decoder(page, form)
+    return Header(
+        int(page.imagelength),
+        int(page.imagewidth),
+        " and ".join(filter(None, [_fault(page, form), several(frames, "pages")])),
+        orientation=valid_orientation(page.tags.valueof("Orientation")),
+        needed=max(pixels_end, directories_end),
+        coded_end=pixels_end if page.compression != 1 else 0,
+        turned=decoder != "tifffile",
+        alpha=bool(form.extra),
+        bits=max(8, form.bits),
+        grey=form.kind < RGB,
+        decoder=decoder,
+        white=0 if form.kind == WHITE_IS_ZERO and decoder != "pillow" else None,
+        extra=form.extra if decoder != "pillow" else "",
+    )
+
+
+def _fault(page: Any, form: TiffForm) -> str:
     """Describe why vsr cannot read the pixels of a page; '' if it can."""
     kind = form.kind
     has_odd_extra = (form.extra == "band" and kind != RGB) or (form.extra and kind in (INKS, YCBCR))
@@ -59,7 +86,7 @@ def tiff_fault(page: Any, form: TiffForm) -> str:
     return odd_numbers or _TIFF_COLOURS.get(kind, f"colours of kind {kind}")
 
 
-def tiff_decoder(page: Any, form: TiffForm) -> str:
+def _decoder(page: Any, form: TiffForm) -> str:
     """Choose the library that reads a form of TIFF correctly. For LZW, OpenCV is twice as fast as tifffile.
 
     OpenCV mixes up planes of 16 bits, flips tiles of 8 bits in place, multiplies colours of 8 bits by alpha, and drops

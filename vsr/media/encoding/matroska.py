@@ -26,6 +26,7 @@ _UNIT = "54b2"
 
 _RATIO = 3  # a display unit, which WebM lacks
 _CRC_HEAD = b"\xbf\x84"  # its ID, and the length of 4 bytes
+
 # Matroska names of codecs whose encoders only accept even sizes, or corrupt the last column.
 EVEN_CODECS = {"h264": "V_MPEG4/ISO/AVC", "hevc": "V_MPEGH/ISO/HEVC", "prores": "V_PRORES"}
 
