@@ -15,7 +15,7 @@ from runs_in_parts import interrupted
 
 from vsr.config import load_options
 from vsr.engine import states
-from vsr.engine.rescue import EmergencyCheckpoint
+from vsr.engine.saver import Saver
 from vsr.engine.train import train
 
 pytestmark = pytest.mark.fault
@@ -72,7 +72,7 @@ def test_a_run_whose_states_are_lost_stops_and_only_fresh_starts_again(
 def test_a_run_that_was_killed_before_its_first_state_starts_again(
     tiny: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(EmergencyCheckpoint, "_save", lambda _: None)
+    monkeypatch.setattr(Saver, "_rescue", lambda _: None)
     options = load_options(tiny, ["val.val_freq=2"])
     interrupted(monkeypatch, options, before=4)
     train(options)
@@ -167,7 +167,7 @@ def test_a_state_of_another_run_is_refused_if_the_run_has_states(tiny: Path, roo
 def test_a_named_state_is_not_loaded_again_once_the_run_has_saved_one(
     tiny: Path, root: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(EmergencyCheckpoint, "_save", lambda _: None)
+    monkeypatch.setattr(Saver, "_rescue", lambda _: None)
     shutil.copytree(root / "training_states", tmp_path / "kept")
     other = tmp_path / "experiments" / "other"
     options = load_options(

@@ -13,8 +13,8 @@ from commands import run_test_main
 from kit import write_frames
 
 from vsr.config import dump_options, load_options
+from vsr.engine.given_weights import check_pooling
 from vsr.engine.run_folder import ResultsFolder
-from vsr.engine.test import check_pooling
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
 from vsr.runs.weights.load import build_network

@@ -24,7 +24,7 @@ from vsr.models.restoration import RestorationModel
 from vsr.models.video import VideoModel
 from vsr.registry import MODELS
 from vsr.reports.results import Best, format_bests
-from vsr.runs.validations import beats
+from vsr.runs.validations import BestValue, beats
 from vsr.runs.weights.load import build_network
 from vsr.utils.records import Record
 
@@ -261,9 +261,9 @@ def test_the_table_lists_infinite_and_missing_values() -> None:
 
 def test_a_value_that_is_not_finite_is_never_better() -> None:
     assert not beats(float("nan"), None, higher=True)
-    assert not beats(float("inf"), {"value": 50.0}, higher=True)  # nothing could beat it later
-    assert not beats(50.0, {"value": 50.0}, higher=True)  # the earlier one stays
-    assert beats(49.0, {"value": 50.0}, higher=False)
+    assert not beats(float("inf"), BestValue(1, 50.0), higher=True)  # nothing could beat it later
+    assert not beats(50.0, BestValue(1, 50.0), higher=True)  # the earlier one stays
+    assert beats(49.0, BestValue(1, 50.0), higher=False)
 
 
 @pytest.mark.parametrize("kind", ["VideoTestDataset", "FMANetTestDataset"])

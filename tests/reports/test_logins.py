@@ -15,7 +15,7 @@ from servers import serving, without_proxy
 from vsr.cli.main import main
 from vsr.config import OptionError, load_options
 from vsr.config.effects import differences
-from vsr.reports.tracking.sender import Sender
+from vsr.reports.tracking.trackers import Sender
 from vsr.runs.source import files_of_run, read_copy, write_copy
 from vsr.tools.sweep import slurm
 from vsr.tools.sweep.flags import Flags, store_flags, stored_flags

@@ -11,8 +11,8 @@ import cv2
 import numpy as np
 import pytest
 
-from vsr.reports.pages.report import pick_examples, write_report
-from vsr.reports.summary import Example, Results
+from vsr.reports.pages.report import write_report
+from vsr.reports.summary import Example, Results, pick_examples
 from vsr.utils.records import Record
 
 VOID = {"meta", "img", "input", "br"}

@@ -22,7 +22,8 @@ from servers import serving
 
 from vsr.config import LoggerOptions, MlflowOptions, TrackioOptions, WandbOptions, load_options
 from vsr.engine.train import train
-from vsr.reports.tracking.trackers import Sender, start_trackers
+from vsr.reports.tracking.log import start_trackers
+from vsr.reports.tracking.trackers import Sender
 
 PICTURE = np.zeros((4, 6, 3), np.uint8)
 

@@ -14,9 +14,9 @@ import numpy as np
 import pytest
 from prediction_sets import write_humaneva
 
-from vsr.config import VisdomOptions, load_options
+from vsr.config import LoggerOptions, VisdomOptions, load_options
 from vsr.engine.train import train
-from vsr.reports.tracking.visdom_plots import VisdomPlots
+from vsr.reports.tracking.log import start_trackers
 
 
 @pytest.fixture
@@ -66,16 +66,21 @@ def server(monkeypatch: pytest.MonkeyPatch) -> Server:
     return made
 
 
+def plots_for(visdom: VisdomOptions, *, resumed: bool = False):
+    (plots,) = start_trackers(LoggerOptions(visdom=visdom), Path("run"), resumed=resumed)
+    return plots
+
+
 def warnings_of(caplog: pytest.LogCaptureFixture) -> list[str]:
     return [r.getMessage() for r in caplog.records if "visdom" in r.getMessage()]
 
 
 def test_curves_are_extended_and_pictures_are_replaced(server: Server, port: int) -> None:
-    plots = VisdomPlots(VisdomOptions(port=port), "run")
+    plots = plots_for(VisdomOptions(port=port))
     for step in (1, 2):
-        plots.line("val/loss", step / 10, step)
-        plots.line("val/loss of copy-last", 0.5, step)
-    plots.line("train/loss", 1.0, 2)
+        plots.scalars({"val/loss": step / 10}, step)
+        plots.scalars({"val/loss of copy-last": 0.5}, step)
+    plots.scalars({"train/loss": 1.0}, 2)
     plots.image("weights", np.zeros((4, 6, 3), np.uint8), 2)
     plots.close()
     assert server.built["port"] == port
@@ -100,10 +105,10 @@ def test_the_curves_of_a_resumed_run_continue_and_those_of_a_new_run_start_again
     server: Server, port: int, resumed: bool
 ) -> None:
     server.windows = {("run", "train/total"), ("other", "train/lr")}  # of an earlier process, and of another run
-    plots = VisdomPlots(VisdomOptions(port=port), "run", resumed=resumed)
+    plots = plots_for(VisdomOptions(port=port), resumed=resumed)
     for step in (6, 7):
         for tag in ("train/total", "train/lr"):
-            plots.line(tag, 0.5, step)
+            plots.scalars({tag: 0.5}, step)
     plots.close()
     assert [(a["win"], a.get("update"), a["X"][0]) for _, a in server.seen] == [
         ("train/total", "append" if resumed else None, 6),
@@ -114,9 +119,9 @@ def test_the_curves_of_a_resumed_run_continue_and_those_of_a_new_run_start_again
 
 
 def test_the_name_of_a_set_may_contain_the_separator_of_windows_and_curves(server: Server, port: int) -> None:
-    plots = VisdomPlots(VisdomOptions(port=port), "run")
+    plots = plots_for(VisdomOptions(port=port))
     for tag in ("val/half of it/loss", "val/half of it/loss of copy-last", "val/half of it/l1"):
-        plots.line(tag, 0.5, 1)
+        plots.scalars({tag: 0.5}, 1)
     plots.close()
     assert [(a["win"], a["name"]) for _, a in server.seen] == [
         ("val/half of it/loss", "network"),
@@ -129,10 +134,10 @@ def test_a_missing_server_causes_one_warning(server: Server, caplog: pytest.LogC
     with socket.socket() as silent:  # bound, so that no other program takes the port, and not listening
         silent.bind(("localhost", 0))
         free = silent.getsockname()[1]
-        plots = VisdomPlots(VisdomOptions(port=free), "run")
+        plots = plots_for(VisdomOptions(port=free))
         plots._thread.join(10)
     for step in range(5000):
-        plots.line("loss", 0.0, step)
+        plots.scalars({"loss": 0.0}, step)
     plots.close()
     assert len(warnings_of(caplog)) == 1
     assert f"no server at localhost:{free}" in warnings_of(caplog)[0]
@@ -144,8 +149,8 @@ def test_a_missing_package_causes_one_warning(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture, port: int
 ) -> None:
     monkeypatch.setitem(sys.modules, "visdom", None)
-    plots = VisdomPlots(VisdomOptions(port=port), "run")
-    plots.line("loss", 0.0, 1)
+    plots = plots_for(VisdomOptions(port=port))
+    plots.scalars({"loss": 0.0}, 1)
     plots.close()
     assert len(warnings_of(caplog)) == 1
     assert "pip install --no-build-isolation visdom" in warnings_of(caplog)[0]
@@ -153,9 +158,9 @@ def test_a_missing_package_causes_one_warning(
 
 def test_a_server_that_dies_is_not_contacted_again(server: Server, caplog: pytest.LogCaptureFixture, port: int) -> None:
     server.fail = True
-    plots = VisdomPlots(VisdomOptions(port=port), "run")
+    plots = plots_for(VisdomOptions(port=port))
     for step in range(10):
-        plots.line("loss", 0.0, step)
+        plots.scalars({"loss": 0.0}, step)
     plots.close()
     assert [text for text in warnings_of(caplog) if "gone" in text] == warnings_of(caplog)
     assert len(warnings_of(caplog)) == 1
@@ -164,10 +169,10 @@ def test_a_server_that_dies_is_not_contacted_again(server: Server, caplog: pytes
 @pytest.mark.slow
 def test_a_server_that_hangs_blocks_no_process(server: Server, caplog: pytest.LogCaptureFixture, port: int) -> None:
     server.hang = threading.Event()
-    plots = VisdomPlots(VisdomOptions(port=port, timeout=0.1), "run")
+    plots = plots_for(VisdomOptions(port=port, timeout=0.1))
     began = time.monotonic()
     for step in range(5000):
-        plots.line("loss", 0.0, step)
+        plots.scalars({"loss": 0.0}, step)
     plots.close()
     assert time.monotonic() - began < 5
     dropped, unsent = warnings_of(caplog)

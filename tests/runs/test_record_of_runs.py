@@ -14,10 +14,9 @@ from vsr.engine.test import test as run_test
 from vsr.engine.train import train
 from vsr.inference.runner import Runner
 from vsr.reports.runs import read_run, read_runs
-from vsr.runs.data_record import DataRecord
 from vsr.runs.differences import differences
 from vsr.runs.folder import run_root
-from vsr.runs.record import Edit, Record, Start, read_record
+from vsr.runs.record import DataRecord, Edit, Record, Start, read_record
 from vsr.tools.comparing.checks import sources
 from vsr.tools.sweep.sweep import SweepRun
 from vsr.tools.tables.variants import variants_of

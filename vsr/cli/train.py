@@ -51,7 +51,6 @@ def run(given: argparse.Namespace) -> int:
     given.overrides = [*given.overrides, *overrides_of_flags(given)]
     with importing():
         from vsr.cli import launch
-        from vsr.engine.all_stages import RecipeStage, read_stages, train_all_stages
         from vsr.engine.planning.early_finish import request_finish
         from vsr.engine.train import train
         from vsr.utils.torch_private import import_compiler
@@ -66,6 +65,8 @@ def run(given: argparse.Namespace) -> int:
         with importing():
             import_compiler()
         if given.all_stages:
+            from vsr.engine.all_stages import RecipeStage, read_stages, train_all_stages
+
             adapt = launch.debugging if given.debug else None
             stages = read_stages(RecipeStage(given.opt, options), given.overrides, adapt)
             train_all_stages(stages, fresh=given.fresh, keep=given.keep, began=began)

@@ -17,9 +17,8 @@ from vsr.config import OptionError, Options, StageOptions, load_options
 from vsr.config.dump import key_in, to_data
 from vsr.config.load import Source
 from vsr.config.traits import trait_at
-from vsr.engine.machines.checks import check_start
+from vsr.engine.machines.checks import check_start, starts_over
 from vsr.engine.machines.folders import check_run_folder
-from vsr.engine.machines.restarts import starts_over
 from vsr.engine.planning.hours_to_steps import Unplanned, plan_hours, stored_budget
 from vsr.engine.planning.stage_shapes import check_next_stage
 from vsr.engine.present import Present
@@ -155,7 +154,8 @@ def train_all_stages(
     device = dist.init(last.dist.timeout)
     if len(stages) > 1:  # measuring their speed comes before the line of the first one
         log.info("--all-stages: %d stages on %s", len(stages), describe_device(device, dist.world_size()))
-    _check_stages(stages, keep=keep)
+    for stage in reversed(stages):  # now, not after the stages before it
+        check_start(stage.options, "train --all-stages", keep=keep)
     _open_folders(stages, fresh=starts_over(last.name, fresh=fresh))
 
     first = dist.broadcast_json(_first_needed(stages) if dist.is_main() else None)
@@ -182,12 +182,6 @@ def train_all_stages(
         gc.collect()
         empty_cache()
     return Outcome.FINISHED
-
-
-def _check_stages(stages: Sequence[RecipeStage], *, keep: bool) -> None:
-    """Raise SharedError if the processes differ in any stage: now, not after the stages before it."""
-    for stage in reversed(stages):
-        check_start(stage.options, "train --all-stages", keep=keep)
 
 
 def _open_folders(stages: Sequence[RecipeStage], *, fresh: bool) -> None:

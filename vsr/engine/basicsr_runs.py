@@ -11,24 +11,23 @@ from typing import Any
 
 from torch import Tensor, nn
 
-from vsr.engine.run_folder import RunFolder
+from vsr.engine.run_folder import LAST_STEP_OF_BASICSR, RunFolder
 from vsr.engine.states import traces
 from vsr.models.restoration import RestorationModel
 from vsr.runs.folder import by_step, root_of
 from vsr.runs.weights.load import read_weights
 from vsr.utils.files import same_file
-from vsr.utils.names import DESCRIPTION_SUFFIX, MODELS, weights_name
+from vsr.utils.names import MODELS, weights_name
 from vsr.weights.files import read_file
 from vsr.weights.key_maps import red_first
 
 log = logging.getLogger(__name__)
 
-_LAST_STEP = "last_step_of_basicsr"  # key in ``RunFolder.resumed_from``
 _SECOND_GROUPS = ("spynet", "dcn")  # BasicSR's video models give parameters with these names a group of their own
 
 
 def choose_state(folder: RunFolder, named: str | None) -> Path | None:
-    """Return the state of BasicSR that a run continues from, if it has none of vsr yet. Call on rank 0 alone.
+    """Return the state of BasicSR, if any, for a run that has none of vsr yet. Call on rank 0 alone.
 
     Args:
         folder: The folder of the run. Its ``resumed_from`` is set.
@@ -37,8 +36,6 @@ def choose_state(folder: RunFolder, named: str | None) -> Path | None:
     Raises:
         ValueError: The folder has later states than the named one, or those of another run.
     """
-    if any(folder.states.glob(f"*{DESCRIPTION_SUFFIX}")):
-        return None
     newest = _newest(folder)
     if named is None:
         chosen = newest
@@ -53,7 +50,7 @@ def choose_state(folder: RunFolder, named: str | None) -> Path | None:
             "to continue that run, or set another name to start a run from this state. Nothing was changed."
         )
     last_step = int(chosen.stem) if is_inside else 0
-    folder.resumed_from = [{"path": named or str(chosen), "sha256": None, _LAST_STEP: last_step}]
+    folder.resumed_from = [{"path": named or str(chosen), "sha256": None, LAST_STEP_OF_BASICSR: last_step}]
     return chosen
 
 
@@ -77,16 +74,6 @@ def _content(path: Path) -> Any:
 
 def _is_of_basicsr(content: Any) -> bool:
     return isinstance(content, Mapping) and {"iter", "optimizers", "schedulers"} <= content.keys()
-
-
-def last_step_of_basicsr(folder: RunFolder) -> int:
-    """Return the step up to which the states and weights in a run folder are BasicSR's, and stay as they are; or -1."""
-    return max((origin.get(_LAST_STEP) or -1 for origin in folder.resumed_from), default=-1)
-
-
-def continues_basicsr(folder: RunFolder, path: str) -> bool:
-    """Return whether the chosen state of a run is one of BasicSR."""
-    return any(_LAST_STEP in origin and Path(origin["path"]) == Path(path) for origin in folder.resumed_from)
 
 
 def read_state(path: Path, samples_per_step: int) -> dict[str, Any]:

@@ -1,23 +1,65 @@
-"""Build the training data and the model, for a run and for the trials before it."""
+"""Build the data sets and the model, for a run and for the trials before it."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from typing import Any
 
 import torch
 
 from vsr.config import Options
+from vsr.data.inventory import inventories
+from vsr.engine.checks.in_order import check_sets
+from vsr.engine.evaluation.sets import LoadedSet, check_first_samples, validation_sets
 from vsr.engine.guards.memory import try_largest
-from vsr.engine.planning.batch_fitting import fit_batches
+from vsr.engine.machines.checks import check_data
+from vsr.engine.planning.plan import Launch, RunPlan
 from vsr.engine.planning.reference_batch import fits_batch, has_own_step
+from vsr.engine.run_folder import RunFolder
 from vsr.engine.steps import StepBatches
 from vsr.models.restoration import RestorationModel
 from vsr.models.support.build import build_model
 from vsr.processes import dist
 from vsr.utils.memory import empty_cache
+from vsr.utils.precision import set_tf32
 
 
-def checked_model(options: Options, data: StepBatches, device: torch.device) -> RestorationModel:
-    """Build the model, and check that it accepts the samples of all phases that are left."""
+@dataclass(frozen=True, kw_only=True)
+class BuiltRun:
+    """The parts of a run that takes the step after ``plan.start`` next.
+
+    It does not hold the state that it has resumed from, which is a second copy of the weights and of the optimiser.
+    """
+
+    plan: RunPlan
+    folder: RunFolder
+    model: RestorationModel
+    data: StepBatches
+    val_sets: list[LoadedSet]
+
+
+def build_run(plan: RunPlan, folder: RunFolder, launch: Launch) -> BuiltRun:
+    """Build the data sets and the model, and check them against each other."""
+    options = plan.options
+    set_tf32(options.training.tf32)
+    data = StepBatches(options, plan.start, plan.draw)
+    val_sets = validation_sets(options)
+    datasets = {"train": data.dataset, **{val_set.key: val_set.dataset for val_set in val_sets}}
+    is_first_phase = data.remaining[0].phase == data.phases[0]  # a later one may leave out short clips
+    first = data.dataset if is_first_phase else data.phases[0].dataset(options, cached=False)
+    folder.data = inventories({**datasets, "train": first})
+    folder.accepted += check_data(folder.data, keep=launch.keep)
+    check_sets(options, datasets)
+
+    folder.fitted = plan_memory(options, data, launch.device, folder.fitted)
+    model = checked_model(options, data, launch.device, val_sets)
+    dist.wait_for_all()
+    return BuiltRun(plan=plan, folder=folder, model=model, data=data, val_sets=val_sets)
+
+
+def checked_model(
+    options: Options, data: StepBatches, device: torch.device, val_sets: Sequence[LoadedSet] = ()
+) -> RestorationModel:
+    """Build the model, and check that it accepts the samples of all phases that are left, and of ``val_sets``."""
     dist.wait_for_all()  # scanning the data may take one process much longer than another
     model = build_model(options, device)
     model.take_added_layers()
@@ -26,6 +68,7 @@ def checked_model(options: Options, data: StepBatches, device: torch.device) -> 
             if model.frozen_teacher and "lq" in sample:
                 sample["gt"] = model.frozen_teacher.gt_of(sample)
             model.check_sample(sample, "datasets.train", train=True)
+    check_first_samples(model, val_sets)
     return model
 
 
@@ -52,6 +95,8 @@ def plan_memory(
             f"train.fit_batch: expected false for {options.model_type}, whose optimize_parameters takes one batch per "
             "step, got true. Remove it, and set datasets.train.batch_size_per_gpu."
         )
+    from vsr.engine.planning.batch_fitting import fit_batches
+
     chosen = fit_batches(data, build, before)
     empty_cache()
     if device.type == "cuda":

@@ -14,12 +14,10 @@ import torch
 
 from vsr.config import LoggerOptions, Options, dump_options, hash_options
 from vsr.config.dump import stored_options
-from vsr.engine.basicsr_runs import last_step_of_basicsr
 from vsr.engine.planning.reference_batch import samples_a_step
 from vsr.engine.run_folder import RunFolder
 from vsr.engine.states import FORMAT, has_description, upgraded
 from vsr.models.restoration import RestorationModel
-from vsr.processes import dist
 from vsr.reports.file_names import archived_name
 from vsr.runs.folder import by_step, numbered_weights
 from vsr.runs.origin import weights_digest
@@ -32,7 +30,6 @@ from vsr.weights.files import with_entries
 from vsr.weights.trained_with import TrainedWith
 
 log = logging.getLogger(__name__)
-MISSES = 2  # failed saves in a row after which on_save_error: stop ends the run: one may be a hiccup of the network
 MOMENTS = 2  # values that the optimiser is assumed to keep for each weight, as Adam does
 COPIES = 2  # of a checkpoint, beside the numbered ones: the best and the latest
 
@@ -45,16 +42,13 @@ def save(folder: RunFolder, model: RestorationModel, options: Options, *, step: 
     a state without it is ignored, and a run that continues from a valid state finds its weights, too.
 
     Args:
-        folder: The folder of the run.
-        model: The model to save.
         options: The run's, kept inside the state.
-        step: Steps done.
         draw: Number of the next sample in the run's stream.
 
     Raises:
         OSError: The disk is full or failed. Earlier files are untouched, and nothing of this step is left.
     """
-    if step <= last_step_of_basicsr(folder):  # the files of this step are there, and are not vsr's to replace
+    if folder.is_of_basicsr(step):  # the files of this step are there, and are not vsr's to replace
         return
     record = folder.record_at(step)
     content = {
@@ -128,61 +122,6 @@ def finish_save(folder: RunFolder) -> Path | None:
     return path
 
 
-class Saver:
-    """Saves a run, and applies logger.on_save_error if a save fails.
-
-    All processes construct it and call ``save``; rank 0 writes, and all learn the outcome.
-
-    Args:
-        folder: The folder of the run.
-        model: The model to save.
-        options: The run's, kept inside the states.
-    """
-
-    def __init__(self, folder: RunFolder, model: RestorationModel, options: Options) -> None:
-        self.folder = folder
-        self.model = model
-        self.options = options
-        self.saved = 0  # the step of the last state that was written
-        self._in_a_row = self._failed = 0
-
-    def save(self, step: int, draw: int, *, last: bool) -> None:
-        """Write the state of ``step``, whose next sample is ``draw``.
-
-        Args:
-            last: The run ends here, so the save cannot be repeated later.
-
-        Raises:
-            OSError: On all processes: the save failed, and the run has to end.
-        """
-        fault = None
-        if dist.is_main():
-            try:
-                save(self.folder, self.model, self.options, step=step, draw=draw)
-            except OSError as error:
-                fault = error.strerror or str(error)
-        fault = dist.broadcast_json(fault)
-        if fault is None:
-            self.saved = step
-            self._in_a_row = 0
-            if last and self._failed:
-                log.info("%d saves of this run failed; this one did not", self._failed)
-            return
-        self._in_a_row += 1
-        self._failed += 1
-        policy = self.options.logger.on_save_error
-        every = self.model.options.logger.save_checkpoint_freq  # as the budget has scaled it
-        if last or (policy == "stop" and self._in_a_row >= MISSES):
-            raise OSError(
-                f"step {step}: could not save the state, {self._in_a_row} times in a row (logger.on_save_error: "
-                f"{policy}). {fault}."
-            )
-        log.warning(
-            "step %d: could not save the state (failures: %d in a row, %d in all); the run continues and retries at "
-            "step %d. %s.", step, self._in_a_row, self._failed, step - step % every + every, fault,
-        )  # fmt: skip
-
-
 def course(options: Options) -> dict[str, Any]:
     """Return what determines the learning rates of a run, and the number of samples per step.
 
@@ -225,7 +164,7 @@ def save_weights(folder: RunFolder, model: RestorationModel, name: str) -> None:
 
 def name_latest(folder: RunFolder, step: int) -> None:
     """Copy the weights of a finished run to net_g_latest.pth and net_d_latest.pth, as BasicSR names them."""
-    if step <= last_step_of_basicsr(folder):
+    if folder.is_of_basicsr(step):
         return
     for network in "gd":
         last = folder.models / names.weights_name(step, network)
@@ -303,7 +242,7 @@ def _prune(folder: RunFolder, logger: LoggerOptions) -> None:
 
 def _older(folder: RunFolder, steps: Iterable[int], keep: int) -> list[int]:
     """Return the steps before the newest ``keep`` ones, except those whose files BasicSR has written."""
-    return [step for step in sorted(steps)[:-keep] if step > last_step_of_basicsr(folder)]
+    return [step for step in sorted(steps)[:-keep] if not folder.is_of_basicsr(step)]
 
 
 def _weights_of(folder: RunFolder, step: int) -> list[Path]:

@@ -28,7 +28,7 @@ _OF_ALL_SETS = ("scale", "color", "arrays", "split_scenes")  # the options outsi
 
 
 class Present:
-    """Looks at each network, data set and checkpoint once, however many runs of a sweep share it.
+    """Looks at each network, data set and checkpoint once, however many runs share it.
 
     What cannot be read is unknown, and so differs from nothing: a table needs neither the data nor the weights.
 

@@ -1,10 +1,8 @@
 """Make the record of a run or a test that is about to start; ``vsr.runs.record`` stores it."""
 
 import contextlib
-import logging
 import os
 from collections.abc import Mapping
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -17,16 +15,12 @@ from vsr.config.sections.datasets import validation_keys
 from vsr.data.inventory import UNKNOWN, Inventory, content_of
 from vsr.interfaces import size_factor, spec_of
 from vsr.models.restoration import RestorationModel
-from vsr.processes import logs
-from vsr.runs.data_record import DataRecord
 from vsr.runs.origin import DIGITS, digest_of
 from vsr.runs.output import Shapes
-from vsr.runs.record import FOLDER, Record, Start, start_of
+from vsr.runs.record import FOLDER, DataRecord, Record
 from vsr.runs.source import measuring_source, restoring_source, training_source
-from vsr.runs.weights.load import read_weights
 from vsr.utils.provenance import content_mark
 from vsr.utils.source_files import Files
-from vsr.weights.fill import fits_as_stage
 
 SIDE = 32  # of the noise that a network gets
 
@@ -83,19 +77,6 @@ def data_record(inventory: Inventory) -> DataRecord:
         named=digest_of([content.named, content.marks]) if content.named else "",
         sampled=digest_of(content.sampled) if content.sampled else "",
     )
-
-
-def training_start(model: RestorationModel, weights: Path | None) -> Start | None:
-    """Return the record of the weights that a new run has loaded; see ``start_of``."""
-    start = start_of(weights)
-    if start is None or weights is None:
-        return start
-    path = model.options.path
-    if path.strict_load_g:
-        return replace(start, fits=True)
-    with logs.muted(logging.WARNING):  # loading has logged the same
-        tensors = read_weights(weights, path.param_key_g, foreign_bgr=path.bgr_g)
-        return replace(start, fits=fits_as_stage(model.network_g, tensors))
 
 
 def input_shapes(model: RestorationModel, sample: Mapping[str, Any]) -> Shapes:

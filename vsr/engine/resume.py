@@ -7,16 +7,15 @@ from pathlib import Path
 from typing import Any
 
 from vsr.config import Options
-from vsr.engine import basicsr_runs, checkpoint
-from vsr.engine.machines.run_files import starting_weights
+from vsr.engine import checkpoint
 from vsr.engine.planning.reference_batch import samples_a_step
-from vsr.engine.records import training_start
-from vsr.engine.run_folder import RunFolder
+from vsr.engine.run_folder import LAST_STEP_OF_BASICSR, RunFolder
 from vsr.engine.states import choose_state, load
 from vsr.models.restoration import RestorationModel
-from vsr.processes import dist, logs, machines
+from vsr.processes import dist, machines
 from vsr.processes.transfer import broadcast_state
-from vsr.runs.weights.find import local_path
+from vsr.runs.folder import by_step
+from vsr.runs.record import start_of
 from vsr.utils import names
 
 log = logging.getLogger(__name__)
@@ -35,19 +34,30 @@ def find_state(options: Options, folder: RunFolder) -> tuple[str, dict[str, Any]
     path = None
     if dist.is_main():  # rank 0 chooses: on a shared disk the others might see different files
         named = options.path.resume_state
-        found = basicsr_runs.choose_state(folder, named) or choose_state(folder, named, checkpoint.finish_save)
+        found = _state_of_basicsr(folder, named) or choose_state(folder, named, checkpoint.finish_save)
         path = str(found) if found else None
     dist.wait_for_all()
     path, folder.resumed_from = dist.broadcast_json((path, folder.resumed_from))  # any process may have to save
     if path is None:
         return None
-    if basicsr_runs.continues_basicsr(folder, path):
-        return path, basicsr_runs.read_state(Path(path), samples_a_step(options))
+    if any(LAST_STEP_OF_BASICSR in origin and Path(origin["path"]) == Path(path) for origin in folder.resumed_from):
+        from vsr.engine.basicsr_runs import read_state
+
+        return path, read_state(Path(path), samples_a_step(options))
     if not machines.are_several():
         return path, load(Path(path))
     state = load(Path(path)) if dist.is_main() else None  # another machine may not see the file, or not yet
     dist.wait_for_all()
     return path, broadcast_state(state)
+
+
+def _state_of_basicsr(folder: RunFolder, named: str | None) -> Path | None:
+    has_own_state = any(folder.states.glob(f"*{names.DESCRIPTION_SUFFIX}"))
+    if has_own_state or (named is None and not by_step(folder.states)):
+        return None
+    from vsr.engine import basicsr_runs
+
+    return basicsr_runs.choose_state(folder, named)
 
 
 def start_from(
@@ -67,14 +77,15 @@ def start_from(
         ValueError: The network or the optimiser differ from the state's.
     """
     if found is None:
-        weights = _load_starting_weights(model, options, folder, earlier_stage)
-        folder.record = folder.record and replace(folder.record, start=training_start(model, weights))
+        _start_new_run(model, options, folder, earlier_stage)
         return
 
     path, state = found
     step = int(state["step"])
     if "basicsr" in state:
-        basicsr_runs.load_state(model, state["basicsr"], Path(path))
+        from vsr.engine.basicsr_runs import load_state
+
+        load_state(model, state["basicsr"], Path(path))
         log.info("continuing BasicSR's run after step %d, with vsr's order of samples: %s", step, path)
         return
     _load(model, state["model"], path, folder.models / names.weights_name(step))
@@ -83,20 +94,17 @@ def start_from(
     log.info("continuing after step %d: %s", step, path)
 
 
-def _load_starting_weights(
-    model: RestorationModel, options: Options, folder: RunFolder, earlier_stage: Options | None
-) -> Path | None:
-    """Load the weights that a new run starts from; return the file of network_g's, if there is one."""
+def _start_new_run(model: RestorationModel, options: Options, folder: RunFolder, earlier_stage: Options | None) -> None:
+    """Load the weights that a new run starts from, if any, and add them to its record."""
     model.check_new_run(folder.states)
-    weights = starting_weights(options, earlier_stage)
-    if weights:
-        model.load_pretrained(weights)
+    start = start_of(None)
+    if options.path.pretrain_network_g:
+        from vsr.engine.given_weights import load_starting_weights
+
+        start = load_starting_weights(model, options, earlier_stage)
     if model.adversary:
         model.adversary.load_pretrained()
-    if not weights:
-        return None
-    with logs.muted(logging.WARNING):  # loading has logged the same
-        return local_path(weights)
+    folder.record = folder.record and replace(folder.record, start=start)
 
 
 def _load(model: RestorationModel, state: Mapping[str, Any], path: str, weights: Path) -> None:

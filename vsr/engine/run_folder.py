@@ -15,11 +15,13 @@ from vsr.config import Options, dump_options
 from vsr.config.dump import flatten, to_data
 from vsr.config.traits import trait_at
 from vsr.processes import dist, logs
+from vsr.processes.transfer import on_rank_0
 from vsr.reports.file_names import archived_name
 from vsr.runs.budget import Budget
 from vsr.runs.folder import has_started, run_root
 from vsr.runs.places import write_id
 from vsr.runs.record import Record, write_record
+from vsr.runs.status import status_of
 from vsr.utils import names
 from vsr.utils.files import atomic_write
 from vsr.utils.locks import UNPROTECTED, LockedError, NoLocksError, lock_file
@@ -29,13 +31,15 @@ from vsr.utils.trash import put_back, remove
 log = logging.getLogger(__name__)
 
 
+LAST_STEP_OF_BASICSR = "last_step_of_basicsr"  # key in ``RunFolder.resumed_from``
+
+
 class RunFolder:
     """The folder ``experiments/NAME`` and its files.
 
     Construct it on every process; rank 0 creates the folders, locks them and archives old ones.
 
     Args:
-        options: The options with the name and location of the run.
         fresh: Start over: an existing folder is renamed, never deleted.
 
     Raises:
@@ -74,12 +78,11 @@ class RunFolder:
     def _open(self, *, fresh: bool) -> None:
         """Create the folders, lock them, and check that files can be written: now, not after thousands of steps."""
         if fresh and self.root.exists():
-            self._take_lock()  # do not rename the folder of an active run
-            _archive_locked(self.root, self._lock)
+            _archive_locked(self.root, lock_folder(self.root, "training", "run"))  # not the folder of an active run
         _check_new_folder(self.root)
         for folder in (self.models, self.states):
             folder.mkdir(parents=True, exist_ok=True)
-        self._take_lock()
+        self._lock = lock_folder(self.root, "training", "run")
         if not has_started(self.root):
             write_id(self.root)
         for folder in (self.root, self.models, self.states):
@@ -88,6 +91,14 @@ class RunFolder:
                 remove(leftover)
             with tempfile.TemporaryFile(dir=folder) as file:
                 file.write(b"x")
+
+    def has_begun(self) -> bool:
+        """Return whether the run has taken steps, by the files of rank 0. All processes call it."""
+        return bool(on_rank_0(lambda: status_of(self.root).step))
+
+    def is_of_basicsr(self, step: int) -> bool:
+        """Return whether BasicSR has written the state and the weights of a step, so that they stay as they are."""
+        return any(step <= (origin.get(LAST_STEP_OF_BASICSR) or -1) for origin in self.resumed_from)
 
     def record_at(self, step: int) -> Record | None:
         """Return the record of the run after ``step``. A change counts only when a step was trained with it."""
@@ -118,9 +129,6 @@ class RunFolder:
             write_options(self.root, self.unwritten_options)
             self.unwritten_options = None
 
-    def _take_lock(self) -> None:
-        self._lock = lock_folder(self.root, "training", "run")
-
     def close(self) -> None:
         if self._lock:
             self._lock.close()
@@ -131,9 +139,6 @@ class ResultsFolder:
 
     Construct it on every process before the test is prepared, and call ``start`` when the test can run: until then the
     results of the previous test stay in place.
-
-    Args:
-        options: The options with the name and location of the test.
 
     Raises:
         RuntimeError: Another process is testing in this folder.
@@ -196,10 +201,9 @@ def _place(option: str, what: str, folder: Path) -> Iterator[None]:
 
 
 def lock_folder(folder: Path, doing: str, what: str) -> contextlib.ExitStack | None:
-    """Lock a folder for this process; return what holds the lock until it is closed, or None if locks are unsupported.
+    """Lock an existing folder; return what holds the lock until it is closed, or None if locks are unsupported.
 
     Args:
-        folder: An existing folder.
         doing: Activity of this process for the error message of others, such as 'training'.
         what: Kind of the activity, such as 'run'.
 

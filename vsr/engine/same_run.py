@@ -4,7 +4,7 @@ import contextlib
 import functools
 import logging
 import shutil
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -12,19 +12,21 @@ from typing import Any
 from vsr.config.dump import to_data
 from vsr.data.inventory import compare_inventories
 from vsr.engine import checkpoint
+from vsr.engine.building import BuiltRun
 from vsr.engine.finished import has_steps_left, warn_of_no_training
 from vsr.engine.planning.kept_options import how_to_keep
-from vsr.engine.planning.plan import Launch, RunPlan
+from vsr.engine.planning.plan import Launch, RunPlan, State
 from vsr.engine.planning.reference_batch import samples_a_step
-from vsr.engine.present import Present
 from vsr.engine.records import input_shapes, record_of, record_of_state
 from vsr.engine.run_folder import RunFolder
-from vsr.models.restoration import RestorationModel
+from vsr.engine.states import set_aside
 from vsr.optim import build_schedule
 from vsr.processes import dist
 from vsr.processes.transfer import on_rank_0
+from vsr.runs.budget import write_budget
 from vsr.runs.conflicts import BUDGET_KEYS, conflicts, described, is_of_length, lines_of
 from vsr.runs.differences import STARTING_WEIGHTS, Difference, differences
+from vsr.runs.folder import has_started
 from vsr.runs.record import TRAINING, Edit, Record, read_record
 from vsr.runs.source import changed_lines, read_copy, write_copy
 from vsr.runs.status import status_of
@@ -36,44 +38,42 @@ from vsr.utils.source_files import Files
 
 log = logging.getLogger(__name__)
 
-State = Mapping[str, Any]  # the content of a training state
-Sample = Mapping[str, Any]
 
-
-def begin_record(
-    model: RestorationModel, plan: RunPlan, folder: RunFolder, launch: Launch, sample: Sample, state: State | None
-) -> None:
+def begin_record(run: BuiltRun, launch: Launch, state: State | None) -> None:
     """Give the folder the record of this start, and the one up to its state. All processes call it.
 
     Raises:
         SharedError: The state is that of another experiment, and ``launch.keep`` is not set.
     """
-    shared = on_rank_0(lambda: _begin(model, plan, folder, launch, sample, state))
+    folder = run.folder
+    shared = on_rank_0(lambda: _begin(run, launch, state))
     if not dist.is_main():  # any process may have to save a state
         folder.record, before = map(Record.from_json, shared)
-        folder.resumed = (plan.start, before) if before else None
+        folder.resumed = (run.plan.start, before) if before else None
 
 
-def _begin(
-    model: RestorationModel, plan: RunPlan, folder: RunFolder, launch: Launch, sample: Sample, state: State | None
-) -> list[Any]:
+def _begin(run: BuiltRun, launch: Launch, state: State | None) -> list[Any]:
+    plan = run.plan
+    folder = run.folder
     now = replace(
         record_of(plan.stated, folder.files, folder.data).overruling(folder.accepted),
         steps=plan.last_step,
         samples=samples_a_step(plan.options),
-        teacher=checkpoint.teacher_digest(model),
+        teacher=checkpoint.teacher_digest(run.model),
     )
     if state is None:
         folder.record = replace(now, edits=(), retrained=read_record(folder.root).retrained)
     else:
         _continue(now, state, plan, folder, launch)
     if plan.start < plan.last_step:
-        _add_output(model, folder, sample, trained=False)
+        _add_output(run, trained=False)
     return [each and each.to_json() for each in (folder.record, folder.resumed and folder.resumed[1])]
 
 
 def _continue(now: Record, state: State, plan: RunPlan, folder: RunFolder, launch: Launch) -> None:
     """Set the records of a run that has a state, or refuse it."""
+    from vsr.engine.present import Present
+
     step = plan.start
     before = _record_until(state, folder.root)
     has_steps = has_steps_left(before, plan.stated, plan.last_step, keep=launch.keep)
@@ -101,7 +101,7 @@ def _continue(now: Record, state: State, plan: RunPlan, folder: RunFolder, launc
         if not launch.keep:
             warn_of_no_training(before, plan.stated)
     expire_validations(before, now, folder.root)
-    if has_steps:  # otherwise after the validation, which a sweep repeats until then
+    if has_steps:  # otherwise after the validation, which each start repeats until then
         take_measuring(folder)
 
 
@@ -200,17 +200,38 @@ def take_measuring(folder: RunFolder) -> None:
         folder.resumed = (step, before.measured_like(folder.record))
 
 
-def end_record(model: RestorationModel, folder: RunFolder, sample: Sample, step: int) -> None:
+def write_start(plan: RunPlan, folder: RunFolder) -> None:
+    """Write the options and the record into the run folder, once they fit the data and the states."""
+    if dist.is_main():
+        checkpoint.drop_latest(folder)
+        set_aside(folder, plan.start)
+        folder.unwritten_options = plan.stated
+        is_changed = folder.resumed and folder.record and folder.resumed[1].edits != folder.record.edits
+        if not (is_changed and plan.start < plan.last_step and has_started(folder.root)):  # else with the next weights
+            folder.write_options()
+        write_budget(folder.root, plan.budget)
+        folder.write_record()
+        if plan.start == 0:
+            write_copy(folder.root / names.SOURCE, folder.files)
+        for marker in (names.PREEMPTED, names.DIVERGED):
+            (folder.root / marker).unlink(missing_ok=True)
+
+
+def end_record(run: BuiltRun, step: int) -> None:
     """Complete the record of a run that has finished after ``step``. All processes call it."""
+    folder = run.folder
     if dist.is_main():
         if folder.record_at(step) is folder.record:
-            _add_output(model, folder, sample, trained=True)
+            _add_output(run, trained=True)
         take_measuring(folder)
         checkpoint.renew_record(folder, step)
     dist.wait_for_all()
 
 
-def _add_output(model: RestorationModel, folder: RunFolder, sample: Sample, *, trained: bool) -> None:
+def _add_output(run: BuiltRun, *, trained: bool) -> None:
+    model = run.model
+    folder = run.folder
+    sample = run.data.remaining[-1].sample
     assert folder.record is not None
     if "lq" not in sample:  # only a fork's model class knows what its network gets
         return

@@ -26,7 +26,6 @@ def starting_weights(options: Options, earlier_stage: Options | None = None) -> 
     """Return the checkpoint in path.pretrain_network_g, or the weights of the stage that it names.
 
     Args:
-        options: A checked option file.
         earlier_stage: The options of that stage, if they differ from those in its file.
 
     Raises:
@@ -53,11 +52,15 @@ def starting_weights(options: Options, earlier_stage: Options | None = None) -> 
     if earlier_stage is None and before.train:  # otherwise the caller has compared it, and may have refused it
         _log_changes(named, before, options)
     if options.path.param_key_g != "params":
-        root = run_root(before)
-        decay = decay_of_run(root, float(run_options(root).get("train.ema_decay", 0)))
-        log_lagging_average(decay, step_of(weights) or 0, "path.pretrain_network_g.stage: its weights are")
+        log_lag_of_run(run_root(before), step_of(weights) or 0, "path.pretrain_network_g.stage: its weights are")
     log.info("path.pretrain_network_g: using %s of the stage %s", weights, named.stage)
     return str(weights)
+
+
+def log_lag_of_run(root: Path, step: int, what: str) -> None:
+    """Call ``log_lagging_average`` for the weights that the run in this folder had after ``step``."""
+    stated = float(run_options(root).get("train.ema_decay", 0))
+    log_lagging_average(decay_of_run(root, stated), step, what)
 
 
 def _log_changes(named: StageOptions, before: Options, options: Options) -> None:
@@ -114,7 +117,6 @@ def for_test(options: Options, *, named: bool | None = None) -> Options:
     In a file with a section ``train`` that option names the start of the run, so the run's own weights replace it.
 
     Args:
-        options: A checked option file.
         named: Whether to keep path.pretrain_network_g even if there is a run; None: unless the run started from it.
 
     Raises:

@@ -13,7 +13,6 @@ import torch
 from vsr.engine.run_folder import RunFolder
 from vsr.media.images import natural_key
 from vsr.runs.folder import by_step, numbered_weights, root_of
-from vsr.runs.weights.describe import describe_file
 from vsr.utils import names
 from vsr.utils.drives import read_again
 from vsr.utils.files import atomic_write, sha256
@@ -32,7 +31,6 @@ def newest_valid(states: Path, *, before: int | None = None, strict: bool = Fals
     """Return the newest valid state in ``states``; skip damaged ones with a warning.
 
     Args:
-        states: The folder.
         before: Only consider states of earlier steps than this one.
         strict: Raise an error for a state that cannot be read, because it may be valid.
 
@@ -185,6 +183,8 @@ def _check_named(path: Path) -> None:
     fault = fault_of(path)
     if fault is None:
         return
+    from vsr.runs.weights.describe import describe_file
+
     what = describe_file(path)
     if what.startswith(("a training state of vsr", "a file that is damaged")):
         raise ValueError(

@@ -23,6 +23,7 @@ from vsr.reports.tracking.log import TrainLog
 from vsr.utils.memory import empty_cache
 from vsr.utils.names import BAD_SAMPLES
 from vsr.utils.progress import note_progress
+from vsr.utils.text import amount
 
 log = logging.getLogger(__name__)
 
@@ -41,7 +42,6 @@ class StepBatches:
     run that is resumed with its sizes.
 
     Args:
-        options: The options of the run.
         start: Steps done.
         draw: Number of the next sample in the run's stream.
 
@@ -124,6 +124,25 @@ class StepBatches:
     def draw_after(self, step: int) -> int:
         """Return the number of the first sample after ``step``."""
         return self._draw + self.samples_until(step) - self.samples_until(self.start)
+
+    def describe(self) -> None:
+        """Log the training set, the batch and the epochs."""
+        phase = self.remaining[0].phase
+        section = phase.section
+        samples = amount(len(self.dataset), "sample")
+        if section.dataset_enlarge_ratio != 1:
+            samples += f" x {section.dataset_enlarge_ratio}"
+        batch = f"batch {section.batch_size_per_gpu}"
+        if dist.world_size() > 1:
+            batch = f"{dist.world_size()} processes x {batch}"
+        accumulate = phase.batches / dist.world_size()
+        if accumulate > 1:
+            batch += f" x {accumulate:.4g} (accumulate)"
+        if phase.samples != section.batch_size_per_gpu:
+            batch += f" = {phase.samples} samples per step"
+        last_step = self._options.training.total_iter
+        epochs = self.draw_after(last_step) / (len(self.dataset) * section.dataset_enlarge_ratio)
+        log.info("data: %s; %s; %.1f epochs in %d steps", samples, batch, epochs, last_step)
 
     def _steps(self, phase: Phase) -> range:
         return range(max(phase.first, self.start + 1), phase.last + 1)

@@ -1,4 +1,4 @@
-"""Write the results of a test: the values of each set as soon as it is measured, and at the end the report."""
+"""Begin the folder of a test, and write its results: the values of each set at once, and at the end the report."""
 
 import datetime
 import logging
@@ -12,15 +12,20 @@ from vsr import __version__
 from vsr.config import Options
 from vsr.config.published_match import match_recipe
 from vsr.data.inspect.pairing.report import keeps_first_pixel
+from vsr.data.inventory import inventories
+from vsr.engine.checks.in_order import check_sets
 from vsr.engine.evaluation.definitions import origin_of
 from vsr.engine.evaluation.frame_pictures import frame_writer
 from vsr.engine.evaluation.methods import input_of, network_of
 from vsr.engine.evaluation.restored_frames import RestoredFrames
 from vsr.engine.evaluation.sets import LoadedSet
-from vsr.engine.machines.folders import collect_pictures, pictures_folder
+from vsr.engine.machines.checks import check_data, share_weights
+from vsr.engine.machines.folders import check_results_folder, collect_pictures, pictures_folder
+from vsr.engine.records import record_of
+from vsr.engine.run_folder import ResultsFolder
 from vsr.models.restoration import RestorationModel
 from vsr.models.support.inference_parts import OnFrame
-from vsr.processes import dist
+from vsr.processes import dist, logs
 from vsr.reports.costs import Cost, cost_to_store
 from vsr.reports.measured import write_about
 from vsr.reports.pages.report import common_baseline, write_report
@@ -39,8 +44,10 @@ from vsr.reports.trainings import budget_note
 from vsr.runs.checkpoints import step_of
 from vsr.runs.folder import root_of
 from vsr.runs.origin import weights_digest
+from vsr.runs.record import start_of, write_record
+from vsr.runs.source import files_of_run
 from vsr.utils.devices import device_name
-from vsr.utils.names import BEST_WEIGHTS, PICTURES, REPORT, TOTALS, values_name
+from vsr.utils.names import BEST_WEIGHTS, PICTURES, REPORT, TEST_LOG, TOTALS, values_name
 from vsr.utils.records import totals
 
 log = logging.getLogger(__name__)
@@ -95,7 +102,9 @@ class Report:
     def frame_writer(self, test_set: LoadedSet) -> OnFrame | None:
         """Return the function that saves the restored frames of a set; None: they are not saved."""
         options = self._model.options
-        return frame_writer(pictures_of(test_set, self._root), options.val.suffix, test_set) if saves(options) else None
+        return (
+            frame_writer(_pictures_of(test_set, self._root), options.val.suffix, test_set) if _saves(options) else None
+        )
 
     def output_writer(self, name: str) -> OnFrame:
         """Return the function that saves further pictures into the folder of this name."""
@@ -121,8 +130,11 @@ class Report:
             return
         subject = self._subject
         log.debug("data of %s: %s", results.name, test_set.fingerprint)
-        write_table(self._root / values_name(results.name), results, test_set.fingerprint)
-        examples = network_of(self._model).examples(test_set, results, pictures_of(test_set, self._root))
+        write_csv(
+            self._root / values_name(results.name), results.records, results.baseline,
+            beside=results.beside, fingerprint=test_set.fingerprint, reference=results.reference,
+        )  # fmt: skip
+        examples = network_of(self._model).examples(test_set, results, _pictures_of(test_set, self._root))
         origin = origin_of(test_set, self._model, subject.digest)
         if subject.frames:
             origin = replace(origin, method="", auto_tile=None)
@@ -142,7 +154,7 @@ class Report:
     def _write_page(self) -> None:
         model = self._model
         root = self._root
-        write_totals(root / TOTALS, self._results)
+        _write_totals(root / TOTALS, self._results)
         shown = _facts(
             model, self._subject, self._results, {test_set.name: test_set.fingerprint for test_set in self._sets}
         )
@@ -152,10 +164,42 @@ class Report:
             shown["Published"] = ". ".join(filter(None, self._published))
         write_report(root / REPORT, title=model.options.name, facts=shown, sets=self._results)
         if self._subject.weights:
-            write_more(model, self._sets, root)
-        if saves(model.options):
+            _write_more(model, self._sets, root)
+        if _saves(model.options):
             log.info("pictures: %s", root / PICTURES)
         log.info("report: %s", root / REPORT)
+
+
+def begin_report(
+    model: RestorationModel,
+    test_sets: Sequence[LoadedSet],
+    subject: Subject,
+    folder: ResultsFolder,
+    *,
+    keep: bool = False,
+) -> Report:
+    """Check that the test can run, and only then let it replace the previous results."""
+    options = model.options
+    root = folder.root
+    for test_set in test_sets:
+        network_of(model).check(test_set)
+    datasets = {test_set.key: test_set.dataset for test_set in test_sets}
+    check_sets(options, datasets)
+    data = inventories(datasets)
+    accepted = [*subject.accepted, *check_data(data, keep=keep)]
+    if subject.weights:
+        share_weights(model)
+    folder.start(options)
+    logs.to_file(root / TEST_LOG)
+    check_results_folder(root)
+    if dist.is_main():
+        record = record_of(options, files_of_run(options), data, of_test=True).overruling(accepted)
+        record = replace(record, start=start_of(subject.weights)) if subject.weights else replace(record, source=None)
+        write_record(root, record)
+    dist.wait_for_all()
+    if subject.budget:
+        log.info("the training of these weights was %s", subject.budget)
+    return Report(model, subject, root)
 
 
 def _compare_with_published(model: RestorationModel, test_set: LoadedSet, results: Results) -> str:
@@ -176,14 +220,7 @@ def _compare_with_published(model: RestorationModel, test_set: LoadedSet, result
     return published_fact(results.name, match, results.totals, notes)
 
 
-def write_table(path: Path, results: Results, data: str | None) -> None:
-    """Write the values of every frame of a set; ``data`` is the fingerprint of its files."""
-    write_csv(
-        path, results.records, results.baseline, beside=results.beside, fingerprint=data, reference=results.reference
-    )
-
-
-def write_totals(path: Path, sets: Sequence[Results]) -> None:
+def _write_totals(path: Path, sets: Sequence[Results]) -> None:
     """Log and write one table of the totals of several sets; nothing for a single set."""
     rows = [results.row for results in sets]
     if len(sets) > 1 and any(row.restored for row in rows):
@@ -192,7 +229,7 @@ def write_totals(path: Path, sets: Sequence[Results]) -> None:
         write_sets_csv(path, rows, beside)
 
 
-def write_more(model: RestorationModel, test_sets: Sequence[LoadedSet], root: Path) -> None:
+def _write_more(model: RestorationModel, test_sets: Sequence[LoadedSet], root: Path) -> None:
     """Let the model class write additional results; a failure is logged and does not stop the test."""
     try:
         for test_set in test_sets:
@@ -202,21 +239,14 @@ def write_more(model: RestorationModel, test_sets: Sequence[LoadedSet], root: Pa
         log.warning("%s: could not write results of %s: %s; the test continues", root, name, error)
 
 
-def saves(options: Options) -> bool:
+def _saves(options: Options) -> bool:
     """Return whether to save restored frames: yes, unless val.save_img is false."""
     return options.val.save_img is not False
 
 
-def pictures_of(test_set: LoadedSet, root: Path) -> Path:
+def _pictures_of(test_set: LoadedSet, root: Path) -> Path:
     """Return the folder of a set's restored frames."""
     return pictures_folder(root) / test_set.name
-
-
-def facts(
-    model: RestorationModel, weights: str, sets: Sequence[Results], data: Mapping[str, str | None]
-) -> dict[str, str]:
-    """Return the facts at the top of the report on a checkpoint."""
-    return _facts(model, subject_of(model, Path(weights)), sets, data)
 
 
 def _alone_fact(results: Results) -> str:

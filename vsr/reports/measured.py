@@ -72,7 +72,6 @@ def write_about(
     """Write what the csv files of a folder lack: definitions, directions, seconds per frame, origins.
 
     Args:
-        cost: The cost of the measured network.
         restored_by: Where the frames were, if another program has restored them.
         budget: How the run of the tested weights was shortened or stretched.
     """

@@ -1,12 +1,19 @@
 """``Results``: the outcome of a validation or test on one set, from which all reports are written."""
 
+import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 
 import numpy as np
 
-from vsr.reports.results import Row, format_alone, format_others, format_table, set_row
+from vsr.reports.results import (
+    Row,
+    format_alone,
+    format_others,
+    format_table,
+    set_row,
+)
 from vsr.runs.origin import Origin
 from vsr.utils.records import Record, totals
 
@@ -31,6 +38,24 @@ class Example:
                 raise ValueError(
                     f"{name}: expected the size of the restored frame {self.after.shape}, got {image.shape}."
                 )
+
+
+def pick_examples(records: Sequence[Record], metric: str, higher_is_better: bool = True) -> list[tuple[str, str]]:
+    """Return the labels and keys of the best, the median and the worst frame, all distinct.
+
+    Two frames are the best and the worst, one is the best. Without measurements, as without ground truth,
+    the first, the middle and the last frame are returned.
+    """
+    measured = [r for r in records if not math.isnan(r.metrics.get(metric, math.nan))]
+    if measured:
+        labels = ("best", "median", "worst")
+        ranked = sorted(measured, key=lambda r: r.metrics[metric], reverse=higher_is_better)
+    else:
+        labels = ("first", "middle", "last")
+        ranked = list(records)
+    if len(ranked) < 3:
+        return [(label, r.key) for label, r in zip(labels[::2], ranked, strict=False)]
+    return [(label, r.key) for label, r in zip(labels, (ranked[0], ranked[len(ranked) // 2], ranked[-1]), strict=True)]
 
 
 @dataclass(frozen=True, kw_only=True)

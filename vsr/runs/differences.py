@@ -1,6 +1,6 @@
 """``differences``: how two records differ, and what each difference affects. It runs nothing, and reads no file.
 
-Resuming, finished runs, stages, sweeps, tables, machines, tests and restore jobs all ask it; see docs/same-run.md.
+Whatever compares runs, tests or restore jobs asks it; see docs/same-run.md.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence

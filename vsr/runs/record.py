@@ -13,7 +13,6 @@ from vsr.config.dump import TextDumper, stored_options
 from vsr.config.effects import effect_of
 from vsr.config.fields import Effect
 from vsr.runs.checkpoints import checkpoint_digests
-from vsr.runs.data_record import DataRecord
 from vsr.runs.folder import is_of_run, is_test, numbered_weights, read_options, root_of
 from vsr.runs.older_records import FORMAT, NO_RECORD, upgraded
 from vsr.runs.origin import DIGITS, digest_of
@@ -29,7 +28,42 @@ log = logging.getLogger(__name__)
 TRAINING: tuple[Effect, ...] = ("rates", "result", "length", "seed")  # the effects that change the weights
 NO_WEIGHTS = "none"  # in place of a digest
 FOLDER = "folder"  # likewise
-MOST_KEPT = 4  # the newest versions; after a sweep all its runs share the last
+MOST_KEPT = 4  # the newest versions
+
+
+@dataclass(frozen=True, kw_only=True)
+class DataRecord:
+    """The files of a data set, wherever they lie.
+
+    Args:
+        names: Digest of their names.
+        sized: How many of them have a known size: all of a small set, and a sample of a large one.
+        sizes: Digest of these sizes.
+        named: For a user's own set a digest of the files that its arguments name; '': unknown.
+        sampled: Digest of a sample of their bytes; '': unknown.
+    """
+
+    samples: int
+    names: str
+    sized: int
+    sizes: str
+    named: str = ""
+    sampled: str = ""
+
+    def __str__(self) -> str:
+        return f"{self.samples:,} samples (files {digest_of([self.names, self.sizes, self.named, self.sampled])})"
+
+    @property
+    def has_files(self) -> bool:
+        """Whether anything but the number of samples is known."""
+        return bool(self.sized or self.named)
+
+    def has_same_content(self, other: "DataRecord") -> bool:
+        """Return whether the files are the same, as far as both records show it."""
+        same_names = (self.samples, self.names) == (other.samples, other.names)
+        same_sizes = self.sized != other.sized or self.sizes == other.sizes
+        digests = [(self.named, other.named), (self.sampled, other.sampled)]
+        return same_names and same_sizes and all(one == two for one, two in digests if one and two)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -76,7 +110,7 @@ class Record:
         edits: The changes of its training since its first step; (): there were none.
         overruled: The differences that the user has accepted with --keep, in words.
         kept: Later records for which the run counts, too, by that decision; the newest first.
-        retrained: ``vsr sweep --retrain`` has replaced an earlier run by this one.
+        retrained: The user has replaced an earlier run by this one, although they did not differ.
     """
 
     options: Mapping[str, Any]

@@ -1,4 +1,4 @@
-"""How far a run has come, and whether it is finished. Stages, sweeps and tables all ask ``status_of``."""
+"""How far a run has come, and whether it is finished. Start at ``status_of``."""
 
 import zipfile
 from collections.abc import Mapping
@@ -58,7 +58,6 @@ def status_of(root: Path, options: Options | None = None, *, last_step: int | No
     """Return the status of the run in a folder, which may be missing, or a copy of the logs alone.
 
     Args:
-        root: The run folder.
         options: The options of the run. They name its sets, and its length if the folder does not.
         last_step: The step that the caller asks for; None: the one that the run was last started with.
     """

@@ -2,7 +2,7 @@
 
 import json
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from types import NoneType
@@ -156,14 +156,13 @@ def write_state(root: Path, state: ValidationState) -> None:
         json.dump(state.to_json(), file)
 
 
-def beats(value: float, best: BestValue | BestCheckpoint | Mapping[str, Any] | None, *, higher: bool) -> bool:
+def beats(value: float, best: BestValue | BestCheckpoint | None, *, higher: bool) -> bool:
     """Return whether ``value`` is better than the best one so far; a value that is not finite never is."""
     if not math.isfinite(value):
         return False
     if best is None:
         return True
-    record: float = best["value"] if isinstance(best, Mapping) else best.value
-    return value > record if higher else value < record
+    return value > best.value if higher else value < best.value
 
 
 def since_improvement(course: Sequence[Sequence[Any]], min_delta: float, *, higher: bool) -> int:

@@ -10,9 +10,9 @@ from kit import validations
 
 from vsr.config import load_options
 from vsr.engine.checks.unreached import log_unreached
-from vsr.engine.guards.below_input import log_if_below_input
 from vsr.engine.planning.plan import as_planned
 from vsr.engine.train import train
+from vsr.engine.validating.verdict import log_if_below_input
 from vsr.registry import MODELS
 from vsr.reports.summary import Results
 from vsr.utils.records import Record

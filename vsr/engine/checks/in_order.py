@@ -3,25 +3,30 @@
 Those of the data are ``OF_THE_DATA`` in ``vsr/data/inspect/refusals.py``, where `vsr data check` finds them, too.
 """
 
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass
-from typing import Any
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
 
 from vsr.config import Options
 from vsr.data.inspect.refusals import OF_THE_DATA, Sets
+from vsr.data.inventory import compare_inventories
 from vsr.data.loading.bad_samples import with_advice_on_bad_files
 from vsr.engine.checks.sanity import check_frozen, check_rates
 from vsr.engine.checks.unreached import log_early_stop, log_unreached
-from vsr.engine.checks.validation import check_validation
+from vsr.engine.evaluation.definitions import restores_itself
+from vsr.engine.evaluation.methods import network_of
 from vsr.engine.evaluation.sets import LoadedSet
-from vsr.engine.guards.below_input import log_if_below_input
-from vsr.engine.planning.plan import RunPlan
 from vsr.engine.run_folder import RunFolder
 from vsr.engine.validating.validation import Validation
+from vsr.engine.validating.verdict import log_if_below_input
 from vsr.models.restoration import RestorationModel
 from vsr.models.support.criteria import check_parameters
+from vsr.processes import dist
 from vsr.processes.transfer import on_rank_0
 from vsr.reports.ema_lag import log_lagging_average
+from vsr.runs.validations import ValidationState, read_state
+
+if TYPE_CHECKING:  # building a run calls ``check_sets``
+    from vsr.engine.building import BuiltRun
 
 
 def check_sets(options: Options, sets: Sets) -> None:
@@ -31,85 +36,62 @@ def check_sets(options: Options, sets: Sets) -> None:
             check(options, key, sets)
 
 
-@dataclass(frozen=True, kw_only=True)
-class Start:
-    """A run before its first step; the model has the weights that it starts or continues from."""
-
-    plan: RunPlan
-    model: RestorationModel
-    val_sets: Sequence[LoadedSet]
-    folder: RunFolder
-
-    @property
-    def trains(self) -> bool:
-        return self.plan.start < self.plan.last_step
-
-
-def _rates(run: Start) -> None:
-    resumed = run.folder.resumed
-    is_longer = bool(resumed and resumed[1].steps != run.plan.last_step)
-    check_rates(run.model, run.plan.start, is_new=is_longer)
-
-
-def _losses(run: Start) -> None:
-    check_parameters(run.model.criteria)
-
-
-def _frozen(run: Start) -> None:
-    on_rank_0(lambda: check_frozen(run.model, run.plan.start))
-
-
-def _phases(run: Start) -> None:
-    log_unreached(run.model.options)
-
-
-def _validation(run: Start) -> None:
+def check_first_step(run: "BuiltRun") -> None:
+    """Check a run whose model has the weights that it starts or continues from; of a finished run only its sets."""
+    plan = run.plan
+    model = run.model
+    has_steps = plan.start < plan.last_step
+    if has_steps:
+        resumed = run.folder.resumed
+        is_longer = bool(resumed and resumed[1].steps != plan.last_step)
+        check_rates(model, plan.start, is_new=is_longer)
+        check_parameters(model.criteria)
+        on_rank_0(lambda: check_frozen(model, plan.start))
+        log_unreached(model.options)
     with with_advice_on_bad_files():
-        check_validation(run.model, run.val_sets, run.folder, is_finished=not run.trains)
+        check_validation(model, run.val_sets, run.folder, is_finished=not has_steps)
 
 
-OF_THE_START: tuple[Callable[[Start], None], ...] = (_rates, _losses, _frozen, _phases, _validation)
+def check_validation(
+    model: RestorationModel, sets: Sequence[LoadedSet], folder: RunFolder, *, is_finished: bool
+) -> None:
+    """Read and check samples of the sets, and restore and measure one of each: now, not in the first validation.
+
+    Args:
+        model: The model, with the weights that the run continues from.
+        folder: The folder of the run. A set whose files an earlier validation has read is not read again.
+        is_finished: The run has no steps left.
+    """
+    if model.options.val.compare_alone and set(model.options.datasets) == {"train"}:
+        raise ValueError("val.compare_alone: expected a validation set, got none. Add datasets.val, or remove this.")
+    network = network_of(model)
+    for val_set in sets:
+        network.check(val_set)
+    if is_finished:
+        # Only a trial shows which methods a user's ``restore`` applies, and so whether the stored results still hold.
+        if restores_itself(model):
+            for val_set in sets:
+                network.try_out(val_set)
+        return
+    try:
+        state = read_state(folder.root)
+    except (ValueError, OSError):  # the validation reports it
+        state = ValidationState()
+    for val_set in sets:
+        files = folder.data.get(val_set.key)
+        validated = state.files.get(val_set.name)
+        if not files or not validated or compare_inventories(validated, files):
+            network.check_samples(val_set)
+        dist.wait_for_all()
+        network.try_out(val_set)
 
 
-def check_first_step(run: Start) -> None:
-    """Run the checks of the start; of a finished run only that of its validation."""
-    for check in OF_THE_START if run.trains else (_validation,):
-        check(run)
-
-
-@dataclass(frozen=True, kw_only=True)
-class End:
-    """A run that has finished with ``step``."""
-
-    plan: RunPlan
-    step: int
-    validation: Validation
-    train_set: Any
-
-
-def _against_the_input(run: End) -> None:
-    log_if_below_input(run.validation.model, run.validation.last, run.train_set, run.validation.stop)
-
-
-def _against_the_start(run: End) -> None:
-    run.validation.compare_with_start()
-
-
-def _average(run: End) -> None:
+def check_result(run: "BuiltRun", validation: Validation, step: int) -> None:
+    """Check a run that has finished with ``step``."""
     options = run.plan.options
-    if not run.validation.sets or options.val.weights == "raw":  # otherwise the validation has logged it
-        log_lagging_average(options.training.ema_decay, run.step, "params_ema, which other commands load, is")
-
-
-def _length(run: End) -> None:
-    if run.step < run.plan.last_step:
-        log_early_stop(run.plan.options, run.step)
-
-
-OF_THE_END: tuple[Callable[[End], None], ...] = (_against_the_input, _against_the_start, _average, _length)
-
-
-def check_result(run: End) -> None:
-    """Run the checks of the end."""
-    for check in OF_THE_END:
-        check(run)
+    log_if_below_input(run.model, validation.last, run.data.dataset, validation.stop)
+    validation.compare_with_start()
+    if not run.val_sets or options.val.weights == "raw":  # otherwise the validation has logged it
+        log_lagging_average(options.training.ema_decay, step, "params_ema, which other commands load, is")
+    if step < run.plan.last_step:
+        log_early_stop(options, step)

@@ -34,8 +34,6 @@ def origin_of(eval_set: LoadedSet, model: RestorationModel, weights: str, revisi
     """Return the origin of results on a set.
 
     Args:
-        eval_set: The set.
-        model: The model that has measured the values.
         weights: Digest of the measured weights.
         revision: Number of times that the set's files have changed during a run.
     """

@@ -13,7 +13,6 @@ from collections.abc import Callable, Sequence
 
 from vsr.engine.evaluation.definitions import definitions, higher_is_better
 from vsr.engine.evaluation.frame_pictures import output_pictures, writing_in_thread
-from vsr.engine.evaluation.memory_pictures import memory_pictures
 from vsr.engine.evaluation.methods import INPUT, Method, alone_of, baselines_of
 from vsr.engine.evaluation.sets import LoadedSet
 from vsr.engine.guards.stopping import StopRequest
@@ -93,6 +92,8 @@ def save_outputs(
                 write(key, picture)
         dist.wait_for_all()
     if model.options.val.draw_memory and dist.is_main():
+        from vsr.engine.evaluation.memory_pictures import memory_pictures
+
         write = writer_of(f"{eval_set.name}_memory")
         for key, picture in memory_pictures(eval_set, model):
             write(key, picture)

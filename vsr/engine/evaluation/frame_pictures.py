@@ -19,9 +19,8 @@ from vsr.models.restoration import Batch, RestorationModel
 from vsr.models.support.inference_parts import OnFrame, on_set
 from vsr.models.support.samples import frame_keys
 from vsr.reports.file_names import frame_file
-from vsr.reports.pages.report import pick_examples
 from vsr.reports.saved_frames import read_saved, save_frame, saved_file
-from vsr.reports.summary import Example, Results
+from vsr.reports.summary import Example, Results, pick_examples
 from vsr.utils.background import handing_over
 from vsr.utils.levels import three_bands, to_levels
 from vsr.utils.resize import imresize
@@ -157,8 +156,6 @@ def pictures_of(
     """Return the bicubically upsampled input, the restored frame and the ground truth of one record.
 
     Args:
-        eval_set: The set.
-        model: What restores.
         key: The record's, of a sample or of a frame within a clip.
         restored: The restored frame, if it is already there; None restores it again.
 
@@ -227,11 +224,6 @@ def to_show(frame: np.ndarray, options: Options) -> np.ndarray:
     """Return a frame (h, w, c) as uint8 RGB: three of its bands, or the views of a stereo pair side by side."""
     if options.color == "bands":
         return three_bands(frame, options.val.show_bands)
-    return side_by_side(frame)
-
-
-def side_by_side(image: np.ndarray) -> np.ndarray:
-    """Return a picture as uint8 (h, w, 3); the views of a stereo pair (h, w, 6) as one (h, 2w, 3), left one first."""
-    if image.shape[2] in PAIR_CHANNELS:
-        image = np.concatenate(np.split(image, 2, axis=2), axis=1)
-    return three_bands(image)
+    if frame.shape[2] in PAIR_CHANNELS:
+        frame = np.concatenate(np.split(frame, 2, axis=2), axis=1)
+    return three_bands(frame)

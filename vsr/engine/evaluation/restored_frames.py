@@ -57,7 +57,6 @@ class RestoredFrames:
 
     Args:
         root: A folder with the set's images, or with a folder, video or array for each clip; or its only clip.
-        test_set: The set that the frames belong to.
         stereo: Each sample is a pair.
 
     Raises:

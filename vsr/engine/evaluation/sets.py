@@ -10,6 +10,7 @@ from torch.utils.data import Dataset, Subset, default_collate
 
 from vsr import interfaces
 from vsr.config import DatasetOptions, Options
+from vsr.config.sections.datasets import validation_keys
 from vsr.data.build import dataset_of
 from vsr.data.files.clips import ClipSet
 from vsr.data.files.picture_files import Source
@@ -34,12 +35,7 @@ from vsr.utils.seeds import seeded
 
 
 class LoadedSet:
-    """The data set of one section of ``datasets``.
-
-    Args:
-        key: The key of the section, 'val' or 'test_2'.
-        options: The options of the run.
-    """
+    """The data set of one section of ``datasets``, whose ``key`` is such as 'val' or 'test_2'."""
 
     def __init__(self, key: str, options: Options) -> None:
         self.key = key
@@ -287,6 +283,17 @@ class LoadedSet:
         if self.facts.baseline_frame is not None:
             return "copy"
         return "bicubic" if self.scale > 1 else "input"
+
+
+def validation_sets(options: Options) -> list[LoadedSet]:
+    """Return the sets that a training validates on."""
+    return [LoadedSet(key, options) for key in validation_keys(options.datasets)]
+
+
+def check_first_samples(model: RestorationModel, sets: Iterable[LoadedSet]) -> None:
+    """Raise ValueError unless the model accepts the first sample of each set."""
+    for each in sets:
+        model.check_sample(each.first_sample(model), f"datasets.{each.key}", train=False)
 
 
 def _frames_before(metric: interfaces.Metric) -> int:

@@ -16,7 +16,6 @@ from vsr.data.loading.verify import items_of, read_item
 from vsr.data.sample import prefixed
 from vsr.engine.evaluation.definitions import warn_of_unapplied_methods
 from vsr.engine.evaluation.frame_pictures import output_pictures
-from vsr.engine.evaluation.memory_pictures import memory_pictures
 from vsr.engine.evaluation.sets import LoadedSet
 from vsr.interfaces import spec_of
 from vsr.models.restoration import RestorationModel
@@ -88,6 +87,8 @@ def try_first_samples(eval_set: LoadedSet, model: RestorationModel) -> None:
 def try_memory_pictures(eval_set: LoadedSet, model: RestorationModel) -> None:
     """Draw the first picture of val.draw_memory, if that is set."""
     if model.options.val.draw_memory:
+        from vsr.engine.evaluation.memory_pictures import memory_pictures
+
         next(memory_pictures(eval_set, model))
 
 

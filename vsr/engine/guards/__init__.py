@@ -1,1 +1,1 @@
-"""Checks during a run: divergence, offsets, memory, signals."""
+"""Checks during a run: divergence and offsets, memory, signals. Read ``diverged.py`` first."""

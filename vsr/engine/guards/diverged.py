@@ -1,4 +1,4 @@
-"""Find the cause of NaN and infinite values in training steps, report it, and stop the run or roll it back."""
+"""Notice NaN, infinity and runaway offsets in training steps, find their cause, and stop the run or roll it back."""
 
 import contextlib
 import json
@@ -11,7 +11,7 @@ from typing import Any
 import torch
 from torch import Tensor
 
-from vsr.engine.guards.offsets import judge_offsets
+from vsr.engine.planning.reference_batch import has_own_step
 from vsr.engine.run_folder import RunFolder
 from vsr.engine.states import newest_valid, note_roll_backs, set_aside
 from vsr.models.restoration import Batch, RestorationModel
@@ -41,7 +41,6 @@ class FaultWatch:
     weights: this always finds damaged samples, and mostly the layer, too. Good steps cost nothing.
 
     Args:
-        model: The model in training.
         folder: The folder of the run; reports are written to ``bad_steps/step_<n>.json``.
         read_again: Returns this process's batches of an earlier step since this run was started.
 
@@ -87,7 +86,6 @@ class FaultWatch:
         """Check a finished step; return whether the run was rolled back to an earlier state.
 
         Args:
-            step: Steps done.
             batches: The batches of this process in that step.
             terms: The loss terms, as returned by ``train_step``.
             logged: The step was logged, so the host has waited for the device anyway.
@@ -96,15 +94,12 @@ class FaultWatch:
         Raises:
             RuntimeError: The run stops, as configured.
         """
-        self.note(step, [key for batch in batches for key in batch["key"]], terms)
+        keys = [key for batch in batches for key in batch["key"]]
+        self._noted.append((step, keys, {**terms, "skipped": self.model.skipped}))  # without waiting for the device
         is_due = logged or (saves and (self._in_float16 or self.overdue()))
         if is_due and self.judge(step, batches):
             return True
         return saves and self.check_weights(step)
-
-    def note(self, step: int, keys: list[str], terms: dict[str, Tensor]) -> None:
-        """Record the samples and terms of a step, without waiting for the device."""
-        self._noted.append((step, keys, {**terms, "skipped": self.model.skipped}))
 
     def overdue(self) -> bool:
         """Return whether too many steps in a row were bad; this waits for the device."""
@@ -113,21 +108,13 @@ class FaultWatch:
     def judge(self, step: int, batches: list[Batch]) -> bool:
         """Report bad steps since the last call and offsets above their limit; stop the run or roll it back.
 
-        Args:
-            step: Steps done.
-            batches: The batches of this process in that step.
-
-        Returns:
-            Whether the run was rolled back to an earlier state and has to be rebuilt.
-
-        Raises:
-            RuntimeError: The run stops, as configured.
+        For the arguments, the result and the errors see ``rolled_back``.
         """
         noted = self._noted
         self._noted = []
         skipped = torch.stack([terms["skipped"] for _, _, terms in noted]).tolist()  # the same on all processes
         bad = [entry for entry, flag in zip(noted, skipped, strict=True) if flag]
-        first = judge_offsets(self.model, self.folder.states, step)
+        first = _judge_offsets(self.model, self.folder.states, step)
         if first:
             return self._roll_back(step, first, "offsets above train.offset_watch.limit")
         in_a_row = int(self.model.bad_steps_in_a_row)
@@ -279,6 +266,56 @@ class FaultWatch:
         if path is not None and before and int(path.stem) == before[-1]["to"]:
             path = newest_valid(states, before=before[-1]["to"]) or path
         return None if path is None else str(path)
+
+
+def _judge_offsets(model: RestorationModel, states: Path, step: int) -> int:
+    """Warn about offsets above train.offset_watch.limit since the last call, or stop the run. Waits for the device.
+
+    Args:
+        states: The run's training states. If the run stops, the message names the newest one from before the excess.
+
+    Returns:
+        The first step above the limit if train.offset_watch.action is 'roll_back', else 0.
+
+    Raises:
+        RuntimeError: Offsets are above the limit, and train.offset_watch.action is 'stop'.
+    """
+    beyond, first = model.offsets.exceeded()
+    options = model.offsets.options
+    if not beyond or options is None:
+        return 0
+    layer, value = next(iter(beyond.items()))
+    others = dropped = ""
+    if len(beyond) > 1:
+        others = f" (and {len(beyond) - 1} more layers)"
+    if options.action == "skip":
+        dropped = "; these steps are skipped"
+
+    source = "from an earlier state (path.resume_state) by --keep"
+    if options.action == "stop":  # only then, because checking the states reads all of them
+        good = newest_valid(states, before=first)
+        source = "again from the start (--fresh): there is no state from before that step"
+        if good:
+            source = f"from {good} (path.resume_state) by --keep"
+    text = (
+        f"step {step}: the offsets of {layer}{others} reach {value:.4g} pixels in the mean, more than "
+        f"train.offset_watch.limit: {options.limit:g}, since step {first}{dropped}. Such a run mostly diverges: "
+        f"{_remedies(model, layer)}, and continue {source}."
+    )
+    if options.action == "stop":
+        raise RuntimeError(text)
+    log.warning("%s", text)
+    return first if options.action == "roll_back" else 0
+
+
+def _remedies(model: RestorationModel, layer: str) -> str:
+    if has_own_step(model.options):  # such a class may build its own groups of parameters, and then refuses lr_mul
+        return "lower the rate (train.optim_g.lr), warm up (train.warmup_iter)"
+    part = "dcn" if "dcn" in layer else layer
+    return (
+        f"lower the rate of these layers (train.lr_mul: {{{part}: 0.1}}) or of all (train.optim_g.lr), warm up "
+        "(train.warmup_iter)"
+    )
 
 
 def _cause(ranks: list[dict[str, Any]]) -> str:

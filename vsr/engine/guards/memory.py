@@ -27,7 +27,6 @@ def try_largest(phases: Sequence[tuple[Phase, Batch]], build: Callable[[], Resto
 
     Args:
         phases: The phases that are left, each with one of its samples.
-        build: Builds a model.
 
     Raises:
         RuntimeError: Out of memory.

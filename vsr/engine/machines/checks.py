@@ -3,7 +3,9 @@
 Each process compares its copy with that of rank 0. Data are compared only between machines, since that takes seconds.
 """
 
+import contextlib
 import logging
+import os
 import socket
 from collections.abc import Mapping
 from pathlib import Path
@@ -15,7 +17,6 @@ from vsr import __version__
 from vsr.config import Options
 from vsr.data.file_list import FileList, group_of, marks_of
 from vsr.data.inventory import Inventory, compare_inventories, content_of
-from vsr.engine.machines.same_options import option_differences
 from vsr.engine.records import record_of
 from vsr.models.restoration import RestorationModel
 from vsr.processes import dist, machines
@@ -23,6 +24,7 @@ from vsr.processes.errors import SharedError
 from vsr.processes.transfer import broadcast_state
 from vsr.runs.conflicts import lines_of
 from vsr.runs.differences import differences
+from vsr.runs.origin import digest_of
 from vsr.runs.record import Record
 from vsr.runs.source import files_of_run
 from vsr.utils.command import with_flag
@@ -33,6 +35,7 @@ log = logging.getLogger(__name__)
 
 MOST_LINES = 12  # differences that an error lists for one machine
 MOST_MACHINES = 4  # groups of machines with the same differences
+_started: set[Path] = set()  # the markers that this process has written; a program may ask for a fresh run again
 
 
 def check_start(options: Options, command: str, *, keep: bool = False) -> list[str]:
@@ -46,6 +49,8 @@ def check_start(options: Options, command: str, *, keep: bool = False) -> list[s
     """
     if dist.world_size() == 1:
         return []
+    from vsr.engine.machines.same_options import option_differences
+
     dist.wait_for_all()
     # Alone and first: with another command or version, the processes would not exchange the same things below.
     facts = {"the version of vsr": __version__, "the command": f"{command} --keep" if keep else command}
@@ -68,6 +73,45 @@ def check_start(options: Options, command: str, *, keep: bool = False) -> list[s
     if machines.are_several() and dist.broadcast_json(vsr_digest()) != vsr_digest():
         found.append("vsr itself is of another commit, or was edited")
     return _refuse(found, "Give all machines the same files", keep=keep)
+
+
+def starts_over(name: str, *, fresh: bool) -> bool:
+    """Return ``fresh``, unless a torchrun of the run with this name has started it before.
+
+    torchrun repeats the whole command after a failure, and when a machine comes or goes.
+
+    Raises:
+        SharedError: Only some of the machines ask for a fresh run.
+    """
+    marker = _marker(name)
+    is_restart = marker is not None and marker not in _started and marker.exists()
+    answers = machines.gather([fresh, is_restart])  # also makes all processes look before the first one writes
+    asking = [machine for machine, (asks, _) in answers if asks]
+    is_restart = any(restarts for _, (_, restarts) in answers)
+    if asking and len(asking) < len(answers) and not is_restart:
+        raise SharedError(
+            f"--fresh: expected it on all machines or on none, got it only on {machines.named(asking)}. "
+            "Nothing was changed."
+        )
+    if marker is not None and not is_restart:
+        _started.add(marker)
+    if marker is not None and asking:
+        with contextlib.suppress(OSError):
+            marker.touch()
+    if asking and is_restart:
+        log.info("--fresh: ignored, as torchrun has started the run again")
+    return fresh and not is_restart
+
+
+def _marker(name: str) -> Path | None:
+    """Return a file for this run in the log folder of this process's torchrun, which lasts as long as that does.
+
+    TORCHELASTIC_RESTART_COUNT would not do: it does not count the restarts for a machine that joins.
+    """
+    error_file = Path(os.environ.get("TORCHELASTIC_ERROR_FILE", ""))  # LOGS/attempt_0/LOCAL_RANK/error.json
+    if not error_file.parent.parent.name.startswith("attempt_"):
+        return None
+    return error_file.parents[2] / f"vsr_fresh_{digest_of(name)}"
 
 
 def check_data(data: Mapping[str, Inventory], *, keep: bool = False) -> list[str]:

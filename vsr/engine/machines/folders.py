@@ -1,12 +1,14 @@
 """Find out whether the machines share the folder of a run or a test, and do without that if they do not.
 
-Rank 0 writes all files but the pictures. It sends the others what they need, and collects their pictures.
+Rank 0 writes all files but the pictures. It sends the others the weights that they need, and collects their pictures.
 """
 
 import contextlib
+import functools
 import logging
 import shutil
 import socket
+import tempfile
 import time
 import uuid
 from collections.abc import Sequence
@@ -16,9 +18,10 @@ from vsr.engine.run_folder import RunFolder
 from vsr.engine.states import has_description, set_aside
 from vsr.processes import dist, machines
 from vsr.processes.errors import SharedError
-from vsr.processes.transfer import move_to_rank_0
-from vsr.runs.folder import by_step, has_started
+from vsr.processes.transfer import broadcast_bytes, move_to_rank_0
+from vsr.runs.folder import by_step, has_started, is_of_run, root_of
 from vsr.utils import names
+from vsr.utils.files import sha256
 
 log = logging.getLogger(__name__)
 
@@ -110,6 +113,48 @@ def newest_step(root: Path) -> int:
         return max((step for step, path in by_step(root / names.STATES).items() if has_description(path)), default=-1)
     except OSError:
         return -1
+
+
+def weights_of_rank_0(path: Path) -> Path:
+    """Return a file with the content that ``path`` has on rank 0: itself, or a copy that lasts until the next call.
+
+    If rank 0 has no such file, the result does not exist either. All processes call it.
+    """
+    if not machines.are_several():
+        return path
+    digest = _digest(path)
+    dist.wait_for_all()
+    first_digest, of_run = dist.broadcast_json([digest, is_of_run(path)])
+    has_it = (digest, is_of_run(path)) == (first_digest, of_run)
+    if not dist.any_process(not has_it):
+        return path
+
+    # Loading treats the weights of a run in another way than others, and knows them by the options.yml above them.
+    root = Path(_scratch().name)
+    copy = root / names.MODELS / path.name
+    files = {copy: path} if first_digest else {}
+    if of_run:
+        files[root / names.OPTIONS] = root_of(path) / names.OPTIONS
+    for outdated in (*copy.parent.glob("*"), root / names.OPTIONS):
+        outdated.unlink(missing_ok=True)
+    for target, source in files.items():
+        content = broadcast_bytes(source.read_bytes() if dist.is_main() else b"")
+        if not has_it:
+            target.parent.mkdir(exist_ok=True)
+            target.write_bytes(content)
+    return path if has_it else copy
+
+
+def _digest(path: Path) -> str | None:
+    with contextlib.suppress(OSError):
+        return sha256(path)
+    return None
+
+
+@functools.cache
+def _scratch() -> tempfile.TemporaryDirectory[str]:
+    """Return the folder for this process's copies, which is removed when it exits."""
+    return tempfile.TemporaryDirectory(prefix="vsr-weights-", ignore_cleanup_errors=True)
 
 
 def _find_outsiders(root: Path) -> list[machines.Machine]:

@@ -34,7 +34,6 @@ def fit_batches(
     """Set the batch of each phase that is left. All processes call it, and get the same sizes.
 
     Args:
-        data: The batches of the run.
         build: Builds a model, which is discarded after the trials.
         before: The result of an earlier start. On the same machine its sizes are kept, so that a resume is exact.
 
@@ -68,7 +67,8 @@ def fit_batches(
             size = _largest_that_fits(model, data, phase, sample, candidates)
         sizes[key] = size
         _describe(data.set_batch(phase, size), model, [*per_batch, *other_terms])
-    _discard(model)
+    if model.compiled:
+        torch.compiler.reset()  # its graphs hold memory
     return {"machine": machine, "sizes": sizes}
 
 
@@ -77,7 +77,6 @@ def batch_candidates(phase: Phase, processes: int, *, may_grow: bool, is_gan: bo
 
     Args:
         may_grow: Whether sizes above the recipe's are wanted.
-        is_gan: Whether the model trains a discriminator.
 
     Raises:
         ValueError: There is none.
@@ -210,11 +209,6 @@ def _try_if_possible(model: RestorationModel, phase: Phase, sample: Batch, size:
 
 def _fits(model: RestorationModel, phase: Phase, sample: Batch, size: int) -> bool:
     return _try_if_possible(model, phase, sample, size) is not None
-
-
-def _discard(model: RestorationModel) -> None:
-    if model.compiled:
-        torch.compiler.reset()  # its graphs hold memory
 
 
 # ---------------------------------------------------------------- what depends on the size of a batch

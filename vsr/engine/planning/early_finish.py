@@ -2,6 +2,8 @@
 
 The request is the file FINISH in the run folder. The run answers by writing into it the step after which it decays. It
 then equals a run that was planned with that length from the start.
+
+``answer_request`` and ``FinishRequest`` take options with the numbers of steps of this run.
 """
 
 import logging
@@ -74,13 +76,7 @@ def _is_locked(root: Path) -> bool:
 
 
 def answer_request(options: Options, root: Path, start: int) -> None:
-    """Fix the beginning of the decay, if a request is open; call on rank 0 alone.
-
-    Args:
-        options: The options, with the numbers of steps of this run.
-        root: The run folder.
-        start: Steps done.
-    """
+    """If a request is open, fix the beginning of the decay, after ``start`` steps; call on rank 0 alone."""
     if not _is_open(root):
         return
     schedule = _schedule(options)
@@ -119,12 +115,7 @@ def ended_at(options: Options, root: Path, steps: int) -> int | None:
 
 
 class FinishRequest:
-    """Looks for a new request while a run trains.
-
-    Args:
-        options: The options, with the numbers of steps of this run.
-        root: The run folder.
-    """
+    """Looks for a new request while a run trains."""
 
     def __init__(self, options: Options, root: Path) -> None:
         schedule = _schedule(options)

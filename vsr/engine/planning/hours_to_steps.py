@@ -4,19 +4,20 @@ import gc
 import logging
 import math
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
-from typing import Any
 
 import torch
 
 from vsr.config import Options
 from vsr.config.effects import chosen_values
 from vsr.config.fields import EFFECTS
+from vsr.engine.given_weights import starting_weights
+from vsr.engine.planning.plan import Launch, State
 from vsr.engine.planning.scaling import budget_by_fraction, recipe_steps, scaled
 from vsr.engine.planning.speed_trial import Timing, measure_speed
-from vsr.processes import dist
+from vsr.processes import dist, logs
 from vsr.processes.transfer import on_rank_0
 from vsr.runs.budget import Budget, budget_from, read_budget, write_budget
 from vsr.runs.origin import digest_of
@@ -48,7 +49,24 @@ class Unplanned:
     weights: str | None = None
 
 
-def stored_budget(stated: Options, root: Path, state: Mapping[str, Any] | None) -> Budget | None:
+def budget_by_hours(stated: Options, root: Path, state: State | None, launch: Launch) -> Budget:
+    """Return the budget of train.hours, which is measured only once in a run's life."""
+    stored = stored_budget(stated, root, state)
+    if stored is not None:
+        return stored
+
+    weights = None
+    if state is None:
+        with logs.muted(logging.WARNING):  # the run logs this again
+            weights = starting_weights(stated, launch.earlier_stage)
+    seconds = 3600 * (stated.training.hours or 0)
+    (budget,) = plan_hours([Unplanned(stated, root, weights)], seconds, launch.device, began=launch.began)
+    if state is None and dist.is_main():  # a run that has begun may still be refused
+        write_budget(root, budget)
+    return budget
+
+
+def stored_budget(stated: Options, root: Path, state: State | None) -> Budget | None:
     """Return what an earlier start has made of train.hours; None if the speed has to be measured.
 
     A run with a state keeps its steps, whatever else has changed. All processes call it.
@@ -58,7 +76,7 @@ def stored_budget(stated: Options, root: Path, state: Mapping[str, Any] | None) 
     candidates = []
     if state is not None:
         candidates = [budget_from(state.get("budget")), in_folder]
-    elif in_folder is not None and in_folder.measured_for == _digest(stated):
+    elif in_folder is not None and in_folder.measured_for == speed_digest(stated):
         candidates = [in_folder]
     for budget in candidates:
         if budget is not None and budget.hours == stated.training.hours:
@@ -66,13 +84,7 @@ def stored_budget(stated: Options, root: Path, state: Mapping[str, Any] | None) 
     return None
 
 
-def take_budget(stated: Options, root: Path, budget: Budget) -> None:
-    """Give a run that has not begun the steps that train.hours gave another one, in place of measuring its speed."""
-    root.mkdir(parents=True, exist_ok=True)
-    write_budget(root, replace(budget, ended_at=None, measured_for=_digest(stated)))
-
-
-def _digest(stated: Options) -> str:
+def speed_digest(stated: Options) -> str:
     """Return a digest of all that the speed of a run may depend on."""
     effects = [effect for effect in EFFECTS if effect != "place"]
     return digest_of([chosen_values(stated, effects), dist.world_size()])
@@ -86,7 +98,6 @@ def plan_hours(
     Args:
         runs: The runs, which train one after another.
         seconds: The time for all runs together.
-        device: The device to train on.
         began: ``time.monotonic()`` when these seconds began.
         shared_with: The names of all stages that share the hours.
     """
@@ -111,7 +122,7 @@ def plan_hours(
         )  # fmt: skip
 
     budgets = [
-        replace(budget, shared_with=list(shared_with), measured_for=_digest(run.stated))
+        replace(budget, shared_with=list(shared_with), measured_for=speed_digest(run.stated))
         for run, budget in zip(runs, budgets, strict=True)
     ]
     for run, timing, budget in zip(runs, timings, budgets, strict=True):

@@ -12,22 +12,19 @@ import torch
 from vsr.config import Component, Options
 from vsr.config.dump import stored_options
 from vsr.config.effects import differences
-from vsr.engine.machines.run_files import starting_weights
 from vsr.engine.planning.early_finish import answer_request, ended_at
-from vsr.engine.planning.hours_to_steps import Unplanned, plan_hours, stored_budget
 from vsr.engine.planning.kept_options import kept_values, with_kept
 from vsr.engine.planning.reference_batch import batch_factor, report_batch, samples_a_step
 from vsr.engine.planning.scaling import budget_by_fraction, describe_scaling, scaled
 from vsr.engine.validating.callback import CallbackFunction
-from vsr.processes import dist, logs
+from vsr.processes import dist
 from vsr.registry import SCHEDULERS
-from vsr.runs.budget import Budget, budget_from, read_budget, write_budget
+from vsr.runs.budget import Budget, budget_from, read_budget
 from vsr.runs.folder import run_root
 
 log = logging.getLogger(__name__)
 
 State = Mapping[str, Any]  # the content of a training state
-Found = tuple[str, State]  # the path and the content of the state that a run resumes from
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -75,18 +72,15 @@ class RunPlan:
         return math.ceil(self.last_step / every) - self.start // every
 
 
-def plan_run(stated: Options, root: Path, found: Found | None, launch: Launch) -> RunPlan:
+def plan_run(stated: Options, root: Path, state: State | None, launch: Launch) -> RunPlan:
     """Plan a run, and log how it differs from its recipe. All processes call it.
 
     Args:
-        stated: A checked option file with a section train.
         root: The run folder, which this process has locked. It may hold a measured budget, and a request of --finish.
-        found: The state to resume from; None for a new run.
+        state: The state to resume from; None for a new run.
     """
-    state = None
     start = draw = 0
-    if found is not None:
-        _, state = found
+    if state is not None:
         start = int(state["step"])
         draw = int(state["draw"])
         stated = with_kept(stated, kept_values(stated, stored_options(state)))
@@ -129,22 +123,12 @@ def _planned_budget(stated: Options) -> Budget:
 
 
 def _choose_budget(stated: Options, root: Path, state: State | None, launch: Launch) -> Budget:
-    """Return the budget of train.fraction or train.hours. Hours are measured only once in a run's life."""
-    hours = stated.training.hours
-    if hours is None:
+    """Return the budget of train.fraction or train.hours."""
+    if stated.training.hours is None:
         return budget_by_fraction(stated)
-    stored = stored_budget(stated, root, state)
-    if stored is not None:
-        return stored
+    from vsr.engine.planning.hours_to_steps import budget_by_hours
 
-    weights = None
-    if state is None:
-        with logs.muted(logging.WARNING):  # the run logs this again
-            weights = starting_weights(stated, launch.earlier_stage)
-    (budget,) = plan_hours([Unplanned(stated, root, weights)], 3600 * hours, launch.device, began=launch.began)
-    if state is None and dist.is_main():  # a run that has begun may still be refused
-        write_budget(root, budget)
-    return budget
+    return budget_by_hours(stated, root, state, launch)
 
 
 def _end_on_request(stated: Options, budget: Budget, root: Path, start: int) -> Budget:

@@ -15,13 +15,12 @@ import numpy as np
 import torch
 
 from vsr.config import Options
-from vsr.config.sections.datasets import validation_keys
 from vsr.config.steps import step_options
 from vsr.engine.building import checked_model, plan_memory
 from vsr.engine.evaluation.evaluate import save_outputs
 from vsr.engine.evaluation.frame_pictures import frame_writer
 from vsr.engine.evaluation.methods import network_of
-from vsr.engine.evaluation.sets import LoadedSet
+from vsr.engine.evaluation.sets import LoadedSet, validation_sets
 from vsr.engine.guards.memory import memory_advice
 from vsr.engine.guards.stopping import StopRequest
 from vsr.engine.planning.size_schedule import Phase
@@ -86,7 +85,6 @@ def measure_speed(options: Options, weights: str | None, device: torch.device, r
     Args:
         options: The options, with the recipe's numbers of steps.
         weights: The weights that the run starts from, if they exist yet.
-        device: The device to train on.
         root: The run folder, whose disk is timed.
     """
     set_tf32(options.training.tf32)
@@ -96,11 +94,10 @@ def measure_speed(options: Options, weights: str | None, device: torch.device, r
     began = time.perf_counter()
     with logs.muted(logging.WARNING):  # the run logs all this again
         data = StepBatches(options, 0, 0)
-        val_sets = [LoadedSet(key, options) for key in validation_keys(options.datasets)]
+        val_sets = validation_sets(options)
         plan_memory(options, data, device)
-        model = checked_model(options, data, device)
+        model = checked_model(options, data, device, val_sets)
         for val_set in val_sets:
-            model.check_sample(val_set.first_sample(model), f"datasets.{val_set.key}", train=False)
             network_of(model).check(val_set)
         if weights:
             model.load_pretrained(weights)

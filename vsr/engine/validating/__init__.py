@@ -1,1 +1,1 @@
-"""Measure a model on validation and test sets, and keep the best weights."""
+"""Validate during a training, and keep the best weights. Read ``validation.py`` first."""

@@ -15,10 +15,9 @@ from vsr.engine.evaluation.definitions import higher_is_better, origin_of
 from vsr.engine.evaluation.evaluate import evaluate
 from vsr.engine.evaluation.methods import network_of
 from vsr.engine.evaluation.sets import LoadedSet
-from vsr.engine.machines.run_files import weights_of_rank_0
+from vsr.engine.machines.folders import weights_of_rank_0
 from vsr.engine.run_folder import RunFolder
 from vsr.engine.states import abandoned
-from vsr.engine.validating.mean_of_sets import mean_of_sets, name_of_mean
 from vsr.models.restoration import RestorationModel
 from vsr.processes import dist
 from vsr.reports.results import Best, format_bests
@@ -275,6 +274,34 @@ class BestWeights:
             log.warning("no best checkpoint was saved: %s has no value on %s%s", metric, set_name, advice)
         elif not math.isfinite(value):
             log.warning("no best checkpoint was saved: %s is %s on %s", metric, value, set_name)
+
+
+def name_of_mean(names: Sequence[str]) -> str:
+    """Return the name of the mean of these sets in the logs; for one set its own name."""
+    return names[0] if len(names) == 1 else f"mean({', '.join(names)})"
+
+
+def mean_of_sets(found: Sequence[Results]) -> Results:
+    """Return the mean of the totals of sets, for the metrics that all of them have."""
+    totals = [results.totals for results in found]
+    shared = [metric for metric in totals[0] if all(metric in of_set for of_set in totals)]
+    means = {metric: sum(of_set[metric] for of_set in totals) / len(totals) for metric in shared}
+    name = name_of_mean([results.name for results in found])
+    origins = [results.origin for results in found if results.origin]  # only rank 0 knows them
+    return Results(
+        name=name,
+        records=[Record(name, means)],
+        definitions=found[0].definitions,
+        higher_is_better=found[0].higher_is_better,
+        origin=_joined(origins) if origins else None,
+    )
+
+
+def _joined(origins: Sequence[Origin]) -> Origin:
+    """Return an origin in which the definition of a metric changes if it does on any of the sets."""
+    first = origins[0]
+    definitions = {metric: " ".join(origin.definition(metric) for origin in origins) for metric in first.definitions}
+    return replace(first, definitions=definitions)
 
 
 def note_infinite_values(state: ValidationState, results: Results) -> None:

@@ -5,14 +5,13 @@ from contextlib import closing
 from dataclasses import replace
 
 from vsr.config import Options
-from vsr.config.sections.datasets import validation_keys
 from vsr.data.inventory import inventories
-from vsr.engine.checks.validation import check_validation
-from vsr.engine.evaluation.sets import LoadedSet
+from vsr.engine.checks.in_order import check_validation
+from vsr.engine.evaluation.sets import check_first_samples, validation_sets
 from vsr.engine.guards.stopping import StopRequest
 from vsr.engine.machines.checks import check_data, share_weights
-from vsr.engine.machines.run_files import weights_of_rank_0
-from vsr.engine.planning.plan import Launch, as_planned, as_planned_on_rank_0
+from vsr.engine.machines.folders import weights_of_rank_0
+from vsr.engine.planning.plan import Launch, as_planned_on_rank_0
 from vsr.engine.present import Present
 from vsr.engine.records import record_of
 from vsr.engine.run_folder import RunFolder, write_options
@@ -25,25 +24,20 @@ from vsr.registry import MODELS
 from vsr.reports.tracking.log import TrainLog
 from vsr.runs.checkpoints import checkpoint_entries
 from vsr.runs.conflicts import conflicts
-from vsr.runs.folder import by_step, numbered_weights
 from vsr.runs.record import read_record
 from vsr.runs.source import files_of_run
-from vsr.runs.status import status_of
 from vsr.utils import names
 from vsr.weights.fill import fill
 
 log = logging.getLogger(__name__)
 
 
-def validate_from_weights(stated: Options, folder: RunFolder, launch: Launch) -> bool:
-    """Take a finished run without states, and validate it if that is asked for; return whether the run is such a one.
+def validate_from_weights(stated: Options, folder: RunFolder, launch: Launch, step: int) -> None:
+    """Take a run that has finished with ``step`` and has no states, and validate it if that is asked for.
 
     Raises:
         SharedError: It was trained in another way, and ``launch.keep`` is not set.
     """
-    step = on_rank_0(lambda: _last_step(stated, folder))
-    if step is None:
-        return False
     folder.files = files_of_run(stated)
     on_rank_0(lambda: _check_run(stated, folder, step, keep=launch.keep))
     _validate(as_planned_on_rank_0(stated), folder, step, launch)
@@ -53,7 +47,6 @@ def validate_from_weights(stated: Options, folder: RunFolder, launch: Launch) ->
         folder.write_record(step)
         write_options(folder.root, stated)
     log.info("this run is already finished. It has no training state, so it can be measured, but not continued")
-    return True
 
 
 def _check_run(stated: Options, folder: RunFolder, step: int, *, keep: bool) -> None:
@@ -68,18 +61,9 @@ def _check_run(stated: Options, folder: RunFolder, step: int, *, keep: bool) -> 
     expire_validations(before, now, folder.root)
 
 
-def _last_step(options: Options, folder: RunFolder) -> int | None:
-    """Return the last step of a run that has no step left, and has its weights but no state; otherwise None."""
-    step = max(numbered_weights(folder.models), default=None)
-    if step is None or by_step(folder.states) or options.path.resume_state or not (folder.root / names.RECORD).exists():
-        return None
-    status = status_of(folder.root, options, last_step=as_planned(options).training.total_iter)
-    return step if status.stopped_early or step == status.last_step else None
-
-
 def _validate(options: Options, folder: RunFolder, step: int, launch: Launch) -> None:
     """Validate the weights of ``step`` and the best ones, unless their stored results still hold."""
-    sets = [LoadedSet(key, options) for key in validation_keys(options.datasets)]
+    sets = validation_sets(options)
     datasets = {val_set.key: val_set.dataset for val_set in sets}
     folder.data = inventories(datasets)
     check_data(folder.data, keep=launch.keep)
@@ -94,8 +78,7 @@ def _validate(options: Options, folder: RunFolder, step: int, launch: Launch) ->
     if model.network_ema is not None:
         fill(model.network_ema, entries.get("params_ema") or entries["params"], source=str(weights))
     share_weights(model)
-    for val_set in sets:
-        model.check_sample(val_set.first_sample(model), f"datasets.{val_set.key}", train=False)
+    check_first_samples(model, sets)
     check_validation(model, sets, folder, is_finished=True)
 
     with StopRequest() as stop, closing(TrainLog(options.logger, folder.root, step, step)) as progress:

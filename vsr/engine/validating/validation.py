@@ -1,7 +1,6 @@
 """Validation during training: when it runs, what it logs and stores, and when it stops a run early."""
 
 import functools
-import json
 import logging
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict
@@ -30,9 +29,8 @@ from vsr.reports.ema_lag import log_lagging_average
 from vsr.reports.measured import finite, write_newest
 from vsr.reports.summary import Results
 from vsr.reports.tracking.log import TrainLog
-from vsr.runs.validations import BestValue, ValidationState, read_state, since_improvement
+from vsr.runs.validations import BestValue, ValidationState, read_state, since_improvement, write_state
 from vsr.utils.devices import device_name
-from vsr.utils.files import atomic_write
 from vsr.utils.log_names import IN_LOG, apart_from
 from vsr.utils.names import VALIDATION, VALIDATION_STATE
 
@@ -77,8 +75,18 @@ class Validation:
             log.info("val.metrics: nothing is measured, as there is no validation set. Add datasets.val")
 
     def due(self, step: int) -> bool:
-        """Return whether the run validates after ``step``."""
-        return should_validate(self.options, step)
+        """Return whether the run validates after ``step``; step 0 is before the first one."""
+        if not validation_keys(self.options.datasets):
+            return False
+        val = self.options.val
+        last_step = self._train.total_iter
+        if step == last_step or step in val.val_at:
+            return True
+        if step <= 0 or val.val_freq is None or step % val.val_freq != 0:
+            return False
+        if self._train.fraction is None:
+            return True
+        return last_step - step > val.val_freq / 10  # a scaled interval may end just before the last step
 
     def run(self, step: int) -> None:
         """Validate on every set; log, show and save the results. If the run is asked to stop, discard them."""
@@ -333,8 +341,7 @@ class Validation:
         self._state = state
         self._is_unwritten = False
         try:
-            with atomic_write(self.folder.root / VALIDATION_STATE, "w") as file:
-                json.dump(state.to_json(), file)
+            write_state(self.folder.root, state)
         except OSError as error:
             self._is_unwritten = True
             log.warning("could not store the validation results; validation will rerun after a restart: %s", error)
@@ -350,21 +357,6 @@ class Validation:
         self._state = ValidationState.from_json(dist.broadcast_json(self._state.to_json()))
         self._best.follow(self._state)
         return self._state
-
-
-def should_validate(options: Options, step: int) -> bool:
-    """Return whether a run validates after ``step``; step 0 is before the first one."""
-    if not validation_keys(options.datasets):
-        return False
-    val = options.val
-    last_step = options.training.total_iter
-    if step == last_step or step in val.val_at:
-        return True
-    if step <= 0 or val.val_freq is None or step % val.val_freq != 0:
-        return False
-    if options.training.fraction is None:
-        return True
-    return last_step - step > val.val_freq / 10  # a scaled interval may end just before the last step
 
 
 def _log_entry(results: Results, step: int, values: Mapping[str, float]) -> dict[str, Any]:

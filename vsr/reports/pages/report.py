@@ -1,6 +1,5 @@
 """The report of a test: one self-contained HTML file."""
 
-import math
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple
@@ -22,7 +21,6 @@ from vsr.reports.results import (
     rows_ahead,
 )
 from vsr.reports.summary import Example, Results
-from vsr.utils.records import Record
 
 MOST_OPEN_ROWS = 25  # clips that are listed at once; longer lists are folded
 
@@ -43,31 +41,12 @@ class _Section(NamedTuple):
     examples: list[Figure]
 
 
-def pick_examples(records: Sequence[Record], metric: str, higher_is_better: bool = True) -> list[tuple[str, str]]:
-    """Return the labels and keys of the best, the median and the worst frame, all distinct.
-
-    Two frames are the best and the worst, one is the best. Without measurements, as without ground truth,
-    the first, the middle and the last frame are returned.
-    """
-    measured = [r for r in records if not math.isnan(r.metrics.get(metric, math.nan))]
-    if measured:
-        labels = ("best", "median", "worst")
-        ranked = sorted(measured, key=lambda r: r.metrics[metric], reverse=higher_is_better)
-    else:
-        labels = ("first", "middle", "last")
-        ranked = list(records)
-    if len(ranked) < 3:
-        return [(label, r.key) for label, r in zip(labels[::2], ranked, strict=False)]
-    return [(label, r.key) for label, r in zip(labels, (ranked[0], ranked[len(ranked) // 2], ranked[-1]), strict=True)]
-
-
 def write_report(path: str | Path, *, title: str, facts: Mapping[str, str], sets: Sequence[Results]) -> None:
     """Write the page: facts, the totals of all sets, and for each its table, its first metric's curve and its examples.
 
     The file loads nothing from elsewhere, and its content security policy forbids it.
 
     Args:
-        path: The path of the HTML file. It is written atomically.
         facts: Checkpoint, device, date and so on: value by name.
     """
     write_html(

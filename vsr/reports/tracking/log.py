@@ -8,7 +8,7 @@ import sys
 import time
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 import torch
@@ -19,13 +19,14 @@ from vsr.config import LoggerOptions
 from vsr.models.support.offset_watch import PREFIX as OFFSET
 from vsr.models.support.terms import Term, readings
 from vsr.processes import dist
-from vsr.reports.tracking.histograms import histogram_picture
 from vsr.reports.tracking.signs_of_life import SignsOfLife
-from vsr.reports.tracking.trackers import Tracker, start_trackers
 from vsr.utils.log_names import IN_LOG, apart_from
 from vsr.utils.names import LOG, TENSORBOARD
 from vsr.utils.progress import duration_text
 from vsr.utils.tensorboard import summary_writer_class
+
+if TYPE_CHECKING:
+    from vsr.reports.tracking.trackers import Sender
 
 try:
     import resource
@@ -65,7 +66,7 @@ class TrainLog:
         self._warned_of_pictures = False
         self._writer: Any = None
         self._failed: set[str] = set()
-        self._trackers: list[Tracker] = []
+        self._trackers: list[Sender] = []
         if dist.is_main():
             self._trackers = start_trackers(options, folder, resumed=start > 0)
         shown = dist.is_main() and sys.stderr is not None and sys.stderr.isatty()
@@ -109,7 +110,6 @@ class TrainLog:
         Args:
             step: The step, from 1.
             terms: Scalars on the device, as ``train_step`` returns them.
-            rate: Learning rate of this step.
             keys: The keys of the step's samples on this process.
             groups: The parameter groups of the optimiser; if there are several, the rate of each is logged under its
                 name.
@@ -239,6 +239,8 @@ class TrainLog:
         """Show the distribution of finite numbers. The trackers get a picture of it: not all have histograms."""
         self._tensorboard("add_histogram", tag, values, step)
         if self._trackers:
+            from vsr.reports.tracking.trackers import histogram_picture
+
             picture = histogram_picture(values)
             for tracker in self._trackers:
                 tracker.image(tag, picture, step)
@@ -282,6 +284,15 @@ class TrainLog:
             self.guarded("TensorBoard", self._writer.close)
         for tracker in self._trackers:
             tracker.close()
+
+
+def start_trackers(options: LoggerOptions, folder: Path, *, resumed: bool) -> "list[Sender]":
+    """Start the trackers besides TensorBoard that the options name; call on rank 0 alone."""
+    if not (options.visdom or options.wandb or options.mlflow or options.trackio):
+        return []
+    from vsr.reports.tracking.trackers import connect_trackers
+
+    return connect_trackers(options, folder, resumed=resumed)
 
 
 def _format_rates(rates: Mapping[str, float]) -> str:

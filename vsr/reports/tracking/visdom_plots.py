@@ -1,41 +1,27 @@
-"""Live plots on a Visdom server: training neither waits nor stops if it is missing, slow or down."""
+"""Live plots on a Visdom server."""
 
 import importlib
 import socket
 from collections.abc import Mapping
-from functools import partial
 from typing import Any
 
 import numpy as np
 
 from vsr.config import VisdomOptions
 from vsr.media.images import Frame
-from vsr.reports.tracking.sender import Sender
 
 # its setup.py needs pkg_resources, which newer setuptools lack
 INSTALL = 'pip install "setuptools<81" wheel && pip install --no-build-isolation visdom'
 SEPARATOR = " of "  # 'val/loss of copy-last' is the curve copy-last in the window val/loss
 
 
-class VisdomPlots(Sender):
-    """Live plots on a Visdom server.
+class Visdom:
+    """An environment on a Visdom server.
 
     Args:
         env: Visdom environment of this run, unless the options name one.
         resumed: The run continues from a state: existing curves are extended instead of restarted.
     """
-
-    def __init__(self, options: VisdomOptions, env: str, *, resumed: bool = False) -> None:
-        connect = partial(Visdom, options, options.env or env, resumed=resumed)
-        super().__init__("visdom", connect, patience=options.timeout)
-
-    def line(self, tag: str, value: float, step: int) -> None:
-        """Add a point to a curve."""
-        self.scalars({tag: value}, step)
-
-
-class Visdom:
-    """An environment on a Visdom server; for the arguments see ``VisdomPlots``."""
 
     def __init__(self, options: VisdomOptions, env: str, *, resumed: bool) -> None:
         try:
@@ -49,6 +35,7 @@ class Visdom:
             raise RuntimeError(
                 f"no server at {host}:{options.port} ({error}): python -m visdom.server -port {options.port}"
             ) from error
+        env = options.env or env
         address = options.server if "://" in options.server else f"http://{options.server}"
         self._server: Any = visdom.Visdom(
             server=address, port=options.port, env=env, raise_exceptions=True, use_incoming_socket=False

@@ -5,8 +5,8 @@ from dataclasses import replace
 from pathlib import Path
 
 from vsr.config.effects import chosen_values
-from vsr.engine.planning.hours_to_steps import take_budget
-from vsr.runs.budget import Budget, read_budget
+from vsr.engine.planning.hours_to_steps import speed_digest
+from vsr.runs.budget import Budget, read_budget, write_budget
 from vsr.tools.sweep.sweep_run import STAGE_FILE, SweepRun, trained_record
 
 
@@ -38,7 +38,8 @@ def share_steps(run: SweepRun) -> bool:
         return True
     budget = _measured_budget(run)
     if budget is not None:
-        take_budget(run.options, run.root, budget)
+        run.root.mkdir(parents=True, exist_ok=True)
+        write_budget(run.root, replace(budget, ended_at=None, measured_for=speed_digest(run.options)))
     return budget is not None
 
 

@@ -11,6 +11,7 @@ from pathlib import Path
 from vsr.config import StageOptions
 from vsr.config.dump import is_within, override
 from vsr.engine.planning.reference_batch import samples_a_step
+from vsr.reports.file_names import is_archived
 from vsr.runs.differences import STARTING_WEIGHTS, differences
 from vsr.runs.folder import has_started, is_test
 from vsr.runs.membership import read_membership
@@ -20,8 +21,6 @@ from vsr.utils.formats import UnknownFormatError
 from vsr.utils.names import OPTIONS
 
 log = logging.getLogger(__name__)
-
-_ARCHIVED = re.compile(r"_archived_\d{8}_\d{6}(_\d+)?$")
 
 
 @dataclass(frozen=True)
@@ -61,7 +60,7 @@ def in_their_folders(runs: Sequence[SweepRun]) -> list[SweepRun]:
 def _stored_runs(parents: Collection[Path], without: Collection[Path]) -> list[_Stored]:
     found = []
     for root in sorted(root for parent in parents for root in parent.glob("*")):
-        if root in without or _ARCHIVED.search(root.name):
+        if root in without or is_archived(root):
             continue
         try:
             record = trained_record(root) if has_started(root) and not is_test(root) else None

@@ -25,8 +25,6 @@ def submit(
     Runs that need others, such as second stages, form a further array, which waits for the one before.
 
     Args:
-        path: The sweep's file.
-        runs: The runs of the sweep.
         page: The page of the comparison.
         arguments: The arguments for sbatch, used for all jobs: '--gres=gpu:1'.
         flags: The flags for ``vsr sweep`` in each task.

@@ -4,7 +4,7 @@ import logging
 import re
 import shlex
 import sys
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import closing
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -290,7 +290,10 @@ def train_all(runs: Sequence[SweepRun]) -> list[SweepRun]:
     if schedule.jobs:
         log.info("each run logs to %s in its folder; `vsr watch` shows the curves", names.TRAIN_LOG)
     if gpus := gpu_names():
-        _run_on_gpus(schedule, gpus)
+        commands = {label: job.command for label, job in schedule.jobs.items()}
+        with closing(run_on_gpus(commands, gpus, schedule.is_ready)) as as_they_end:
+            for ended in as_they_end:
+                schedule.end(ended.label, ended)
     else:
         waiting = dict(schedule.jobs)
         while label := next(filter(schedule.is_ready, waiting), None):
@@ -299,14 +302,6 @@ def train_all(runs: Sequence[SweepRun]) -> list[SweepRun]:
             schedule.end(label, _execute(job))
     unfinished = set(schedule.unfinished_roots())
     return [run for run in runs if run.root in unfinished]
-
-
-def _run_on_gpus(schedule: _Schedule, gpus: Sequence[str]) -> None:
-    """Give each GPU the next job as soon as it is free."""
-    commands: Mapping[str, list[str]] = {label: job.command for label, job in schedule.jobs.items()}
-    with closing(run_on_gpus(commands, gpus, schedule.is_ready)) as as_they_end:
-        for ended in as_they_end:
-            schedule.end(ended.label, ended)
 
 
 def _execute(job: Job) -> Ended:

@@ -1,14 +1,14 @@
-"""Save the training state of the last complete step when a step fails, so that only that step is lost."""
+"""Save the states of a run: the regular ones, and that of the last complete step when a step fails."""
 
 import datetime
 import logging
-from collections.abc import Callable
 from types import TracebackType
-from typing import Any
+from typing import Any, Self
 
 from torch.distributed.distributed_c10d import Store
 
 from vsr.engine import checkpoint
+from vsr.engine.building import BuiltRun
 from vsr.engine.machines.folders import sees_folder
 from vsr.processes import dist
 from vsr.processes.failures import within
@@ -16,12 +16,13 @@ from vsr.utils import torch_private
 
 log = logging.getLogger(__name__)
 
+MISSES = 2  # failed saves in a row after which on_save_error: stop ends the run: one may be a hiccup of the network
 WAIT = 600.0  # seconds that the other processes wait for the one that saves
 ANSWER_TIME = 10.0  # seconds after which the store of the processes counts as lost
 
 
-class EmergencyCheckpoint:
-    """Saves the state of the last complete step if the block around the loop raises an exception.
+class Saver:
+    """Saves the states of a run. If its block around the loop raises an exception, it saves the last complete step.
 
     The weights are the same on all processes, and those that did not fail wait for gradients that will not come. So the
     process that fails first saves, without the others' help. Those that fail after it wait until it has finished,
@@ -29,21 +30,16 @@ class EmergencyCheckpoint:
 
     Nothing is saved if the last state is up to date, or if no good state can be saved: the optimiser had begun to
     change the weights, the run had diverged, or the disk does not accept the state.
-
-    Args:
-        saver: The saver of the run.
-        step: Steps done when the block begins.
-        draw_after: Returns the number of the first sample after a step, in the run's stream.
     """
 
-    def __init__(self, saver: checkpoint.Saver, step: int, draw_after: Callable[[int], int]) -> None:
-        self._saver = saver
-        self._draw_after = draw_after
-        self._start = step
-        self._step = step  # the last complete one
+    def __init__(self, run: BuiltRun) -> None:
+        self._run = run
+        self._saved = 0  # the step of the last state that was written
+        self._in_a_row = self._failed = 0  # saves
+        self._step = run.plan.start  # the last complete one
         self._updating = False  # an optimiser has begun to change the weights of that step
         self._saving = False
-        model = saver.model
+        model = run.model
         self._hooks = [model.optimizer.register_step_pre_hook(self._note_update)]
         if model.adversary:
             self._hooks.append(model.adversary.optimizer.register_step_pre_hook(self._note_update))
@@ -52,21 +48,60 @@ class EmergencyCheckpoint:
         self._updating = True
 
     def save(self, step: int, *, last: bool) -> None:
-        """Save a regular state, see ``checkpoint.Saver``. If that raises an error, no second attempt is made."""
+        """Let rank 0 write a regular state, and apply logger.on_save_error if that fails. All processes call it.
+
+        Args:
+            last: The run ends here, so the save cannot be repeated later.
+
+        Raises:
+            OSError: On all processes: the save failed, and the run has to end. No second attempt is made.
+        """
         self._saving = True
-        self._saver.save(step, self._draw_after(step), last=last)
+        fault = None
+        if dist.is_main():
+            try:
+                self._write(step)
+            except OSError as error:
+                fault = error.strerror or str(error)
+        fault = dist.broadcast_json(fault)
+        if fault is None:
+            self._saved = step
+            self._in_a_row = 0
+            if last and self._failed:
+                log.info("%d saves of this run failed; this one did not", self._failed)
+        else:
+            self._note_fault(step, fault, last=last)
         self._saving = False
+
+    def _write(self, step: int) -> None:
+        run = self._run
+        checkpoint.save(run.folder, run.model, run.plan.stated, step=step, draw=run.data.draw_after(step))
+
+    def _note_fault(self, step: int, fault: str, *, last: bool) -> None:
+        self._in_a_row += 1
+        self._failed += 1
+        logger = self._run.plan.options.logger
+        if last or (logger.on_save_error == "stop" and self._in_a_row >= MISSES):
+            raise OSError(
+                f"step {step}: could not save the state, {self._in_a_row} times in a row (logger.on_save_error: "
+                f"{logger.on_save_error}). {fault}."
+            )
+        every = logger.save_checkpoint_freq
+        log.warning(
+            "step %d: could not save the state (failures: %d in a row, %d in all); the run continues and retries at "
+            "step %d. %s.", step, self._in_a_row, self._failed, step - step % every + every, fault,
+        )  # fmt: skip
 
     def has_saved(self, step: int) -> bool:
         """Return whether the newest state that this process has written is that of ``step``."""
-        return self._saver.saved == step
+        return self._saved == step
 
     def completed(self, step: int) -> None:
         """Record a step as complete: its values are finite, and its state, if one was due, is saved."""
         self._step = step
         self._updating = False
 
-    def __enter__(self) -> "EmergencyCheckpoint":
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(self, _: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
@@ -74,44 +109,43 @@ class EmergencyCheckpoint:
             hook.remove()
         if not isinstance(error, Exception) or self._updating or self._saving:
             return
-        if self._step == self._start or self.has_saved(self._step):
+        if self._step == self._run.plan.start or self.has_saved(self._step):
             return
         if dist.world_size() == 1:
-            self._save()
-        elif sees_folder(self._saver.folder.root):  # no later start would find a state on another machine's disk
+            self._rescue()
+        elif sees_folder(self._run.folder.root):  # no later start would find a state on another machine's disk
             store = torch_private.default_store()
             if store is not None:
-                self._save_if_first(store)
+                self._rescue_if_first(store)
             elif dist.is_main():
-                self._save()
+                self._rescue()
 
-    def _save_if_first(self, store: Store) -> None:
+    def _rescue_if_first(self, store: Store) -> None:
         """Save, or wait for the process that has failed before this one."""
         answer_time = min(ANSWER_TIME, dist.patience())
         place = within(answer_time, lambda: store.add("rescuers", 1))
         if place is None:  # the machine of the store is lost, so the processes cannot choose one of them
             if dist.is_main():
-                self._save()
+                self._rescue()
         elif place == 1:
             try:
-                self._save()
+                self._rescue()
             finally:
                 within(answer_time, lambda: store.set("rescued", ""))
         else:
             seconds = min(WAIT, dist.patience())
             within(seconds, lambda: store.wait(["rescued"], datetime.timedelta(seconds=seconds)))
 
-    def _save(self) -> None:
-        saver = self._saver
+    def _rescue(self) -> None:
         step = self._step
         try:
-            if not saver.model.finite():
+            if not self._run.model.finite():
                 return
-            checkpoint.save(saver.folder, saver.model, saver.options, step=step, draw=self._draw_after(step))
+            self._write(step)
         except (OSError, RuntimeError) as fault:  # a full disk, a lost GPU; the original error is reported next
             log.error("step %d failed, and the state of step %d could not be saved: %s", step + 1, step, fault)
         else:
-            saver.saved = step
+            self._saved = step
             log.error(
                 "the run stops with an error; the state of step %d is saved, the same command continues once the "
                 "cause is mended",
