@@ -102,7 +102,8 @@ def _for_test(options: Options, *, named: bool | None) -> Options:
 
 def accepted_edits(options: Options, weights: Path, *, keep: bool) -> list[str]:
     """Refuse a network that computes something else than in the run of the weights; with ``keep``, describe that."""
-    return list(on_rank_0(lambda: list(map(str, check_network(weights, options, keep=keep)))))
+    edits: list[str] = on_rank_0(lambda: list(map(str, check_network(weights, options, keep=keep))))
+    return edits
 
 
 def load_tested_weights(model: RestorationModel, weights: Path) -> None:

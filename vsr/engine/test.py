@@ -95,16 +95,9 @@ def run_test(
         check_first_samples(model, test_sets)
         subject = replace(subject_of(model, weights), accepted=[*edits, *accepted])
         report = begin_report(model, test_sets, subject, folder, keep=keep)
-
-        by_set = {}
-        for test_set in test_sets:
-            results = _evaluated(network_of(model), test_set, test_sets, report)
-            save_outputs(model, test_set, report.output_writer)
-            report.add(test_set, results)
-            by_set[test_set.key] = results
-        report.finish()
+        results = _measure({test_set: network_of(model) for test_set in test_sets}, report)
         log_lag_of_test(options, weights, subject.step)
-        return Tested(folder=folder.root, weights=weights, sets=by_set)
+        return Tested(folder=folder.root, weights=weights, sets=results)
 
 
 @hangs.watching()
@@ -147,14 +140,23 @@ def measure_restored(options: Options, restored: Path) -> dict[str, list[Record]
             for each in frames.values():
                 opened.callback(each.close)
             report = begin_report(model, test_sets, subject, folder)
+            from_files = {test_set: Method(NETWORK, model, frames[test_set.key]) for test_set in test_sets}
+            return _records(_measure(from_files, report))
 
-            by_set = {}
-            for test_set in test_sets:
-                from_files = Method(NETWORK, model, frames[test_set.key])
-                by_set[test_set.key] = _evaluated(from_files, test_set, test_sets, report)
-                report.add(test_set, by_set[test_set.key])
-            report.finish()
-        return _records(by_set)
+
+def _measure(methods: Mapping[LoadedSet, Method], report: Report) -> dict[str, Results]:
+    """Restore and measure each set with its method, and write its frames and results; return these by its key."""
+    by_set = {}
+    for test_set, method in methods.items():
+        results = evaluate(method, test_set, report.frame_writer(test_set), among=list(methods))
+        assert results is not None, "nothing stops it"
+        report.show(test_set, results)
+        if method.restore is None:  # only the network has further outputs
+            save_outputs(method.model, test_set, report.output_writer)
+        report.add(test_set, results)
+        by_set[test_set.key] = results
+    report.finish()
+    return by_set
 
 
 def _records(sets: Mapping[str, Results]) -> dict[str, list[Record]]:
@@ -166,11 +168,3 @@ def _test_keys(options: Options) -> list[str]:
     if not keys:
         raise ValueError("datasets: expected a section to test on (test, test_2 or val ...), found none. Add one.")
     return keys
-
-
-def _evaluated(method: Method, test_set: LoadedSet, test_sets: Sequence[LoadedSet], report: Report) -> Results:
-    """Measure a set, save its frames, and show its table."""
-    results = evaluate(method, test_set, report.frame_writer(test_set), among=test_sets)
-    assert results is not None, "nothing stops it"
-    report.show(test_set, results)
-    return results

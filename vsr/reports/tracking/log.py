@@ -48,17 +48,14 @@ class TrainLog:
         options: Logging interval and trackers.
         folder: Where log.jsonl and tb/ go.
         start: Steps done before; total: steps of the whole run.
-        terms: Properties of the losses, by their names.
     """
 
-    def __init__(
-        self, options: LoggerOptions, folder: Path, start: int, total: int, terms: Mapping[str, Term] | None = None
-    ) -> None:
+    def __init__(self, options: LoggerOptions, folder: Path, start: int, total: int) -> None:
         self.options = options
         self.folder = folder
         self.start = start
         self.total = total
-        self.begin_phase(total, 0, terms or {})
+        self.begin_phase(total, 0, {})
         self._begin_interval()
         self._step_end = self._since
         self.data_advice = ""  # for a loop that waits; it depends on the loader
@@ -77,7 +74,7 @@ class TrainLog:
         """Begin steps of one size. Their ``last`` one is logged, so that no mean is over two sizes.
 
         The phases after it are expected to take as long as ``later`` of these steps. ``samples`` is their number in a
-        step of all processes; None: each process has as many as this one.
+        step of all processes; None: each process has as many as this one. ``terms`` describes the losses, by name.
         """
         self._last = last
         self._later = later

@@ -12,7 +12,7 @@ from vsr.runs.weights.of_run import check_gain, run_weights
 from vsr.utils.names import MODELS
 from vsr.weights.named import download, is_download
 from vsr.weights.published import TABLE
-from vsr.weights.zoo import Report, advice, invisible
+from vsr.weights.zoo import advice, invisible
 
 Named = str | os.PathLike[str]  # also the result of ``vsr.train``
 
@@ -20,20 +20,19 @@ SUFFIXES = (".pth", ".pt", ".safetensors", ".ckpt")
 _NEAREST = 5
 
 
-def find_weights(named: Named, *, report: Report | None = None) -> Path:
+def find_weights(named: Named) -> Path:
     """Return the checkpoint that ``named`` refers to.
 
     Args:
         named: A file; a run folder, see ``run_weights``; a folder with one checkpoint; or what
             ``local_path`` downloads.
-        report: See ``vsr.weights.zoo.fetch``.
 
     Raises:
         FileNotFoundError: It is none of these.
         ValueError: A folder with several checkpoints.
         RuntimeError: The file could not be downloaded.
     """
-    path = local_path(named, report=report)
+    path = local_path(named)
     if os.path.isdir(path):
         return _in_folder(path)
     if os.path.isfile(path):
@@ -59,7 +58,7 @@ def find_checkpoint(named: Named) -> Path:
     return path
 
 
-def local_path(named: Named, *, report: Report | None = None) -> Path:
+def local_path(named: Named) -> Path:
     """Download a published name, a URL or hf://owner/repo/file once, and return its file; return any other path.
 
     An existing file comes first; for a run folder or a published folder, its weights are returned.
@@ -75,7 +74,7 @@ def local_path(named: Named, *, report: Report | None = None) -> Path:
     if os.path.isdir(name):
         with contextlib.suppress(FileNotFoundError, ValueError):  # the caller reports it
             return _in_folder(Path(name))
-    return download(name, report=report) if is_download(name) else Path(name)
+    return download(name) if is_download(name) else Path(name)
 
 
 def not_found(path: Path, otherwise: str = "Check the path.") -> str:
