@@ -3,7 +3,7 @@
 import pytest
 
 from vsr.config import load_options
-from vsr.config.bands import LOSSES_OF_RGB, METRICS_OF_BANDS
+from vsr.config.channels import LOSSES_OF_RGB, METRICS_OF_BANDS
 from vsr.registry import LOSSES, METRICS
 
 OPTIONS = """

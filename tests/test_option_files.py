@@ -20,8 +20,6 @@ from recipe_data import make_tree
 from torch import Tensor
 
 from vsr.config import Component, Options, StageOptions, dump_options, load_options
-from vsr.config.dialects.basicsr import translate
-from vsr.config.reader import plain, read_file
 from vsr.data import build_dataset
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
@@ -167,16 +165,6 @@ def test_every_option_file_is_tested_and_counted(capsys: pytest.CaptureFixture[s
     assert kinds["demo"] >= 1
     with capsys.disabled():
         print(f"\n{len(FILES)} option files: {', '.join(f'{n} in options/{kind}' for kind, n in kinds.items())}")  # noqa: T201
-
-
-def test_recipes_use_only_vsrs_keys() -> None:
-    changed = []
-    for file in FILES:
-        root = read_file(ROOT / file)
-        written = plain(root)
-        translate(root, [])  # changes only keys of other programs
-        changed += [file] if plain(root) != written else []
-    assert changed == []
 
 
 def test_a_base_is_complete_and_in_the_same_folder() -> None:

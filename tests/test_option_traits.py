@@ -12,7 +12,7 @@ from vsr.config.check import table_named
 from vsr.config.editor_schema import json_schema
 from vsr.config.fields import default_of, option, trait_in, trait_of
 from vsr.config.manual import TABLES, section_rows
-from vsr.config.schema import FreezeOptions
+from vsr.config.sections.train import FreezeOptions
 from vsr.config.signatures import arguments, comments
 from vsr.config.traits import keys_that_decide, sections, trait_at
 from vsr.engine.evaluation import definitions

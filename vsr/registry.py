@@ -232,6 +232,11 @@ class Registry:
         return entry(**arguments)
 
 
+def is_own(table: Registry, name: Any) -> bool:
+    """Return whether the user's code has registered this name."""
+    return isinstance(name, str) and name not in table.table and name in table.names()
+
+
 def importable(
     package: Mapping[str, Any], *registries: Registry, **modules: str
 ) -> tuple[Callable[[str], Any], Callable[[], list[str]]]:
@@ -495,4 +500,4 @@ MODELS = Registry(
     },
 )
 # No option names it: config finds the code for forks of BasicSR here, which lies in a higher layer.
-FORK_LOADERS = Registry("fork loader", {"load_fork": "vsr.compat.forks", "check_own_loop": "vsr.compat.left_out"})
+FORK_LOADERS = Registry("fork loader", {"load_named_fork": "vsr.compat.forks", "check_own_loop": "vsr.compat.left_out"})

@@ -12,7 +12,7 @@ from small_forks import COPY, OPTIONS, write_fork
 from vsr.compat import basicsr
 from vsr.compat.forks import unload_fork
 from vsr.config import load_options
-from vsr.config.dialects.forks import check_left_out
+from vsr.config.load import check_left_out
 from vsr.engine.train import train
 
 OF_COPY = ["basicsr=copy", "train.scheduler={type: Halving, gamma: 0.5}", "train.mixing_augs={mixup: true}"]

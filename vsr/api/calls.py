@@ -42,8 +42,6 @@ from vsr.utils.names import LOG, MODELS, OPTIONS, REPORT
 from vsr.utils.precision import keeping_tf32
 from vsr.utils.seeds import keeping_random_state
 
-__all__ = ["TestResult", "TrainResult", "load_run", "test", "train"]
-
 log = logging.getLogger(__name__)
 
 _FLAGS = {  # of the commands, which messages name, and their forms in Python

@@ -7,6 +7,7 @@ and registries; BasicSR 1.2 has no registries, and finds classes by the names of
 import importlib
 import inspect
 import logging
+import os
 import re
 import sys
 from collections.abc import Iterator, Mapping
@@ -22,8 +23,8 @@ from vsr.compat.image_sets import RealESRGANDataset
 from vsr.compat.models import SwinIRModel
 from vsr.compat.registries import ARCH_REGISTRY, DATASET_REGISTRY, LOSS_REGISTRY, METRIC_REGISTRY, MODEL_REGISTRY
 from vsr.compat.train_script import sets_of_whole_options
-from vsr.config.dialects.renames import is_own
-from vsr.registry import DATASETS, FORK_LOADERS, OPTIMIZERS
+from vsr.config.reader import Node, OptionError, show
+from vsr.registry import DATASETS, FORK_LOADERS, OPTIMIZERS, is_own
 
 log = logging.getLogger(__name__)
 
@@ -42,6 +43,24 @@ _TORCH_OPTIMIZERS = ("Adamax", "ASGD", "NAdam", "RAdam", "RMSprop", "Rprop")  # 
 
 
 @FORK_LOADERS.register
+def load_named_fork(top: Node) -> dict[str, str]:
+    """Call ``load_fork`` for the key ``basicsr`` of an option file or an override, and make that path absolute."""
+    given = top.get("basicsr")
+    mark = top.where("basicsr")
+    if not isinstance(given, str):  # the check of the section reports other types
+        return {}
+    if not mark.is_override and any(p.match("models--*/snapshots") for p in Path(mark.source).absolute().parents):
+        raise OptionError([f"{mark}: expected no fork in a file from the Hub: it runs code. Use --basicsr FOLDER."])
+    folder = os.path.realpath(os.path.expanduser(given))
+    if not given or not os.path.isdir(folder):
+        raise OptionError([f"{mark}: expected the folder of a fork of BasicSR, found none at {show(given)}."])
+    top["basicsr"] = folder
+    try:
+        return load_fork(Path(folder))
+    except ValueError as error:
+        raise OptionError([f"{mark}: {error}"]) from error
+
+
 def load_fork(folder: Path) -> dict[str, str]:
     """Load the fork in ``folder``, an absolute path, instead of one that was loaded before.
 

@@ -10,7 +10,6 @@ import torch.nn.functional as F
 from torch import Tensor, nn
 
 from vsr.archs import blocks, ecbsr
-from vsr.archs.blocks import Upsample as Upsample
 from vsr.losses.perceptual import PerceptualLoss
 from vsr.ops import warp
 from vsr.ops.deform_conv import ModulatedDeformConv2d, ModulatedDeformConv2dPack, modulated_deform_conv2d

@@ -11,8 +11,8 @@ import torch
 from vsr.config import Options
 from vsr.config.dialects.forks import HARMLESS, TRANSLATED, UNNAMED, defaults_of_vsr
 from vsr.config.dialects.renames import MOVES
-from vsr.config.dialects.unread import SECTIONS
 from vsr.config.dump import to_data
+from vsr.config.own_language import SECTIONS
 from vsr.processes import dist
 from vsr.utils.names import BEST_WEIGHTS, MODELS, PICTURES, STATES
 

@@ -1,58 +1,28 @@
 """Read, check and write option files.
 
-Read ``schema.py`` first, which defines the options, and then ``load.py``. The package may import ``processes``,
-``interfaces``, ``utils`` and ``registry``.
+Read ``schema.py`` first, which defines the options, and then ``load.py``. Only files of other programs
+need ``dialects/``. The package may import ``processes``, ``interfaces``, ``utils`` and ``registry``.
 """
 
-from vsr.config.dump import dump_options, hash_options
-from vsr.config.fields import Trait
-from vsr.config.load import load_options
-from vsr.config.reader import OptionError
-from vsr.config.schema import (
-    ClipGradOptions,
-    Component,
-    DatasetOptions,
-    DatasetPart,
-    DistOptions,
-    FreezeOptions,
-    LoggerOptions,
-    MetricOptions,
-    MlflowOptions,
-    OffsetWatchOptions,
-    Options,
-    PathOptions,
-    PredictionOptions,
-    StageOptions,
-    TrackioOptions,
-    TrainOptions,
-    ValOptions,
-    VisdomOptions,
-    WandbOptions,
-)
-
-__all__ = [
-    "ClipGradOptions",
-    "Component",
-    "DatasetOptions",
-    "DatasetPart",
-    "DistOptions",
-    "FreezeOptions",
-    "LoggerOptions",
-    "MetricOptions",
-    "MlflowOptions",
-    "OffsetWatchOptions",
-    "OptionError",
-    "Options",
-    "PathOptions",
-    "PredictionOptions",
-    "StageOptions",
-    "TrackioOptions",
-    "TrainOptions",
-    "Trait",
-    "ValOptions",
-    "VisdomOptions",
-    "WandbOptions",
-    "dump_options",
-    "hash_options",
-    "load_options",
-]
+from vsr.config.dump import dump_options as dump_options
+from vsr.config.dump import hash_options as hash_options
+from vsr.config.fields import Component as Component
+from vsr.config.fields import Trait as Trait
+from vsr.config.load import load_options as load_options
+from vsr.config.reader import OptionError as OptionError
+from vsr.config.schema import LoggerOptions as LoggerOptions
+from vsr.config.schema import MlflowOptions as MlflowOptions
+from vsr.config.schema import Options as Options
+from vsr.config.schema import PathOptions as PathOptions
+from vsr.config.schema import PredictionOptions as PredictionOptions
+from vsr.config.schema import StageOptions as StageOptions
+from vsr.config.schema import TrackioOptions as TrackioOptions
+from vsr.config.schema import VisdomOptions as VisdomOptions
+from vsr.config.schema import WandbOptions as WandbOptions
+from vsr.config.sections.datasets import DatasetOptions as DatasetOptions
+from vsr.config.sections.train import ClipGradOptions as ClipGradOptions
+from vsr.config.sections.train import FreezeOptions as FreezeOptions
+from vsr.config.sections.train import OffsetWatchOptions as OffsetWatchOptions
+from vsr.config.sections.train import TrainOptions as TrainOptions
+from vsr.config.sections.val import MetricOptions as MetricOptions
+from vsr.config.sections.val import ValOptions as ValOptions

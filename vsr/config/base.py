@@ -2,19 +2,20 @@
 
 import logging
 import os
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
 from typing import Any
 
-from vsr.config.dialects.foreign import read_option_file
-from vsr.config.dialects.renames import MOVES
-from vsr.config.named_files import Kind, find_base
-from vsr.config.reader import Mark, Node, OptionError, one_line, plain, show
+from vsr.config.own_language import is_cfg, may_be_of_another_program
+from vsr.config.packaged import Kind, find_base
+from vsr.config.reader import Mark, Node, OptionError, one_line, plain, read_file, show
 from vsr.utils.files import same_file
 
 log = logging.getLogger(__name__)
 
 MAX_CHAIN = 10  # files
+
+Counterpart = Callable[[Node, str], Any]  # gives what a section of the base has for a key of the file above it
 
 
 def read_chain(source: str | Path | Node, overrides: Sequence[Node] = (), kind: Kind | None = None) -> list[Node]:
@@ -23,7 +24,7 @@ def read_chain(source: str | Path | Node, overrides: Sequence[Node] = (), kind: 
     ``find_base`` finds each base, with ``kind``. An experiment.cfg takes its own keys out of the files above it and out
     of ``overrides``.
     """
-    chain = [source if isinstance(source, Node) else read_option_file(source, overrides, for_test=kind == "test")]
+    chain = [source if isinstance(source, Node) else _read(source, overrides, kind)]
     files = [] if isinstance(source, Node) else [Path(source)]
     while "base" in chain[0]:
         name, mark = chain[0].take("base")
@@ -40,46 +41,69 @@ def read_chain(source: str | Path | Node, overrides: Sequence[Node] = (), kind: 
             raise OptionError([f"{mark}: expected at most {MAX_CHAIN} files, each once, got {names}."])
         files.insert(0, file)
         try:
-            chain.insert(0, read_option_file(file, [*chain, *overrides], for_test=kind == "test"))
+            chain.insert(0, _read(file, [*chain, *overrides], kind))
         except OptionError as error:
             raise OptionError([*error.problems, f"{mark}: expected a base that can be read, got {file}."]) from error
     return chain
 
 
+def _read(path: str | Path, above: Sequence[Node], kind: Kind | None) -> Node:
+    """Read one option file, on which the files and overrides ``above`` it may bear; report what other files are."""
+    if is_cfg(path):
+        from vsr.config.dialects.fmanet_cfg import read_cfg
+
+        return read_cfg(path, above, for_test=kind == "test")
+    try:
+        root = read_file(path, of_fork=any(layer.get("basicsr") for layer in above))
+    except OptionError as error:
+        from vsr.config.dialects.foreign import read_other_format
+
+        root = read_other_format(path, error)
+    if may_be_of_another_program(root):
+        from vsr.config.dialects.foreign import refuse_other_program
+
+        refuse_other_program(path, root)
+    return root
+
+
 def _trains(layer: Node) -> bool:
-    sets = layer.get("datasets")
-    return layer.get("train") is not None or (isinstance(sets, Node) and sets.get("train") is not None)
+    return layer.get("train") is not None or layer.at("datasets", "train") is not None
 
 
-def mark_merging(layer: Node, below: Node) -> None:
-    """Mark the sections of a file that are merged with those of its base, ``below``, as in an override.
+def last_with(key: str, layers: Sequence[Node]) -> Node:
+    """Return the file or override whose value of a top-level key applies; the first one if none has the key."""
+    return next((layer for layer in reversed(layers) if key in layer), layers[0])
 
-    Call it before the file is translated, because the translation may rename sections.
-    """
-    _drop_empty_sections(layer, below)
+
+def merged(files: Sequence[Node], overrides: Sequence[Node], problems: list[str]) -> Node:
+    """Merge a chain of files, and then overrides, into the first file, and return that."""
+    root, *above = files
+    for file in above:
+        mark_merging(file, root)
+        merge(root, file, problems, is_file=True)
+    for override in overrides:
+        merge(root, override, problems)
+    return root
+
+
+def mark_merging(layer: Node, below: Node, counterpart: Counterpart = Node.get) -> None:
+    """Mark the sections of a file that are merged with those of its base, ``below``, as in an override."""
+    _drop_empty_sections(layer, below, counterpart)
     layer.on_path = True
     for key, value in layer.items():
-        if isinstance(value, Node) and isinstance(_counterpart(key, below), Node):
+        if isinstance(value, Node) and isinstance(counterpart(below, key), Node):
             _mark_all(value)
 
 
-def _counterpart(key: str, below: Node) -> Any:
-    """Return what a translated section has for a key that is not translated yet."""
-    losses = below.get("losses")
-    if key.endswith("_opt") and isinstance(losses, Node):
-        return losses.get(key.removesuffix("_opt"))
-    return below.get(MOVES.get(key, key))
-
-
-def _drop_empty_sections(layer: Node, below: Node) -> None:
+def _drop_empty_sections(layer: Node, below: Node, counterpart: Counterpart) -> None:
     """Keep a section of the base where the file has only its heading, as when all entries are commented out."""
     for key, value in list(layer.items()):
-        there = _counterpart(key, below)
+        there = counterpart(below, key)
         if isinstance(there, Node) and layer.where(key).empty:
             _, mark = layer.take(key)
             log.info("%s: is empty, so the section of the base is kept. To remove it, write null", mark)
         elif isinstance(there, Node) and isinstance(value, Node) and _fit_together(value, there):
-            _drop_empty_sections(value, there)
+            _drop_empty_sections(value, there, counterpart)
 
 
 def _mark_all(node: Node) -> None:
@@ -145,3 +169,22 @@ def _named(entries: list[Any]) -> list[Any]:
 def _fit_together(value: Node, target: Any) -> bool:
     """Return whether a section of a file is merged with the existing value ``target`` or replaces it."""
     return target is None or (isinstance(target, Node) and value.get("type", target.get("type")) == target.get("type"))
+
+
+def put(root: Node, keys: Sequence[str], value: Any, mark: Mark, problems: list[str]) -> None:
+    """Set ``value`` at the path ``keys`` below ``root``, and create missing sections."""
+    node: Any = root
+    for key in keys[:-1]:
+        if node.get(key) is None:
+            section = Node(Mark(mark.source, node.mark.below(key).path, mark.line), on_path=root.on_path)
+            node.put(key, section, section.mark)
+        node = node[key]
+        if not isinstance(node, Node):
+            return  # reported by the check of the section
+    if keys[-1] in node and value is None:  # an empty key in one place, and a value in the other
+        return
+    if node.get(keys[-1]) is not None:
+        name, there = ".".join(keys), node.where(keys[-1])
+        problems.append(f"{mark}: expected {name} once, got it twice. See {there}.")
+    else:
+        node.put(keys[-1], value, mark)

@@ -13,11 +13,11 @@ from typing import Any
 import vsr.registry
 from vsr.config import annotations
 from vsr.config.annotations import MismatchError
-from vsr.config.dialects.hints import advice, advice_on_network, advice_on_noise
+from vsr.config.doubtful import advice_on_noise
 from vsr.config.dump import to_data
-from vsr.config.fields import rest_of
+from vsr.config.fields import Component, key_of, keys_of, rest_of
 from vsr.config.reader import Mark, Node, one, plain, show
-from vsr.config.schema import Component, FileOptions, Options, key_of
+from vsr.config.schema import FileOptions, Options
 from vsr.registry import Registry, measures_images, parameters_of, suggest, takes_any_option
 from vsr.utils import working_folder
 
@@ -102,8 +102,7 @@ class Checker:
         fields = {key_of(f): f for f in dataclasses.fields(cls) if f is not rest}
         found: dict[str, Any] = {}
         if rest:
-            table = table_named(rest.metadata["registry"])
-            found[rest.name] = self._component(table, rest.metadata["registry"], node, mark, ignore=fields.keys())
+            found[rest.name] = self._component(rest.metadata["registry"], node, ignore=fields.keys())
         for key, field in fields.items():
             if key in node:
                 found[field.name] = self._value(field, hints[field.name], node[key], node.where(key))
@@ -112,7 +111,7 @@ class Checker:
                 expected = _expected(field, hints[field.name])
                 self.add(node.where(key), f"expected {expected}, got nothing. Add this key.{_on_replacing(node)}")
         for key in [key for key in node if key not in fields and not rest]:
-            known = [*fields, *map(key_of, dataclasses.fields(FileOptions))] if cls is Options else fields
+            known = [*fields, *keys_of(FileOptions)] if cls is Options else fields
             self.add(node.where(key), f"unknown key.{self._hint(node, key) or _home(key, cls) or suggest(key, known)}")
         return cls(**found)
 
@@ -163,10 +162,11 @@ class Checker:
             got = "nothing" if value is None else show(value)
             self.add(mark, f"expected a mapping with a 'type', got {got}. Known types: {', '.join(table.names())}.")
             return INVALID
-        return self._component(table, field.metadata["registry"], value, mark)
+        return self._component(field.metadata["registry"], value)
 
-    def _component(self, table: Registry, table_name: str, node: Node, mark: Mark, ignore: Iterable[str] = ()) -> Any:
+    def _component(self, table_name: str, node: Node, ignore: Iterable[str] = ()) -> Any:
         """Check a component by its signature; the keys in ``ignore`` belong to the section around it."""
+        table = table_named(table_name)
         name = node.get("type")
         if not isinstance(name, str):
             got = show(name) if "type" in node else "nothing"
@@ -178,6 +178,8 @@ class Checker:
             return Component(type=name, args=args)
         if name not in table.names():
             if not self._missing:  # its module may register the name
+                from vsr.config.dialects.hints import advice_on_network
+
                 hint = self._unregistered(table_name, name) or advice_on_noise(node)
                 hint = hint or advice_on_network(name) + suggest(name, table.names()) + self.how_to_load()
                 self.add(node.where("type"), f"expected the name of {one(table.kind)}, got {show(name)}.{hint}")
@@ -186,7 +188,7 @@ class Checker:
         if entry is None:
             return INVALID
         skip = {"type", *ignore}
-        return Component(type=name, args=self._arguments(entry, table, table_name, node, mark, skip))
+        return Component(type=name, args=self._arguments(entry, table, table_name, node, skip))
 
     def _is_left_to_fork(self, table: Registry, table_name: str, name: str) -> bool:
         """Return whether a component is kept as written; a network whose name looks mistyped is not."""
@@ -216,9 +218,7 @@ class Checker:
             self.add(mark, f"the {table.kind} {name} could not be imported: {_one_line(error)}.")
             return None
 
-    def _arguments(
-        self, entry: Any, table: Registry, table_name: str, node: Node, mark: Mark, skip: set[str]
-    ) -> dict[str, Any]:
+    def _arguments(self, entry: Any, table: Registry, table_name: str, node: Node, skip: set[str]) -> dict[str, Any]:
         """Return the checked arguments of ``entry`` with all defaults, in the order of its signature."""
         name = node["type"]
         context = supplied_arguments(table_name)
@@ -260,6 +260,8 @@ class Checker:
 
     def _hint(self, node: Node, key: str) -> str:
         """Return the equivalent of an unknown key, if it is known from another program."""
+        from vsr.config.dialects.hints import advice
+
         return advice(node.where(key).path, node[key], self._scale, node)
 
     def _argument(self, hint: Any, default: Any, value: Any, mark: Mark) -> Any:
@@ -278,7 +280,7 @@ class Checker:
             return annotations.fit(hint, plain(value))
         except MismatchError as mismatch:
             for key in mismatch.path:
-                mark = _step(mark, value, key)
+                mark = value.where(str(key)) if isinstance(value, Node) else mark.below(key)
                 value = value[key]
             self.add(mark, str(mismatch))
             return INVALID
@@ -287,7 +289,7 @@ class Checker:
         """Check an argument that is itself a component: a name, or a mapping with type and arguments."""
         table = table_named(table_name)
         if isinstance(value, Node):
-            found = self._component(table, table_name, value, mark)
+            found = self._component(table_name, value)
             return found.as_option() if isinstance(found, Component) else found
         if isinstance(value, str) and value in table.names():
             return value
@@ -340,10 +342,6 @@ def _one_line(error: Exception) -> str:
     return f"{type(error).__name__}: {' '.join(str(error).split())}".rstrip(".")
 
 
-def _step(mark: Mark, value: Any, key: str | int) -> Mark:
-    return value.where(str(key)) if isinstance(value, Node) else mark.below(key)
-
-
 def _without_none(hint: Any) -> tuple[Any, bool]:
     """``X | None`` -> (X, True); anything else -> (hint, False)."""
     args = typing.get_args(hint)
@@ -382,7 +380,7 @@ def _home(key: str, found_in: Any) -> str:
         section, _ = _without_none(hint)
         if not dataclasses.is_dataclass(section) or section in (found_in, Component):
             continue
-        if key in map(key_of, dataclasses.fields(section)):
+        if key in keys_of(section):
             return f" Move it to '{name}.{key}'."
     if found_in is not Options and key in hints:
         return f" Move '{key}' to the top level."

@@ -11,6 +11,10 @@ log = logging.getLogger(__name__)
 
 DEFAULT_CRF = [18, 35]  # of VideoCompression; the options.yml of a run states it beside any bitrate
 LEAST_EMA_DECAY = 0.1  # OpenMMLab's momentum is 1 - decay
+# Guesses at the argument for Gaussian noise, and at its type, from other programs.
+SIGMA = ("sigma", "sigma_range", "sigma_test", "noise_level", "noise_sigma", "noise_std")
+SIGMA_OF_A_STAGE = (*SIGMA, "std", "level")
+_GAUSSIAN_NOISE = ("GaussianNoise", "GaussNoise", "RandomGaussianNoise", "AWGN")
 
 
 class Unit(NamedTuple):
@@ -41,9 +45,9 @@ def warn_of_doubtful(root: Node) -> None:
     for mark, component in _components(root, root.mark):
         for doubt in doubts_about(component):
             log.warning("%s: %s", mark, doubt)
-    train = root.get("train")
-    decay = train.get("ema_decay") if isinstance(train, Node) else None
-    if isinstance(train, Node) and isinstance(decay, float) and 0 < decay < LEAST_EMA_DECAY:
+    train = root.section("train")
+    decay = train.get("ema_decay")
+    if isinstance(decay, float) and 0 < decay < LEAST_EMA_DECAY:
         log.warning(
             "%s: %g averages almost nothing: it is the share that the average keeps in a step. If it is a momentum, "
             "write %g", train.where("ema_decay"), decay, 1 - decay,
@@ -99,6 +103,24 @@ def use_noise_alone(root: Node) -> None:
             alone.pop("gray_noise_prob", None)
         for name, value in alone.items():
             component.put(name, value, mark)
+
+
+def gaussian_noise(sigma: Any) -> str:
+    """Return the degradation for plain Gaussian noise of this standard deviation or this range, as YAML."""
+    ends = list(sigma) if isinstance(sigma, list | tuple) else [sigma, sigma]
+    if len(ends) != 2 or not all(isinstance(end, int | float) for end in ends):
+        ends = [25, 25]
+    if max(ends) < 1:  # as a share of white
+        ends = [255 * end for end in ends]
+    return f"{{type: Noise, gaussian_noise_prob: 1, gray_noise_prob: 0, noise_range: [{ends[0]:g}, {ends[1]:g}]}}"
+
+
+def advice_on_noise(stage: Mapping[str, Any]) -> str:
+    """Return how to write a degradation that is a wrong guess at Gaussian noise, after a space; '' for any other."""
+    sigma = next((stage[key] for key in SIGMA_OF_A_STAGE if key in stage), None)
+    if stage.get("type") in _GAUSSIAN_NOISE or (stage.get("type") == "Noise" and sigma is not None):
+        return f" Plain Gaussian noise is {gaussian_noise(sigma)}, on a scale of 0 to 255."
+    return ""
 
 
 def _is_one_value(ends: Any) -> bool:

@@ -8,8 +8,9 @@ from typing import Any
 
 import yaml
 
+from vsr.config.fields import Component, key_of
 from vsr.config.reader import TUPLE_TAG, OptionError, TaggedTuple, parse, plain, resolvers
-from vsr.config.schema import Component, Options, key_of
+from vsr.config.schema import Options
 from vsr.config.upgrade import upgraded
 from vsr.utils.logins import without_logins
 

@@ -17,7 +17,8 @@ from typing import Any
 from vsr.config import schema
 from vsr.config.annotations import origin_and_arguments, section_of, table_of
 from vsr.config.check import COMMON_KEYS, table_named
-from vsr.config.fields import Trait, rest_of, trait_in, trait_of
+from vsr.config.fields import Component, Trait, key_of, rest_of, trait_in, trait_of
+from vsr.config.sections.train import TrainOptions
 from vsr.config.signatures import arguments, comments, documented_arguments, with_trait
 from vsr.config.traits import sections
 
@@ -85,9 +86,7 @@ class _Writer:
                 if table := field.metadata.get("names"):
                     optional = [None] if field.default is None else []
                     value = {"enum": [*sorted(table_named(table).table), *optional]}
-                found[schema.key_of(field)] = _explained(
-                    value, field.default, meanings.get(field.name, ""), trait_of(field)
-                )
+                found[key_of(field)] = _explained(value, field.default, meanings.get(field.name, ""), trait_of(field))
         return found
 
     def component(self, table: str) -> Schema:
@@ -139,7 +138,7 @@ class _Writer:
         origin, inner = origin_and_arguments(hint)
         if origin is typing.Annotated:
             return self.value(inner[0], registry)
-        if hint is schema.Component:
+        if hint is Component:
             assert registry is not None, "a field that holds a component names its table"
             return self.component(registry)
         if dataclasses.is_dataclass(hint):
@@ -201,15 +200,15 @@ class _Writer:
                 continue
             hint = hints[field.name]
             if field.default is field.default_factory is dataclasses.MISSING:
-                required.append(schema.key_of(field))
+                required.append(key_of(field))
             inside = self._complete_value(hint, field.metadata.get("registry"))
-            if inside and hint is schema.Component:  # it must not be null
+            if inside and hint is Component:  # it must not be null
                 inside = {"allOf": [_OBJECT, inside]}
             if inside:
-                inner[schema.key_of(field)] = inside
+                inner[key_of(field)] = inside
         parts = {"required": required, "properties": inner}
         found = {key: part for key, part in parts.items() if part}
-        if cls is schema.TrainOptions:
+        if cls is TrainOptions:
             found["patternProperties"] = {"_opt$": self.complete_component("LOSSES")}
         if needs and found:
             return {"allOf": [needs, found]}
@@ -217,7 +216,7 @@ class _Writer:
 
     def _complete_value(self, hint: Any, table: str | None) -> Schema:
         origin, inner = origin_and_arguments(hint)
-        if hint is schema.Component and table:
+        if hint is Component and table:
             return self.complete_component(table)
         if dataclasses.is_dataclass(hint):
             return self.complete(hint)
@@ -281,7 +280,7 @@ def _table_of_rest(cls: Any) -> str | None:
 def _section_keys(table: str) -> list[str]:
     """Return the keys of the sections that contain the keys of a component of ``table``."""
     fields = [field for cls in sections() if _table_of_rest(cls) == table for field in dataclasses.fields(cls)]
-    return list(dict.fromkeys(schema.key_of(field) for field in fields if not field.metadata.get("rest")))
+    return list(dict.fromkeys(key_of(field) for field in fields if not field.metadata.get("rest")))
 
 
 def _explained(value: Schema, default: Any, meaning: str, trait: Trait | None) -> Schema:

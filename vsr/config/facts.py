@@ -6,10 +6,10 @@ from collections.abc import Mapping
 from typing import Any
 
 from vsr.config.check import INVALID
-from vsr.config.fields import rest_of
+from vsr.config.fields import Component, key_of, rest_of
 from vsr.config.own_sections import own_sections
 from vsr.config.reader import Mark, Node
-from vsr.config.schema import Component, Options, key_of
+from vsr.config.schema import Options
 
 
 class Facts:

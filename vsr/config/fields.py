@@ -180,6 +180,11 @@ def key_of(entry: "dataclasses.Field[Any]") -> str:
     return entry.name.rstrip("_")
 
 
+def keys_of(section: Any) -> list[str]:
+    """Return the keys that a section of the schema has."""
+    return [key_of(entry) for entry in dataclasses.fields(section)]
+
+
 def default_of(entry: "dataclasses.Field[Any]") -> Any:
     """Return the value of a field whose key is absent, or REQUIRED."""
     return entry.default if entry.default_factory is dataclasses.MISSING else entry.default_factory()

@@ -1,33 +1,38 @@
-"""Load option files: read, translate, merge, override, check."""
+"""Load option files: read, merge or translate, complete, check."""
 
 import os
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+import vsr.registry
 from vsr.config import own_sections, received
-from vsr.config.base import mark_merging, merge, read_chain
+from vsr.config.base import last_with, merged, read_chain
 from vsr.config.check import Checker
-from vsr.config.dialects import forks, unread
-from vsr.config.dialects.basicsr import MODEL_TYPES, refuse_absent, translate
-from vsr.config.dialects.dependent import move_down
-from vsr.config.dialects.edvr_2019 import gpus_of_2019
-from vsr.config.dialects.fmanet_cfg import CFG_ADVICE, is_cfg
 from vsr.config.doubtful import use_noise_alone, warn_of_doubtful
 from vsr.config.dump import to_data
 from vsr.config.from_python import Overrides, override_texts, read_dict
 from vsr.config.missing_sets import requiring_named_roots, without_missing_sets
-from vsr.config.named_files import Kind, find_stage
 from vsr.config.own_folder import in_own_folder
-from vsr.config.packaged import find_demo_data, option_file
-from vsr.config.protocols import expand_protocol
-from vsr.config.reader import Node, OptionError, read_override
+from vsr.config.own_language import CFG_ADVICE, is_cfg, needs_translation
+from vsr.config.packaged import Kind, find_demo_data, find_stage, option_file
+from vsr.config.reader import Node, OptionError, mapping, read_override
 from vsr.config.rules import check_rules
-from vsr.config.schedule_length import fill_schedule_length
 from vsr.config.schema import Options
 from vsr.processes import hangs
+from vsr.registry import FORK_LOADERS, SCHEDULERS
 
 Source = str | Path | Mapping[str, Any] | Options  # see ``load_options``
+
+# The argument of a schedule that holds its length.
+_LENGTHS = {
+    "CosineAnnealingRestartLR": "periods",
+    "CosineAnnealingRestartCyclicLR": "periods",
+    "TrueCosineAnnealingLR": "T_max",
+    "OneCycleLR": "total_iter",
+    "LinearLR": "total_iter",
+    "VibrateLR": "total_iter",
+}
 
 
 def load_options(path: Source, overrides: Overrides = (), *, kind: Kind | None = None) -> Options:
@@ -68,14 +73,27 @@ def read_options(
         raise TypeError(f"options: expected a path, the name of a recipe or a dict, got {type(path).__name__}.")
     source = read_dict(path) if isinstance(path, Mapping) else option_file(path)
     texts = override_texts(overrides)
-    root = _merged(source, texts, kind, problems, checker)
+    changes = _read_overrides(texts, problems)
+    files = read_chain(source, changes, kind)
+    layers = [*files, *changes]
+    _announce_timeout(layers)
+    lost = _import_code(layers, checker, is_run=kind is not None)
+    own_sections.move_to_extra(layers, problems)
+    if needs_translation(layers):
+        from vsr.config.dialects.translation import translated
+
+        root = translated(files, changes, lost, checker, problems)
+    else:
+        root = merged(files, changes, problems)
+
+    own_sections.complete(root)
     _expand_home(root.get("path"))
     find_stage(root)
     received.check_stages(root)
-    refuse_absent(root)
-    expand_protocol(root)
+    _expand_protocol(root)
     use_noise_alone(root)
-    fill_schedule_length(root)
+    _fill_schedule_length(root)
+
     options = checker.options(root)
     check_rules(options, root, checker)
     problems = [*checker.lines(), *problems]
@@ -88,10 +106,13 @@ def read_options(
     return in_own_folder(options, root), root
 
 
-def _merged(
-    source: Path | Node, overrides: Sequence[str], kind: Kind | None, problems: list[str], checker: Checker
-) -> Node:
-    """Translate the files and the overrides, and merge them in their order."""
+def check_left_out(options: Options) -> None:
+    """Refuse a training for code of the options that vsr would not run; see ``vsr.compat.left_out``."""
+    if options.has_foreign_code:
+        FORK_LOADERS.get("check_own_loop")(options)
+
+
+def _read_overrides(overrides: Sequence[str], problems: list[str]) -> list[Node]:
     changes = []
     for text in overrides:
         try:
@@ -102,70 +123,30 @@ def _merged(
         if "base" in changes[-1]:
             _, mark = changes[-1].take("base")
             problems.append(f"{mark}: expected a base in an option file, got an override. Write a file with it.")
-    files = read_chain(source, changes, kind)
-    root, *above = layers = [*files, *changes]
-    moved, gpus = move_down(layers), gpus_of_2019(layers)
-    _announce_timeout(layers)
-    code = _import_code(layers, checker, is_run=kind is not None)
-    own_sections.move_to_extra(layers, problems)
-    of_basicsr = bool(code) or checker.of_fork or any(str(layer.get("model_type")) in MODEL_TYPES for layer in layers)
-    for layer in layers:
-        if code:
-            forks.keep_as_written(layer, code, problems)
-        if of_basicsr:
-            unread.drop_outdated(layer, of_fork=checker.of_fork)
-    translate(root, problems)
-    for number, layer in enumerate(above, 1):
-        is_file = number < len(files)
-        if is_file:
-            mark_merging(layer, root)
-        translate(layer, problems, over=root, gpus_2019=gpus)
-        merge(root, layer, problems, is_file=is_file, keep={mark for mark in moved if moved[mark] > number})
-    own_sections.complete(root)
-    if of_basicsr:
-        unread.drop_unread(root)
-    if code or checker.of_fork:
-        forks.drop_unknown(root, warn=code is None)
-    if code and code.independent:
-        forks.name_the_unnamed(root)
-    if checker.of_fork:
-        forks.complete_sets(root)
-    if checker.of_fork and "METRICS" not in checker.unchecked:
-        forks.rename_metrics(root)
-    return root
+    return changes
 
 
 def _announce_timeout(layers: Sequence[Node]) -> None:
     """Give dist.timeout to the watch for hangs before the options are checked: an import of the user's may hang."""
     for layer in layers:
-        section = layer.get("dist")
-        seconds = section.get("timeout") if isinstance(section, Mapping) else None
+        seconds = layer.at("dist", "timeout")
         if isinstance(seconds, int | float) and seconds > 0:
             hangs.expect_timeout(seconds)
 
 
-def _import_code(layers: Sequence[Node], checker: Checker, *, is_run: bool) -> forks.OwnCode | None:
-    """Load the fork and the modules that the options name: the translation depends on their classes.
+def _import_code(layers: Sequence[Node], checker: Checker, *, is_run: bool) -> dict[str, str]:
+    """Load the fork and the modules that the options name; return the classes that the fork lacks, with the reasons.
 
     Args:
         is_run: The options are for a training or a test, whose weights may import the same modules later.
     """
-    fork, imports, model = (
-        next((layer for layer in reversed(layers) if key in layer), layers[0])
-        for key in ("basicsr", "imports", "model_type")
-    )
+    fork, imports = last_with("basicsr", layers), last_with("imports", layers)
     received.check_layers(layers, fork, imports)
-    lost = forks.load_fork(fork)
+    lost = {} if fork.get("basicsr") is None else FORK_LOADERS.get("load_named_fork")(fork)
     checker.import_modules(imports)
     if is_run:
         received.remember_modules(checker.imported, imports)
-    for layer in layers:
-        forks.name_classes(layer, lost)
-    code = forks.code_of(model.get("model_type"))
-    checker.of_fork = fork.get("basicsr") is not None
-    checker.own_step = code is not None and code.steps
-    checker.unchecked = forks.unchecked_tables(code)
-    return code
+    return lost
 
 
 def _expand_home(paths: Any) -> None:
@@ -174,3 +155,38 @@ def _expand_home(paths: Any) -> None:
         if isinstance(value, str) and not os.path.exists(value):
             paths[key] = os.path.expanduser(value)
         _expand_home(value)
+
+
+def _expand_protocol(root: Node) -> None:
+    """Replace ``val.protocol`` by its metrics and totals; the settings of the file take precedence.
+
+    The key is removed: otherwise the saved options would restore a metric that the file removes. Unknown names stay.
+    """
+    val = root.section("val")
+    if val.get("protocol") not in vsr.registry.PROTOCOLS.names() or not isinstance(val.get("metrics"), Node | None):
+        return
+    name, mark = val.take("protocol")
+    protocol = vsr.registry.PROTOCOLS.get(name)()
+    own = val.section("metrics")
+    metrics = Node(mark if val.get("metrics") is None else own.mark)
+    for key, metric in protocol["metrics"].items():
+        metrics.put(key, mapping(mark, **metric), mark)
+    for key, metric in own.items():
+        if isinstance(metric, Node) and "type" not in metric and key in metrics:  # only some arguments differ
+            for argument, value in metric.items():
+                metrics[key].put(argument, value, metric.where(argument))
+        else:
+            metrics.put(key, metric, own.where(key))
+    val.put("metrics", metrics, val.where("metrics"))
+    if "totals" not in val:
+        val.put("totals", protocol["totals"], mark)
+
+
+def _fill_schedule_length(root: Node) -> None:
+    """Give train.total_iter to a schedule of vsr's that states no length, so that this alone makes a run longer."""
+    scheduler = root.section("train", "scheduler")
+    kind = str(scheduler.get("type"))
+    name = _LENGTHS.get(kind)
+    total = root.at("train", "total_iter")
+    if name and name not in scheduler and total and SCHEDULERS.get(kind).__module__.startswith("vsr."):
+        scheduler.put(name, [total] if name == "periods" else total, scheduler.mark)

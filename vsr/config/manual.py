@@ -9,10 +9,9 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable
 from typing import Any
 
-from vsr.config import schema
 from vsr.config.annotations import describe, section_of
 from vsr.config.check import COMMON_KEYS, table_named
-from vsr.config.fields import default_of, trait_in, trait_of
+from vsr.config.fields import default_of, key_of, trait_in, trait_of
 from vsr.config.reader import one, show
 from vsr.config.signatures import arguments, comments, documented_arguments, first_paragraph, with_trait
 from vsr.config.traits import sections
@@ -115,7 +114,7 @@ def section_rows(cls: Any) -> list[list[str]]:
             continue
         value = _value_of(field, hints[field.name])
         meaning = with_trait(meanings.get(field.name, ""), trait_of(field))
-        rows.append([f"`{schema.key_of(field)}`", value, _default(default_of(field)), meaning])
+        rows.append([f"`{key_of(field)}`", value, _default(default_of(field)), meaning])
     return rows
 
 

@@ -5,20 +5,18 @@ import dataclasses
 import inspect
 import logging
 import re
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import vsr.registry
 from vsr.config.channels import check_channels
 from vsr.config.check import Checker
-from vsr.config.dialects.basicsr import MODEL_TYPES
 from vsr.config.facts import Facts, entries
+from vsr.config.fields import Component, key_of
+from vsr.config.own_language import MODEL_TYPES
 from vsr.config.own_sections import own_sections, sections_of
 from vsr.config.reader import show
-from vsr.config.schema import Component, Options, key_of
+from vsr.config.schema import Options
 from vsr.registry import suggest
-
-if TYPE_CHECKING:
-    from vsr.interfaces import Model
 
 log = logging.getLogger(__name__)
 
@@ -30,6 +28,8 @@ NO_GT = (
 
 def check_model(facts: Facts, checker: Checker) -> None:
     """Report options that do not fit the model class."""
+    from vsr.interfaces import Model, with_defaults  # imports torch, which the networks have imported already
+
     name, known = facts.get("model_type"), vsr.registry.MODELS.names()
     if name is None:
         return
@@ -40,7 +40,7 @@ def check_model(facts: Facts, checker: Checker) -> None:
     entry = checker.entry(vsr.registry.MODELS, name, facts.where("model_type"))
     if entry is None:
         return
-    model = _as_model(entry)
+    model = with_defaults(entry, Model)
     _check_sections(facts, sections_of(entry), checker)
     if not checker.own_step:  # otherwise the class decides what its network gets
         _check_network(facts, entry, checker)
@@ -106,12 +106,6 @@ def _check_own_metrics(facts: Facts, checker: Checker) -> None:
         if facts.has("val", "metrics", name):
             text = f"expected a name that {facts.get('model_type')} does not measure itself, got '{name}'. Rename it."
             checker.add(facts.where("val", "metrics", name), text)
-
-
-def _as_model(entry: Any) -> "Model":
-    from vsr.interfaces import Model, with_defaults  # imports torch, which the networks have imported already
-
-    return with_defaults(entry, Model)
 
 
 def _check_network(facts: Facts, entry: Any, checker: Checker) -> None:

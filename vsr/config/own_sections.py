@@ -1,13 +1,14 @@
 """Sections of option files that users' model classes name in ``option_sections``; they are kept in ``extra``."""
 
-import dataclasses
 from collections.abc import Sequence
 from typing import Any
 
 import vsr.registry
-from vsr.config.dialects.renames import is_own, put
+from vsr.config.base import put
+from vsr.config.fields import keys_of
 from vsr.config.reader import Node
-from vsr.config.schema import Options, key_of
+from vsr.config.schema import Options
+from vsr.registry import is_own
 
 
 def sections_of(model_class: Any) -> list[str]:
@@ -23,8 +24,7 @@ def own_sections(model_type: Any) -> list[str]:
     """Return the sections that a model class reads, and that are no options of vsr."""
     if not is_own(vsr.registry.MODELS, model_type):
         return []
-    of_vsr = {key_of(field) for field in dataclasses.fields(Options)}
-    return [name for name in sections_of(vsr.registry.MODELS.get(model_type)) if name not in of_vsr]
+    return [name for name in sections_of(vsr.registry.MODELS.get(model_type)) if name not in keys_of(Options)]
 
 
 def move_to_extra(layers: Sequence[Node], problems: list[str]) -> None:

@@ -1,14 +1,26 @@
-"""Find the recipes and the demo data that come with vsr, from any working folder."""
+"""Find option files, from any working folder: the one that is named, its ``base`` and its earlier stage.
+
+A file of the user's comes first. Then come the recipes that come with vsr, so that a copy of one works in any folder.
+The demo data come with vsr, too.
+"""
 
 import dataclasses
 import difflib
+import logging
 import os
 from collections.abc import Mapping
 from pathlib import Path, PurePath
-from typing import Any
+from typing import Any, Literal
 
+from vsr.config.reader import Mark, Node, OptionError
 from vsr.config.schema import Options
+from vsr.utils.files import same_file
+from vsr.utils.names import OPTIONS
 from vsr.utils.pasted import pasted_hint
+
+log = logging.getLogger(__name__)
+
+Kind = Literal["train", "test"]  # the folders of the recipes
 
 _PACKAGE = Path(__file__).resolve().parents[1]
 _SHARE = _PACKAGE / "share"  # setup.py creates it for wheels; in a checkout the folders are next to the package
@@ -45,6 +57,99 @@ def option_file(name: str | Path) -> Path:
 
 def _plain(name: str | Path) -> str:
     return PurePath(name).as_posix().removeprefix("options/").removesuffix(".yml")
+
+
+def find_base(name: str, file: Path | None, mark: Mark, kind: Kind | None) -> Path:
+    """Return the base that an option file names; if there is none, the place where it was expected.
+
+    Args:
+        name: The value of ``base``.
+        file: The file that names it; None: a dict, whose paths begin in the current folder.
+        mark: The place of ``base``.
+        kind: The recipes to search first; None: all.
+
+    Raises:
+        OptionError: Several recipes have this name.
+    """
+    beside = _beside(os.path.expanduser(name), file)
+    if os.path.exists(beside) and not _is_same(beside, file):
+        return beside
+    if recipe := find_recipe(name):
+        return recipe
+    recipe = _search(name, mark, kind)
+    return beside if recipe is None else recipe
+
+
+def _beside(name: str, file: Path | None) -> Path:
+    """Return a path relative to a file. With links: beside the file, beside its target, or along the typed path."""
+    if file is None:
+        return Path(name)
+    typed = Path(os.path.normpath(file.parent / name))  # 'link/..' is not the folder that holds the link
+    for place in (file.parent / name, file.resolve().parent / name):
+        if os.path.exists(place):
+            return typed if os.path.exists(typed) and same_file(typed, place) else place.parent.resolve() / place.name
+    return typed
+
+
+def start_of(layer: Node) -> Node | None:
+    """Return path.pretrain_network_g, if it names a stage."""
+    start = layer.section("path", "pretrain_network_g")
+    return start if isinstance(start.get("stage"), str) else None
+
+
+def find_stage(root: Node) -> None:
+    """Complete path.pretrain_network_g.stage of merged options, if the current folder does not have that file.
+
+    Raises:
+        OptionError: Several recipes have this name.
+    """
+    start = start_of(root)
+    if start is None:
+        return
+    name, mark = start["stage"], start.where("stage")
+    file = mark.file
+    if file is not None and (file.name == OPTIONS or file.resolve().is_relative_to(RECIPES)) and find_recipe(name):
+        return  # a recipe or a run means what it says, whatever lies beside it
+    own = _own_stage(name, file)
+    if os.path.exists(os.path.expanduser(name)):
+        if own is not None and not _is_same(own, Path(name).expanduser()):
+            log.info("%s: using %s, not %s, which lies beside this file. To use that, name it", mark, name, own)
+    elif own is not None:
+        log.info("%s: using %s, which lies beside this file", mark, own)
+        start["stage"] = str(own)
+    elif recipe := find_recipe(name):
+        log.info("%s: using the recipe %s", mark, recipe)
+    elif recipe := _search(name, mark, "train"):
+        start["stage"] = recipe.relative_to(RECIPES).with_suffix("").as_posix()  # valid in every installation
+
+
+def _own_stage(name: str, file: Path | None) -> Path | None:
+    """Return the earlier stage beside the file that names it; a user's copy of a recipe counts, too."""
+    if file is None:
+        return None
+    recipe = find_recipe(name)
+    places = [_beside(each, file) for each in (name, *([recipe.name] if recipe else []))]
+    return next((place for place in places if os.path.isfile(place) and not _is_same(place, file)), None)
+
+
+def _search(name: str, mark: Mark, kind: Kind | None) -> Path | None:
+    """Return the recipe whose path ends with ``name``: one of this kind, or else of any kind."""
+    parts = [part for part in PurePath(name).parts if part != ".."]
+    ending = "/" + "/".join(parts).removesuffix(".yml")
+    matches = [recipe for recipe in recipe_names() if f"/options/{recipe}".endswith(ending)]
+    matches = [recipe for recipe in matches if recipe.startswith(f"{kind}/")] or matches
+    if len(matches) > 1:
+        got = f"{name}, which is the name of {' and '.join(matches)}"
+        raise OptionError([f"{mark}: expected a file of yours or one recipe, got {got}. Write one of these names."])
+    if not matches:
+        return None
+    recipe = RECIPES / f"{matches[0]}.yml"
+    log.info("%s: you have no file %s; using the recipe %s (%s)", mark, name, matches[0], recipe)
+    return recipe
+
+
+def _is_same(path: Path, other: Path | None) -> bool:
+    return other is not None and os.path.exists(other) and same_file(path, other)
 
 
 def find_demo_data(options: Options) -> Options:

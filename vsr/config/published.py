@@ -75,10 +75,9 @@ def published() -> Published:
 def _results(entries: Sequence[Mapping[str, Any]]) -> list[PublishedResult]:
     results = []
     for entry in entries:
-        values = {name: value for name, value in entry.items() if name not in ("set", "protocol", "source")}
-        results.append(
-            PublishedResult(set=entry["set"], values=values, protocol=entry["protocol"], source=entry["source"])
-        )
+        stated = {name: entry[name] for name in ("set", "protocol", "source")}
+        values = {name: value for name, value in entry.items() if name not in stated}
+        results.append(PublishedResult(**stated, values=values))
     return results
 
 

@@ -15,7 +15,8 @@ from vsr.config.load import load_options
 from vsr.config.packaged import RECIPES
 from vsr.config.published import PublishedResult, published
 from vsr.config.reader import OptionError
-from vsr.config.schema import DatasetOptions, Options
+from vsr.config.schema import Options
+from vsr.config.sections.datasets import DatasetOptions
 
 OF_THE_NETWORK = ("model_type", "scale", "color", "arrays", "basicsr", "network_g")
 OF_THE_PROTOCOL = ("totals", "crop_frames", "self_ensemble", "flip_seq", "center_frame_only")  # keys of val

@@ -119,6 +119,25 @@ class Node(dict[str, Any]):
         """Return the mark of ``key``, also if the key is missing."""
         return self.marks.get(key, self.mark.below(key))
 
+    def at(self, *path: str) -> Any:
+        """Return the value at a key path; None if there is none."""
+        return self.section(*path[:-1]).get(path[-1])
+
+    def section(self, *path: str) -> "Node":
+        """Return the mapping at a key path; if there is none, an empty one that is no part of this."""
+        node = self
+        for key in path:
+            node = node[key] if isinstance(node.get(key), Node) else Node(node.where(key))
+        return node
+
+
+def mapping(mark: Mark, **entries: Any) -> Node:
+    """Return a mapping whose keys all have the same mark."""
+    node = Node(mark)
+    for key, value in entries.items():
+        node.put(key, value, mark)
+    return node
+
 
 class TaggedTuple(tuple[Any, ...]):
     """A list with the tag ``!!python/tuple``. Saved options keep its tag; they write other tuples as lists."""

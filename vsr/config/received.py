@@ -10,7 +10,7 @@ from typing import Any
 
 from vsr.config.base import read_chain
 from vsr.config.own_folder import root_option
-from vsr.config.packaged import option_file
+from vsr.config.packaged import option_file, start_of
 from vsr.config.reader import Node, OptionError, read_file, show
 from vsr.config.schema import PathOptions
 from vsr.utils import working_folder
@@ -61,7 +61,7 @@ def check_stages(root: Node) -> None:
     seen = set()
     layers = [root]
     folder = None
-    while (start := next(filter(None, map(_start_of, reversed(layers))), None)) and start["stage"] not in seen:
+    while (start := next(filter(None, map(start_of, reversed(layers))), None)) and start["stage"] not in seen:
         folder = folder or _folder_of_weights(start)
         if folder is None:
             return
@@ -135,10 +135,3 @@ def _folder_of_weights(node: Node) -> Path | None:
         if (folder / OPTIONS).is_file() and (root_option(folder) or (folder / WEIGHTS).is_file()):
             return folder
     return None
-
-
-def _start_of(layer: Node) -> Node | None:
-    """Return path.pretrain_network_g, if it names a stage."""
-    paths = layer.get("path")
-    start = paths.get("pretrain_network_g") if isinstance(paths, Node) else None
-    return start if isinstance(start, Node) and isinstance(start.get("stage"), str) else None

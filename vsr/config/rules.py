@@ -5,12 +5,13 @@ import re
 import sys
 
 import vsr.registry
-from vsr.config.bands import check_band_options
+from vsr.config.channels import check_band_options
 from vsr.config.check import Checker
 from vsr.config.facts import Facts, entries
+from vsr.config.fields import Component
 from vsr.config.model_rules import check_model, check_objective, own_metric_names, predicts_frames, states_own_objective
 from vsr.config.reader import Node, show
-from vsr.config.schema import Component, Options
+from vsr.config.schema import Options
 from vsr.config.traits import out_of_range, top_level, walk
 from vsr.registry import suggest
 from vsr.utils.names import TOTALS

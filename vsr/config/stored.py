@@ -5,17 +5,17 @@ from pathlib import Path
 from typing import Any
 
 from vsr.config.check import Checker
+from vsr.config.fields import Component
 from vsr.config.own_folder import in_own_folder
-from vsr.config.reader import Mark, Node, plain, read_file
+from vsr.config.reader import Node, plain, read_file
 from vsr.config.received import is_received_fork, received_modules
-from vsr.config.schema import Component, Options
-from vsr.registry import Registry
+from vsr.config.schema import Options
 
 
 class _AsStored(Checker):
     """Keeps the arguments of each component as they are written, and needs none of their classes."""
 
-    def _component(self, table: Registry, table_name: str, node: Node, mark: Mark, ignore: Iterable[str] = ()) -> Any:
+    def _component(self, table_name: str, node: Node, ignore: Iterable[str] = ()) -> Any:
         arguments = {key: plain(value) for key, value in node.items() if key not in ("type", *ignore)}
         return Component(type=str(node.get("type")), args=arguments)
 

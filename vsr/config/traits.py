@@ -20,7 +20,8 @@ from vsr.config.annotations import hints_of, section_of, table_of
 from vsr.config.check import is_plain, supplied_arguments, table_named
 from vsr.config.facts import entries
 from vsr.config.fields import REQUIRED, Component, Decides, Trait, default_of, key_of, rest_of, trait_in, trait_of
-from vsr.config.schema import DatasetPart, FileOptions, Options
+from vsr.config.schema import FileOptions, Options
+from vsr.config.sections.datasets import DatasetPart
 from vsr.registry import parameters_of
 
 
@@ -176,10 +177,7 @@ def walk(setting: Setting) -> Iterator[Setting]:
 
 def trait_at(key: str, options: Options | Mapping[str, Any] | None = None) -> Trait:
     """Return the trait of any key path. ``options`` name the classes, whose arguments may have traits of their own."""
-    setting = top_level(options or {})
-    for name in key.split("."):
-        setting = setting.child(name)
-    return setting.trait
+    return functools.reduce(Setting.child, key.split("."), top_level(options or {})).trait
 
 
 def keys_that_decide(what: Decides, options: Options | Mapping[str, Any] | None = None) -> list[str]:
@@ -193,10 +191,7 @@ def keys_that_decide(what: Decides, options: Options | Mapping[str, Any] | None 
 
 def table_at(key: str) -> str | None:
     """Return the table of vsr.registry from which a key path takes its component, if the schema alone shows it."""
-    setting = top_level({})
-    for name in key.split("."):
-        setting = setting.child(name)
-    return setting.table
+    return functools.reduce(Setting.child, key.split("."), top_level({})).table
 
 
 def out_of_range(options: Options) -> Iterator[tuple[tuple[str, ...], str]]:

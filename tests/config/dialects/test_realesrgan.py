@@ -92,6 +92,7 @@ def test_pairs_with_unsharpened_real_images_need_no_stage() -> None:
 def test_with_lq_and_degradations_the_data_set_decides_and_the_ignored_key_is_named(
     kind: str, ignored: str, degrades: bool, caplog: pytest.LogCaptureFixture
 ) -> None:
+    caplog.set_level("INFO", logger="vsr")
     pairs = PAIRS.replace("RealESRGANPairedDataset", kind)
     train = plain(translated(f"model_type: RealESRNetModel\nhigh_order_degradation: true\n{pairs}"))["datasets"][
         "train"

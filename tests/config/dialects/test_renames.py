@@ -2,7 +2,8 @@ import logging
 
 import pytest
 
-from vsr.config.dialects.renames import MOVES, move, move_keys, sets
+from vsr.config.dialects.renames import MOVES, move, move_keys
+from vsr.config.own_language import sets
 from vsr.config.reader import Node, parse, plain, read_override
 
 

@@ -1,7 +1,7 @@
 """Translate option files of BasicSR, NAFNet and related programs into vsr's keys.
 
 This module handles their model types, their losses (``pixel_opt`` ...) and the keys that vsr does not need. Older files
-are first translated to BasicSR 1.4 by ``renames`` and ``edvr_2019``. No other package of vsr knows these dialects.
+are first translated to BasicSR 1.4 by ``renames`` and ``edvr_2019``.
 """
 
 import logging
@@ -9,31 +9,18 @@ import re
 from typing import Any
 
 import vsr.registry
+from vsr.config.base import put
 from vsr.config.dialects.datasets import translate_sets
 from vsr.config.dialects.edvr_2019 import refuse_overrides, rename_arguments, translate_2019, translate_batches
 from vsr.config.dialects.memory import translate_mode
-from vsr.config.dialects.realesrgan import MODELS as REALESRGAN_MODELS
 from vsr.config.dialects.realesrgan import translate_realesrgan
-from vsr.config.dialects.renames import allow_small, find_paths, is_own, mapping, move, move_keys, overrule, put, sets
-from vsr.config.reader import Node, OptionError, show
+from vsr.config.dialects.renames import allow_small, find_paths, ignore, move, move_keys, overrule, rename
+from vsr.config.own_language import MODEL_TYPES, sets
+from vsr.config.reader import Node, OptionError, mapping, show
+from vsr.registry import is_own
 
 log = logging.getLogger(__name__)
 
-MODEL_TYPES = {
-    "SRModel": "ImageModel",
-    "SRGANModel": "ImageModel",
-    "ESRGANModel": "ImageModel",
-    "SwinIRModel": "ImageModel",
-    "HATModel": "ImageModel",
-    "ImageRestorationModel": "ImageModel",
-    "EDVRModel": "VideoModel",
-    **dict.fromkeys(REALESRGAN_MODELS, "ImageModel"),
-    "VideoBaseModel": "VideoModel",
-    "VideoGANModel": "VideoModel",
-    "VideoRecurrentModel": "VideoModel",
-    "VideoRecurrentGANModel": "VideoModel",
-    "BasicVSRModel": "VideoModel",
-}
 
 # Networks of BasicSR that vsr does not have: (purpose, most similar networks of vsr).
 ABSENT = {
@@ -115,10 +102,9 @@ def translate(root: Node, problems: list[str], *, over: Node | None = None, gpus
     logged = str(root.get("model_type")) in MODEL_TYPES  # vsr's own files may use these spellings: nothing to log
     _drop_idle(root)
     _warn_of_unread(root)
-    _rename_model(root)
+    rename(root, "model_type", MODEL_TYPES)
     _rename_discriminator(root)
-    network = root.get("network_g")
-    own_network = isinstance(network, Node) and is_own(vsr.registry.NETWORKS, network.get("type"))
+    own_network = is_own(vsr.registry.NETWORKS, root.at("network_g", "type"))
     _drop_ignored(root, ours=logged and not own_network)
     translate_sets(root, over)
     _translate_grids(root, problems)
@@ -128,7 +114,7 @@ def translate(root: Node, problems: list[str], *, over: Node | None = None, gpus
         _fix_scale(root)
     translate_mode(root, problems, over=over)
     if isinstance(train, Node):
-        _gather_freezing(train, (root if over is None else over).get("network_g"), problems, logged=logged)
+        _gather_freezing(train, (root if over is None else over).at("network_g", "type"), problems, logged=logged)
         _gather_rates(train, below, problems, logged=logged)
         _gather_losses(train, problems, logged=logged)
         _gather_mixing(train, problems)
@@ -137,20 +123,18 @@ def translate(root: Node, problems: list[str], *, over: Node | None = None, gpus
 
 def refuse_absent(root: Node) -> None:
     """Raise OptionError for a network in ABSENT, instead of reporting all its arguments, unless ``imports`` is set."""
-    network = root.get("network_g")
-    name = network.get("type") if isinstance(network, Node) else None
+    name = root.at("network_g", "type")
     if not isinstance(name, str) or name not in ABSENT or root.get("imports") or name in vsr.registry.NETWORKS.names():
         return
     purpose, nearest = ABSENT[name]
-    mark = network.where("type") if isinstance(network, Node) else root.mark
+    mark = root["network_g"].where("type")
     raise OptionError([f"{mark}: expected a network of vsr, got '{name}' ({purpose}). Nearest: {', '.join(nearest)}."])
 
 
 def _count_reference_batch(root: Node) -> None:
     """Set train.reference_batch to num_gpu x batch_size_per_gpu, for which the file's numbers of steps are meant."""
-    train, datasets, gpus = root.get("train"), root.get("datasets"), root.get("num_gpu")
-    dataset = datasets.get("train") if isinstance(datasets, Node) else None
-    samples = dataset.get("batch_size_per_gpu") if isinstance(dataset, Node) else None
+    train, gpus = root.get("train"), root.get("num_gpu")
+    samples = root.at("datasets", "train", "batch_size_per_gpu")
     if not isinstance(train, Node) or "reference_batch" in train or type(gpus) is not int or type(samples) is not int:
         return
     if gpus > 1 and samples > 0:
@@ -165,12 +149,9 @@ def _read_as_nafnet(root: Node, over: Node | None) -> None:
     if "PairedStereoImageDataset" in types:
         log.info("%s: ImageRestorationModel with stereo pairs is read as StereoModel", root.where("model_type"))
         root["model_type"] = "StereoModel"
-    for _, name, _ in find_paths(root, ["datasets", "train", "dataroot_lq"]):
-        _mirror_as_nafnet(root["datasets"][name])
+    _mirror_as_nafnet(root.section("datasets", "train"))
     _sum_outputs_as_nafnet(root)
-    val = root.get("val")
-    metrics = val.get("metrics") if isinstance(val, Node) else None
-    for metric in metrics.values() if isinstance(metrics, Node) else ():
+    for metric in root.section("val", "metrics").values():
         if isinstance(metric, Node) and metric.get("type") == "calculate_ssim" and "ssim3d" not in metric:
             mark = metric.where("type")
             log.info("%s: calculate_ssim is read with ssim3d: true, the default of NAFNet", mark)
@@ -180,16 +161,14 @@ def _read_as_nafnet(root: Node, over: Node | None) -> None:
 def _mirror_as_nafnet(dataset: Node) -> None:
     """NAFNet's data set mirrors the borders of pairs that are smaller than gt_size."""
     is_vsrs = dataset.get("type") == "PairedImageDataset" and not is_own(vsr.registry.DATASETS, dataset["type"])
-    if is_vsrs:
+    if is_vsrs and "dataroot_lq" in dataset:
         allow_small(dataset, "NAFNet")
 
 
 def _sum_outputs_as_nafnet(root: Node) -> None:
     """NAFNet's model adds up the pixel loss over all images of a list that the network returns."""
-    if not find_paths(root, ["network_g", "type"]) or not find_paths(root, ["train", "pixel_opt", "type"]):
-        return
-    loss = root["train"]["pixel_opt"]
-    if is_own(vsr.registry.NETWORKS, root["network_g"]["type"]) and "output" not in loss:
+    loss = root.section("train", "pixel_opt")
+    if is_own(vsr.registry.NETWORKS, root.at("network_g", "type")) and "type" in loss and "output" not in loss:
         log.info("%s: is read with output: all, as NAFNet compares each output with GT", loss.where("type"))
         loss.put("output", "all", loss.where("type"))
 
@@ -213,7 +192,7 @@ def _clip_as_nafnet(train: Any, below: Any, problems: list[str]) -> None:
         train.put("clip_grad", mapping(mark, norm=0.01), mark)
 
 
-def _gather_freezing(train: Node, network: Any, problems: list[str], *, logged: bool) -> None:
+def _gather_freezing(train: Node, network_type: Any, problems: list[str], *, logged: bool) -> None:
     """Translate EDVR's ``tsa_iter`` and BasicVSR's ``fix_flow`` to train.freeze; null or 0 mean no freezing."""
     for key in [key for key in ("tsa_iter", "fix_flow") if key in train]:
         value, mark = train.take(key)
@@ -227,7 +206,7 @@ def _gather_freezing(train: Node, network: Any, problems: list[str], *, logged: 
         if key == "tsa_iter":
             phase = mapping(mark, **{"except": ["fusion"]}, until=value)
         else:
-            extractor = isinstance(network, Node) and network.get("type") == "IconVSR"  # it contains an EDVR
+            extractor = network_type == "IconVSR"  # it contains an EDVR
             phase = mapping(mark, parts=["spynet", "edvr"] if extractor else ["spynet"], until=value)
         if logged:
             log.info("%s: read as train.freeze: {%s}", mark, ", ".join(f"{k}: {show(v)}" for k, v in phase.items()))
@@ -236,9 +215,7 @@ def _gather_freezing(train: Node, network: Any, problems: list[str], *, logged: 
 
 def _translate_grids(root: Node, problems: list[str]) -> None:
     """Translate NAFNet's ``val.grids``, overlapping crops of given GT size, to val.tile, whose unit is LQ pixels."""
-    val = root.get("val")
-    if not isinstance(val, Node):
-        return
+    val = root.section("val")
     sizes = {}
     for key in ("crop_size_h", "crop_size_w", "crop_size_h_ratio", "crop_size_w_ratio"):
         if key in val:
@@ -270,8 +247,7 @@ def _translate_tiles(root: Node, problems: list[str]) -> None:
             put(root, ["val", "tile"], 0, mark, problems)
     if not isinstance(tile, Node):
         return
-    for key in [key for key in tile if key not in ("tile_size", "tile_pad")]:
-        log.info("%s: ignored: tile has only tile_size and tile_pad", tile.where(key))
+    ignore(tile, [key for key in tile if key not in ("tile_size", "tile_pad")], "tile has only tile_size and tile_pad")
     size, pad, (_, mark) = tile.get("tile_size"), tile.get("tile_pad", 0), root.take("tile")
     if type(size) is not int or type(pad) is not int or size < 1 or pad < 0:
         problems.append(f"{mark}: expected tile_size and tile_pad, in pixels, got {show(size)} and {show(pad)}.")
@@ -283,55 +259,46 @@ def _translate_tiles(root: Node, problems: list[str]) -> None:
 
 def _fix_edvr(root: Node, problems: list[str]) -> None:
     """Fix files of BasicSR with arguments that its EDVR does not have: ema_decay and the former name predeblur."""
-    network = root.get("network_g")
-    if isinstance(network, Node) and network.get("type") == "EDVR" and "EDVR" in vsr.registry.NETWORKS.table:
+    if root.at("network_g", "type") == "EDVR" and "EDVR" in vsr.registry.NETWORKS.table:
         move(root, "network_g.ema_decay", "train.ema_decay", problems)
         move(root, "network_g.predeblur", "network_g.with_predeblur", problems)
 
 
 def _fix_scale(root: Node) -> None:
     """Fix BasicSR's files of RCAN x2, whose network has upscale 4, and of TOFlow, whose input is enlarged already."""
-    network = root.get("network_g")
-    if isinstance(network, Node) and network.get("type") == "TOFlow" and root.get("scale", 1) != 1:
+    network = root.section("network_g")
+    if network.get("type") == "TOFlow" and root.get("scale", 1) != 1:
         log.info("%s: changed to 1, as TOFlow's input is enlarged already", root.where("scale"))
         root["scale"] = 1
-    if isinstance(network, Node) and (network.get("type"), network.get("upscale"), root.get("scale")) == ("RCAN", 4, 2):
+    if (network.get("type"), network.get("upscale"), root.get("scale")) == ("RCAN", 4, 2):
         log.info("%s: changed to 2, the scale of the file", network.where("upscale"))
         network["upscale"] = 2
 
 
 def _fix_schedule(train: Node) -> None:
     """Rename MultiStepLR with restarts: BasicSR has one class under both names, in vsr MultiStepLR has no restarts."""
-    scheduler = train.get("scheduler")
-    if isinstance(scheduler, Node) and scheduler.get("type") == "MultiStepLR" and "restarts" in scheduler:
+    scheduler = train.section("scheduler")
+    if scheduler.get("type") == "MultiStepLR" and "restarts" in scheduler:
         log.info("%s: MultiStepLR with restarts is read as MultiStepRestartLR", scheduler.where("type"))
         scheduler["type"] = "MultiStepRestartLR"
 
 
 def _rename_discriminator(root: Node) -> None:
-    network = root.get("network_d")
-    name = network.get("type") if isinstance(network, Node) else None
+    network = root.section("network_d")
+    name = network.get("type")
     sized = name in ("VGGStyleDiscriminator128", "VGGStyleDiscriminator256")
-    if isinstance(network, Node) and sized and not is_own(vsr.registry.NETWORKS, name):
+    if sized and not is_own(vsr.registry.NETWORKS, name):
         mark, size = network.where("type"), int(str(name)[-3:])
         log.info("%s: read as VGGStyleDiscriminator with input_size: %d", mark, size)
         network["type"] = "VGGStyleDiscriminator"
         network.put("input_size", size, mark)
 
 
-def _rename_model(root: Node) -> None:
-    name = root.get("model_type")
-    if isinstance(name, str) and name in MODEL_TYPES:
-        log.info("%s: %s is read as %s", root.where("model_type"), name, MODEL_TYPES[name])
-        root["model_type"] = MODEL_TYPES[name]
-
-
 def _drop_idle(root: Node) -> None:
     """Remove keys of clips that BasicSR's other model classes do not read."""
-    model, val = str(root.get("model_type")), root.get("val")
-    if isinstance(val, Node) and model in MODEL_TYPES and "Recurrent" not in model and model != "BasicVSRModel":
-        for key in [key for key in ("flip_seq", "center_frame_only") if val.get(key)]:
-            log.info("%s: ignored: %s does not read it", val.take(key)[1], model)
+    model, val = str(root.get("model_type")), root.section("val")
+    if model in MODEL_TYPES and "Recurrent" not in model and model != "BasicVSRModel":
+        ignore(val, filter(val.get, ("flip_seq", "center_frame_only")), f"{model} does not read it")
 
 
 def _warn_of_unread(root: Node) -> None:
@@ -343,7 +310,7 @@ def _warn_of_unread(root: Node) -> None:
     elif model == "ImageRestorationModel":
         unread = ["gan_opt", "ema_decay"]
     for key in unread:
-        if find_paths(root, ["train", key]) and root["train"][key]:
+        if root.at("train", key):
             log.info("%s: vsr applies it, but the original %s does not read it", root["train"].where(key), model)
 
 
@@ -355,12 +322,7 @@ def _drop_ignored(root: Node, *, ours: bool) -> None:
     for pattern, instead in IGNORED.items():
         if pattern == "find_unused_parameters" and not ours:
             continue
-        *parents, key = pattern.split(".")
-        nodes = [root]
-        for parent in parents:
-            children = [node.values() if parent == "*" else [node.get(parent)] for node in nodes]
-            nodes = [child for group in children for child in group if isinstance(child, Node)]
-        taken = [node.take(key) for node in nodes if key in node]
+        taken = [root.section(*above).take(key) for *above, key in find_paths(root, pattern.split("."))]
         if taken:  # one log line per key, even if several sections have it
             value, mark = taken[0]
             log.info("%s: %s is ignored: %s", mark, show(value), instead)
@@ -374,8 +336,7 @@ def _gather_rates(train: Node, below: Any, problems: list[str], *, logged: bool)
     if "lr_flow" in train:
         rate, mark = train.take("lr_flow")
         whole = below if isinstance(below, Node) else train
-        optimizer = whole.get("optim_g")
-        base = optimizer.get("lr") if isinstance(optimizer, Node) else None
+        base = whole.at("optim_g", "lr")
         if whole.get("freeze") is None:
             log.info("%s: ignored: it applies only with fix_flow", mark)
         elif isinstance(base, int | float) and base > 0 and isinstance(rate, int | float):

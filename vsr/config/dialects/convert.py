@@ -13,10 +13,13 @@ from typing import Any
 import yaml
 
 from vsr.config.dump import TextDumper
+from vsr.config.fields import keys_of
 from vsr.config.load import load_options, read_options
+from vsr.config.own_language import is_cfg
 from vsr.config.packaged import option_file
 from vsr.config.reader import Node
-from vsr.config.schema import Options, TrainOptions, key_of
+from vsr.config.schema import Options
+from vsr.config.sections.train import TrainOptions
 from vsr.utils.files import read_text
 
 _WIDTH = 118
@@ -49,7 +52,7 @@ def convert(path: str | Path) -> Converted:
         # the comments of an INI file are not at vsr's keys
         comments = _Comments()
         for file in sources:
-            if Path(file).suffix.lower() != ".cfg":
+            if not is_cfg(file):
                 comments.read(file, base=file != str(path))
         text = "\n".join(_Writer(comments, skip_null=short).file(root)) + "\n"
         if _load(text) == options:
@@ -226,7 +229,7 @@ def _ordered(node: Node, schema: Any) -> Iterable[str]:
     """Return the keys of a section in the order of its dataclass; of other mappings with name and type first."""
     if schema is None:
         return sorted(node, key=lambda key: ("name", "type").index(key) if key in ("name", "type") else 2)
-    order = [key_of(field) for field in dataclasses.fields(schema)]
+    order = keys_of(schema)
     return sorted(node, key=lambda key: order.index(key) if key in order else len(order))
 
 

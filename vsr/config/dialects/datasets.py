@@ -4,9 +4,10 @@ import logging
 import os
 from pathlib import Path
 
-from vsr.config.dialects.renames import allow_small, is_own, mapping, overrule, sets, type_of_set
-from vsr.config.reader import Node
-from vsr.registry import DATASETS
+from vsr.config.dialects.renames import allow_small, ignore, overrule, type_of_set
+from vsr.config.own_language import UNUSED_BY_SETS, sets
+from vsr.config.reader import Node, mapping
+from vsr.registry import DATASETS, is_own
 
 log = logging.getLogger(__name__)
 
@@ -17,15 +18,6 @@ _LISTS: dict[str, list[str] | None] = {
     "meta_info_REDS4_test_GT.txt": ["000", "011", "015", "020"],
     "meta_info_REDSofficial4_test_GT.txt": ["240", "241", "246", "257"],
     "meta_info_REDSval_official_test_GT.txt": [str(number) for number in range(240, 270)],
-}
-
-# {(type, key): reason why vsr ignores the key}
-_SEPTUPLETS = "the frames of a septuplet are neighbours"
-_UNUSED = {
-    ("Vimeo90KDataset", "interval_list"): _SEPTUPLETS,
-    ("Vimeo90KRecurrentDataset", "interval_list"): _SEPTUPLETS,
-    ("VideoTestVimeo90KDataset", "padding"): "windows of septuplets need no padding",
-    ("VideoRecurrentTestDataset", "padding"): "whole clips need no padding",
 }
 
 # Keys that have no effect with these values, and that vsr does not support with others.
@@ -63,14 +55,14 @@ def translate_sets(root: Node, over: Node | None = None) -> None:
             if not dataset.keys() & {"dataroot_lq", "degradations"}:
                 allow_small(dataset, "HAT")
         own = dataset.get("type") or type_of_set(over, dataset.mark.path.removeprefix("datasets."))
-        for (kind, key), instead in _UNUSED.items():
-            if own == kind and key in dataset:
-                _, mark = dataset.take(key)
-                log.info("%s: ignored: %s", mark, instead)
+        for (kind, key), instead in UNUSED_BY_SETS.items():
+            if own == kind:
+                ignore(dataset, [key], instead)
         _read_colour(root, dataset, own)
         _make_lq_of_duf(dataset)
         if own in _PAIRS:
-            _drop_neutral(dataset)
+            neutral = [key for key, values in _NEUTRAL.items() if dataset.get(key) in values]
+            ignore(dataset, neutral, "this value has no effect")
         _read_files(dataset)
         _replace_list(dataset)
 
@@ -99,8 +91,7 @@ def _make_lq_of_duf(dataset: Node) -> None:
     dataset["type"] = "VideoTestDataset"
     if "use_duf_downsampling" in dataset and dataset.take("use_duf_downsampling")[0]:
         log.info("%s: read as VideoTestDataset with degradations: [{type: DUFDown}]", mark)
-        if "dataroot_lq" in dataset:
-            log.info("%s: ignored: use_duf_downsampling makes LQ from GT", dataset.take("dataroot_lq")[1])
+        ignore(dataset, ["dataroot_lq"], "use_duf_downsampling makes LQ from GT")
         overrule(dataset, ["degradations"], [mapping(mark, type="DUFDown")], mark)
 
 
@@ -119,20 +110,10 @@ def _read_colour(root: Node, dataset: Node, kind: str | None) -> None:
         root.put("color", "gray", mark)
 
 
-def _drop_neutral(dataset: Node) -> None:
-    for key, values in _NEUTRAL.items():
-        if key in dataset and dataset[key] in values:
-            _, mark = dataset.take(key)
-            log.info("%s: ignored: this value has no effect", mark)
-
-
 def _read_files(dataset: Node) -> None:
     """Replace memcached, which keeps files in the memory of a cluster, by reading the files."""
-    backend = dataset.get("io_backend")
-    if not isinstance(backend, Node):
-        return
-    for key in [key for key in ("server_list_cfg", "client_cfg", "sys_path") if key in backend]:
-        log.info("%s: ignored: vsr reads the files", backend.take(key)[1])
+    backend = dataset.section("io_backend")
+    ignore(backend, ("server_list_cfg", "client_cfg", "sys_path"), "vsr reads the files")
     if backend.get("type") == "memcached":
         log.info("%s: memcached is read as disk: vsr reads the files", backend.where("type"))
         backend["type"] = "disk"

@@ -8,8 +8,9 @@ from collections.abc import Sequence
 from itertools import accumulate
 from typing import Any
 
-from vsr.config.dialects.renames import allow_small, find_paths, mapping, move, put, type_of_set
-from vsr.config.reader import Node, show
+from vsr.config.base import put
+from vsr.config.dialects.renames import allow_small, find_paths, ignore, move, rename, type_of_set
+from vsr.config.reader import Node, mapping, show
 
 log = logging.getLogger(__name__)
 
@@ -64,6 +65,7 @@ _SCHEDULES = {
     "CosineAnnealingLR_Restart": "CosineAnnealingRestartLR",
 }
 _CRITERIA = {"l1": "L1Loss", "l2": "MSELoss", "cb": "CharbonnierLoss"}
+_DERIVED = ("data_type", "phase", "scale", "reverse", "dataroot_ref", "dataroot_HR_bg", "metric_mode")  # keys of sets
 _BOTH = ("network_g", "network_d")
 
 # Keys whose meaning depends on other keys, which overrides therefore cannot use: {key: vsr's keys to use instead}.
@@ -78,9 +80,7 @@ _ALONE = {
 
 def refuse_overrides(root: Node, problems: list[str]) -> None:
     """Report keys in an override whose meaning depends on other keys; call it before keys are moved."""
-    train = root.get("train")
-    if not isinstance(train, Node):
-        return
+    train = root.section("train")
     for key in [key for key in train if key in _ALONE]:
         _, mark = train.take(key)
         where = "a file with a base" if mark.line else "an override"
@@ -90,8 +90,8 @@ def refuse_overrides(root: Node, problems: list[str]) -> None:
 def rename_arguments(root: Node, problems: list[str]) -> None:
     """Rename the arguments in an override's ``network_G``; call it before keys are moved."""
     for key in ("network_G", "network_D"):
-        network = root.get(key)
-        if isinstance(network, Node) and f"which_model_{key[-1]}" not in network:  # else it is translated later
+        network = root.section(key)
+        if f"which_model_{key[-1]}" not in network:  # else it is translated later
             for old, new in _ARGUMENTS.items():
                 move(network, old, new, problems)
 
@@ -115,8 +115,7 @@ def translate_batches(root: Node, problems: list[str], *, gpus: int | None = Non
     ``gpus`` is their number if ``root`` changes such a file, whose numbers of steps stay meant for its own batch.
     """
     count = gpus or _gpus(root)
-    datasets = root.get("datasets")
-    for name, dataset in datasets.items() if isinstance(datasets, Node) else ():
+    for name, dataset in root.section("datasets").items():
         if not isinstance(dataset, Node) or "batch_size" not in dataset:
             continue
         own = "gpu_ids" in root or "n_workers" in dataset or "num_worker" in dataset
@@ -138,29 +137,21 @@ def translate_2019(root: Node, problems: list[str], *, over: Node | None = None,
 
     ``over`` is the translated file that ``root`` is merged into, and ``old_base`` whether that was such a file.
     """
-    old = any(isinstance(root.get(key), Node) and f"which_model_{key[-1].upper()}" in root[key] for key in _BOTH)
+    old = any(f"which_model_{key[-1].upper()}" in root.section(key) for key in _BOTH)
     if old:
         for key in _BOTH:
             if isinstance(root.get(key), Node):
                 _network(root[key], root.get("scale"), problems)
     if old or old_base:
         _sets(root, problems, None if old else over)
-    _rename(root, "model_type", _MODELS)
-    train = root.get("train")
-    if isinstance(train, Node):
-        _optimizers(train, problems)
-        _schedule(train, problems)
-        _pixel_loss(train, root.get("model_type"), problems)
-        _other_losses(root, train, problems)
+    rename(root, "model_type", _MODELS)
+    train = root.section("train")
+    _optimizers(train, problems)
+    _schedule(train, problems)
+    _pixel_loss(train, root.get("model_type"), problems)
+    _other_losses(root, train, problems)
     if old and not any(find_paths(each, ["val", "metrics"]) for each in (root, over or root)):
         _metrics(root, problems)
-
-
-def _rename(node: Node, key: str, names: dict[str, str]) -> None:
-    value = node.get(key)
-    if isinstance(value, str) and value in names:
-        log.info("%s: %s is read as %s", node.where(key), value, names[value])
-        node[key] = names[value]
 
 
 def _network(network: Node, scale: Any, problems: list[str]) -> None:
@@ -177,7 +168,7 @@ def _network(network: Node, scale: Any, problems: list[str]) -> None:
         network.put("input_size", 256, network.where("type"))
     if "scale" in network and network["scale"] == scale and network.get("type") != "RRDBNet":
         network.take("scale")  # added by the old loader
-    _rename(network, "type", _NETWORKS)
+    rename(network, "type", _NETWORKS)
     if network.get("type") == "RRDBNet":
         move(network, "upscale", "scale", problems, tell=False)
         if network.get("scale") in (1, 2):  # that code does not unshuffle its input
@@ -185,8 +176,7 @@ def _network(network: Node, scale: Any, problems: list[str]) -> None:
 
 
 def _sets(root: Node, problems: list[str], over: Node | None) -> None:
-    datasets = root.get("datasets")
-    for name, dataset in datasets.items() if isinstance(datasets, Node) else ():
+    for name, dataset in root.section("datasets").items():
         if not isinstance(dataset, Node) or (over is not None and not _changes_old_set(name, dataset, over)):
             continue
         if isinstance(dataset.get("mode"), str) and dataset["mode"].endswith("_mc"):
@@ -195,20 +185,17 @@ def _sets(root: Node, problems: list[str], over: Node | None) -> None:
         move(dataset, "mode", "type", problems, tell=False)
         if name == "train" and dataset.get("type") in ("LQGT", "LRHR"):
             allow_small(dataset, "the code of 2019")
-        _rename(dataset, "type", _SETS)
-        if dataset.get("padding") == "new_info":
-            log.info("%s: new_info is read as reflection_circle", dataset.where("padding"))
-            dataset["padding"] = "reflection_circle"
+        rename(dataset, "type", _SETS)
+        rename(dataset, "padding", {"new_info": "reflection_circle"})
         border_mode, mark = dataset.take("border_mode") if "border_mode" in dataset else (False, None)
         if border_mode:
             instead = "windows are padded with frames of the clip"
             problems.append(f"{mark}: expected false, got {show(border_mode)}. Remove it: {instead}.")
-        for key in ("cache_keys", "subset_file"):
-            if (dataset.get(key) is None and over is None) or key == "cache_keys":
-                _drop(dataset, key, "vsr searches the dataroots for files")
+        has_no_subset = dataset.get("subset_file") is None and over is None
+        lists = ["cache_keys", "subset_file"] if has_no_subset else ["cache_keys"]
+        ignore(dataset, lists, "vsr searches the dataroots for files")
         move(dataset, "subset_file", "meta_info_file", problems)
-        for key in ("data_type", "phase", "scale", "reverse", "dataroot_ref", "dataroot_HR_bg", "metric_mode"):
-            _drop(dataset, key, "it follows from the other keys")
+        ignore(dataset, _DERIVED, "it follows from the other keys")
         _crops(root, dataset)
 
 
@@ -221,17 +208,10 @@ def _changes_old_set(name: str, dataset: Node, over: Node) -> bool:
 def _crops(root: Node, dataset: Node) -> None:
     """Set scale 1 if LQ and GT have the same size: EDVR's deblurring, for which that code ignored the scale."""
     size = dataset.get("LQ_size")
-    if "LQ_size" in dataset:
-        _drop(dataset, "LQ_size", "it follows from gt_size and scale")
+    ignore(dataset, ["LQ_size"], "it follows from gt_size and scale")
     if size is not None and size == dataset.get("gt_size") and root.get("scale") != 1:
         log.info("%s: changed to 1, as LQ and GT have the same size", root.where("scale"))
         root.put("scale", 1, root.where("scale"))
-
-
-def _drop(node: Node, key: str, instead: str) -> None:
-    if key in node:
-        _, mark = node.take(key)
-        log.info("%s: ignored: %s", mark, instead)
 
 
 def _optimizers(train: Node, problems: list[str]) -> None:
@@ -254,12 +234,8 @@ def _schedule(train: Node, problems: list[str]) -> None:
 
     In that code ``restart_weights`` start with the second period.
     """
-    if "clear_state" in train:
-        clears, mark = train.take("clear_state")
-        if clears:
-            log.info("%s: ignored: a restart keeps the state of the optimizer", mark)
-        else:
-            log.info("%s: ignored: a restart always keeps the state of the optimizer", mark)
+    keeps = "keeps" if train.get("clear_state") else "always keeps"
+    ignore(train, ["clear_state"], f"a restart {keeps} the state of the optimizer")
     if "lr_scheme" not in train:
         return
     kind, mark = train.take("lr_scheme")
@@ -293,7 +269,7 @@ def _schedule(train: Node, problems: list[str]) -> None:
         scheduler.put("restarts", [0, *restarts], mark)
         scheduler.put("restart_weights", [1, *weights], mark)
     else:
-        _drop(scheduler, "restart_weights", "there are no restarts")
+        ignore(scheduler, ["restart_weights"], "there are no restarts")
 
 
 def _pixel_loss(train: Node, model: Any, problems: list[str]) -> None:

@@ -14,8 +14,6 @@ from vsr.utils.pasted import pasted_hint
 
 log = logging.getLogger(__name__)
 
-# Errors advise vsr's keys, which have no place in this format.
-CFG_ADVICE = " An experiment.cfg holds only FMA-Net's keys: give those of vsr with --set KEY=VALUE."
 SAMPLES = 266 * 98  # windows of 3 frames in REDS without REDS4, whose clips have 100 frames
 _REMOVE = "Remove it. Give a key of vsr with --set KEY=VALUE."
 _HALVED = (0.65, 0.9, 0.95, 0.975)  # fractions of the epochs after which the learning rate is halved
@@ -49,11 +47,6 @@ class _Data(NamedTuple):
     is_reds: bool
     val_split: str
     windows: int
-
-
-def is_cfg(path: str | Path) -> bool:
-    """Return whether an option file is read as an experiment.cfg."""
-    return Path(path).suffix.lower() == ".cfg"
 
 
 def read_cfg(path: str | Path, changes: Sequence[Node] = (), *, for_test: bool = False) -> Node:

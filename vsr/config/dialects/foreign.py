@@ -1,14 +1,13 @@
 """Recognise files that are not option files of vsr, and report what they are and what to do."""
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
-from vsr.config.dialects.fmanet_cfg import is_cfg, read_cfg
 from vsr.config.dialects.hints import advice
-from vsr.config.dialects.renames import sets
-from vsr.config.reader import MAX_BYTES, Node, OptionError, parse, read_file, show
+from vsr.config.own_language import sets
+from vsr.config.reader import MAX_BYTES, Node, OptionError, parse, show
 
 _WEIGHTS = "a checkpoint. Use an option file, with path.pretrain_network_g for the checkpoint"
 _ARCHIVE = "an archive. Unpack it, and use the .yml file in it"
@@ -26,25 +25,20 @@ _WAY_OUT = "Start from a file in options/train; docs/coming-from-basicsr.md tran
 _SHOWN = 8  # number of translated keys in the message
 
 
-def read_option_file(path: str | Path, changes: Sequence[Node] = (), *, for_test: bool = False) -> Node:
-    """Read an option file in YAML, or FMA-Net's experiment.cfg; report what other files are.
+def read_other_format(path: str | Path, error: OptionError) -> Node:
+    """Read a JSON file with comments, which has failed as YAML with this error; report what any other file is."""
+    found = _recognised(Path(path))
+    if found is None:
+        raise error
+    if isinstance(found, str):
+        raise OptionError([f"{path}: expected an option file in YAML, got {found}."]) from error
+    return found
 
-    For ``changes``, the files and overrides above it, and ``for_test`` see ``read_cfg``.
-    """
-    if is_cfg(path):
-        return read_cfg(path, changes, for_test=for_test)
-    try:
-        root = read_file(path, of_fork=any(change.get("basicsr") for change in changes))
-    except OptionError as error:
-        found = _recognised(Path(path))
-        if found is None:
-            raise
-        if isinstance(found, str):
-            raise OptionError([f"{path}: expected an option file in YAML, got {found}."]) from error
-        root = found
+
+def refuse_other_program(path: str | Path, root: Node) -> None:
+    """Raise OptionError for the file of a program whose options vsr does not translate."""
     if program := _program(root):
         raise OptionError([f"{path}: expected an option file of vsr, BasicSR or NAFNet, got {_other(program, root)}"])
-    return root
 
 
 def _recognised(path: Path) -> Node | str | None:

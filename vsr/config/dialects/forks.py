@@ -1,4 +1,4 @@
-"""Option files of forks of BasicSR: load the fork, and keep the keys of its model class as they are written.
+"""Option files of forks of BasicSR: keep the keys of their model classes as they are written.
 
 Keys that are not options of vsr are copied to ``extra``, from where the class gets them. Those that the class claims
 are not translated as well: otherwise both it and vsr would cut tiles or mix batches.
@@ -7,19 +7,19 @@ are not translated as well: otherwise both it and vsr would cut tiles or mix bat
 import copy
 import dataclasses
 import logging
-import os
 from collections.abc import Iterator, Mapping, Sequence
-from pathlib import Path
 from typing import Any, Protocol
 
-from vsr.config.dialects.basicsr import IGNORED, MODEL_TYPES
-from vsr.config.dialects.renames import MOVES, find_paths, is_own, mapping, put, sets
-from vsr.config.dialects.unread import OVERWRITTEN, SECTIONS
+from vsr.config.base import put
+from vsr.config.dialects.basicsr import IGNORED
+from vsr.config.dialects.renames import MOVES, find_paths
+from vsr.config.dialects.unread import OVERWRITTEN
 from vsr.config.dump import to_data
-from vsr.config.fields import default_of, trait_of
-from vsr.config.reader import Mark, Node, OptionError, plain, show
-from vsr.config.schema import Options, key_of
-from vsr.registry import DATASETS, FORK_LOADERS, LOSSES, METRICS, MODELS, NETWORKS, suggest
+from vsr.config.fields import default_of, key_of, keys_of, trait_of
+from vsr.config.load import check_left_out as check_left_out
+from vsr.config.own_language import MODEL_TYPES, SECTIONS, sets
+from vsr.config.reader import Mark, Node, OptionError, mapping, plain
+from vsr.registry import DATASETS, LOSSES, METRICS, MODELS, NETWORKS, is_own, suggest
 
 log = logging.getLogger(__name__)
 
@@ -48,31 +48,6 @@ class OwnCode(Protocol):
     def validates(self) -> bool: ...
     def claims(self, key: str) -> bool: ...
     def mentions(self, key: str) -> bool: ...
-
-
-def load_fork(top: Node) -> dict[str, str]:
-    """Run the code of the fork that ``basicsr`` names, and make its path absolute; see ``vsr.compat.forks``."""
-    given = top.get("basicsr")
-    mark = top.where("basicsr")
-    if not isinstance(given, str):  # the check of the section reports other types
-        return {}
-    if not mark.is_override and any(p.match("models--*/snapshots") for p in Path(mark.source).absolute().parents):
-        raise OptionError([f"{mark}: expected no fork in a file from the Hub: it runs code. Use --basicsr FOLDER."])
-    folder = os.path.realpath(os.path.expanduser(given))
-    if not given or not os.path.isdir(folder):
-        raise OptionError([f"{mark}: expected the folder of a fork of BasicSR, found none at {show(given)}."])
-    top["basicsr"] = folder
-    try:
-        lost: dict[str, str] = FORK_LOADERS.get("load_fork")(Path(folder))
-    except ValueError as error:
-        raise OptionError([f"{mark}: {error}"]) from error
-    return lost
-
-
-def check_left_out(options: Options) -> None:
-    """Refuse what the train.py and the loader of a fork would do in this training; see ``vsr.compat.left_out``."""
-    if options.basicsr is not None:
-        FORK_LOADERS.get("check_own_loop")(options)
 
 
 def code_of(model_type: Any) -> OwnCode | None:
@@ -118,9 +93,7 @@ def keep_as_written(layer: Node, code: OwnCode, problems: list[str]) -> None:
 def _leave_namesakes(layer: Node, code: OwnCode, problems: list[str]) -> None:
     """Leave to the class the keys that it reads, and that only happen to be options of vsr, such as val.tile."""
     for section in _OPEN_SECTIONS:
-        node = layer.get(section) if section else layer
-        if not isinstance(node, Node):
-            continue
+        node = layer.section(section) if section else layer
         for key in defaults_of_vsr(section):
             if key in node and key != "dist" and code.mentions(key):
                 log.info("%s: is left to the model class, which reads it", node.where(key))
@@ -142,12 +115,10 @@ def _copy_to_extra(layer: Node, section: str, node: Node, key: str, problems: li
 
 def name_the_unnamed(root: Node) -> None:
     """Fill in network_g and optim_g, which vsr requires, for a class that takes them from other keys."""
-    network = root.get("network_g")
-    if not isinstance(network, Node) or "type" not in network:
+    if "type" not in root.section("network_g"):
         _replace_by_unnamed(root, "", root, "network_g")
     train = root.get("train")
-    optimizer = train.get("optim_g") if isinstance(train, Node) else None
-    if isinstance(train, Node) and not (isinstance(optimizer, Node) and {"type", "lr"} <= optimizer.keys()):
+    if isinstance(train, Node) and not {"type", "lr"} <= train.section("optim_g").keys():
         _replace_by_unnamed(root, "train", train, "optim_g", lr=0.0)
 
 
@@ -179,7 +150,7 @@ def drop_unknown(root: Node, *, warn: bool) -> None:
     for section, node, key in list(_other_keys(root)):
         _, mark = node.take(key)
         if warn:
-            hint = suggest(key, map(key_of, dataclasses.fields(SECTIONS[section]))).partition(" Known:")[0]
+            hint = suggest(key, keys_of(SECTIONS[section])).partition(" Known:")[0]
             log.warning("%s: ignored: neither vsr nor a model class of the fork reads it.%s", mark, hint)
 
 
@@ -195,10 +166,9 @@ def rename_metrics(root: Node) -> None:
 def _other_keys(root: Node, more: Sequence[str] = ()) -> Iterator[tuple[str, Node, str]]:
     """Yield (name of the section, section, key) for ``more`` and the keys that are not in the schema."""
     for section, kind in SECTIONS.items():
-        node = root.get(section) if section else root
-        known = {key_of(field) for field in dataclasses.fields(kind)}.difference(more)
-        if isinstance(node, Node):
-            yield from ((section, node, key) for key in node if key not in known)
+        node = root.section(section) if section else root
+        known = set(keys_of(kind)).difference(more)
+        yield from ((section, node, key) for key in node if key not in known)
 
 
 def name_classes(root: Node, lost: Mapping[str, str]) -> None:

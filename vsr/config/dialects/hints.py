@@ -3,23 +3,13 @@
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from vsr.config.doubtful import SIGMA, SIGMA_OF_A_STAGE, gaussian_noise
+from vsr.config.doubtful import advice_on_noise as advice_on_noise
+
 _FLOAT16 = ("use_fp16", "fp16", "use_half")
 _AMP = ("use_amp", "amp", "mixed_precision", *_FLOAT16)
 _BFLOAT16 = ("amp_bf16", "bfloat16", "bf16", "use_bf16")
-_SIGMA = ("sigma", "sigma_range", "sigma_test", "noise_level", "noise_sigma", "noise_std")
-_SIGMA_OF_A_STAGE = (*_SIGMA, "std", "level")
-_GAUSSIAN_NOISE = ("GaussianNoise", "GaussNoise", "RandomGaussianNoise", "AWGN")  # types of other programs
 OF_SPANDREL_EXTRA = ("AdaCode", "FeMaSR", "M3SNet", "MIRNet2", "MPRNet", "Restormer", "SRFormer")
-
-
-def gaussian_noise(sigma: Any) -> str:
-    """Return the degradation for plain Gaussian noise of this standard deviation or this range, as YAML."""
-    ends = list(sigma) if isinstance(sigma, list | tuple) else [sigma, sigma]
-    if len(ends) != 2 or not all(isinstance(end, int | float) for end in ends):
-        ends = [25, 25]
-    if max(ends) < 1:  # as a share of white
-        ends = [255 * end for end in ends]
-    return f"{{type: Noise, gaussian_noise_prob: 1, gray_noise_prob: 0, noise_range: [{ends[0]:g}, {ends[1]:g}]}}"
 
 
 def advice_on_network(name: str) -> str:
@@ -30,14 +20,6 @@ def advice_on_network(name: str) -> str:
         f" The package spandrel_extra_arches has it: write {{type: Spandrel, arch: {name}}}, and "
         "imports: [vsr.archs.from_spandrel]."
     )
-
-
-def advice_on_noise(stage: Mapping[str, Any]) -> str:
-    """Return how to write a degradation that is a wrong guess at Gaussian noise, after a space; '' for any other."""
-    sigma = next((stage[key] for key in _SIGMA_OF_A_STAGE if key in stage), None)
-    if stage.get("type") in _GAUSSIAN_NOISE or (stage.get("type") == "Noise" and sigma is not None):
-        return f" Plain Gaussian noise is {gaussian_noise(sigma)}, on a scale of 0 to 255."
-    return ""
 
 
 def _of_lq(value: Any, scale: int) -> str:
@@ -95,7 +77,7 @@ _OF_SETS: dict[str, Callable[[Any, int], str]] = {
     **dict.fromkeys(("rotate", "rot"), _as("use_rot")),
     **dict.fromkeys(("shuffle", "dataloader_shuffle"), _text("no option: training sets are always shuffled")),
     "n_channels": _text("color: gray, at the top of the file, for one channel"),
-    **dict.fromkeys(_SIGMA, lambda value, _: f"degradations: [{gaussian_noise(value)}], on a scale of 0 to 255"),
+    **dict.fromkeys(SIGMA, lambda value, _: f"degradations: [{gaussian_noise(value)}], on a scale of 0 to 255"),
     **dict.fromkeys(
         ("gt_sizes", "mini_batch_sizes", "iters"), _text("one gt_size and batch_size_per_gpu for all steps")
     ),
@@ -156,7 +138,7 @@ def advice(path: str, value: Any, scale: Any, beside: Mapping[str, Any] | None =
     ``beside`` is the section that holds the key.
     """
     section, key = path.partition(".")[0], path.rpartition(".")[2]
-    if ".degradations" in path.rpartition(".")[0] and key in _SIGMA_OF_A_STAGE:  # a blur has a sigma, too
+    if ".degradations" in path.rpartition(".")[0] and key in SIGMA_OF_A_STAGE:  # a blur has a sigma, too
         return advice_on_noise(beside or {})
     if key in (*_AMP, *_BFLOAT16) and not section.startswith("network"):
         return f" In vsr it is {_precision(beside or {key: value})}."

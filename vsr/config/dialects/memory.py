@@ -5,10 +5,8 @@ parameters are trained; a checkpoint is optional. Both set path.strict_load_g: f
 checkpoint are initialised randomly, and logged. An override with scratch or null removes the freezing of the file.
 """
 
-from typing import Any
-
-from vsr.config.dialects.renames import mapping, put
-from vsr.config.reader import Node, show
+from vsr.config.base import put
+from vsr.config.reader import Node, mapping, show
 
 
 def translate_mode(root: Node, problems: list[str], *, over: Node | None) -> None:
@@ -16,11 +14,11 @@ def translate_mode(root: Node, problems: list[str], *, over: Node | None) -> Non
 
     With freeze, ``train.freeze: {until: N}`` is the first step that trains all parameters.
     """
-    train = root.get("train")
-    if not isinstance(train, Node) or "mode" not in train:
+    train = root.section("train")
+    if "mode" not in train:
         return
     mode, mark = train.take("mode")
-    if mode in ("scratch", None) and "freeze" not in train and over is not None and _is_mode(over.get("train")):
+    if mode in ("scratch", None) and "freeze" not in train and over and "pretrained" in over.section("train", "freeze"):
         train.put("freeze", None, mark)  # remove the freezing by the mode of the file
     if mode is None:
         return
@@ -38,15 +36,5 @@ def translate_mode(root: Node, problems: list[str], *, over: Node | None) -> Non
         train.put("freeze", phase if isinstance(phase, Node) else mapping(mark), mark)
         for key, value in (("except", ["memory"]), ("pretrained", True)):
             put(root, ["train", "freeze", key], value, mark, problems)
-    if not any(_has_strict(node) for node in (root, over)):
+    if not any("strict_load_g" in layer.section("path") for layer in (root, over or root)):
         put(root, ["path", "strict_load_g"], False, mark, problems)
-
-
-def _is_mode(train: Any) -> bool:
-    freeze = train.get("freeze") if isinstance(train, Node) else None
-    return isinstance(freeze, Node) and "pretrained" in freeze
-
-
-def _has_strict(root: Node | None) -> bool:
-    path = root.get("path") if root is not None else None
-    return isinstance(path, Node) and "strict_load_g" in path

@@ -3,9 +3,10 @@
 import logging
 from typing import Any
 
-from vsr.config.dialects.renames import allow_small, find_paths, is_own, mapping, sets
-from vsr.config.reader import Mark, Node, OptionError, show
-from vsr.registry import DATASETS
+from vsr.config.dialects.renames import allow_small, find_paths, ignore
+from vsr.config.own_language import sets
+from vsr.config.reader import Mark, Node, OptionError, mapping, show
+from vsr.registry import DATASETS, is_own
 
 log = logging.getLogger(__name__)
 
@@ -24,15 +25,13 @@ def translate_realesrgan(root: Node, over: Node | None = None) -> None:
     """Translate such a file in place, and log the keys of each degradation. It is merged into the file ``over``."""
     if (model := str(root.get("model_type"))) in _HAT:
         root["model_type"] = _HAT[model]
-        train = root.get("train")
-        if isinstance(train, Node) and "optim_d" in train and "network_d" not in root:
-            log.info("%s: ignored: the file has no discriminator", train.take("optim_d")[1])
+        if "network_d" not in root:
+            ignore(root.section("train"), ["optim_d"], "the file has no discriminator")
     for pairs in sets(root):
         if pairs.get("type") == "RealESRGANPairedDataset" and not is_own(DATASETS, pairs["type"]):
             log.info("%s: RealESRGANPairedDataset is read as PairedImageDataset", pairs.where("type"))
             pairs["type"] = "PairedImageDataset"
-    datasets = root.get("datasets")
-    dataset = datasets.get("train") if isinstance(datasets, Node) else None
+    dataset = root.at("datasets", "train")
     if not isinstance(dataset, Node):
         return
     own_keys = any(key.removesuffix("2") in (*DEGRADATION_KEYS, *_USM) for key in (*root, *dataset))
@@ -69,9 +68,7 @@ def translate_realesrgan(root: Node, over: Node | None = None) -> None:
         size, mark = root.take("gt_size")
         log.info("%s: read as datasets.train.gt_size, instead of %s", mark, show(dataset.get("gt_size")))
         dataset.put("gt_size", size, mark)
-    if "queue_size" in root:
-        _, mark = root.take("queue_size")
-        log.info("%s: ignored: each sample has different degradations, so a queue is not needed", mark)
+    ignore(root, ["queue_size"], "each sample has different degradations, so a queue is not needed")
 
 
 def _allow_small(dataset: Node, over: Node | None) -> None:
@@ -105,9 +102,7 @@ def _has_pairs(root: Node, dataset: Node) -> bool:
 def _keep_pairs(root: Node, over: Node | None, dataset: Node) -> None:
     """Remove the degradations: the file trains on pairs."""
     for node in (root, dataset):
-        for key in [key for key in node if key.removesuffix("2") in DEGRADATION_KEYS]:
-            _, mark = node.take(key)
-            log.info("%s: ignored: LQ is read from dataroot_lq", mark)
+        ignore(node, [key for key in node if key.removesuffix("2") in DEGRADATION_KEYS], "LQ is read from dataroot_lq")
     if "gt_size" in root:  # the size of the crop after the degradations
         size, mark = root.take("gt_size")
         if "gt_size" not in dataset:
@@ -195,8 +190,7 @@ def _add_sharpen_gt(root: Node, over: Node | None, mark: Mark) -> None:
     train = root.get("train")
     if not isinstance(train, Node):  # the file only tests
         return
-    below = over.get("train") if over is not None else None
-    augments = train.get("batch_augment", below.get("batch_augment") if isinstance(below, Node) else None) or []
+    augments = train.get("batch_augment", over and over.at("train", "batch_augment")) or []
     if not isinstance(augments, list):  # the check of the options reports it
         return
     others = [each for each in augments if not (isinstance(each, Node) and each.get("type") == "SharpenGT")]

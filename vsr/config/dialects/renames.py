@@ -1,12 +1,12 @@
 """Rename keys of older option files: BasicSR 1.0 to 1.3, its first form of 2020, EDVR and mmsr of 2019."""
 
-import functools
 import logging
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
+from vsr.config.base import put
 from vsr.config.reader import Mark, Node
-from vsr.registry import Registry
+from vsr.registry import is_own as is_own
 
 log = logging.getLogger(__name__)
 
@@ -75,80 +75,53 @@ def move_keys(root: Node, problems: list[str]) -> None:
 def move(root: Node, old: str, new: str, problems: list[str], *, tell: bool = True) -> None:
     """Move the value at path ``old`` below ``root`` to path ``new``; it keeps its mark. ``tell``: log the move."""
     for path in find_paths(root, old.split(".")):
-        keys = [path[i] if key == "*" else key for i, key in enumerate(new.split("."))]
-        node: Any = root
-        for key in path[:-1]:
-            node = node[key]
-        value, mark = node.take(path[-1])
+        keys = filled(new, path)
+        value, mark = root.section(*path[:-1]).take(path[-1])
         if tell:
             log.info("%s: read as %s", mark, ".".join(keys))
         put(root, keys, value, mark, problems)
 
 
-def put(root: Node, keys: Sequence[str], value: Any, mark: Mark, problems: list[str]) -> None:
-    """Set ``value`` at the path ``keys`` below ``root``, and create missing sections."""
-    node: Any = root
-    for key in keys[:-1]:
-        if node.get(key) is None:
-            section = Node(Mark(mark.source, node.mark.below(key).path, mark.line), on_path=root.on_path)
-            node.put(key, section, section.mark)
-        node = node[key]
-        if not isinstance(node, Node):
-            return  # reported by the check of the section
-    if keys[-1] in node and value is None:  # an empty key in one place, and a value in the other
-        return
-    if node.get(keys[-1]) is not None:
-        name, there = ".".join(keys), node.where(keys[-1])
-        problems.append(f"{mark}: expected {name} once, got it twice. See {there}.")
-    else:
-        node.put(keys[-1], value, mark)
+def filled(pattern: str, path: Sequence[str]) -> list[str]:
+    """Return the keys of a pattern, with the key that a path has at that level in place of each '*'."""
+    return [path[level] if key == "*" else key for level, key in enumerate(pattern.split("."))]
+
+
+def ignore(node: Node, keys: Iterable[str], reason: str) -> None:
+    """Remove those of these keys that a mapping has, and log why."""
+    for key in [key for key in keys if key in node]:
+        log.info("%s: ignored: %s", node.take(key)[1], reason)
+
+
+def rename(node: Node, key: str, names: Mapping[str, str]) -> None:
+    """Replace the value of a key if it is one of these names, and log that."""
+    value = node.get(key)
+    if isinstance(value, str) and value in names:
+        log.info("%s: %s is read as %s", node.where(key), value, names[value])
+        node[key] = names[value]
 
 
 def overrule(root: Node, keys: Sequence[str], value: Any, mark: Mark) -> None:
     """Set a value like ``put``, but replace one that is there, and log that."""
     for path in find_paths(root, keys):
-        old, there = functools.reduce(Node.__getitem__, path[:-1], root).take(path[-1])
+        old, there = root.section(*path[:-1]).take(path[-1])
         if old != value:
             log.info("%s: overruled by %s", there, mark)
     put(root, keys, value, mark, [])
-
-
-def mapping(mark: Mark, **entries: Any) -> Node:
-    """Return a mapping whose keys all have the same mark."""
-    node = Node(mark)
-    for key, value in entries.items():
-        node.put(key, value, mark)
-    return node
 
 
 def allow_small(dataset: Node, program: str) -> None:
     """Set enlarge_small for a training set whose original takes images below gt_size, unless the file has that key."""
     if "enlarge_small" not in dataset:
         mark = dataset.where("type")
-        log.info(
-            "%s: is read with enlarge_small: true, as %s takes images that are smaller than the crop", mark, program
-        )
+        reason = f"{program} takes images that are smaller than the crop"
+        log.info("%s: is read with enlarge_small: true, as %s", mark, reason)
         dataset.put("enlarge_small", True, mark)
-
-
-def sets(root: Node) -> Iterator[Node]:
-    """Yield the sections of all data sets, including the parts of a MixedDataset."""
-    datasets = root.get("datasets")
-    found = [entry for entry in (datasets.values() if isinstance(datasets, Node) else ()) if isinstance(entry, Node)]
-    for dataset in found:
-        yield dataset
-        nested = dataset.get("datasets")
-        yield from (part for part in (nested if isinstance(nested, list) else ()) if isinstance(part, Node))
-
-
-def is_own(table: Registry, name: Any) -> bool:
-    """Return whether the user's code has registered this name: its options are then not translated."""
-    return isinstance(name, str) and name not in table.table and name in table.names()
 
 
 def type_of_set(root: Node | None, name: str) -> Any:
     """Return the type of the data set under a key of ``datasets``; None if there is none."""
-    return root["datasets"][name]["type"] if root and find_paths(root, ["datasets", name, "type"]) else None
+    return root.at("datasets", name, "type") if root else None
 
 
 def find_paths(root: Node, keys: Sequence[str]) -> list[tuple[str, ...]]:

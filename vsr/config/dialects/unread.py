@@ -6,19 +6,18 @@ without a value: any other may be a slip of the pen, which costs a run.
 
 import dataclasses
 import difflib
-import functools
 import logging
 from collections.abc import Iterable, Sequence
 
-from vsr.config.dialects.renames import MOVES, find_paths, is_own, type_of_set
-from vsr.config.fields import trait_of
+from vsr.config.dialects.renames import MOVES, filled, find_paths, ignore, type_of_set
+from vsr.config.fields import key_of, keys_of, trait_of
+from vsr.config.own_language import SECTIONS
 from vsr.config.reader import Node
-from vsr.config.schema import LoggerOptions, Options, PathOptions, TrainOptions, ValOptions, WandbOptions, key_of
-from vsr.registry import DATASETS
+from vsr.config.schema import WandbOptions
+from vsr.registry import DATASETS, is_own
 
 log = logging.getLogger(__name__)
 
-SECTIONS = {"": Options, "train": TrainOptions, "val": ValOptions, "path": PathOptions, "logger": LoggerOptions}
 
 # BasicSR's programs set these, whatever the file says. Option files that were copied from a log have them.
 OVERWRITTEN = (
@@ -40,7 +39,7 @@ def drop_unread(root: Node) -> None:
     if isinstance(root.get("dist"), bool):
         _drop(root, [("dist",)], "BasicSR overwrites it, too")
     _drop_of_sets(root)
-    known = _keys_of(WandbOptions)
+    known = keys_of(WandbOptions)
     others = [path for path in find_paths(root, ["logger", "wandb", "*"]) if not _is_near(path[-1], known)]
     _drop(root, others, "BasicSR reads only project and resume_id")
     _drop_empty(root)
@@ -54,8 +53,7 @@ def drop_outdated(layer: Node, *, of_fork: bool) -> None:
     moves = MOVES if of_fork else {old: MOVES[old] for old in ("save_img", "suffix")}
     for old, new in moves.items():
         for path in find_paths(layer, old.split(".")):
-            new_path = [path[i] if key == "*" else key for i, key in enumerate(new.split("."))]
-            if find_paths(layer, new_path):
+            if find_paths(layer, filled(new, path)):
                 _drop(layer, [path])
 
 
@@ -80,19 +78,13 @@ def _drop_empty(root: Node) -> None:
     for section, kind in SECTIONS.items():
         above = (section,) if section else ()
         defaults = {key_of(field): field.default for field in dataclasses.fields(kind)}
-        for *_, key in find_paths(root, [*above, "*"]):
-            node = root[section] if section else root
-            if node[key] is not None:
-                continue
+        node = root.section(*above)
+        for key in [key for key, value in node.items() if value is None]:
             if key.startswith("strict_load") and node.get(f"pretrain_network_{key[-1]}"):
                 log.info("%s: null is read as false, as in BasicSR", node.where(key))
                 node[key] = False
             elif type(defaults.get(key)) in (bool, int, float, str) or not _is_near(key, defaults):
                 _drop(root, [(*above, key)], "it has no value")
-
-
-def _keys_of(section: type) -> list[str]:
-    return [key_of(field) for field in dataclasses.fields(section)]
 
 
 def _is_near(key: str, known: Iterable[str]) -> bool:
@@ -108,5 +100,4 @@ def _matching(root: Node, patterns: Iterable[str], *, but_own_sets: bool = False
 
 def _drop(root: Node, paths: Iterable[Sequence[str]], reason: str = "BasicSR does not use it here") -> None:
     for *above, key in paths:
-        _, mark = functools.reduce(Node.__getitem__, above, root).take(key)
-        log.info("%s: ignored: %s", mark, reason)
+        ignore(root.section(*above), [key], reason)
