@@ -10,14 +10,12 @@ from vsr.inference import complexity, export_forms
 from vsr.media.optical_flow import PRESETS
 from vsr.tools.prepare import (
     generate_flow,
-    gopro_sidd,
     lmdb_writer,
     meta_info,
     raft,
     reds_files,
     stereo_patches,
     stereo_sets,
-    subimages,
 )
 from vsr.tools.prepare import reds as reds_preparation
 from vsr.tools.prepare import vimeo90k as vimeo90k_preparation
@@ -44,17 +42,9 @@ def test_defaults_are_those_of_the_library() -> None:
     def default(command: str, name: str) -> object:
         return make_parser(command).get_default(name)
 
-    grids = {
-        "data subimages": subimages.DIV2K_GRID,
-        "data prepare gopro": gopro_sidd.GOPRO_GRID,
-        "data prepare sidd": gopro_sidd.SIDD_GRID,
-    }
-    for command, grid in grids.items():
-        assert [default(command, key) for key in ("crop_size", "step", "thresh_size")] == [
-            grid.crop_size,
-            grid.step,
-            grid.thresh_size,
-        ]
+    grids = {"data subimages": [480, 240, 0], "data prepare gopro": [512, 256, 0], "data prepare sidd": [512, 384, 0]}
+    for command, grid in grids.items():  # those of BasicSR's and NAFNet's scripts
+        assert [default(command, key) for key in ("crop_size", "step", "thresh_size")] == grid
     assert default("data lmdb", "tile") == lmdb_encodings.TILE
     assert default("weights get", "folder") == zoo.FOLDER
     assert default("info", "frames") == complexity.CLIP

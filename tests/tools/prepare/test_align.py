@@ -17,7 +17,7 @@ from videos import write_video
 from vsr.cli.main import main
 from vsr.media.images import read_image, write_image
 from vsr.registry import DATASETS
-from vsr.tools.prepare.align import clip, forecast
+from vsr.tools.prepare.align import clip
 from vsr.tools.prepare.align.job import align
 from vsr.tools.prepare.align.settings import Settings
 
@@ -175,7 +175,7 @@ def test_a_job_that_cannot_fit_on_the_disk_is_refused_before_any_work(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     roots = write_folder(tmp_path / "lq", shot(0)[:1]), write_folder(tmp_path / "gt", shot(0)[:1])
-    monkeypatch.setattr(forecast.shutil, "disk_usage", lambda _: SimpleNamespace(free=100))
+    monkeypatch.setattr(shutil, "disk_usage", lambda _: SimpleNamespace(free=100))
     with pytest.raises(OSError, match=r"expected room for about .* --most 30"):
         align(*roots, str(tmp_path / "out"), Settings())
     assert not (tmp_path / "out").exists()

@@ -3,6 +3,7 @@
 import http.server
 import io
 import os
+import socket
 import zipfile
 from collections.abc import Iterator
 from pathlib import Path
@@ -67,8 +68,8 @@ def archive(handler: type[Handler], name: str, size: int = 0) -> Archive:
 def test_a_transfer_that_breaks_off_resumes_by_itself(tmp_path: Path, handler: type[Handler]) -> None:
     handler.cut = 20_000
     archives = [archive(handler, "a"), archive(handler, "b")]
-    files = fetch_archives(archives, tmp_path / "new", server="here", page="the page")
-    assert [file.read_bytes() for file in files] == [FILES["/a.zip"], FILES["/b.zip"]]
+    assert fetch_archives(archives, tmp_path / "new", server="here", page="the page")
+    assert [(tmp_path / "new" / each.file).read_bytes() for each in archives] == [FILES["/a.zip"], FILES["/b.zip"]]
     assert handler.asked[:3] == [("/a.zip", None), ("/a.zip", "bytes=20000-"), ("/a.zip", "bytes=40000-")]
     assert sorted(os.listdir(tmp_path / "new")) == ["a.zip", "b.zip"]
     handler.asked.clear()
@@ -96,12 +97,16 @@ def test_a_web_page_instead_of_an_archive_is_reported_and_deleted(
     assert os.listdir(tmp_path) == []
 
 
-def test_without_a_connection_the_address_and_the_place_are_reported(tmp_path: Path) -> None:
-    nowhere = Archive("a.zip", {"here": "http://127.0.0.1:9/a.zip"})
-    with pytest.raises(
-        InterruptedTransferError, match=rf"a\.zip \(http://127\.0\.0\.1:9/a\.zip\).*copy them to {tmp_path}"
-    ):
-        fetch_archives([nowhere], tmp_path, server="here", page="the page")
+def test_without_a_connection_the_address_and_the_place_are_reported(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    without_proxy(monkeypatch)
+    with socket.socket() as closed:  # it holds a port, and does not listen
+        closed.bind(("127.0.0.1", 0))
+        address = f"http://127.0.0.1:{closed.getsockname()[1]}/a.zip"
+        nowhere = Archive("a.zip", {"here": address})
+        with pytest.raises(InterruptedTransferError, match=rf"a\.zip \({address}\).*copy them to {tmp_path}"):
+            fetch_archives([nowhere], tmp_path, server="here", page="the page")
     with pytest.raises(InterruptedTransferError, match=r"a\.zip \(the page\)"):
         fetch_archives([nowhere], tmp_path, server="there", page="the page")
 

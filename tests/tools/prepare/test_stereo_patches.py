@@ -11,6 +11,7 @@ from stereo_pairs import made_pair
 from vsr.data.files.lmdb_encodings import ENCODINGS
 from vsr.data.files.lmdb_reader import LmdbStorage
 from vsr.media.images import read_image, write_image
+from vsr.tools.prepare.outputs import Work
 from vsr.tools.prepare.stereo_files import StereoFiles, find_marked
 from vsr.tools.prepare.stereo_patches import PairSet, make_patches, make_test_set, patch_windows, plan_patches
 from vsr.utils.resize import imresize
@@ -32,7 +33,7 @@ def pairs(tmp_path: Path) -> PairSet:
 
 
 def in_one_process(sets: list[PairSet], target: Path, scale: int = 2) -> str:
-    return make_patches(sets, target, scale=scale, lmdb=None, workers=0, dry_run=False)
+    return make_patches(sets, target, scale, Work())
 
 
 @pytest.mark.parametrize("height", range(30, 80))
@@ -106,7 +107,7 @@ def test_a_second_run_writes_only_what_is_missing(tmp_path: Path, pairs: PairSet
 @pytest.mark.parametrize("encoding", ENCODINGS)
 def test_lmdbs_hold_the_patches_of_the_folder(tmp_path: Path, pairs: PairSet, encoding: str) -> None:
     in_one_process([pairs], tmp_path / "p")
-    line = make_patches([pairs], tmp_path / "q", scale=2, lmdb=encoding, workers=2, dry_run=False)
+    line = make_patches([pairs], tmp_path / "q", 2, Work(lmdb=encoding, workers=2))
     files = sorted(path.relative_to(tmp_path / "p").as_posix() for path in (tmp_path / "p").rglob("*.png"))
     storage = LmdbStorage()
     assert storage.images(str(tmp_path / "q.lmdb"), "root") == files
@@ -118,14 +119,14 @@ def test_lmdbs_hold_the_patches_of_the_folder(tmp_path: Path, pairs: PairSet, en
     assert keys == files  # in order: the images of a patch lie beside each other on the disk
     # a complete one is left alone
     state = (tmp_path / "q.lmdb" / "data.mdb").stat().st_mtime_ns
-    make_patches([pairs], tmp_path / "q", scale=2, lmdb=encoding, workers=2, dry_run=False)
+    make_patches([pairs], tmp_path / "q", 2, Work(lmdb=encoding, workers=2))
     assert (tmp_path / "q.lmdb" / "data.mdb").stat().st_mtime_ns == state
 
 
 @pytest.mark.parametrize("lmdb", [None, "png", "raw"])
 def test_test_sets_have_one_hr_folder_for_all_scales(tmp_path: Path, lmdb: str | None) -> None:
     found = write_pairs(tmp_path / "raw", {"0001": (131, 259), "0002": (80, 100)})
-    line = make_test_set(found, tmp_path / "test", lmdb=lmdb, workers=0, dry_run=False)
+    line = make_test_set(found, tmp_path / "test", Work(lmdb=lmdb))
     assert line == f"{tmp_path / 'test'}: 2 pairs"
     storage = LmdbStorage()
     for name, (height, width) in {"0001": (120, 240), "0002": (80, 100)}.items():
@@ -146,9 +147,9 @@ def test_test_sets_have_one_hr_folder_for_all_scales(tmp_path: Path, lmdb: str |
 def test_a_dry_run_writes_nothing(tmp_path: Path, pairs: PairSet) -> None:
     before = tree(tmp_path)
     for lmdb in (None, "png"):
-        line = make_patches([pairs], tmp_path / "p", scale=2, lmdb=lmdb, workers=0, dry_run=True)
+        line = make_patches([pairs], tmp_path / "p", 2, Work(lmdb=lmdb, dry_run=True))
         assert line.endswith("patches of 2 pairs (planned)")
-        assert make_test_set(pairs, tmp_path / "t", lmdb=lmdb, workers=0, dry_run=True).endswith("(planned)")
+        assert make_test_set(pairs, tmp_path / "t", Work(lmdb=lmdb, dry_run=True)).endswith("(planned)")
     assert tree(tmp_path) == before
 
 
@@ -159,24 +160,17 @@ def test_other_arguments_for_the_same_folder_are_refused(tmp_path: Path, pairs: 
     with pytest.raises(ValueError, match=r"started with the same arguments, but it has .*patches: "):
         in_one_process([halved], tmp_path / "p")
     with pytest.raises(ValueError, match=r"started with the same arguments, but it has .*scale: 2"):
-        make_patches(
-            [write_pairs(tmp_path / "x", {"0001": (150, 410)})],
-            tmp_path / "p",
-            scale=4,
-            lmdb=None,
-            workers=0,
-            dry_run=False,
-        )
-    make_test_set(pairs, tmp_path / "t", lmdb=None, workers=0, dry_run=False)
+        make_patches([write_pairs(tmp_path / "x", {"0001": (150, 410)})], tmp_path / "p", 4, Work())
+    make_test_set(pairs, tmp_path / "t", Work())
     with pytest.raises(ValueError, match=r"started with the same arguments, but it has lmdb: None"):
-        make_test_set(pairs, tmp_path / "t", lmdb="png", workers=0, dry_run=False)
+        make_test_set(pairs, tmp_path / "t", Work(lmdb="png"))
     (tmp_path / "mine").mkdir()
     (tmp_path / "mine" / "thesis.tex").touch()
     with pytest.raises(ValueError, match=r"got one with other files \(thesis.tex\)"):
         in_one_process([pairs], tmp_path / "mine")
-    make_patches([pairs], tmp_path / "q", scale=2, lmdb="png", workers=1, dry_run=False)
+    make_patches([pairs], tmp_path / "q", 2, Work(lmdb="png", workers=1))
     with pytest.raises(FileExistsError, match="expected a new folder"):
-        make_patches([pairs], tmp_path / "q", scale=2, lmdb="raw", workers=1, dry_run=False)
+        make_patches([pairs], tmp_path / "q", 2, Work(lmdb="raw", workers=1))
     assert tree(tmp_path / "p") == expected
 
 
@@ -186,7 +180,7 @@ def test_images_that_are_too_small_are_refused(tmp_path: Path) -> None:
         in_one_process([small], tmp_path / "p")
     tiny = PairSet(tmp_path, [StereoFiles("0001", tmp_path / "a.png", tmp_path / "b.png", (19, 300))])
     with pytest.raises(ValueError, match=r"a.png: expected 20 pixels a side or more, got 19x300"):
-        make_test_set(tiny, tmp_path / "t", lmdb=None, workers=0, dry_run=False)
+        make_test_set(tiny, tmp_path / "t", Work())
     assert not (tmp_path / "p").exists()
 
 
@@ -195,5 +189,5 @@ def test_a_damaged_image_is_named_and_what_was_made_stays(tmp_path: Path, pairs:
     path.write_bytes(path.read_bytes()[:-12])
     for lmdb in (None, "png"):
         with pytest.raises(ValueError, match=r"0002_L.png: expected a complete image"):
-            make_patches([pairs], tmp_path / "p", scale=2, lmdb=lmdb, workers=0, dry_run=False)
+            make_patches([pairs], tmp_path / "p", 2, Work(lmdb=lmdb))
     assert (tmp_path / "p" / "000001" / "lr1.png").is_file()

@@ -13,6 +13,7 @@ from PIL import Image
 
 from vsr.data.sets.paired_image import PairedImageDataset
 from vsr.media.images import read_image, write_image
+from vsr.tools.prepare.outputs import Work
 from vsr.tools.prepare.subimages import Cut, Grid, Output, extract_subimages, plan_cuts, write_cuts
 
 Pixels = npt.NDArray[np.uint8]
@@ -257,7 +258,7 @@ def test_cuts_of_absolute_paths_go_into_an_lmdb_under_their_names(tmp_path: Path
     image = write(tmp_path / "a" / "x.png", noise(20, 24))
     (cuts,) = plan_cuts({"clip-x": [tmp_path / "a" / "x.png"]}, Grid(20, 4))
     assert cuts == [Cut(tmp_path / "a" / "x.png", {"clip-x_s001": (0, 0, 20, 20), "clip-x_s002": (0, 4, 20, 20)})]
-    write_cuts([Output(cuts, tmp_path / "out", tmp_path)], Grid(20, 4), lmdb="tiles")
+    write_cuts([Output(cuts, tmp_path / "out", tmp_path)], {}, Work(lmdb="tiles"))
     dataset = PairedImageDataset(dataroot_gt=str(tmp_path / "out.lmdb"), scale=2, io_backend={"type": "lmdb"})
     assert dataset.keys == ["clip-x_s001", "clip-x_s002"]
     np.testing.assert_array_equal(dataset[1]["gt"].permute(1, 2, 0), image[:, 4:])

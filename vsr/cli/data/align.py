@@ -10,9 +10,8 @@ interrupted, run it again to continue. See docs/pairs.md.
 """
 
 import argparse
-from dataclasses import fields
 
-from vsr.cli.data.shared import CONTINUES, printing
+from vsr.cli.data.shared import CONTINUES, options_of, printing
 
 STOPPED = CONTINUES
 
@@ -47,7 +46,6 @@ def run(given: argparse.Namespace) -> list[str]:
     from vsr.tools.prepare.align.job import align, summary
     from vsr.tools.prepare.align.settings import Settings
 
-    settings = Settings(**{field.name: getattr(given, field.name) for field in fields(Settings)})
-    shots = align(given.lq, given.gt, given.output, settings)
+    shots = align(given.lq, given.gt, given.output, options_of(Settings, given))
     write_pairs_page(absolute(given.output), shots)
     return summary(shots, given.output)

@@ -16,7 +16,7 @@ motion of more than ten pixels.
 import argparse
 from collections.abc import Iterator
 
-from vsr.cli.data.shared import CONTINUES, FLOW_METHODS, add_work, check_outputs, printing
+from vsr.cli.data.shared import CONTINUES, FLOW_METHODS, add_work, check_outputs, printing, work_of
 
 PRESETS = ("ultrafast", "fast", "medium")
 OF_DIS, OF_RAFT = ("preset",), ("weights", "iterations", "bgr")
@@ -56,15 +56,7 @@ def run(given: argparse.Namespace) -> Iterator[str]:
     options = {name: value for name, value in vars(given).items() if name in (*OF_DIS, *OF_RAFT) and value is not None}
     if other := [name for name in (OF_RAFT if given.method == "dis" else OF_DIS) if name in options]:
         raise argparse.ArgumentError(None, f"--{other[0]} has no effect with --method {given.method}")
+    options |= {"method": given.method, "distance": given.distance, "ends": given.ends}
     for root, output in zip(given.roots, given.output or [None] * len(given.roots), strict=True):
-        plan = generate_flow(
-            root,
-            output,
-            method=given.method,
-            distance=given.distance,
-            ends=given.ends,
-            workers=given.workers,
-            dry_run=given.dry_run,
-            **options,
-        )
+        plan = generate_flow(root, output, **options, **work_of(given))
         yield f"{root}: {plan.clips} clips -> {plan.folder}: {plan.flows} flows, {size_text(plan.bytes)}"

@@ -12,7 +12,7 @@ list. If you run the command again, it continues an interrupted scan, and reads 
 import argparse
 from pathlib import Path
 
-from vsr.cli.data.shared import CONTINUES, add_work, printing
+from vsr.cli.data.shared import CONTINUES, add_work, printing, work_of
 
 STOPPED = CONTINUES
 
@@ -34,7 +34,5 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(given: argparse.Namespace) -> list[str]:
     from vsr.tools.prepare.scan.folder import scan, scan_folder
 
-    return scan(
-        given.root, given.output or scan_folder(given.root), deinterlace=given.deinterlace, keep=given.keep,
-        workers=given.workers, dry_run=given.dry_run,
-    )  # fmt: skip
+    folder = given.output or scan_folder(given.root)
+    return scan(given.root, folder, deinterlace=given.deinterlace, keep=given.keep, **work_of(given))

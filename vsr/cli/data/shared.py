@@ -5,8 +5,10 @@ tests/cli/test_data.py compares them.
 """
 
 import argparse
+import inspect
 import sys
 from collections.abc import Callable, Iterable, Sequence
+from typing import Any, TypeVar
 
 from vsr.utils.cores import processors
 
@@ -14,6 +16,7 @@ ENCODINGS = ("png", "tiles", "raw")  # of images in an LMDB
 FLOW_METHODS = ("dis", "raft")
 PATCH_SCALES = (2, 4)  # of stereo patches
 CONTINUES = "interrupted; the same command continues"
+Options = TypeVar("Options")
 
 
 def add_work(parser: argparse.ArgumentParser) -> None:
@@ -27,20 +30,49 @@ def add_work(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--dry_run", "--dry-run", action="store_true", help="print the plan, write nothing")
 
 
+def work_of(given: argparse.Namespace) -> dict[str, Any]:
+    """Return the values of --workers and --dry_run, and that of --lmdb if the command has it."""
+    return {name: value for name, value in vars(given).items() if name in ("workers", "dry_run", "lmdb")}
+
+
 def _count(text: str) -> int:
     if not text.isdecimal():
         raise argparse.ArgumentTypeError(f"expected 0 or more, got '{text}'")
     return int(text)
 
 
-def add_grid(parser: argparse.ArgumentParser, crop_size: int, step: int, thresh_size: int = 0) -> None:
+def add_grid(parser: argparse.ArgumentParser, crop_size: int, step: int) -> None:
     """Add the arguments of vsr.tools.prepare.subimages.Grid with these defaults."""
     parser.add_argument("--crop_size", type=int, default=crop_size, help="side of a crop in pixels (%(default)s)")
     parser.add_argument("--step", type=int, default=step, help="distance between crops in pixels (%(default)s)")
     parser.add_argument(
-        "--thresh_size", type=int, default=thresh_size,
+        "--thresh_size", type=int, default=0,
         help="skip the last crop of a row or column if it adds at most this many pixels (%(default)s)",
     )  # fmt: skip
+
+
+def add_frames(parser: argparse.ArgumentParser) -> None:
+    """Add the arguments for the frames of a data set for prediction, and those of ``add_work``."""
+    parser.add_argument("--quality", type=int, default=95, help="JPEG quality, 1 to 100 (%(default)s)")
+    parser.add_argument(
+        "--size", type=int, metavar="PIXELS",
+        help="reduce the frames to this shorter side; the recipes need 64 (default: keep their size)",
+    )  # fmt: skip
+    parser.add_argument("--input_size", type=int, default=10, help="input frames per sample (%(default)s)")
+    parser.add_argument("--frame_interval", type=int, default=50, help="distance between input frames (%(default)s)")
+    add_work(parser)
+
+
+def frames_of(given: argparse.Namespace) -> dict[str, Any]:
+    """Return the arguments of vsr.tools.prepare.charades_humaneva.Settings."""
+    shortest = given.input_size * given.frame_interval + 1
+    return {"quality": given.quality, "size": given.size, "shortest": shortest, **work_of(given)}
+
+
+def options_of(kind: Callable[..., Options], given: argparse.Namespace, **others: Any) -> Options:
+    """Return a dataclass with the values of the flags that are named like its fields, and with ``others``."""
+    names = inspect.signature(kind).parameters.keys() - others.keys()
+    return kind(**{name: getattr(given, name) for name in names}, **others)
 
 
 def check_outputs(outputs: Sequence[str] | None, roots: Sequence[str], noun: str = "roots") -> None:

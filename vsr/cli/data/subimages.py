@@ -13,7 +13,7 @@ If the command is interrupted, run it again to continue.
 
 import argparse
 
-from vsr.cli.data.shared import CONTINUES, ENCODINGS, add_grid, add_work, check_outputs, printing
+from vsr.cli.data.shared import CONTINUES, ENCODINGS, add_grid, add_work, check_outputs, options_of, printing, work_of
 
 STOPPED = CONTINUES
 
@@ -44,10 +44,8 @@ def run(given: argparse.Namespace) -> list[str]:
     return extract_subimages(
         folders,
         given.output,
-        grid=Grid(given.crop_size, given.step, given.thresh_size),
+        grid=options_of(Grid, given),
         filename_tmpl=given.filename_tmpl,
         multiscale=given.multiscale,
-        lmdb=given.lmdb,
-        workers=given.workers,
-        dry_run=given.dry_run,
+        **work_of(given),
     )

@@ -6,20 +6,19 @@
 Charades: Sigurdsson et al., Hollywood in Homes, ECCV 2016. HumanEva: Sigal et al., IJCV 87, 2010.
 """
 
+import functools
 import logging
 import tempfile
-from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import replace
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
 from pathlib import Path, PurePosixPath
-from typing import NamedTuple
+from typing import Any
 
 from vsr.data.files.folders import SYSTEM_FOLDERS, Skipped, unpack_hint, walk
 from vsr.data.files.roots import absolute, existing, stem
 from vsr.data.files.video_decoding import LOST_FRAMES, open_video
 from vsr.data.sets.prediction_lists import (
     PARTITIONS,
-    Naming,
-    Split,
     charades_name,
     humaneva_name,
     is_background,
@@ -33,7 +32,7 @@ from vsr.media.images import IMAGE_SUFFIXES, VIDEO_SUFFIXES, natural_key
 from vsr.media.photo_files import check_quality
 from vsr.processes import logs
 from vsr.tools.prepare.clip_frames import UNPACKED, ClipJob, Need, mean_need
-from vsr.tools.prepare.jobs import images_in, run_jobs, target_folder
+from vsr.tools.prepare.jobs import images_in, remove_all, run_jobs, target_folder
 from vsr.utils.archives import safe_unpack
 from vsr.utils.disk_space import announce_need, spread
 from vsr.utils.files import read_text
@@ -46,65 +45,58 @@ log = logging.getLogger(__name__)
 MAX_FILES = 20_000_000  # limit for an archive: Charades has 7 million frames
 SAMPLES = 12  # clips from which the size of all is estimated
 RECIPE_SIZE = 64  # the recipes for prediction reduce the frames to 64x64
+SettleLists = Callable[..., list[str]]  # ``settle_lists`` with the folder and the rules of a data set
 
 
-def prepare_humaneva(
-    root: str, *, quality: int = 95, size: int | None = None, shortest: int = 501, workers: int, dry_run: bool = False
-) -> list[str]:
+@dataclass(frozen=True, kw_only=True)
+class Settings:
+    """What the commands for both data sets take; see their help. Clips of less than ``shortest`` frames are counted."""
+
+    workers: int
+    dry_run: bool = False
+    quality: int = 95
+    size: int | None = None
+    shortest: int = 501
+
+    def __post_init__(self) -> None:
+        check_quality(self.quality)
+        if self.size is not None and self.size < 1:
+            raise ValueError(f"size: expected 1 pixel or more, got {self.size}. The recipes need {RECIPE_SIZE}.")
+
+    def recipe(self, **entries: Any) -> dict[str, Any]:
+        return entries if self.size is None else entries | {"size": self.size}
+
+
+def prepare_humaneva(root: str, **how: Any) -> list[str]:
     """Create ROOT/image from the videos in ROOT/video, or anywhere in ROOT, and the lists if there are none.
 
-    Existing clips are kept, and so is all of ROOT/image if another tool has created it completely. The videos of
-    the empty room, in Background, are skipped.
-
-    Args:
-        quality: JPEG quality, 1 to 100.
-        size: The shorter side to which larger frames are reduced; None: they keep their size.
-        shortest: Minimum number of frames of a usable clip; shorter ones are counted.
-
-    Returns:
-        Lines that describe the result, or with dry_run the plan.
+    Existing clips are kept, and so is all of ROOT/image if another tool has created it completely. ``how`` has the
+    arguments of ``Settings``. Return lines that describe the result or the plan.
     """
-    check_quality(quality)
-    _check_size(size)
+    settings = Settings(**how)
     folder = existing(root, "root")
     if not folder.is_dir():
         raise ValueError(f"root: expected HumanEva's folder, got the file '{root}'.{unpack_hint(root)}")
     found = _videos(folder / "video" if (folder / "video").is_dir() else folder)
     paths = named_once(map(str, found), lambda path: humaneva_name(stem(str(found[path]))), root=folder)
     clips = _without_background({name: Path(path) for name, path in paths.items()}, folder)
-    lists = _Lists(folder, humaneva_name, split_by_scene)
+    lists = functools.partial(settle_lists, folder, naming=humaneva_name, split=split_by_scene)
     if _made_by_another(folder / "image", clips):
-        return _finish(folder / "image", clips, lists, shortest, dry_run=dry_run)
-    recipe = {"made_by": "prepare_humaneva", "quality": quality} | _size_entry(size)
-    with target_folder(folder / "image", recipe, sources=clips.values(), dry_run=dry_run) as target:
-        jobs = [ClipJob(path, target / name, 6, quality, size) for name, path in clips.items()]
+        return _finish(folder / "image", clips, lists, settings)
+    recipe = settings.recipe(made_by="prepare_humaneva", quality=settings.quality)
+    with target_folder(folder / "image", recipe, sources=clips.values(), dry_run=settings.dry_run) as target:
+        jobs = [ClipJob(path, target / name, 6, settings.quality, settings.size) for name, path in clips.items()]
         if missing := [job for job in jobs if not job.target.exists()]:
             _announce(target, missing, mean_need(spread(missing, SAMPLES)))
-        return _make(jobs, target, lists, shortest, workers=workers, dry_run=dry_run)
+        return _make(jobs, target, lists, settings)
 
 
-def prepare_charades(
-    source: str,
-    root: str,
-    *,
-    quality: int = 95,
-    size: int | None = None,
-    shortest: int = 501,
-    workers: int,
-    dry_run: bool = False,
-) -> list[str]:
-    """Create ROOT/Charades_v1_480_img from an archive or folder of videos or frames, and the lists if there are none.
+def prepare_charades(source: str, root: str, **how: Any) -> list[str]:
+    """Create ROOT/Charades_v1_480_img from an archive or folder of videos or frames; see ``prepare_humaneva``.
 
     Videos are decoded. Existing frames are used: those of an archive are unpacked, folders are linked.
-
-    Args:
-        source: Charades_v1_480.zip, Charades_v1_rgb.tar or similar; or a folder with their content.
-        root: Folder of Charades, created if necessary.
-
-    The other arguments are as in ``prepare_humaneva``.
     """
-    check_quality(quality)
-    _check_size(size)
+    settings = Settings(**how)
     path = existing(source, "source")
     folder = absolute(root)
     if path.suffix.lower() in (*VIDEO_SUFFIXES, *IMAGE_SUFFIXES):
@@ -112,21 +104,22 @@ def prepare_charades(
     packed = path.is_file()
     names = safe_unpack(path, folder, max_members=MAX_FILES, dry_run=True, announce=False) if packed else _files(path)
     found, kind = _clips_among(names, source)
-    encodes = kind == "videos" or size is not None
-    recipe = {"made_by": "prepare_charades", "of": kind, "quality": quality if encodes else None} | _size_entry(size)
+    encodes = kind == "videos" or settings.size is not None
+    recipe = settings.recipe(made_by="prepare_charades", of=kind, quality=settings.quality if encodes else None)
     videos = [path / below for below in found.values()] if kind == "videos" and not packed else []
-    with target_folder(folder / "Charades_v1_480_img", recipe, sources=videos, dry_run=dry_run) as target:
+    with target_folder(folder / "Charades_v1_480_img", recipe, sources=videos, dry_run=settings.dry_run) as target:
         top = target / UNPACKED if packed else path
-        jobs = {below: ClipJob(top / below, target / name, 7, quality, size) for name, below in found.items()}
+        job_for = functools.partial(ClipJob, digits=7, quality=settings.quality, size=settings.size)
+        jobs = {below: job_for(top / below, target / name) for name, below in found.items()}
         missing = {below: job for below, job in jobs.items() if not job.target.exists()}
         if missing and (encodes or packed):
             unpacked = Need(path.stat().st_size / len(jobs), len(names) / len(jobs)) if packed else Need(0, 0)
             encoded = _mean_need(missing, path) if encodes else Need(0, 0)
             _announce(target, list(missing.values()), unpacked, encoded)
-        if missing and packed and not dry_run:
+        if missing and packed and not settings.dry_run:
             _unpack_clips(path, missing, top)
-        lists = _Lists(folder, charades_name, split_by_hash)
-        return _make(list(jobs.values()), target, lists, shortest, workers=workers, dry_run=dry_run)
+        lists = functools.partial(settle_lists, folder, naming=charades_name, split=split_by_hash)
+        return _make(list(jobs.values()), target, lists, settings)
 
 
 def _unpack_clips(archive: Path, clips: Collection[str], folder: Path) -> None:
@@ -139,15 +132,6 @@ def _unpack_clips(archive: Path, clips: Collection[str], folder: Path) -> None:
 
 
 # --- the size of the frames ----------------------------------------------------------------------
-
-
-def _check_size(size: int | None) -> None:
-    if size is not None and size < 1:
-        raise ValueError(f"size: expected 1 pixel or more, got {size}. The recipes need {RECIPE_SIZE}.")
-
-
-def _size_entry(size: int | None) -> dict[str, int]:
-    return {} if size is None else {"size": size}
 
 
 def _mean_need(jobs: Mapping[str, ClipJob], source: Path) -> Need:
@@ -260,43 +244,29 @@ def _frames(folder: Path) -> int:
 # --- creating clips ------------------------------------------------------------------------------
 
 
-class _Lists(NamedTuple):
-    """The folder of a data set's lists, and its rules for them."""
-
-    root: Path
-    naming: Naming
-    split: Split
-
-
-def _make(
-    jobs: Sequence[ClipJob], target: Path, lists: _Lists, shortest: int, *, workers: int, dry_run: bool
-) -> list[str]:
+def _make(jobs: Sequence[ClipJob], target: Path, lists: SettleLists, settings: Settings) -> list[str]:
     """Create missing clips, then the lists."""
     missing = [job for job in jobs if not job.target.exists()]
-    lines = [f"{target}: {len(jobs)} clips, {len(missing)} {'to create' if dry_run else 'created now'}"]
+    lines = [f"{target}: {len(jobs)} clips, {len(missing)} {'to create' if settings.dry_run else 'created now'}"]
     known = {job.target.name for job in jobs}
     if target.is_dir():
         known |= {path.name for path in _folders(target)}
     # Report errors in the lists before hours of work.
-    settle_lists(lists.root, known, lists.naming, lists.split, dry_run=True)
-    if not dry_run:
-        for leftover in target.glob(".part.*"):  # left by a killed run: a clip, or vsr.json
-            if leftover.is_dir():
-                remove_tree(leftover)
-            else:
-                leftover.unlink()
-        run_jobs(ClipJob.run, missing, workers=workers, what=target.name, unit="clips")
+    lists(known, dry_run=True)
+    if not settings.dry_run:
+        remove_all(target.glob(".part.*"))  # left by a killed run: a clip, or vsr.json
+        run_jobs(ClipJob.run, missing, workers=settings.workers, what=target.name, unit="clips")
         remove_tree(target / UNPACKED, ignore_errors=True)
-    return lines + _finish(target, known, lists, shortest, dry_run=dry_run)
+    return lines + _finish(target, known, lists, settings)
 
 
-def _finish(target: Path, known: Collection[str], lists: _Lists, shortest: int, *, dry_run: bool) -> list[str]:
+def _finish(target: Path, known: Collection[str], lists: SettleLists, settings: Settings) -> list[str]:
     """Write or check the lists, and count short clips; return lines about both."""
-    lines = settle_lists(lists.root, known, lists.naming, lists.split, dry_run=dry_run)
+    lines = lists(known, dry_run=settings.dry_run)
     counts = [_frames(target / name) for name in known if (target / name).is_dir()]
-    if short := sum(count < shortest for count in counts):
+    if short := sum(count < settings.shortest for count in counts):
         lines.append(
-            f"{short} of {len(counts)} clips have fewer than {shortest} frames (the longest has {max(counts)}): "
-            "data sets skip clips with fewer than input_size x frame_interval + 1"
+            f"{short} of {len(counts)} clips have fewer than {settings.shortest} frames "
+            f"(the longest has {max(counts)}): data sets skip clips with fewer than input_size x frame_interval + 1"
         )
     return lines

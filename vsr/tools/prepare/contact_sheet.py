@@ -14,7 +14,7 @@ from vsr.data.degradations.pipeline import Degradations
 from vsr.data.files.clips import ClipSet
 from vsr.data.files.roots import absolute
 from vsr.data.sets.train_clips import affecting_frames
-from vsr.media.images import Frame, read_image
+from vsr.media.images import Array, Frame, read_image
 
 Stages = Sequence[Mapping[str, Any]]
 
@@ -41,10 +41,7 @@ def contact_sheet(
     Args:
         clip: A video file, a clip array, or a folder of frames; if it has several clips, the first is used.
         rows: Lists of degradations, as in a data set, by the labels of their rows.
-        scale: GT size / LQ size.
-        first: Position of the first frame to use.
-        draws: Number of rows for each list, with different random values.
-        seed: Random seed.
+        scale, first, draws, seed: See the help of ``vsr data degrade``.
         show_bands: The bands for red, green and blue within ``reading_as("bands")``; empty: the first three.
 
     Raises:
@@ -90,12 +87,17 @@ def _shown(planes: Planes, bands: Sequence[int]) -> Planes:
 
 def _liveliest(frames: Sequence[Planes]) -> Region:
     """Return the region of a clip in which the displayed frames differ most."""
-    height, width = frames[0].shape[1:]
-    side = min(DETAIL, height, width)
+    side = min(DETAIL, *frames[0].shape[1:])
     change = sum(np.abs(frames[i + 1].astype(np.float32) - frames[i]).mean(0) for i in range(SHOWN - 1))
-    means = cv2.boxFilter(np.asarray(change), -1, (side, side), anchor=(0, 0), borderType=cv2.BORDER_REFLECT_101)
+    return largest_square(np.asarray(change), side)
+
+
+def largest_square(values: Array, side: int) -> Region:
+    """Return the square in which values (h, w) have the largest sum."""
+    height, width = values.shape
+    means = cv2.boxFilter(values, -1, (side, side), anchor=(0, 0))  # of the square that starts at each pixel
     inner = means[: height - side + 1, : width - side + 1]
-    top, left = np.unravel_index(int(inner.argmax()), inner.shape)
+    top, left = np.unravel_index(inner.argmax(), inner.shape)
     return Region(int(top), int(left), side, side)
 
 
@@ -103,9 +105,7 @@ def _row(label: str, frames: Sequence[Planes], detail: Region) -> Frame:
     side = ZOOM * DETAIL
     height, width = frames[0].shape[1:]
     whole = frames[0].transpose(1, 2, 0).copy()
-    cv2.rectangle(
-        whole, (detail.left, detail.top), (detail.left + detail.width, detail.top + detail.height), (255,) * 3
-    )
+    cv2.rectangle(whole, (detail.left, detail.top), (detail.right, detail.bottom), (255,) * 3)
     parts = [cv2.resize(whole, (max(1, round(side * width / height)), side), interpolation=cv2.INTER_AREA)]
     for frame in frames[:SHOWN]:
         part = np.ascontiguousarray(detail.of(frame).transpose(1, 2, 0))

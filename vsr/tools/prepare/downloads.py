@@ -1,7 +1,8 @@
-"""Download the archives of data sets from their official addresses; a failed one does not affect the others."""
+"""Download the archives of data sets from their official addresses, and unpack them."""
 
 import logging
 import os
+import re
 import shutil
 import time
 import zipfile
@@ -9,6 +10,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from vsr.data.files.roots import existing
+from vsr.utils.archives import safe_unpack
 from vsr.utils.disk_space import announce_need
 from vsr.utils.download import InterruptedTransferError, download
 from vsr.utils.progress import SECONDS_BETWEEN_LINES, size_text
@@ -18,6 +21,7 @@ log = logging.getLogger(__name__)
 
 PATIENCE = 5  # consecutive attempts without progress before giving up
 PAUSE = 5.0  # seconds before the next attempt
+NOT_UNPACKED = "the archives are complete; their content is only listed after unpacking"
 
 
 @dataclass(frozen=True)
@@ -27,22 +31,27 @@ class Archive:
     file: str
     addresses: Mapping[str, str]  # direct download addresses by the server's name
     size: int = 0  # in bytes; 0: unknown
-    digest: str = ""  # SHA-256; '': unknown
     files: int = 0  # in it; 0: unknown
 
 
-def fetch_archives(archives: Sequence[Archive], folder: Path, *, server: str, page: str) -> list[Path]:
-    """Download missing archives into ``folder``, each as far as possible, and return their files.
+def fetch_archives(archives: Sequence[Archive], folder: Path, *, server: str, page: str, dry_run: bool = False) -> bool:
+    """Download missing archives into ``folder``, or in a dry run log their addresses. Return whether all exist.
 
-    ``server`` is a key of their addresses. If some downloads fail, InterruptedTransferError lists them at the end, with
-    ``page``, the official page.
+    ``server`` is a key of their addresses. A failed download does not affect the others: InterruptedTransferError lists
+    all at the end, with ``page``, the official page.
     """
-    announce_downloads(archives, folder)
-    files = []
+    missing = [archive for archive in archives if not (folder / archive.file).is_file()]
+    for archive in missing if dry_run else ():
+        log.info("%s: to be downloaded from %s", folder / archive.file, archive.addresses[server])
+    if sized := [archive for archive in missing if archive.size]:
+        size = 2 * sum(archive.size for archive in sized)  # their images take as much again when unpacked
+        files = sum(archive.files for archive in sized)
+        announce_need(folder, size, f"{amount(len(sized), 'archive')} and their content", files=files)
+    if dry_run:
+        return not missing
     failures = []
     for archive in archives:
         target = folder / archive.file
-        files.append(target)
         if target.is_file():
             log.info("%s: already exists", target)
             continue
@@ -57,16 +66,26 @@ def fetch_archives(archives: Sequence[Archive], folder: Path, *, server: str, pa
             "The same command continues. For a machine without a connection download them elsewhere "
             f"(see {page}) and copy them to {folder}"
         )
-    return files
+    return True
 
 
-def announce_downloads(archives: Sequence[Archive], folder: Path) -> None:
-    """Log the space for the missing archives whose size is known. Their images take as much again when unpacked."""
-    missing = [archive for archive in archives if archive.size and not (folder / archive.file).is_file()]
-    if missing:
-        size = 2 * sum(archive.size for archive in missing)
-        files = sum(archive.files for archive in missing)
-        announce_need(folder, size, f"{amount(len(missing), 'archive')} and their content", files=files)
+def opened(sources: Sequence[str], root: Path, *, dry_run: bool) -> list[Path]:
+    """Return the folders to search: given folders, and archives unpacked into folders with their names in ``root``.
+
+    A dry run only checks the archives that are not unpacked yet.
+    """
+    folders = []
+    for source in sources:
+        path = existing(source, "source")
+        folders.append(root / unpacked_name(path) if path.is_file() else path)
+        if path.is_file():
+            safe_unpack(path, folders[-1], dry_run=dry_run)
+    return [folder for folder in folders if folder.is_dir()]
+
+
+def unpacked_name(path: Path) -> str:
+    """Return the name of an archive without its suffixes, or that of a folder."""
+    return re.sub(r"(\.tar)?\.\w+$", "", path.name) if path.is_file() else path.name
 
 
 def refuse_file_as_root(root: Path) -> None:
@@ -98,7 +117,7 @@ def _fetch(archive: Archive, target: Path, server: str) -> None:
     while True:
         before = part.stat().st_size if part.is_file() else 0
         try:
-            download(address, target, digest=archive.digest, report=report)
+            download(address, target, report=report)
             break
         except InterruptedTransferError as error:
             gone_on = part.is_file() and part.stat().st_size > before

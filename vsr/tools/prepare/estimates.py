@@ -1,6 +1,7 @@
 """Estimate the space that prepared images will take, from a few of their sources."""
 
 import contextlib
+import errno
 import statistics
 from collections.abc import Sequence
 from pathlib import Path
@@ -9,6 +10,7 @@ import cv2
 
 from vsr.media.images import read_image
 from vsr.utils.disk_space import BLOCK, announce_need, spread
+from vsr.utils.progress import size_text
 
 SAMPLES = 6
 SIDE = 512  # pixels: the middle of an image stands for all of it
@@ -27,6 +29,12 @@ def announce_images(
     per_pixel = RAW_BYTES if lmdb == "raw" else _png_bytes_per_pixel(sources)
     unused_ends = images * BLOCK / 2
     announce_need(target, pixels * per_pixel + unused_ends, f"all its {images:,} images", files=0 if lmdb else images)
+
+
+def no_room(folder: Path, needed: int, free: int, advice: str, what: str = "") -> OSError:
+    """Return the error for a job that cannot fit on its disk."""
+    text = f"{folder}: expected room for about {size_text(needed)}{what}, but {size_text(free)} are free. {advice}"
+    return OSError(errno.ENOSPC, text)
 
 
 def _png_bytes_per_pixel(sources: Sequence[Path]) -> float:

@@ -1,18 +1,18 @@
 """Compute the optical flow between frames of clips, for training FMA-Net."""
 
-import errno
 import logging
 import shutil
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
-from itertools import groupby, islice, takewhile
-from operator import itemgetter
+from itertools import groupby, islice
+from operator import attrgetter, itemgetter
 from pathlib import Path
 from typing import Any, NamedTuple
 
 from torch import nn
 
+from vsr.data.augment import Flow
 from vsr.data.channels import as_rgb8
 from vsr.data.files.flow import default_flow_root, flow_name, flow_pairs, read_flow, write_flow
 from vsr.data.files.images import Storage, open_storage
@@ -24,17 +24,19 @@ from vsr.data.sample import naming
 from vsr.media.images import Frame
 from vsr.media.optical_flow import PRESETS, dis_flow
 from vsr.registry import suggest
+from vsr.tools.prepare.estimates import no_room
 from vsr.tools.prepare.jobs import run_jobs, target_folder
 from vsr.tools.prepare.raft import ITERATIONS, load_raft, pairs_at_a_time, raft_flows
 from vsr.utils.devices import choose_device
 from vsr.utils.disk_space import announce_need
 from vsr.utils.files import sha256, way_to
-from vsr.utils.progress import Progress, size_text
+from vsr.utils.progress import Progress
 from vsr.utils.text import require_known
 
 log = logging.getLogger(__name__)
 
 METHODS = ("dis", "raft")
+FlowsOf = Callable[[Sequence[Frame], Sequence[Frame]], Flow]  # ``raft_flows`` with its network and its settings
 
 
 class Window(NamedTuple):
@@ -77,19 +79,9 @@ def generate_flow(
     workers: int = 0,
     dry_run: bool = False,
 ) -> FlowPlan:
-    """Write the flows from the inner frames of clips to their neighbours: FOLDER/CLIP/{centre}_{neighbour}.npy.
+    """Run ``vsr data flow`` for one root; its help explains the arguments. Valid existing flows are kept.
 
-    For the format see ``vsr.data.files.flow``. The same call continues an interrupted run; valid existing flows are
-    kept.
-
-    Args:
-        root: Folder of clips (images or videos), or their LMDB; the sharp frames in low resolution.
-        folder: Target for the flows; None: see ``vsr.data.files.flow.default_flow_root``.
-        method: 'dis' runs on the CPU and needs no weights; 'raft' runs in batches, on the GPU if there is one.
-        weights: The path of raft-sintel.pth, raft-small.pth or other weights of RAFT.
-        iterations, bgr: The settings of RAFT; see ``vsr.tools.prepare.raft.raft_flows``.
-        distance, ends: Which pairs of frames get a flow, see ``vsr.data.files.flow.flow_pairs``.
-        workers: Number of processes for DIS; 0: use only this one.
+    For the format see ``vsr.data.files.flow``. DIS runs in ``workers`` processes, and RAFT in batches.
 
     Raises:
         FileNotFoundError: A path is missing.
@@ -107,17 +99,15 @@ def generate_flow(
     if method == "dis":
         recipe["preset"] = preset
     else:
-        network = _network(weights)
+        flows_of = partial(raft_flows, _network(weights), iterations=iterations, bgr=bgr)
         recipe |= {"weights": sha256(Path(str(weights))), "iterations": iterations, "bgr": bgr}
     clips = storage.clips(root, "root")
     first = next(iter(clips.values()))
     if first.files and storage.is_array(first.path(0)):
         with reading_as("bands"):
             storage = open_storage(None)
-    files = [file for clip in clips.values() for file in _files_of(clip)]
-    with target_folder(
-        goal, recipe, sources=[path / "data.mdb"] if holds_lmdb(path) else files, dry_run=dry_run
-    ) as target:
+    files = [path / "data.mdb"] if holds_lmdb(path) else [file for clip in clips.values() for file in _files_of(clip)]
+    with target_folder(goal, recipe, sources=files, dry_run=dry_run) as target:
         windows = [window for clip in clips.values() for window in _windows(storage, clip, target, distance, ends)]
         if not windows:
             least = 2 if ends else 2 * distance + 1
@@ -130,10 +120,10 @@ def generate_flow(
         for parent in {output.parent for window in windows for _, output in window.neighbours}:
             parent.mkdir(parents=True, exist_ok=True)
         if method == "dis":
-            work: Callable[[Window], int] = partial(_by_dis, storage, preset)
+            work = partial(_by_dis, storage, preset)
             made = run_jobs(work, windows, workers=workers, what=f"flows of {root}", unit="frames")
         else:
-            made = _by_raft(storage, windows, network, f"flows of {root}", iterations=iterations, bgr=bgr)
+            made = _by_raft(storage, flows_of, windows, f"flows of {root}")
         if sum(made) < plan.flows:
             log.info("%s: %d of %d flows already existed", target, plan.flows - sum(made), plan.flows)
     return plan
@@ -200,13 +190,8 @@ def _plan(target: Path, windows: Sequence[Window]) -> FlowPlan:
 
 def _require_room(plan: FlowPlan, windows: Sequence[Window]) -> None:
     there = sum(output.stat().st_size for window in windows for _, output in window.neighbours if output.is_file())
-    free = shutil.disk_usage(plan.folder).free
-    if plan.bytes - there > free:
-        raise OSError(
-            errno.ENOSPC,
-            f"{plan.folder}: expected room for about {size_text(plan.bytes - there)}, but {size_text(free)} are free. "
-            "Free some space, or name another folder",
-        )
+    if plan.bytes - there > (free := shutil.disk_usage(plan.folder).free):
+        raise no_room(plan.folder, plan.bytes - there, free, "Free some space, or name another folder")
 
 
 # --- computing -----------------------------------------------------------------------------------
@@ -237,27 +222,23 @@ def _by_dis(storage: Storage, preset: str, window: Window) -> int:
     return len(missing)
 
 
-def _by_raft(
-    storage: Storage, windows: Sequence[Window], network: nn.Module, what: str, *, iterations: int, bgr: bool
-) -> list[int]:
+def _by_raft(storage: Storage, flows_of: FlowsOf, windows: Sequence[Window], what: str) -> list[int]:
     """Do the same as ``_by_dis`` for all windows with RAFT, in batches."""
     progress = Progress(what, len(windows), unit="frames")
     made = []
     for batch in _batches(windows):
+        size = batch[0].size
         pairs = [(window.centre, name, output) for window in batch for name, output in _missing(window)]
         made.append(len(pairs))
-        if pairs:
-            with naming(f"{batch[0].key} to {batch[-1].key.rpartition('/')[2]}"):
-                names = {name for pair in pairs for name in pair[:2]}
-                frames = {name: _read(storage, name, batch[0].size) for name in sorted(names)}
-                centres = [frames[pair[0]] for pair in pairs]
-                neighbours = [frames[pair[1]] for pair in pairs]
-                at_a_time = pairs_at_a_time(batch[0].size)
-                for i in range(0, len(pairs), at_a_time):
-                    part = slice(i, i + at_a_time)
-                    flows = raft_flows(network, centres[part], neighbours[part], iterations=iterations, bgr=bgr)
-                    for (_, _, output), flow in zip(pairs[part], flows, strict=True):
-                        write_flow(output, flow)
+        with naming(f"{batch[0].key} to {batch[-1].key.rpartition('/')[2]}"):
+            names = {name for pair in pairs for name in pair[:2]}
+            frames = {name: _read(storage, name, size) for name in sorted(names)}
+            at_a_time = pairs_at_a_time(size)
+            for start in range(0, len(pairs), at_a_time):
+                centres, neighbours, outputs = zip(*pairs[start : start + at_a_time], strict=True)
+                flows = flows_of([frames[name] for name in centres], [frames[name] for name in neighbours])
+                for output, flow in zip(outputs, flows, strict=True):
+                    write_flow(output, flow)
         progress.step(len(batch))
     progress.end()
     return made
@@ -265,13 +246,10 @@ def _by_raft(
 
 def _batches(windows: Sequence[Window]) -> Iterator[list[Window]]:
     """Yield consecutive windows of equal size, about as many as fit into one batch."""
-    start = 0
-    while start < len(windows):
-        first = windows[start]
-        count = max(1, pairs_at_a_time(first.size) // len(first.neighbours))
-        batch = list(takewhile(lambda w: w.size == first.size, islice(windows, start, start + count)))  # noqa: B023
-        yield batch
-        start += len(batch)
+    for size, of_size in groupby(windows, attrgetter("size")):
+        for first in of_size:
+            count = max(1, pairs_at_a_time(size) // len(first.neighbours))
+            yield [first, *islice(of_size, count - 1)]  # noqa: B031
 
 
 def _read(storage: Storage, path: str, size: tuple[int, int]) -> Frame:

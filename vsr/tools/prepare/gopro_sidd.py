@@ -13,27 +13,27 @@ import functools
 import os
 import re
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import asdict
 from pathlib import Path
 from typing import Any, NamedTuple
 
-import cv2
 import numpy as np
 import numpy.typing as npt
 
 from vsr.data.augment import Region
 from vsr.data.files.folders import walk
-from vsr.data.files.roots import absolute, existing, stem
+from vsr.data.files.names import first_duplicate
+from vsr.data.files.roots import absolute, stem
 from vsr.media.images import image_size, natural_key
+from vsr.tools.prepare.downloads import NOT_UNPACKED, opened
 from vsr.tools.prepare.jobs import images_in, run_jobs, target_folder
 from vsr.tools.prepare.lmdb_writer import Recipe, make_lmdb
-from vsr.tools.prepare.subimages import Cut, Grid, Output, plan_cuts, write_cuts, write_png
-from vsr.utils.archives import safe_unpack
+from vsr.tools.prepare.outputs import Work, write_image_once
+from vsr.tools.prepare.subimages import COMPRESSION, Cut, Grid, Output, plan_cuts, write_cuts
 from vsr.utils.files import link_or_copy, way_to, write_once
 from vsr.utils.provenance import FOLDER_RECORD
 from vsr.utils.text import some
 
-GOPRO_GRID = Grid(512, 256)
-SIDD_GRID = Grid(512, 384)
 GOPRO_PAIRS = {"train": 2103, "test": 1111}  # in the official set
 SIDD_PAIRS = 320  # in SIDD Medium
 SIDD_BLOCKS = ("ValidationGtBlocksSrgb", "ValidationNoisyBlocksSrgb")  # names of .mat files and of their arrays
@@ -51,43 +51,29 @@ class ImagePair(NamedTuple):
 # --- sources -------------------------------------------------------------------------------------
 
 
-def opened(sources: Sequence[str], root: Path, *, dry_run: bool = False) -> list[Path]:
-    """Return the folders to search: given folders, and archives unpacked into folders with their names in ``root``.
-
-    A dry run only checks the archives that are not unpacked yet.
-    """
-    folders = []
+def _folders(sources: Sequence[Path]) -> Iterator[tuple[Path, Path]]:
+    """Yield each source with each folder in it, in natural order, except hidden ones and those that vsr has made."""
     for source in sources:
-        path = existing(source, "source")
-        if path.is_file():
-            archive = path
-            path = root / re.sub(r"(\.tar)?\.\w+$", "", path.name)
-            safe_unpack(archive, path, dry_run=dry_run)
-        if path.is_dir():
-            folders.append(path)
-    return folders
+        made: set[Path] = set()
+        folders = (folder for folder, _, _ in walk(source))
+        for folder in sorted(folders, key=lambda path: list(map(natural_key, path.parts))):
+            if folder.parent in made or (folder / FOLDER_RECORD).is_file():
+                made.add(folder)
+            else:
+                yield source, folder
 
 
-def _folders(root: Path) -> Iterator[Path]:
-    """Yield a folder and its subfolders in natural order, except hidden ones and those made by these scripts."""
-    made: set[Path] = set()
-    for folder in sorted((folder for folder, _, _ in walk(root)), key=lambda path: list(map(natural_key, path.parts))):
-        if folder.parent in made or (folder / FOLDER_RECORD).is_file():
-            made.add(folder)
-        else:
-            yield folder
+def _none_below(sources: Sequence[Path], expected: str) -> ValueError:
+    where = ", ".join(map(str, sources)) or "an unpacked archive"
+    return ValueError(f"source: expected {expected} below {where}, got none. Check the path.")
 
 
 def _images(folder: Path) -> dict[str, Path]:
     """Return the images of one folder by their names without suffix."""
-    found: dict[str, Path] = {}
-    for name in images_in(folder):
-        if stem(name) in found:
-            raise ValueError(
-                f"{folder}: expected one image for each name, got {found[stem(name)].name} and {name}. Remove one."
-            )
-        found[stem(name)] = folder / name
-    return found
+    names = images_in(folder)
+    if twice := first_duplicate(names):
+        raise ValueError(f"{folder}: expected one image for each name, got {twice}. Remove one.")
+    return {stem(name): folder / name for name in names}
 
 
 def _partners(sharp: Path, blurred: Path) -> dict[str, ImagePair]:
@@ -131,37 +117,33 @@ def find_gopro(sources: Sequence[Path], *, gamma: bool = False) -> dict[str, GoP
     """
     found: dict[str, GoPro] = {}
     blur = "blur_gamma" if gamma else "blur"
-    for source in sources:
-        for folder in _folders(source):
-            clip = (folder / "sharp").is_dir() and ((folder / "blur").is_dir() or (folder / "blur_gamma").is_dir())
-            flat = (folder / "input").is_dir() and (folder / "target").is_dir()
-            if not clip and not flat:
-                continue
-            split, name = _split(folder, source)
-            gt_root = folder / ("sharp" if clip else "target")
-            lq_root = folder / (blur if clip else "input")
-            if (gt_root / FOLDER_RECORD).is_file():  # links made by an earlier run
-                continue
-            if gamma and not (clip and lq_root.is_dir()):
-                raise ValueError(f"gamma: expected a folder blur_gamma in {folder}, got none. Remove --gamma.")
-            if not lq_root.is_dir():
-                raise ValueError(f"{folder}: expected a folder blur beside sharp, got none. Or set --gamma.")
-            prefix = f"{name}-" if name else ""
-            pairs = {prefix + key: pair for key, pair in _partners(gt_root, lq_root).items()}
-            there = found.setdefault(split, GoPro({}, set()))
-            if twice := next((key for key in pairs if key in there.pairs), None):
-                raise ValueError(
-                    f"{pairs[twice].gt}: expected each image once, got {there.pairs[twice].gt} as well. "
-                    "Name the folder of only one of them as the source."
-                )
-            there.pairs.update(pairs)
-            there.folders.add(folder.parent if clip else folder)
+    for source, folder in _folders(sources):
+        clip = (folder / "sharp").is_dir() and ((folder / "blur").is_dir() or (folder / "blur_gamma").is_dir())
+        flat = (folder / "input").is_dir() and (folder / "target").is_dir()
+        if not clip and not flat:
+            continue
+        split, name = _split(folder, source)
+        gt_root = folder / ("sharp" if clip else "target")
+        lq_root = folder / (blur if clip else "input")
+        if (gt_root / FOLDER_RECORD).is_file():  # links made by an earlier run
+            continue
+        if gamma and not (clip and lq_root.is_dir()):
+            raise ValueError(f"gamma: expected a folder blur_gamma in {folder}, got none. Remove --gamma.")
+        if not lq_root.is_dir():
+            raise ValueError(f"{folder}: expected a folder blur beside sharp, got none. Or set --gamma.")
+        prefix = f"{name}-" if name else ""
+        pairs = {prefix + key: pair for key, pair in _partners(gt_root, lq_root).items()}
+        there = found.setdefault(split, GoPro({}, set()))
+        if twice := next((key for key in pairs if key in there.pairs), None):
+            raise ValueError(
+                f"{pairs[twice].gt}: expected each image once, got {there.pairs[twice].gt} as well. "
+                "Name the folder of only one of them as the source."
+            )
+        there.pairs.update(pairs)
+        there.folders.add(folder.parent if clip else folder)
     found = {split: found[split] for split in GOPRO_PAIRS if split in found and found[split].pairs}
     if not found:
-        raise ValueError(
-            f"source: expected train/CLIP/{{blur,sharp}} or train/{{input,target}} with images below "
-            f"{', '.join(map(str, sources)) or 'an unpacked archive'}, got none. Check the path."
-        )
+        raise _none_below(sources, "train/CLIP/{blur,sharp} or train/{input,target} with images")
     return found
 
 
@@ -175,30 +157,16 @@ def _split(folder: Path, source: Path) -> tuple[str, str]:
 
 
 def prepare_gopro(
-    sources: Sequence[str],
-    root: str | Path,
-    *,
-    grid: Grid = GOPRO_GRID,
-    gamma: bool = False,
-    lmdb: str | None = None,
-    workers: int = 0,
-    dry_run: bool = False,
+    sources: Sequence[str], root: str | Path, *, grid: Grid, gamma: bool = False, **how: Any
 ) -> list[str]:
-    """Create the folders for ``options/train/NAFNet/*_gopro.yml`` in ``root``; return lines that describe the result.
-
-    Args:
-        sources: Folders or archives with GOPRO_Large, or with the folders input and target.
-        grid: How to cut the training images.
-        lmdb: Encoding of LMDBs: png, tiles or raw; None: write files.
-    """
+    """Run ``vsr data prepare gopro``; return lines that describe the result. ``how`` has the arguments of ``Work``."""
+    work = Work(**how)
     root = absolute(root)
-    folders = opened(sources, root, dry_run=dry_run)
-    if dry_run and not folders:
-        return ["the archives are complete; their content is only listed after unpacking"]
+    folders = opened(sources, root, dry_run=work.dry_run)
+    if work.dry_run and not folders:
+        return [NOT_UNPACKED]
     lines = []
-    how: dict[str, Any] = {"lmdb": lmdb, "workers": workers, "dry_run": dry_run}
-    if gamma:
-        how["made_with"] = {"gamma": True}
+    made_with = {"gamma": True} if gamma else {}
     for split, found in find_gopro(folders, gamma=gamma).items():
         if len(found.pairs) != GOPRO_PAIRS[split]:
             lines.append(f"note: {split} has {len(found.pairs)} pairs; the official set has {GOPRO_PAIRS[split]}")
@@ -206,39 +174,28 @@ def prepare_gopro(
         if split == "train":
             plan = plan_cuts(found.pairs, grid)
             places = (root / "train" / "sharp_crops", root / "train" / "blur_crops")
-            lines += write_cuts([Output(c, p, common) for c, p in zip(plan, places, strict=True)], grid, **how)
+            outputs = [Output(cuts, place, common) for cuts, place in zip(plan, places, strict=True)]
+            lines += write_cuts(outputs, asdict(grid) | made_with, work)
             continue
         for number, name in enumerate(("target", "input")):
             files = {key: pair[number] for key, pair in found.pairs.items()}
-            lines.append(_whole_images(files, root / "test" / name, source=common, **how))
+            lines.append(_whole_images(files, root / "test" / name, common, made_with, work))
     return lines
 
 
-def _whole_images(
-    files: Mapping[str, Path],
-    target: Path,
-    *,
-    source: Path,
-    lmdb: str | None,
-    workers: int,
-    dry_run: bool,
-    made_with: Mapping[str, Any] | None = None,
-) -> str:
+def _whole_images(files: Mapping[str, Path], target: Path, source: Path, made_with: dict[str, bool], work: Work) -> str:
     """Create a folder of links to images, unless they are already there, or an LMDB of them."""
-    if lmdb is not None:
+    if work.lmdb is not None:
         cuts = [Cut(path, {name: Region(0, 0, *image_size(path))}) for name, path in files.items()]
-        output = Output(cuts, target, source)
-        write_cuts([output], None, made_with=made_with, lmdb=lmdb, workers=workers, dry_run=dry_run)
-        return f"{target}.lmdb: {len(files)} images{' (planned)' if dry_run else ''}"
+        write_cuts([Output(cuts, target, source)], {"whole": True, **made_with}, work)
+        return f"{target}.lmdb: {len(files)} images{work.planned}"
     if {path.parent for path in files.values()} == {target}:
         return f"{target}: {len(files)} images, as downloaded"
-    with target_folder(target, {"links_to": way_to(source, target), **(made_with or {})}, dry_run=dry_run) as folder:
-        if dry_run:
-            return f"{target}: {len(files)} links (planned)"
-        for name, path in files.items():
-            place = way_to(path, folder)
-            write_once(folder / f"{name}{path.suffix}", functools.partial(_link, place=place))
-    return f"{target}: {len(files)} links"
+    with target_folder(target, {"links_to": way_to(source, target), **made_with}, dry_run=work.dry_run) as folder:
+        if not work.dry_run:
+            for name, path in files.items():
+                write_once(folder / f"{name}{path.suffix}", functools.partial(_link, place=way_to(path, folder)))
+    return f"{target}: {len(files)} links{work.planned}"
 
 
 def _link(link: Path, place: str) -> None:
@@ -252,32 +209,27 @@ def _link(link: Path, place: str) -> None:
 def find_sidd(sources: Sequence[Path]) -> dict[str, ImagePair]:
     """Find SIDD's pairs ``*_NOISY_*.PNG`` and ``*_GT_*.PNG`` in folders, named as in NAFNet: without ``_NOISY``."""
     pairs: dict[str, ImagePair] = {}
-    for source in sources:
-        for folder in _folders(source):
-            images = _images(folder)
-            noisy = {_NOISY.sub("", name): path for name, path in images.items() if _NOISY.search(name)}
-            clean = {_CLEAN.sub("", name): path for name, path in images.items() if _CLEAN.search(name)}
-            for here, there, kind in ((noisy, clean, "_GT_"), (clean, noisy, "_NOISY_")):
-                if alone := [path for name, path in here.items() if name not in there]:
-                    raise ValueError(f"{alone[0]}: expected its {kind} partner beside it, got none. Download it again.")
-            for name, path in noisy.items():
-                if name in pairs:
-                    raise ValueError(f"{path}: expected a unique name, got that of {pairs[name].lq}. Rename one.")
-                pairs[name] = ImagePair(clean[name], path)
+    for _, folder in _folders(sources):
+        images = _images(folder)
+        noisy = {_NOISY.sub("", name): path for name, path in images.items() if _NOISY.search(name)}
+        clean = {_CLEAN.sub("", name): path for name, path in images.items() if _CLEAN.search(name)}
+        for here, there, kind in ((noisy, clean, "_GT_"), (clean, noisy, "_NOISY_")):
+            if alone := [path for name, path in here.items() if name not in there]:
+                raise ValueError(f"{alone[0]}: expected its {kind} partner beside it, got none. Download it again.")
+        for name, path in noisy.items():
+            if name in pairs:
+                raise ValueError(f"{path}: expected a unique name, got that of {pairs[name].lq}. Rename one.")
+            pairs[name] = ImagePair(clean[name], path)
     if not pairs:
-        raise ValueError(
-            f"source: expected images *_NOISY_*.PNG and *_GT_*.PNG below "
-            f"{', '.join(map(str, sources)) or 'an unpacked archive'}, got none. Check the path."
-        )
+        raise _none_below(sources, "images *_NOISY_*.PNG and *_GT_*.PNG")
     return pairs
 
 
 def find_blocks(sources: Sequence[Path]) -> tuple[Path, Path] | None:
     """Return SIDD's two .mat files of validation blocks, clean and noisy; None if both are missing."""
     found: dict[str, Path] = {}
-    for source in sources:
-        for folder in _folders(source):
-            found |= {name: folder / f"{name}.mat" for name in SIDD_BLOCKS if (folder / f"{name}.mat").is_file()}
+    for _, folder in _folders(sources):
+        found |= {name: folder / f"{name}.mat" for name in SIDD_BLOCKS if (folder / f"{name}.mat").is_file()}
     if not found:
         return None
     if missing := [name for name in SIDD_BLOCKS if name not in found]:
@@ -302,35 +254,22 @@ def read_blocks(path: Path) -> npt.NDArray[np.uint8]:
     return blocks
 
 
-def write_blocks(job: tuple[Path, Path]) -> int:
+def write_blocks(folder: Path, path: Path) -> int:
     """Write the blocks of a .mat file as PNG files IMAGE_BLOCK.png, counted from 1; return their number."""
-    path, folder = job
     blocks = read_blocks(path)
     for image, row in enumerate(blocks, start=1):
         for number, block in enumerate(row, start=1):
-            pixels = cv2.cvtColor(block, cv2.COLOR_RGB2BGR)
-            write_once(folder / f"{image:04d}_{number:02d}.png", functools.partial(write_png, image=pixels))
+            write_image_once(folder / f"{image:04d}_{number:02d}.png", block, COMPRESSION)
     return blocks.shape[0] * blocks.shape[1]
 
 
-def prepare_sidd(
-    sources: Sequence[str],
-    root: str | Path,
-    *,
-    grid: Grid = SIDD_GRID,
-    lmdb: str | None = None,
-    workers: int = 0,
-    dry_run: bool = False,
-) -> list[str]:
-    """Create the folders for ``options/train/NAFNet/*_sidd.yml`` in ``root``; return lines that describe the result.
-
-    The validation blocks are written if both .mat files are found. For arguments and errors see
-    ``prepare_gopro``.
-    """
+def prepare_sidd(sources: Sequence[str], root: str | Path, *, grid: Grid, **how: Any) -> list[str]:
+    """Run ``vsr data prepare sidd``, in the way of ``prepare_gopro``; the validation blocks need both .mat files."""
+    work = Work(**how)
     root = absolute(root)
-    folders = opened(sources, root, dry_run=dry_run)
-    if dry_run and not folders:
-        return ["the archives are complete; their content is only listed after unpacking"]
+    folders = opened(sources, root, dry_run=work.dry_run)
+    if work.dry_run and not folders:
+        return [NOT_UNPACKED]
     pairs = find_sidd(folders)
     blocks = find_blocks(folders)
     lines = []
@@ -339,22 +278,22 @@ def prepare_sidd(
     common = Path(os.path.commonpath([pair.lq.parent.parent for pair in pairs.values()]))  # the folder Data
     places = (root / "train" / "gt_crops", root / "train" / "input_crops")
     outputs = [Output(cuts, place, common) for cuts, place in zip(plan_cuts(pairs, grid), places, strict=True)]
-    lines += write_cuts(outputs, grid, lmdb=lmdb, workers=workers, dry_run=dry_run)
+    lines += write_cuts(outputs, asdict(grid), work)
     if blocks is None:
         lines.append(f"note: no validation blocks: {' and '.join(f'{name}.mat' for name in SIDD_BLOCKS)} are missing")
         return lines
     for name, path in zip(("gt_crops", "input_crops"), blocks, strict=True):
-        lines.append(_blocks(path, root / "val" / name, lmdb=lmdb, workers=workers, dry_run=dry_run))
+        lines.append(_blocks(path, root / "val" / name, work))
     return lines
 
 
-def _blocks(path: Path, target: Path, *, lmdb: str | None, workers: int, dry_run: bool) -> str:
-    """Write the blocks of a .mat file as PNG files, and with ``lmdb`` also an LMDB of them."""
-    with target_folder(target, {"made_of": way_to(path, target)}, sources=[path], dry_run=dry_run) as folder:
-        if dry_run:
+def _blocks(path: Path, target: Path, work: Work) -> str:
+    """Write the blocks of a .mat file as PNG files, and if LMDBs are asked for, also one of them."""
+    with target_folder(target, {"made_of": way_to(path, target)}, sources=[path], dry_run=work.dry_run) as folder:
+        if work.dry_run:
             return f"{target}: the blocks of {path.name} (planned)"
-        (count,) = run_jobs(write_blocks, [(path, folder)], workers=0, what=path.name, unit="files")
-    if lmdb is None:
+        (count,) = run_jobs(functools.partial(write_blocks, folder), [path], workers=0, what=path.name, unit="files")
+    if work.lmdb is None:
         return f"{target}: {count} blocks"
-    made = make_lmdb(Recipe(str(target), f"{target}.lmdb", lmdb), workers=max(1, workers), resume=True)
+    made = make_lmdb(Recipe(str(target), f"{target}.lmdb", work.lmdb), workers=max(1, work.workers), resume=True)
     return f"{made}: {count} blocks"

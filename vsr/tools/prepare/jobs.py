@@ -94,7 +94,7 @@ def target_folder(
     with _locked(path):
         earlier = _run_to_continue(path, run, byproducts)  # again: another process may have been faster
         if earlier is None:
-            _remove(path / name for name in byproducts)
+            remove_all(path / name for name in byproducts)
             earlier = _Run(run.recipe, {})
             earlier.write(path)
         _warn_of_removed_sources(path, earlier, run)
@@ -201,7 +201,7 @@ def _source_paths(folder: Path, names: Iterable[str]) -> list[str]:
     return [os.path.normpath(home / name) for name in names]
 
 
-def _remove(paths: Iterable[Path]) -> None:
+def remove_all(paths: Iterable[Path]) -> None:
     for path in paths:
         if path.is_dir():
             remove_tree(path)

@@ -7,7 +7,6 @@ import mmap
 import os
 import shutil
 from collections.abc import Container
-from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
 
@@ -33,11 +32,9 @@ class JournalLine(NamedTuple):
     width: int
 
 
-@dataclass(frozen=True)
-class Made:
+class Made(NamedTuple):
     """An encoded image, with its line for the journal."""
 
-    key: str
     value: bytes
     line: JournalLine
 
@@ -72,9 +69,7 @@ class GrowingDatabase:
 
     def keep(self, wanted: Container[str]) -> None:
         """Remove all images except those with ``wanted`` keys."""
-        with self._environment.begin() as transaction:
-            extra = [key for key in transaction.cursor().iternext(values=False) if key.decode() not in wanted]
-        self._write([(key, None) for key in extra])
+        self._write([(key.encode(), None) for key in sorted(self.keys()) if key not in wanted])
 
     def keys(self) -> set[str]:
         with self._environment.begin() as transaction:
@@ -93,7 +88,7 @@ class GrowingDatabase:
             self._journal.writelines(json.dumps(made.line) + "\n" for made in self._batch)
             self._journal.flush()
             os.fsync(self._journal.fileno())
-            self._write([(made.key.encode(), made.value) for made in self._batch])
+            self._write([(made.line.key.encode(), made.value) for made in self._batch])
         except (OSError, lmdb.Error) as error:
             full = _is_full(error)
             reason = "no space left on the disk" if full else f"the disk did not accept everything ({error})"

@@ -3,7 +3,7 @@
 import functools
 import os
 import threading
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import islice
 from pathlib import Path
@@ -28,13 +28,17 @@ MAX_KEY = 511  # LMDB's limit in bytes
 COMPARED = 100  # pairs whose sizes are compared before writing
 
 
+Maker = Callable[[], Iterator["ImageToStore"]]  # yields what is made from an image or a pair, without computing it
+
+
 @dataclass(frozen=True)
 class Sources:
-    """The images and videos below a root, in natural order."""
+    """The images and videos below a root, in natural order; or images that are made from those."""
 
     root: Path
-    images: tuple[str, ...]  # relative paths of the images
-    videos: tuple[str, ...]  # relative paths of the videos, or the name of the root if it is a video
+    images: tuple[str, ...] = ()  # relative paths of the images
+    videos: tuple[str, ...] = ()  # relative paths of the videos, or the name of the root if it is a video
+    made: Sequence[Maker] = ()
 
     def count(self) -> int:
         """Return the number of images, using the headers of videos."""
@@ -44,9 +48,11 @@ class Sources:
         """Yield the images that are not frames of videos, in order, without reading them."""
         for name in self.images:
             yield ImageToStore(stem(name), self.root / name)
+        for make in self.made:
+            yield from make()
 
     def still_count(self) -> int:
-        return len(self.images)
+        return len(self.images) + sum(1 for make in self.made for _ in make())
 
     def clips(self) -> int:
         """Return the number of folders with images plus that of videos."""
@@ -54,7 +60,7 @@ class Sources:
 
     def files(self) -> dict[str, Path]:
         """Return the images and videos by their relative path without suffix."""
-        images = {stem(name): self.root / name for name in self.images}
+        images = {image.key: image.path for image in self.stills()}
         return images | {stem(name): self.video(name) for name in self.videos}
 
     def video(self, name: str) -> Path:
@@ -63,29 +69,6 @@ class Sources:
     def _promised(self, video: str) -> int:
         with open_video(self.video(video)) as (_, expected):
             return expected
-
-
-@dataclass(frozen=True)
-class CutSources(Sources):
-    """Images of which parts are stored, each with its own key.
-
-    Args:
-        parts: The parts of each of ``images``, by key.
-    """
-
-    parts: tuple[Mapping[str, Region], ...] = ()
-
-    def stills(self) -> "Iterator[ImageToStore]":
-        for name, regions in zip(self.images, self.parts, strict=True):
-            whole = Shared(functools.partial(read_image, self.root / name, most_bits=16))
-            for key, region in regions.items():
-                yield ImageToStore(key, self.root / name, cut=(whole, region))
-
-    def still_count(self) -> int:
-        return sum(map(len, self.parts))
-
-    def files(self) -> dict[str, Path]:
-        return {key: self.root / name for name, part in zip(self.images, self.parts, strict=True) for key in part}
 
 
 class Shared:
@@ -122,8 +105,7 @@ class ImageToStore(NamedTuple):
         """Return the pixels, RGB (h, w, 3)."""
         if self.cut is not None:
             whole, part = self.cut
-            image = whole.image()[part.top : part.top + part.height, part.left : part.left + part.width]
-            return np.ascontiguousarray(image)
+            return np.ascontiguousarray(whole.image()[part.top : part.bottom, part.left : part.right])
         if self.frame is None:
             return read_image(self.path, most_bits=16)
         return cv2.cvtColor(self.frame, cv2.COLOR_BGR2RGB)  # type: ignore[return-value]

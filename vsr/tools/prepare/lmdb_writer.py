@@ -10,7 +10,6 @@ changed since, are kept.
 """
 
 import contextlib
-import errno
 import hashlib
 import logging
 import os
@@ -28,6 +27,7 @@ from vsr.data.files.lmdb_encodings import ENCODINGS, TILE, encode
 from vsr.data.files.lmdb_reader import LmdbStorage
 from vsr.data.files.roots import absolute
 from vsr.data.files.spelling import check_listable
+from vsr.tools.prepare.estimates import no_room
 from vsr.tools.prepare.lmdb_build import GrowingDatabase, JournalLine, Made, read_journal
 from vsr.tools.prepare.lmdb_sources import ImageToStore, Sources, estimated_bytes, find_sources, read_sources, sample_of
 from vsr.utils.cores import processors
@@ -157,11 +157,8 @@ def make_lmdb(
     with _own(partial, recipe, resume=resume, fresh=fresh) as lock:
         there = (partial / "data.mdb").stat().st_size if (partial / "data.mdb").is_file() else 0
         if plan.estimate > plan.free + there:
-            raise OSError(
-                errno.ENOSPC,
-                f"{recipe.folder}: expected room for about {size_text(plan.estimate)}, but {size_text(plan.free)} "
-                "are free. Free some space, or choose another encoding or folder",
-            )
+            advice = "Free some space, or choose another encoding or folder"
+            raise no_room(recipe.folder, plan.estimate, plan.free, advice)
         _build(partial, recipe, plan, workers or processors())
         _verify(partial, plan.sources, verify)
         FolderRecord(partial).write(recipe.settings() | {"content": _mark_of(plan.sources)})
@@ -270,12 +267,12 @@ def _build(folder: Path, recipe: Recipe, plan: Plan, workers: int) -> None:
         written: list[JournalLine] = []
 
         def encoded(source: ImageToStore) -> Made:
-            return Made(source.key, b"", done[source.key]) if source.key in done else _encoded(source, recipe)
+            return Made(b"", done[source.key]) if source.key in done else _encoded(source, recipe)
 
         results = map_in(ThreadPoolExecutor(workers), encoded, read_sources(plan.sources), ahead=2 * workers)
         try:
             for made in results:
-                if made.key not in done:
+                if made.line.key not in done:
                     database.put(made)
                     progress.step(more=f", {size_text(database.bytes)}")
                 written.append(made.line)
@@ -297,7 +294,7 @@ def _encoded(source: ImageToStore, recipe: Recipe) -> Made:
     image = source.read()
     value = encode(image, recipe.encoding, tile=recipe.tile, level=recipe.level)
     height, width = image.shape[:2]
-    return Made(source.key, value, JournalLine(source.key, state.st_size, state.st_mtime_ns, height, width))
+    return Made(value, JournalLine(source.key, state.st_size, state.st_mtime_ns, height, width))
 
 
 def _unchanged(files: dict[str, Path], line: JournalLine) -> bool:

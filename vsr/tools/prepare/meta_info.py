@@ -23,13 +23,7 @@ KINDS = ("auto", "images", "clips")
 def meta_info(root: str, *, kind: str = "auto", first: int = 0, every: int = 1) -> list[str]:
     """Return the lines of the list of a folder, a video, or an LMDB.
 
-    The number of channels is always 3, as returned by vsr, also for grey images.
-
-    Args:
-        root: Folder of images, of clips (image folders) or of videos, at any depth; a video; or an LMDB.
-        kind: images, clips, or auto: clips if there are videos, or images only in subfolders.
-        first: The index of the first image to take in each folder, from 0.
-        every: Take every Nth image in each folder.
+    The help of ``vsr data lists`` explains the arguments. Grey images count as 3 channels, as vsr returns them so.
 
     Raises:
         FileNotFoundError: The root does not exist.
@@ -90,12 +84,11 @@ def _clip_line(clip: Clip, storage: Storage) -> str:
         return f"{clip.name} {count} ({height},{width},3)"
     paths = [clip.path(index) for index in range(len(clip.files))]
     shapes = list(map_files(partial(_shape, storage), paths))
-    sizes = [shape[:2] for shape in shapes]
-    for path, size in zip(paths, sizes, strict=True):
-        if size != sizes[0]:
+    for path, shape in zip(paths, shapes, strict=True):
+        if shape[:2] != shapes[0][:2]:
             raise ValueError(
-                f"{path}: expected {sizes[0][0]}x{sizes[0][1]} like the first frame of its clip, got "
-                f"{size[0]}x{size[1]}. The frames of a clip must have one size."
+                f"{path}: expected {shapes[0][0]}x{shapes[0][1]} like the first frame of its clip, got "
+                f"{shape[0]}x{shape[1]}. The frames of a clip must have one size."
             )
     return "{} {} ({},{},{})".format(clip.name, len(paths), *shapes[0])
 

@@ -3,12 +3,16 @@
 import functools
 import json
 import logging
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 import cv2
 
 from vsr.media.images import Frame
+from vsr.tools.prepare.jobs import run_jobs
+from vsr.tools.prepare.lmdb_sources import Maker, Sources
 from vsr.tools.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.utils.files import write_once
 from vsr.utils.provenance import write_unless_edited
@@ -16,14 +20,54 @@ from vsr.utils.provenance import write_unless_edited
 log = logging.getLogger(__name__)
 
 
-def write_image_once(path: Path, image: Frame) -> bool:
-    """Write RGB pixels as a PNG file, unless it exists; return whether it was written."""
-    return write_once(path, functools.partial(_write_png, image))
+@dataclass(frozen=True)
+class Work:
+    """How the images of a data set are written. Each way continues an interrupted run, and keeps what exists.
+
+    Args:
+        lmdb: The encoding of LMDBs: png, tiles or raw; None: write files.
+        workers: The number of processes, or for an LMDB of threads; 0: use only this one.
+        dry_run: Make the same checks, write nothing.
+    """
+
+    lmdb: str | None = None
+    workers: int = 0
+    dry_run: bool = False
+
+    @property
+    def planned(self) -> str:
+        """The end of a line that describes the result."""
+        return " (planned)" if self.dry_run else ""
+
+    def write_files(self, jobs: Sequence[tuple[Maker, Path]], what: str, unit: str, level: int | None = None) -> None:
+        """Write the images of each maker into its folder, as PNG files that are named by their keys."""
+        if not self.dry_run:
+            run_jobs(functools.partial(_write_missing, level=level), jobs, workers=self.workers, what=what, unit=unit)
+
+    def write_lmdb(self, sources: Sources, target: Path, settings: Mapping[str, Any]) -> None:
+        """Build TARGET.lmdb, also in a dry run; ``settings`` has the values that determine its images."""
+        assert self.lmdb is not None
+        target.parent.mkdir(parents=True, exist_ok=True)
+        recipe = Recipe(str(sources.root), f"{target}.lmdb", self.lmdb, cut=settings)
+        make_lmdb(recipe, sources=sources, workers=max(1, self.workers), resume=True)
 
 
-def _write_png(image: Frame, path: Path) -> None:
-    _, data = cv2.imencode(".png", cv2.cvtColor(image, cv2.COLOR_RGB2BGR))
-    path.write_bytes(data.tobytes())
+def _write_missing(job: tuple[Maker, Path], level: int | None) -> None:
+    make, folder = job
+    for image in make():
+        if not (path := folder / f"{image.key}.png").exists():
+            write_image_once(path, image.read(), level)
+
+
+def write_image_once(path: Path, image: Frame, level: int | None = None) -> bool:
+    """Write RGB pixels as a PNG file of this compression level, unless it exists; return whether it was written."""
+
+    def write(temporary: Path) -> None:  # unlike cv2.imwrite, it raises OSError if it fails
+        compression = [] if level is None else [cv2.IMWRITE_PNG_COMPRESSION, level]
+        _, data = cv2.imencode(".png", cv2.cvtColor(image, cv2.COLOR_RGB2BGR), compression)
+        temporary.write_bytes(data.tobytes())
+
+    return write_once(path, write)
 
 
 def write_lines(file: Path, lines: Iterable[str]) -> None:
@@ -44,6 +88,12 @@ def lmdb_of(recipe: Recipe, count: int, *, workers: int) -> Path:
             "remove it and run the same command again."
         )
     return made
+
+
+def first_faults(faults: Sequence[str], most: int = 5) -> str:
+    """Return the first of the things that a data set lacks, for an error."""
+    more = f"; and {len(faults) - most} more" if len(faults) > most else ""
+    return "; ".join(faults[:most]) + more
 
 
 def quoted(path: Path) -> str:

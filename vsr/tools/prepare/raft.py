@@ -53,10 +53,7 @@ _LARGE = ("update_block.recurrent_block.convgru2.", "mask_predictor.")  # parame
 
 
 def torchvision_name(name: str) -> str:
-    """Return torchvision's name of the parameter that the official code calls ``name``.
-
-    torchvision's own names are returned unchanged.
-    """
+    """Return torchvision's name of a parameter, given that or the one in the official code."""
     for old, new in _NAMES:
         name = old.sub(new, name)
     return name

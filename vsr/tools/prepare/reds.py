@@ -19,10 +19,10 @@ from pathlib import Path
 
 from vsr.data.files.roots import absolute, existing
 from vsr.media.images import image_size
-from vsr.tools.prepare.downloads import announce_downloads, fetch_archives, refuse_file_as_root
+from vsr.tools.prepare.downloads import fetch_archives, refuse_file_as_root
 from vsr.tools.prepare.jobs import images_in, run_jobs, target_folder
 from vsr.tools.prepare.lmdb_writer import Recipe
-from vsr.tools.prepare.outputs import lmdb_of, write_lines
+from vsr.tools.prepare.outputs import first_faults, lmdb_of, write_lines
 from vsr.tools.prepare.reds_files import (
     ARCHIVES,
     COUNTS,
@@ -49,22 +49,11 @@ log = logging.getLogger(__name__)
 
 OFFICIAL4 = ("240", "241", "246", "257")  # from val, by the new numbers; BasicSR's smaller validation set
 REGROUP = ("links", "copy", "none")
-MAX_NAMED = 5  # errors listed in a message
 
 
 @dataclass(frozen=True)
 class RedsOptions:
-    """The arguments of ``prepare_reds``.
-
-    Args:
-        root: Folder with the zip archives or their content.
-        output: Output folder; None: ROOT/prepared.
-        subsets: Names such as train_sharp; empty: those found, or for a download the four for super-resolution.
-        download: Download missing archives first.
-        regroup: How to add the clips of val to train: links, copy; or none: keep them separate (as links).
-        lmdb: Encoding of an LMDB for each folder: png, tiles or raw; None: no LMDB.
-        allow_incomplete: If clips or frames are missing, use the complete clips; if there are none, the short ones.
-    """
+    """The arguments of ``vsr data prepare reds``; see its help. ``needed`` names subsets that must exist as well."""
 
     root: str
     output: str | None = None
@@ -101,7 +90,10 @@ def prepare_reds(options: RedsOptions, *, workers: int, dry_run: bool = False) -
     asked = options.subsets or (SUPER_RESOLUTION if options.download else ())
     recipe = {"data": "REDS", "root": way_to(root, options.folder), "regroup": options.regroup}
     with target_folder(options.folder, recipe, dry_run=True) as folder:
-        if options.download and not _download(root, asked, options.server, dry_run=dry_run):
+        if options.download and options.server == "snu":
+            log.info("--server snu: the author of REDS no longer lists this server. If it fails, remove the flag")
+        archives = [ARCHIVES[subset] for subset in asked]
+        if options.download and not fetch_archives(archives, root, server=options.server, page=PAGE, dry_run=dry_run):
             return Reds(folder, {}, {})
         existing(str(root), "root")
         planned = _sets(root, options, asked, dry_run=True)  # everything must exist before anything is written
@@ -125,21 +117,6 @@ def prepare_reds(options: RedsOptions, *, workers: int, dry_run: bool = False) -
 # --- sources -------------------------------------------------------------------------------------
 
 
-def _download(root: Path, subsets: Sequence[str], server: str, *, dry_run: bool) -> bool:
-    """Download missing archives, or in a dry run log their addresses. Return whether all exist."""
-    archives = [ARCHIVES[subset] for subset in subsets]
-    if server == "snu":
-        log.info("--server snu: the author of REDS no longer lists this server. If it fails, remove the flag")
-    if not dry_run:
-        fetch_archives(archives, root, server=server, page=PAGE)
-        return True
-    missing = [archive for archive in archives if not (root / archive.file).is_file()]
-    for archive in missing:
-        log.info("%s: to be downloaded from %s", root / archive.file, archive.addresses[server])
-    announce_downloads(archives, root)
-    return not missing
-
-
 def _sets(root: Path, options: RedsOptions, asked: Sequence[str], *, dry_run: bool) -> dict[str, dict[str, Found]]:
     """Return the clips by their target folders; unpack archives if necessary, except in a dry run."""
     clips = _gather(root, options.folder, asked, dry_run=dry_run)
@@ -152,11 +129,9 @@ def _sets(root: Path, options: RedsOptions, asked: Sequence[str], *, dry_run: bo
 def _gather(root: Path, folder: Path, asked: Sequence[str], *, dry_run: bool) -> Clips:
     """Find the clips in the root; unpack the archives of incomplete subsets."""
     clips = clips_below(root, skip=folder)
-    archives = archives_below(root)
+    archives = {subset: files for subset, files in archives_below(root).items() if not asked or subset in asked}
     unpacked = folder / "unpacked"
-    clips = unpack_missing(
-        clips, archives, unpacked, wanted=lambda subset: not asked or subset in asked, dry_run=dry_run
-    )
+    clips = unpack_missing(clips, archives, unpacked, dry_run=dry_run)
     if unpacked.is_dir():  # the archives may have been removed since then
         for subset, found in clips_below(unpacked).items():
             clips[subset] = dict(sorted({**found, **clips.get(subset, {})}.items()))
@@ -175,10 +150,8 @@ def _verified(clips: Clips, wanted: Iterable[str], options: RedsOptions, *, verb
     """Return the clips to use; raise ValueError if others are missing, unless that is allowed."""
     wrong = faults(clips, wanted)
     if wrong and not options.allow_incomplete:
-        more = f"; and {len(wrong) - MAX_NAMED} more" if len(wrong) > MAX_NAMED else ""
         raise ValueError(
-            f"root: expected all of REDS's {', '.join(wanted)} in '{options.root}', but "
-            f"{'; '.join(wrong[:MAX_NAMED])}{more}. "
+            f"root: expected all of REDS's {', '.join(wanted)} in '{options.root}', but {first_faults(wrong)}. "
             "Add the archives, or unpack them again, or use the complete clips with --allow_incomplete."
         )
     for line in wrong if verbose else ():

@@ -5,7 +5,8 @@ Source: Nah et al., NTIRE 2019 Challenge on Video Deblurring and Super-Resolutio
 
 import logging
 import re
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 
@@ -100,11 +101,8 @@ def clips_below(root: Path, *, skip: Path | None = None) -> Clips:
 
 def clips_in_archive(names: Iterable[str], folder: Path) -> Clips:
     """Return the clips of an archive that is, or will be, unpacked into ``folder``, from its list of files."""
-    counts: dict[PurePosixPath, int] = {}
-    for name in names:
-        path = PurePosixPath(name)
-        if path.suffix.lower() in IMAGE_SUFFIXES and not any(part.startswith(".") for part in path.parts):
-            counts[path.parent] = counts.get(path.parent, 0) + 1
+    images = (path for path in map(PurePosixPath, names) if path.suffix.lower() in IMAGE_SUFFIXES)
+    counts = Counter(path.parent for path in images if not any(part.startswith(".") for part in path.parts))
     found = [
         (*named, Found(folder / path, count))
         for path, count in counts.items()
@@ -151,24 +149,13 @@ def archives_below(root: Path) -> dict[str, list[Path]]:
     return found
 
 
-def unpack_missing(
-    clips: Clips,
-    archives: Mapping[str, Sequence[Path]],
-    folder: Path,
-    *,
-    wanted: Callable[[str], bool] = lambda _: True,
-    dry_run: bool = False,
-) -> Clips:
-    """Unpack the archives of incomplete subsets among those requested, each into a separate folder.
-
-    Returns:
-        ``clips``, with the clips of the archives instead of those of incomplete subsets.
-    """
+def unpack_missing(clips: Clips, archives: Mapping[str, Sequence[Path]], folder: Path, *, dry_run: bool) -> Clips:
+    """Unpack the archives of incomplete subsets, each into a separate folder; return ``clips`` with their clips."""
     result = dict(clips)
     for subset, files in archives.items():
         split = subset.partition("_")[0]
         have = clips.get(subset, {})
-        if not wanted(subset) or sum(clip.complete for clip in have.values()) >= COUNTS[split]:
+        if sum(clip.complete for clip in have.values()) >= COUNTS[split]:
             continue
         for file in files:
             names = safe_unpack(file, folder / file.stem, dry_run=dry_run, announce=dry_run)  # a dry pass comes first

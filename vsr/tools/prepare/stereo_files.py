@@ -231,21 +231,19 @@ def _with_sizes(
     The first existing file in ``truths`` is the pair's disparity.
     """
     sizes = list(map_files(image_size, (path for pair in pairs.values() for path in pair)))
-    found = [
-        (StereoFiles(name, left, right, size, next(filter(Path.is_file, (truths or {}).get(name, ())), None)), other)
-        for (name, (left, right)), size, other in zip(pairs.items(), sizes[::2], sizes[1::2], strict=True)
-    ]
-    wrong = [
-        f"{files.left} {files.size[0]}x{files.size[1]} and {files.right.name} {other[0]}x{other[1]}"
-        for files, other in found
-        if files.size != other
-    ]
+    found = []
+    wrong = []
+    for (name, (left, right)), size, other in zip(pairs.items(), sizes[::2], sizes[1::2], strict=True):
+        disparity = next(filter(Path.is_file, (truths or {}).get(name, ())), None)
+        found.append(StereoFiles(name, left, right, size, disparity))
+        if size != other:
+            wrong.append(f"{left} {size[0]}x{size[1]} and {right.name} {other[0]}x{other[1]}")
     if wrong:
         raise ValueError(
             f"expected the two views of a pair to have one size, got {'; '.join(wrong[:_NAMED])}"
             f"{'; ...' if len(wrong) > _NAMED else ''}. Download them again, or move them away."
         )
-    return [files for files, _ in found]
+    return found
 
 
 def _some(names: Sequence[str]) -> str:

@@ -14,6 +14,8 @@ from vsr.data.files.names import log_left_out, pick
 from vsr.data.files.roots import absolute, existing
 from vsr.data.inspect.pairing.misnamed import warn_of_lq_among
 from vsr.data.inspect.pairing.roles import LQ, role_of
+from vsr.tools.prepare.downloads import NOT_UNPACKED, unpacked_name
+from vsr.tools.prepare.outputs import Work
 from vsr.tools.prepare.stereo_files import (
     KITTI,
     StereoFiles,
@@ -33,7 +35,6 @@ TEST_NAMES = {"middlebury": "Middlebury", "kitti2012": "KITTI2012", "kitti2015":
 PUBLISHED = {2: 298143, 4: 49020}  # number of patches from Middlebury's 60 and Flickr1024's 800 pairs, by scale
 # The five test scenes of Middlebury, in any version: Piano-perfect, MotorcycleE.
 _MIDDLEBURY_TEST = re.compile(r"(cloth2|motorcycle|piano|pipes|sword2)", re.IGNORECASE)
-_NOT_UNPACKED = "the archives are complete; their content is only listed after unpacking"
 
 
 def prepare_flickr1024(
@@ -43,28 +44,18 @@ def prepare_flickr1024(
     middlebury: str | None = None,
     scales: Sequence[int] = (4,),
     parts: Sequence[str] = (),
-    lmdb: str | None = None,
-    workers: int = 0,
-    dry_run: bool = False,
+    **how: Any,
 ) -> list[str]:
-    """Create OUTPUT/patches_xN from Flickr1024, and OUTPUT/val/Flickr1024 and OUTPUT/test/Flickr1024.
+    """Run ``vsr data prepare flickr1024``, whose help explains the arguments; ``how`` has those of ``Work``.
 
-    All images are checked before anything is written.
-
-    Args:
-        root: The folder with Train, Validation and Test, which contain NNNN_L.png and NNNN_R.png; or its archive.
-        middlebury: Middlebury's training pairs, which are halved; their patches come first, as in iPASSR.
-        parts: Keys of FLICKR; empty: all existing ones.
-        lmdb, workers, dry_run: The arguments of ``make_patches``.
-
-    Returns:
-        Lines that describe the result or the plan.
+    All images are checked before anything is written. Return lines that describe the result or the plan.
     """
+    work = Work(**how)
     output = os.path.expanduser(output)
-    top = _unpacked(root, output, "root", named="flickr1024", dry_run=dry_run)
-    scenes = _unpacked(middlebury, output, "middlebury", dry_run=dry_run) if middlebury is not None else None
+    top = _unpacked(root, output, "root", named="flickr1024", dry_run=work.dry_run)
+    scenes = _unpacked(middlebury, output, "middlebury", dry_run=work.dry_run) if middlebury is not None else None
     if top is None or (middlebury is not None and scenes is None):
-        return [_NOT_UNPACKED]
+        return [NOT_UNPACKED]
     there = {name.lower(): top / name for name in subfolders(top)}
     chosen = list(parts) or [part for part, (name, _) in FLICKR.items() if name.lower() in there]
     missing = [FLICKR[part][0] for part in chosen if FLICKR[part][0].lower() not in there]
@@ -86,14 +77,13 @@ def prepare_flickr1024(
     train = [sets["train"]] if "train" in sets else []
     if scenes is not None:
         train.insert(0, PairSet(scenes, _without_test_scenes(find_marked(scenes, "middlebury")), halved=True))
-    how: dict[str, Any] = {"lmdb": lmdb, "workers": workers, "dry_run": dry_run}
     lines = []
     for scale in scales if train else ():
-        lines.append(make_patches(train, Path(output) / f"patches_x{scale}", scale=scale, **how))
+        lines.append(make_patches(train, Path(output) / f"patches_x{scale}", scale, work))
         if middlebury is not None and scale in PUBLISHED:
             lines[-1] += f" (published: {PUBLISHED[scale]})"
     for part in [part for part in sets if part != "train"]:
-        lines.append(make_test_set(sets[part], Path(output) / part / "Flickr1024", **how))
+        lines.append(make_test_set(sets[part], Path(output) / part / "Flickr1024", work))
     return lines
 
 
@@ -106,24 +96,10 @@ def prepare_stereo(
     name: str | None = None,
     train: bool = False,
     scales: Sequence[int] | None = None,
-    lmdb: str | None = None,
-    workers: int = 0,
-    dry_run: bool = False,
+    **how: Any,
 ) -> list[str]:
-    """Create OUTPUT/test/NAME from a stereo data set, or OUTPUT/patches_xN for training.
-
-    Args:
-        kind: A key of TEST_NAMES, or 'pairs' for any other pairs that ``find_marked`` finds.
-        root: Folder or archive of the data set.
-        names_file: A text file with the pairs to use, one per line; None: all.
-        name: Name of the test set; None: that in TEST_NAMES, or the root's.
-        train: Make patches; Middlebury's pairs are halved for them.
-        scales: Scales of the patches; None: 4.
-        lmdb, workers, dry_run: The arguments of ``make_patches``.
-
-    Returns:
-        Lines that describe the result or the plan.
-    """
+    """Run ``vsr data prepare stereo``, in the way of ``prepare_flickr1024``; ``names_file`` is its --list."""
+    work = Work(**how)
     if train and name is not None:
         raise ValueError(f"name: expected none with train, got '{name}': patches are named by their scale. Remove it.")
     if scales is not None and not train:
@@ -131,9 +107,9 @@ def prepare_stereo(
     if name is not None and (not name.strip(".") or os.path.basename(name) != name):
         raise ValueError(f"name: expected the name of a folder, got '{name}'.")
     output = os.path.expanduser(output)
-    folder = _unpacked(root, output, "root", dry_run=dry_run)
+    folder = _unpacked(root, output, "root", dry_run=work.dry_run)
     if folder is None:
-        return [_NOT_UNPACKED]
+        return [NOT_UNPACKED]
     if kind in KITTI:
         found = find_kitti(folder, kind, names_file)
     else:
@@ -146,18 +122,15 @@ def prepare_stereo(
             found = _without_test_scenes(found)
     multiple = KITTI_MULTIPLE if kind in KITTI else MULTIPLE
     pairs = PairSet(folder, found, halved=train and kind == "middlebury", multiple=multiple)
-    how: dict[str, Any] = {"lmdb": lmdb, "workers": workers, "dry_run": dry_run}
     if train:
         warn_of_lq_among(folder, [files.left.relative_to(folder).as_posix() for files in found])
-        return [
-            make_patches([pairs], Path(output) / f"patches_x{scale}", scale=scale, **how) for scale in scales or (4,)
-        ]
+        return [make_patches([pairs], Path(output) / f"patches_x{scale}", scale, work) for scale in scales or (4,)]
     if role_of(folder.name).side == LQ:
         log.warning("%s: becomes the GT of a test set, but is named like LQ", folder)
     if kind == "middlebury":
         log.info("published results are for reduced copies of five scenes, which come with iPASSR: see docs/stereo.md")
-    name = name or TEST_NAMES.get(kind) or _without_suffix(absolute(root))
-    return [make_test_set(pairs, Path(output) / "test" / name, **how)]
+    name = name or TEST_NAMES.get(kind) or unpacked_name(absolute(root))
+    return [make_test_set(pairs, Path(output) / "test" / name, work)]
 
 
 def _without_test_scenes(pairs: Sequence[StereoFiles]) -> list[StereoFiles]:
@@ -190,11 +163,7 @@ def _unpacked(source: str, output: str, argument: str, *, named: str = "", dry_r
             return without_wrapping(path) if named else path
     elif path.suffix.lower() in (".rar", ".7z"):
         raise ValueError(f"{argument}: expected a folder, or a zip or tar archive, got '{source}'. Unpack it first.")
-    folder = absolute(output) / "unpacked" / _without_suffix(path)
+    folder = absolute(output) / "unpacked" / unpacked_name(path)
     for archive in archives:
         safe_unpack(archive, folder, dry_run=dry_run)
     return without_wrapping(folder) if folder.is_dir() else None
-
-
-def _without_suffix(path: Path) -> str:
-    return re.sub(r"(\.tar)?\.\w+$", "", path.name) if path.is_file() else path.name

@@ -11,12 +11,11 @@ import math
 import os
 import posixpath
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any, NamedTuple
 
-import cv2
 import numpy as np
 from PIL import Image
 
@@ -25,12 +24,12 @@ from vsr.data.files.images import DiskStorage
 from vsr.data.files.names import check_template, first_duplicate
 from vsr.data.files.roots import existing, stem
 from vsr.data.inspect.pairing.misnamed import warn_of_lq_among
-from vsr.media.images import image_size, read_image
+from vsr.media.images import Frame, image_size, read_image
 from vsr.tools.prepare.estimates import announce_images
-from vsr.tools.prepare.jobs import run_jobs, target_folder
-from vsr.tools.prepare.lmdb_sources import CutSources
-from vsr.tools.prepare.lmdb_writer import Recipe, make_lmdb
-from vsr.utils.files import way_to, write_once
+from vsr.tools.prepare.jobs import target_folder
+from vsr.tools.prepare.lmdb_sources import ImageToStore, Shared, Sources
+from vsr.tools.prepare.outputs import Work
+from vsr.utils.files import way_to
 from vsr.utils.parallel_map import map_files
 from vsr.utils.provenance import FOLDER_RECORD
 from vsr.utils.text import and_more
@@ -49,9 +48,6 @@ class Grid:
         step: Distance between parts.
         thresh_size: The last part of a row or column, which is aligned to the border, is skipped if it would add at
             most this many new pixels.
-
-    Raises:
-        ValueError: An argument is out of range.
     """
 
     crop_size: int
@@ -81,14 +77,10 @@ class Grid:
         return [Region(top, left, *size) for top in self.starts(height) for left in self.starts(width)]
 
 
-DIV2K_GRID = Grid(480, 240)
-
-
 class Cut(NamedTuple):
     """One image and its parts.
 
     Args:
-        path: The image.
         parts: The parts to cut out, by name: the path relative to the output folder, without suffix.
         size: (height, width) to which the image is reduced first; None: its own.
     """
@@ -96,6 +88,18 @@ class Cut(NamedTuple):
     path: Path
     parts: Mapping[str, Region]
     size: tuple[int, int] | None = None
+
+    def images(self) -> Iterator[ImageToStore]:
+        whole = Shared(self._read)
+        for name, region in self.parts.items():
+            yield ImageToStore(name, self.path, cut=(whole, region))
+
+    def _read(self) -> Frame:
+        image = read_image(self.path, most_bits=16)
+        if self.size is None:
+            return image
+        # By Pillow, as in Real-ESRGAN: OpenCV's Lanczos does not antialias.
+        return np.asarray(Image.fromarray(image).resize(self.size[::-1], Image.Resampling.LANCZOS))
 
 
 def plan_cuts(images: Mapping[str, Sequence[Path]], grid: Grid) -> list[list[Cut]]:
@@ -199,33 +203,28 @@ def extract_subimages(
     roots: Sequence[str],
     targets: Sequence[str] | None = None,
     *,
-    grid: Grid = DIV2K_GRID,
+    grid: Grid,
     filename_tmpl: str | None = None,
     multiscale: bool = False,
-    lmdb: str | None = None,
-    workers: int = 0,
-    dry_run: bool = False,
+    **how: Any,
 ) -> list[str]:
-    """Cut all images of a folder, and of folders with lower resolutions, into matching parts.
+    """Cut all images of a folder, and of folders with lower resolutions, into matching parts; return a line for each.
 
     Args:
         roots: The folders, highest resolution first; images are found at any depth.
         targets: Output folder for each; None: the root's name with _sub.
-        grid: Positions of the cuts, in pixels of the first.
         filename_tmpl: Template for the names in other roots, without suffix, where {} is the name in the first; None:
             {}, or the name followed by x and the scale, as in DIV2K, whichever fits. The parts get the names of the
             first root.
         multiscale: Also cut each image at smaller sizes; see ``reduced_cuts``.
-        lmdb, workers, dry_run: The arguments of ``write_cuts``.
-
-    Returns:
-        Lines that describe the result or the plan.
+        how: The arguments of ``Work``.
 
     Raises:
         FileNotFoundError: A root does not exist.
         ValueError: There are no images, or names or sizes do not match; errors of ``write_cuts``.
     """
-    if multiscale and (len(roots) > 1 or lmdb):
+    work = Work(**how)
+    if multiscale and (len(roots) > 1 or work.lmdb):
         raise ValueError("multiscale: expected one folder and no LMDB. Remove --lq, or run vsr data lmdb afterwards.")
     if filename_tmpl is not None:
         check_template(filename_tmpl)
@@ -252,11 +251,12 @@ def extract_subimages(
     if len(set(folders)) < len(folders):
         raise ValueError(f"root: expected different folders, got {', '.join(map(str, folders))}.")
     plan = plan_cuts(images, grid)
-    made_with = {"multiscale": True} if multiscale else None
+    settings = asdict(grid)
     if multiscale:
+        settings["multiscale"] = True
         plan[0] += [cut for name, (path,) in images.items() for cut in reduced_cuts(name, path, grid)]
     outputs = [Output(*output) for output in zip(plan, places, folders, strict=True)]
-    return write_cuts(outputs, grid, made_with=made_with, lmdb=lmdb, workers=workers, dry_run=dry_run)
+    return write_cuts(outputs, settings, work)
 
 
 def _images(root: Path, targets: Sequence[Path]) -> dict[str, Path]:
@@ -283,104 +283,51 @@ def _template(images: Mapping[str, Sequence[Path]], others: Mapping[str, Path]) 
 
 
 class Output(NamedTuple):
-    """Cuts, and the output for their parts.
-
-    Args:
-        cuts: The cuts.
-        target: Output folder; for an LMDB without suffix.
-        source: Folder of the images.
-    """
+    """Cuts of the images in ``source``, and the folder for their parts; for an LMDB without its suffix."""
 
     cuts: Sequence[Cut]
     target: Path
     source: Path
 
-    def line(self, suffix: str = "", *, dry_run: bool = False) -> str:
+    def line(self, work: Work) -> str:
         """Describe the result or the plan."""
         count = sum(len(cut.parts) for cut in self.cuts)
         images = len({cut.path for cut in self.cuts})
-        return f"{self.target}{suffix}: {count} parts of {images} images{' (planned)' if dry_run else ''}"
+        return f"{self.target}{'.lmdb' if work.lmdb else ''}: {count} parts of {images} images{work.planned}"
 
 
-def write_cuts(
-    outputs: Sequence[Output],
-    grid: Grid | None,
-    *,
-    made_with: Mapping[str, Any] | None = None,
-    lmdb: str | None = None,
-    workers: int = 0,
-    dry_run: bool = False,
-) -> list[str]:
-    """Cut images, and write the parts as PNG files into folders, or directly into LMDBs.
-
-    The same call continues an interrupted run; existing parts are kept.
+def write_cuts(outputs: Sequence[Output], settings: Mapping[str, Any], work: Work) -> list[str]:
+    """Cut images, and write the parts as PNG files into folders, or directly into LMDBs; return a line for each output.
 
     Args:
-        outputs: The cuts and their outputs.
-        grid: The grid of the cuts; None: they are whole images.
-        made_with: Further values that determine the images.
-        lmdb: Encoding of LMDBs: png, tiles or raw; None: write files.
-        workers: Number of processes (for LMDBs: threads); 0: use only this one.
-        dry_run: Make the same checks, write nothing.
-
-    Returns:
-        For each output a line that describes the result or the plan.
+        settings: The values that determine the parts, such as those of their grid.
 
     Raises:
-        ValueError: A target was started with other arguments or has other content; or an image is damaged, or has 16
-            bits or an alpha channel.
+        ValueError: A target was started with other arguments or has other content; or an image is damaged, or has an
+            alpha channel.
         FileExistsError: An LMDB exists that was made differently.
         OSError: The disk is full.
     """
-    settings = {**(asdict(grid) if grid else {"whole": True}), **(made_with or {})}
-    for output in outputs:
-        parts = [region for cut in output.cuts for region in cut.parts.values()]
+    for cuts, target, _ in outputs:
+        parts = [region for cut in cuts for region in cut.parts.values()]
         pixels = sum(region.height * region.width for region in parts)
-        announce_images(output.target, [cut.path for cut in output.cuts], images=len(parts), pixels=pixels, lmdb=lmdb)
-    if lmdb is not None:
-        for output in outputs:
-            _write_lmdb(output, settings, lmdb, workers=workers, dry_run=dry_run)
-        return [output.line(".lmdb", dry_run=dry_run) for output in outputs]
-    jobs: list[tuple[Cut, Path]] = []
+        announce_images(target, [cut.path for cut in cuts], images=len(parts), pixels=pixels, lmdb=work.lmdb)
+    if work.lmdb is None:
+        _write_files(outputs, settings, work)
+    else:
+        for cuts, target, source in outputs:
+            if not work.dry_run or os.path.exists(f"{target}.lmdb"):  # an existing one is only checked
+                sources = Sources(Path(os.path.realpath(source)), made=[cut.images for cut in cuts])
+                work.write_lmdb(sources, target, settings)
+    return [output.line(work) for output in outputs]
+
+
+def _write_files(outputs: Sequence[Output], settings: Mapping[str, Any], work: Work) -> None:
+    jobs = []
     with contextlib.ExitStack() as stack:  # lock all folders before writing to the first
-        for output in outputs:
-            recipe = {"made_of": way_to(output.source, output.target), **settings}
-            files = [cut.path for cut in output.cuts if cut.size is None]
-            folder = stack.enter_context(target_folder(output.target, recipe, sources=files, dry_run=dry_run))
-            jobs += [(cut, folder) for cut in output.cuts]
-        if not dry_run:
-            run_jobs(write_parts, jobs, workers=workers, what="cutting")
-    return [output.line(dry_run=dry_run) for output in outputs]
-
-
-def _write_lmdb(output: Output, settings: Mapping[str, Any], encoding: str, *, workers: int, dry_run: bool) -> None:
-    source = Path(os.path.realpath(output.source))
-    target = output.target.with_name(f"{output.target.name}.lmdb")
-    recipe = Recipe(str(source), str(target), encoding, cut=settings)
-    images = tuple(str(cut.path) for cut in output.cuts)
-    parts = tuple(cut.parts for cut in output.cuts)
-    if dry_run and not target.exists():
-        return
-    target.parent.mkdir(parents=True, exist_ok=True)
-    make_lmdb(recipe, sources=CutSources(source, images, (), parts), workers=max(1, workers), resume=True)
-
-
-def write_parts(job: tuple[Cut, Path]) -> int:
-    """Write the missing parts of an image into a folder; return their number."""
-    cut, folder = job
-    missing = {name: region for name, region in cut.parts.items() if not (folder / f"{name}.png").exists()}
-    if not missing:
-        return 0
-    image = cv2.cvtColor(read_image(cut.path, most_bits=16), cv2.COLOR_RGB2BGR)
-    if cut.size is not None:  # by Pillow, as in Real-ESRGAN: OpenCV's Lanczos does not antialias
-        image = np.asarray(Image.fromarray(image).resize(cut.size[::-1], Image.Resampling.LANCZOS))
-    for name, region in missing.items():
-        part = image[region.top : region.top + region.height, region.left : region.left + region.width]
-        write_once(folder / f"{name}.png", functools.partial(write_png, image=part))
-    return len(missing)
-
-
-def write_png(path: Path, image: Any) -> None:
-    """Write BGR pixels as a PNG file; unlike cv2.imwrite, raise OSError if it fails."""
-    _, data = cv2.imencode(".png", image, [cv2.IMWRITE_PNG_COMPRESSION, COMPRESSION])
-    path.write_bytes(data.tobytes())
+        for cuts, target, source in outputs:
+            recipe = {"made_of": way_to(source, target), **settings}
+            files = [cut.path for cut in cuts if cut.size is None]
+            folder = stack.enter_context(target_folder(target, recipe, sources=files, dry_run=work.dry_run))
+            jobs += [(cut.images, folder) for cut in cuts]
+        work.write_files(jobs, "cutting", "images", COMPRESSION)

@@ -18,9 +18,8 @@ from vsr.data.files.roots import absolute, in_order
 from vsr.data.sets.vimeo90k_lr import reduced
 from vsr.media.images import image_size, read_image
 from vsr.tools.prepare import vid4_copy
-from vsr.tools.prepare.downloads import refuse_file_as_root
+from vsr.tools.prepare.downloads import opened, refuse_file_as_root
 from vsr.tools.prepare.estimates import announce_images
-from vsr.tools.prepare.gopro_sidd import opened
 from vsr.tools.prepare.jobs import run_jobs, target_folder
 from vsr.tools.prepare.outputs import write_image_once
 from vsr.utils.download import download
@@ -161,8 +160,8 @@ def _provide(folder: Path, frames: Frames, kind: str | None, *, workers: int, dr
         targets[name] = [folder / name / f"{stem}.png" for stem in stems]
         jobs += [FrameJob(file, target, kind) for file, target in zip(files, targets[name], strict=True)]
     recipe = {"data": "Vid4", "kind": kind}
-    with target_folder(folder, recipe, sources=[job.source for job in jobs], dry_run=dry_run):
-        sources = [job.source for job in jobs]
+    sources = [job.source for job in jobs]
+    with target_folder(folder, recipe, sources=sources, dry_run=dry_run):
         if kind is None:  # the reduced frames add little
             pixels = sum(len(files) * math.prod(image_size(files[0])) for files in frames.values())
             announce_images(folder, sources, images=len(jobs), pixels=pixels)
@@ -191,5 +190,4 @@ def _write(job: FrameJob) -> None:
     if job.target.exists():
         return
     frame = read_image(job.source)
-    job.target.parent.mkdir(exist_ok=True)
     write_image_once(job.target, reduced(frame, job.kind, SCALE, str(job.source)) if job.kind else frame)

@@ -12,7 +12,7 @@ Source: Xue et al., Video Enhancement with Task-Oriented Flow (IJCV 2019).
 import logging
 import os
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from itertools import groupby
 from pathlib import Path
 
@@ -20,11 +20,11 @@ from vsr.data.files.roots import absolute, existing
 from vsr.data.sets.vimeo90k import FRAMES
 from vsr.data.sets.vimeo90k_lr import LR, check_kind, lmdb_name, reduced
 from vsr.media.images import image_size, read_image
-from vsr.tools.prepare.downloads import Archive, announce_downloads, fetch_archives, refuse_file_as_root
+from vsr.tools.prepare.downloads import Archive, fetch_archives, refuse_file_as_root
 from vsr.tools.prepare.estimates import announce_images
 from vsr.tools.prepare.jobs import run_jobs, target_folder
 from vsr.tools.prepare.lmdb_writer import Recipe
-from vsr.tools.prepare.outputs import lmdb_of, quoted, write_image_once, write_lines
+from vsr.tools.prepare.outputs import first_faults, lmdb_of, quoted, write_image_once, write_lines
 from vsr.utils.archives import safe_unpack
 from vsr.utils.files import read_text, way_to
 from vsr.utils.text import require_known
@@ -43,23 +43,11 @@ LISTS = {  # in the archive, and lists by motion that others have made from its 
 }
 GT_LMDB = ("im4", "all")
 _FILES = [f"im{i}.png" for i in range(1, FRAMES + 1)]
-MAX_NAMED = 5  # errors listed in a message
 
 
 @dataclass(frozen=True)
 class VimeoOptions:
-    """The arguments of ``prepare_vimeo90k``.
-
-    Args:
-        root: Folder with vimeo_septuplet.zip or its content.
-        output: Output folder; None: ROOT/prepared.
-        download: Download the archive first if it is missing (82 GB).
-        lr: LR frames to make: bicubic (antialiased), bd (blur and subsampling), duf (the same in DUF's form).
-        scale: GT size / LR size.
-        lmdb: Encoding of LMDBs of the training septuplets: png, tiles or raw; None: no LMDB.
-        lmdb_gt: Frames in the LMDB of GT: im4, as in BasicSR's only4th; or all, for recurrent networks.
-        allow_incomplete: Skip septuplets with missing frames.
-    """
+    """The arguments of ``vsr data prepare vimeo90k``; see its help."""
 
     root: str
     output: str | None = None
@@ -112,12 +100,9 @@ def prepare_vimeo90k(options: VimeoOptions, *, workers: int, dry_run: bool = Fal
     refuse_file_as_root(root)
     recipe = {"data": "Vimeo-90K", "root": way_to(root, options.folder), "scale": options.scale}
     with target_folder(options.folder, recipe, dry_run=True) as folder:
-        if options.download and dry_run and not (root / ARCHIVE.file).is_file():
-            log.info("%s: to be downloaded from %s", root / ARCHIVE.file, ARCHIVE.addresses["csail"])
-            announce_downloads([ARCHIVE], root)
+        only_planned = dry_run and not (root / ARCHIVE.file).is_file()
+        if options.download and not fetch_archives([ARCHIVE], root, server="csail", page=PAGE, dry_run=only_planned):
             return Vimeo(folder, folder / "unpacked", {}, options.scale)
-        if options.download:
-            fetch_archives([ARCHIVE], root, server="csail", page=PAGE)
         existing(str(root), "root")
         _sequences(root, folder, dry_run=True, announce=True)  # the data must exist before anything is written
     with target_folder(options.folder, recipe, dry_run=dry_run) as folder:
@@ -138,16 +123,16 @@ def prepare_vimeo90k(options: VimeoOptions, *, workers: int, dry_run: bool = Fal
             pixels = FRAMES * sum(height * width for height, width in sizes.values()) // options.scale**2
             firsts = [sequences / name / "im1.png" for name in sizes]
             announce_images(target, firsts, images=FRAMES * len(sizes), pixels=pixels)
+        made = Vimeo(folder, sequences, lists, options.scale, lr)
         if dry_run:
-            return Vimeo(folder, sequences, lists, options.scale, lr)
+            return made
         for name, septuplets in lists.items():
             lines = [f"{each} {FRAMES} ({sizes[each][0]},{sizes[each][1]},3)" for each in septuplets]
             write_lines(folder / f"meta_info_Vimeo90K_{name}_GT.txt", lines)
         for kind, target in lr.items():
             jobs = [(sequences / name, target / name, kind, options.scale) for name in sizes]
             run_jobs(_reduce, jobs, workers=workers, what=str(target), unit="septuplets")
-        made = Vimeo(folder, sequences, lists, options.scale, lr)
-        return Vimeo(folder, sequences, lists, options.scale, lr, _lmdbs(made, options, workers))
+        return replace(made, lmdbs=_lmdbs(made, options, workers))
 
 
 # --- sources -------------------------------------------------------------------------------------
@@ -213,11 +198,9 @@ def _verified(
         sizes |= found
         wrong += faults
     if wrong and not options.allow_incomplete:
-        more = f"; and {len(wrong) - MAX_NAMED} more" if len(wrong) > MAX_NAMED else ""
         raise ValueError(
-            f"root: expected all {len(names)} septuplets of the lists in '{sequences}', but "
-            f"{'; '.join(wrong[:MAX_NAMED])}{more}. Unpack {ARCHIVE.file} again, or skip these with "
-            "--allow_incomplete."
+            f"root: expected all {len(names)} septuplets of the lists in '{sequences}', but {first_faults(wrong)}. "
+            f"Unpack {ARCHIVE.file} again, or skip these with --allow_incomplete."
         )
     for line in wrong:
         log.info("skipped: %s", line)

@@ -15,7 +15,7 @@ At their own size, the frames of all videos take some hundred GB. The command lo
 
 import argparse
 
-from vsr.cli.data.shared import CONTINUES, add_work, printing
+from vsr.cli.data.shared import CONTINUES, add_frames, frames_of, printing
 
 STOPPED = CONTINUES
 
@@ -23,26 +23,11 @@ STOPPED = CONTINUES
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("source", metavar="SOURCE", help="zip, tar or folder")
     parser.add_argument("--root", default="datasets/Charades", help="output folder (%(default)s)")
-    parser.add_argument("--quality", type=int, default=95, help="JPEG quality, 1 to 100 (%(default)s)")
-    parser.add_argument(
-        "--size", type=int, metavar="PIXELS",
-        help="reduce the frames to this shorter side; the recipes need 64 (default: keep their size)",
-    )  # fmt: skip
-    parser.add_argument("--input_size", type=int, default=10, help="input frames per sample (%(default)s)")
-    parser.add_argument("--frame_interval", type=int, default=50, help="distance between input frames (%(default)s)")
-    add_work(parser)
+    add_frames(parser)
 
 
 @printing
 def run(given: argparse.Namespace) -> list[str]:
     from vsr.tools.prepare.charades_humaneva import prepare_charades
 
-    return prepare_charades(
-        given.source,
-        given.root,
-        quality=given.quality,
-        size=given.size,
-        shortest=given.input_size * given.frame_interval + 1,
-        workers=given.workers,
-        dry_run=given.dry_run,
-    )
+    return prepare_charades(given.source, given.root, **frames_of(given))

@@ -15,7 +15,7 @@ to continue.
 
 import argparse
 
-from vsr.cli.data.shared import CONTINUES, ENCODINGS, PATCH_SCALES, add_work, printing
+from vsr.cli.data.shared import CONTINUES, ENCODINGS, PATCH_SCALES, add_work, printing, work_of
 
 PARTS = ("train", "val", "test")
 STOPPED = CONTINUES
@@ -36,12 +36,5 @@ def run(given: argparse.Namespace) -> list[str]:
     from vsr.tools.prepare.stereo_sets import prepare_flickr1024
 
     return prepare_flickr1024(
-        given.root,
-        given.output,
-        middlebury=given.middlebury,
-        scales=given.scale,
-        parts=given.parts,
-        lmdb=given.lmdb,
-        workers=given.workers,
-        dry_run=given.dry_run,
+        given.root, given.output, middlebury=given.middlebury, scales=given.scale, parts=given.parts, **work_of(given)
     )

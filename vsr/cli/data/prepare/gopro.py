@@ -11,7 +11,7 @@ test/input, whole images; --lmdb writes LMDBs of these names. The same command c
 
 import argparse
 
-from vsr.cli.data.shared import CONTINUES, ENCODINGS, add_grid, add_work, printing
+from vsr.cli.data.shared import CONTINUES, ENCODINGS, add_grid, add_work, options_of, printing, work_of
 
 STOPPED = CONTINUES
 
@@ -30,12 +30,5 @@ def run(given: argparse.Namespace) -> list[str]:
     from vsr.tools.prepare.gopro_sidd import prepare_gopro
     from vsr.tools.prepare.subimages import Grid
 
-    return prepare_gopro(
-        given.sources or [given.root],
-        given.root,
-        grid=Grid(given.crop_size, given.step, given.thresh_size),
-        gamma=given.gamma,
-        lmdb=given.lmdb,
-        workers=given.workers,
-        dry_run=given.dry_run,
-    )
+    grid = options_of(Grid, given)
+    return prepare_gopro(given.sources or [given.root], given.root, grid=grid, gamma=given.gamma, **work_of(given))

@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from vsr.cli.data.shared import CONTINUES, ENCODINGS, FLOW_METHODS, add_work, printing
+from vsr.cli.data.shared import CONTINUES, ENCODINGS, FLOW_METHODS, add_work, options_of, printing
 
 if TYPE_CHECKING:
     from vsr.tools.prepare.reds_files import Reds
@@ -87,18 +87,7 @@ def run(given: argparse.Namespace) -> Iterator[str]:
 
     if (given.flow == "raft") != (given.flow_weights is not None):
         raise argparse.ArgumentError(None, "--flow raft and --flow_weights must be given together")
-    options = RedsOptions(
-        root=given.root,
-        output=given.output,
-        subsets=given.subsets,
-        download=given.download,
-        server=given.server,
-        regroup=given.regroup,
-        reds4=given.reds4,
-        needed=("train_sharp_bicubic",) if given.flow else (),
-        lmdb=given.lmdb,
-        allow_incomplete=given.allow_incomplete,
-    )
+    options = options_of(RedsOptions, given, needed=("train_sharp_bicubic",) if given.flow else ())
     reds = prepare_reds(options, workers=given.workers, dry_run=given.dry_run)
     if not given.dry_run:
         flows = make_flows(reds, given) if given.flow else {}

@@ -11,7 +11,7 @@ and val/input_crops; --lmdb writes LMDBs of these names. The same command contin
 
 import argparse
 
-from vsr.cli.data.shared import CONTINUES, ENCODINGS, add_grid, add_work, printing
+from vsr.cli.data.shared import CONTINUES, ENCODINGS, add_grid, add_work, options_of, printing, work_of
 
 STOPPED = CONTINUES
 
@@ -29,11 +29,4 @@ def run(given: argparse.Namespace) -> list[str]:
     from vsr.tools.prepare.gopro_sidd import prepare_sidd
     from vsr.tools.prepare.subimages import Grid
 
-    return prepare_sidd(
-        given.sources or [given.root],
-        given.root,
-        grid=Grid(given.crop_size, given.step, given.thresh_size),
-        lmdb=given.lmdb,
-        workers=given.workers,
-        dry_run=given.dry_run,
-    )
+    return prepare_sidd(given.sources or [given.root], given.root, grid=options_of(Grid, given), **work_of(given))

@@ -42,15 +42,5 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(given: argparse.Namespace) -> list[str]:
     from vsr.tools.prepare.stereo_sets import prepare_stereo
 
-    return prepare_stereo(
-        given.kind,
-        given.root,
-        given.output,
-        names_file=given.list,
-        name=given.name,
-        train=given.train,
-        scales=given.scale,
-        lmdb=given.lmdb,
-        workers=given.workers,
-        dry_run=given.dry_run,
-    )
+    arguments = dict(vars(given))
+    return prepare_stereo(names_file=arguments.pop("list"), scales=arguments.pop("scale"), **arguments)

@@ -11,7 +11,7 @@ interrupted run.
 import argparse
 from collections.abc import Iterator
 
-from vsr.cli.data.shared import CONTINUES, ENCODINGS, add_work, printing
+from vsr.cli.data.shared import CONTINUES, ENCODINGS, add_work, options_of, printing
 
 LR = ("bicubic", "bd", "duf")
 GT_LMDB = ("im4", "all")
@@ -43,7 +43,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(given: argparse.Namespace) -> Iterator[str]:
     from vsr.tools.prepare.vimeo90k import VimeoOptions, option_lines, prepare_vimeo90k
 
-    options = {name: value for name, value in vars(given).items() if name not in ("workers", "dry_run")}
-    made = prepare_vimeo90k(VimeoOptions(**options), workers=given.workers, dry_run=given.dry_run)
+    made = prepare_vimeo90k(options_of(VimeoOptions, given), workers=given.workers, dry_run=given.dry_run)
     if not given.dry_run:
         yield option_lines(made).removesuffix("\n")

@@ -1,9 +1,7 @@
 """Estimate the disk space and the time of ``vsr data align`` from the headers of its files."""
 
-import errno
 import logging
 import math
-import shutil
 from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
@@ -14,7 +12,8 @@ from vsr.data.inspect.pairing.faults import SMALLEST
 from vsr.media.images import image_size
 from vsr.media.reader import read_header
 from vsr.tools.prepare.align.settings import Settings, default_scale
-from vsr.utils.disk_space import lack_of_files
+from vsr.tools.prepare.estimates import no_room
+from vsr.utils.disk_space import free_bytes, lack_of_files
 from vsr.utils.progress import duration_text, size_text
 
 log = logging.getLogger(__name__)
@@ -34,15 +33,10 @@ class Forecast:
 
     def report(self, output: Path) -> None:
         """Log the forecast; raise OSError if a new job cannot fit on the disk."""
-        folder = next(parent for parent in (output, *output.parents) if parent.exists())
-        free = shutil.disk_usage(folder).free
+        free = free_bytes(output)
         is_new = not (output / "gt").exists()  # a stopped job has written an unknown part
         if is_new and self.bytes > HOPELESS * free:
-            raise OSError(
-                errno.ENOSPC,
-                f"{output}: expected room for about {size_text(self.bytes)} of pairs, but {size_text(free)} are free. "
-                f"Choose another disk; or {_ADVICE}",
-            )
+            raise no_room(output, self.bytes, free, f"Choose another disk; or {_ADVICE}", " of pairs")
         log.info(
             "up to %d pairs: about %s on the disk, and %s of processor time",
             self.pairs, size_text(self.bytes), duration_text(self.core_seconds),

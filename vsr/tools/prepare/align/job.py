@@ -45,14 +45,13 @@ def align(lq: str, gt: str, output: str, settings: Settings) -> list[AlignedShot
     if any(real_output.is_relative_to(absolute(root).resolve()) for root in (lq, gt)):
         raise ValueError(f"{output}: expected a folder outside LQ and GT, got one within. Choose another.")
     clips = _paired_clips(lq, gt)
-    forecast(clips.values(), settings).report(absolute(output))
-    lq_clips = [lq_clip for lq_clip, _ in clips.values()]
-    gt_clips = [gt_clip for _, gt_clip in clips.values()]
+    forecast(clips, settings).report(absolute(output))
+    lq_clips, gt_clips = zip(*clips, strict=True)
     recipe = {"command": "align", "LQ": clips_digest(lq_clips), "GT": clips_digest(gt_clips), **asdict(settings)}
     images = {clip.folder / file: None for clip in (*lq_clips, *gt_clips) for file in clip.files}
     with target_folder(output, recipe, sources=images, byproducts=(WORK, TABLE, REPORT, REJECTED_FOLDER)) as root:
         shots = []
-        for number, (lq_clip, gt_clip) in enumerate(clips.values()):
+        for number, (lq_clip, gt_clip) in enumerate(clips):
             shots += _align_clip(lq_clip, gt_clip, root, root / WORK / str(number), settings)
         for thumbnails in (root / WORK).glob("*.grey"):
             remove(thumbnails)
@@ -60,7 +59,7 @@ def align(lq: str, gt: str, output: str, settings: Settings) -> list[AlignedShot
     return shots
 
 
-def _paired_clips(lq_root: str, gt_root: str) -> dict[str, tuple[Clip, Clip]]:
+def _paired_clips(lq_root: str, gt_root: str) -> list[tuple[Clip, Clip]]:
     lq = DiskStorage().clips(lq_root, "LQ")
     gt = DiskStorage().clips(gt_root, "GT")
     if role_of(absolute(gt_root).stem).side == LQ and role_of(absolute(lq_root).stem).side != LQ:
@@ -77,7 +76,7 @@ def _paired_clips(lq_root: str, gt_root: str) -> dict[str, tuple[Clip, Clip]]:
     for clip in lq.values():
         if clip.files and (twice := first_duplicate(clip.files)):
             raise ValueError(f"{clip.folder}: expected one image for each name, got {twice}. Remove one of them.")
-    return {name: (clip, gt[name]) for name, clip in lq.items()}
+    return [(clip, gt[name]) for name, clip in lq.items()]
 
 
 def _align_clip(lq: Clip, gt: Clip, root: Path, work: Path, settings: Settings) -> list[AlignedShot]:
