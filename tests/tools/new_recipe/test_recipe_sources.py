@@ -9,7 +9,7 @@ import pytest
 from vsr.tools.new_recipe.left_out import LeftOut
 from vsr.tools.new_recipe.material import find_material
 from vsr.tools.new_recipe.readings import in_all_folders
-from vsr.tools.new_recipe.split import divided
+from vsr.tools.new_recipe.split import Aside, divided
 from vsr.tools.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.utils.patterns import expand, fixed_folder
 
@@ -78,7 +78,7 @@ def sub_clips(seed):
 
 def split_of(data, lq=None):
     [material] = find_material(data, lq, LeftOut())
-    split = divided(material, None, SIDE, 3 if material.kind == "frames" else 1, LeftOut())
+    split = divided(material, None, SIDE, 3 if material.kind == "frames" else 1, LeftOut(), Aside())
     return [[item.name for item in part.items] for part in (split.train, split.val)]
 
 

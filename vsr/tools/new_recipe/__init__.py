@@ -1,1 +1,1 @@
-"""Write an option file for the data of a user: `vsr recipes new`."""
+"""Write an option file for the data of a user: `vsr recipes new`. Read ``option_file.py`` first."""

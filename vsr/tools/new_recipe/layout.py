@@ -66,6 +66,9 @@ class _Choice(NamedTuple):
     lq: Sequence[_Root]
 
 
+_Found = Sequence[_Choice] | Sequence[Path]  # the pairs of a part, or its roots of GT if it has none
+
+
 def find_parts(data: str, lq: str | None, has_scale: HasScale, left_out: LeftOut) -> list[Part]:
     """Return the roots for training, and those for validation and test if the folder has such.
 
@@ -89,7 +92,12 @@ def find_parts(data: str, lq: str | None, has_scale: HasScale, left_out: LeftOut
     parts = [_part(roots, data, has_scale)]
     for split in (VAL, TEST):
         if held_out := _held_out(top, roots, pairs.get(split, ()), splits.get(split, ()), split):
-            parts += _optional_part(held_out, split, data, has_scale, parts, left_out)
+            try:
+                parts.append(replace(_part(held_out, data, has_scale), split=split))
+            except ValueError as error:
+                if parts[-1].split != VAL:
+                    raise
+                left_out.without_test(error)  # with a set for validation, the training does not need it
     if lq is not None:
         parts = [_within_given_lq(part, parts, Path(lq)) for part in parts]
     _check_unused(top, parts, left_out, has_given_lq=lq is not None)
@@ -254,7 +262,7 @@ def _kind(lq: _Root) -> tuple[frozenset[str], frozenset[str]]:
     return lq.role.variant, lq.role.others
 
 
-def _part(found: Sequence[_Choice] | Sequence[Path], data: str, has_scale: HasScale) -> Part:
+def _part(found: _Found, data: str, has_scale: HasScale) -> Part:
     """Return roots as a part, with the one LQ for each GT that has the scale of the task."""
     gt, lq = [], []
     for each in found:
@@ -316,9 +324,7 @@ def _is_split(splits: Mapping[str, list[Path]]) -> bool:
     return bool(held_out) and (frozenset() in train or not train.isdisjoint(held_out))
 
 
-def _training(
-    top: _Folder, pairs: Mapping[str, list[_Choice]], splits: Mapping[str, list[Path]]
-) -> Sequence[_Choice] | Sequence[Path]:
+def _training(top: _Folder, pairs: Mapping[str, list[_Choice]], splits: Mapping[str, list[Path]]) -> _Found:
     """Return the pairs for training, or else the roots of its GT."""
     has_split = _is_split(splits)
     if has_split and pairs.get(TRAIN):
@@ -332,13 +338,7 @@ def _training(
     return [top.path] if has_more else pairs.get(VAL) or pairs.get(TEST) or [top.path]
 
 
-def _held_out(
-    top: _Folder,
-    training: Sequence[_Choice] | Sequence[Path],
-    pairs: Sequence[_Choice],
-    folders: Sequence[Path],
-    split: str,
-) -> Sequence[_Choice] | Sequence[Path]:
+def _held_out(top: _Folder, training: _Found, pairs: Sequence[_Choice], folders: Sequence[Path], split: str) -> _Found:
     """Return the pairs, or else the folders, that are named like a split and can serve for it."""
     if training == [top.path]:  # among clips, my_test may be any clip
         plain = [path for path in folders if role_of(path.stem).is_only_a_role]
@@ -347,24 +347,6 @@ def _held_out(
     needs_pairs = isinstance(training[0], _Choice)
     found = pairs or ([] if needs_pairs else folders)
     return [] if found == training else found
-
-
-def _optional_part(
-    found: Sequence[_Choice] | Sequence[Path],
-    split: str,
-    data: str,
-    has_scale: HasScale,
-    before: Sequence[Part],
-    left_out: LeftOut,
-) -> list[Part]:
-    """Return the part for validation or test; nothing for an unclear test set that the training does not need."""
-    try:
-        return [replace(_part(found, data, has_scale), split=split)]
-    except ValueError as error:
-        if before[-1].split != VAL:
-            raise
-        left_out.without_test(error)
-        return []
 
 
 def _is_held_out(top: _Folder, path: Path) -> bool:

@@ -1,10 +1,9 @@
 """Find the clips or photos of a folder that a data set can use, and record why it cannot use the others."""
 
-import contextlib
 import os
 import re
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import islice
 from pathlib import Path
@@ -19,12 +18,9 @@ from vsr.data.files.roots import Clip, absolute, existing, holds_lmdb
 from vsr.data.files.scenes import doubtful_times, scene_ranges
 from vsr.data.files.shots import Shot, check_unchanged, read_shots
 from vsr.data.files.video_cache import BYTES_A_DEEP_PIXEL, BYTES_A_PIXEL, video_length
-from vsr.data.files.video_decoding import video_pictures
-from vsr.data.fingerprint import spread
-from vsr.data.inspect.pairing.noisy_truth import SAMPLED, reduced
-from vsr.data.inspect.pairing.roles import TEST, TRAIN, VAL, pairs_among
-from vsr.media.images import Frame
+from vsr.data.inspect.pairing.roles import TEST, VAL, pairs_among
 from vsr.media.reader import is_deep
+from vsr.tools.new_recipe.items import Item, Material, Size, picture_at
 from vsr.tools.new_recipe.kinds import Guess, content_of, guess_kind, used_as_gt
 from vsr.tools.new_recipe.layout import find_noisy_parts, find_parts
 from vsr.tools.new_recipe.left_out import LeftOut
@@ -41,73 +37,6 @@ OF_ARRAYS = (
     "write it as docs/bands.md shows"
 )
 _OF_AN_ARRAY = re.compile(r"in grey or RGB, got [^.]*(bands|values|pages|12 bits)")  # why it is no picture
-Size = tuple[int, int]  # height, width
-
-
-@dataclass(frozen=True)
-class Item:
-    """A clip, a shot or a photo.
-
-    Attributes:
-        size: The size of the GT, without bars.
-        clip: The clip that it is, or is a part of; None for a photo.
-        shot: The frames of a shot and their region in that clip.
-        lq_clip: The LQ of that clip.
-        partners: The names of a photo's LQ files.
-        frame_bytes: What one of its frames, GT and LQ, takes in the cache of decoded videos.
-    """
-
-    name: str
-    frames: int
-    size: Size
-    clip: Clip | None = None
-    shot: Shot | None = None
-    lq_clip: Clip | None = None
-    partners: tuple[str, ...] = ()
-    frame_bytes: float = 0
-
-
-@dataclass(frozen=True)
-class Material:
-    """The clips or photos of a data set.
-
-    Attributes:
-        kind: videos, frames or photos.
-        arguments: The arguments of the data set that find and select them.
-        scale: GT size / LQ size of pairs; None: there is no LQ.
-        unusable: Clips of GT that the data set must not open.
-        has_unpaired_lq: LQ has clips that GT has not.
-        has_scenes: Some items are scenes that share a folder. Only a list can select them.
-        split: TRAIN, VAL or TEST.
-        has_chosen_files: Photos are chosen by the names of their files, and not by their folders.
-        roots: The chosen folders of photos. dataroot_gt is the folder that holds them all.
-    """
-
-    kind: str
-    items: Sequence[Item]
-    arguments: dict[str, Any]
-    scale: float | None
-    storage: Storage
-    unusable: Sequence[str] = ()
-    has_unpaired_lq: bool = False
-    has_scenes: bool = False
-    split: str = TRAIN
-    has_chosen_files: bool = False
-    roots: Sequence[Path] = ()
-
-    @property
-    def has_shots(self) -> bool:
-        return self.kind != "photos" and "meta_info_file" in self.arguments
-
-    @property
-    def noun(self) -> str:
-        """The word for one of the items."""
-        if self.kind == "photos":
-            return "photo"
-        return "shot" if self.has_shots else "clip"
-
-    def using(self, items: Sequence[Item], **arguments: Any) -> "Material":
-        return replace(self, items=items, arguments={**self.arguments, **arguments})
 
 
 def find_material(
@@ -407,28 +336,6 @@ def _version(storage: Storage, clip: Clip, scan: _Scan | None) -> _Version:
     if any(len(set(sizes[scene.start : scene.stop])) > 1 for scene in scenes or [range(len(sizes))]):
         raise ValueError("the frames have different sizes")
     return _Version(clip, len(clip.files), sizes[0], 0, {scene: sizes[scene.start] for scene in scenes})
-
-
-def picture_at(storage: Storage, clip: Clip, position: int, deinterlace: str | None) -> Frame:
-    """Return one frame of a clip, RGB (h, w, 3), without decoding a video into the cache."""
-    if not clip.is_video:
-        return storage.read(clip.path(position))
-    for picture in video_pictures(clip.folder, position, position, False, deinterlace):
-        return picture[..., ::-1].copy()  # it is decoded as BGR
-    raise ValueError(f"{clip.folder}: expected a frame number {position}, got none. Copy the video again.")
-
-
-def sample_pictures(material: Material) -> Iterator[Frame]:
-    """Yield GT from all over the material, as the data set reduces it; damaged files are skipped."""
-    arguments = material.arguments
-    for item in spread(material.items, SAMPLED):
-        with contextlib.suppress(ValueError):
-            if item.clip is None or item.shot is None:
-                picture = material.storage.read(os.path.join(existing(arguments["dataroot_gt"], "--data"), item.name))
-            else:
-                middle = item.shot.frames[len(item.shot.frames) // 2]
-                picture = picture_at(material.storage, item.clip, middle, arguments.get("deinterlace"))
-            yield reduced(picture, arguments.get("gt_downscale", 1))
 
 
 def _items(name: str, versions: Sequence[_Version], scan: _Scan | None) -> list[Item]:

@@ -101,7 +101,8 @@ def choose_network(
     elif scale > 1:
         option = {"type": "MSRResNet", "num_feat": 64, "num_block": 16, "upscale": scale}
     else:
-        option = _large_nafnet()
+        blocks = {"enc_blk_nums": [2, 2, 4, 8], "middle_blk_num": 12, "dec_blk_nums": [2, 2, 2, 2]}
+        option = {"type": "NAFNet", "width": 32, **blocks}  # the published one for SIDD
     network = build_network(option)
     spec = spec_of(network)
     if spec.kind != "restoration" or spec.input_channels not in (1, 3):
@@ -138,12 +139,6 @@ def _window(*, on_cpu: bool) -> Chosen:
     option = {"type": "LKVSR", "num_feat": num_feat, "num_block": num_block, "num_frame": 5, "scale": 1}
     sizes = Sizes(batch=4, frames=5, crop=48) if on_cpu else None
     return Chosen(build_network(option), option, weights=None, sizes=sizes)
-
-
-def _large_nafnet() -> dict[str, Any]:
-    """Return the option of NAFNet's published network of width 32 for SIDD."""
-    blocks = {"enc_blk_nums": [2, 2, 4, 8], "middle_blk_num": 12, "dec_blk_nums": [2, 2, 2, 2]}
-    return {"type": "NAFNet", "width": 32, **blocks}
 
 
 def _quick_deblur() -> Chosen:

@@ -14,8 +14,9 @@ from vsr.data.fingerprint import spread
 from vsr.data.inspect.pairing.roles import TEST, VAL
 from vsr.media.colour import is_grey
 from vsr.tools.new_recipe import option_file
+from vsr.tools.new_recipe.items import Material, sample_pictures
 from vsr.tools.new_recipe.left_out import LeftOut
-from vsr.tools.new_recipe.material import Material, find_material, picture_at, sample_pictures
+from vsr.tools.new_recipe.material import find_material
 from vsr.tools.new_recipe.network import Chosen, Sizes, choose_network
 from vsr.tools.new_recipe.pair_sheet import neighbour_sheet, sheet_file
 from vsr.tools.new_recipe.parts import fixed_folder
@@ -229,11 +230,10 @@ def _fitting_lengths(
 def _has_no_colour(whole: Material) -> bool:
     """Return whether frames from all over the footage are grey. Most grey videos are stored as YUV."""
     for item in spread(whole.items, GREY_CLIPS):
-        assert item.clip is not None
-        assert item.shot is not None
-        for position in spread(item.shot.frames, GREY_FRAMES):
+        clip, shot = item.footage
+        for position in spread(shot.frames, GREY_FRAMES):
             with contextlib.suppress(ValueError):  # a damaged file, which `vsr data check` reports
-                if not is_grey(picture_at(whole.storage, item.clip, position, whole.arguments.get("deinterlace"))):
+                if not is_grey(whole.picture(clip, position)):
                     return False
     return True
 

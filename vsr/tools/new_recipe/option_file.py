@@ -19,8 +19,9 @@ from vsr.data.files.images import list_roots
 from vsr.data.files.shots import scanned_line
 from vsr.data.inspect.pairing.noisy_truth import noise_warning
 from vsr.data.inspect.pairing.roles import TEST, TRAIN, VAL
+from vsr.tools.new_recipe.items import Item, Material, sample_pictures
 from vsr.tools.new_recipe.left_out import LeftOut
-from vsr.tools.new_recipe.material import Item, Material, find_material, sample_pictures
+from vsr.tools.new_recipe.material import find_material
 from vsr.tools.new_recipe.network import (
     BUILT_IN,
     Chosen,
@@ -35,6 +36,7 @@ from vsr.tools.new_recipe.parts import fixed_folder
 from vsr.tools.new_recipe.readings import UnclearTruthError
 from vsr.tools.new_recipe.sections import dataset_lines, top_lines, training_lines, types_for
 from vsr.tools.new_recipe.split import (
+    Aside,
     Split,
     decoded_bytes,
     divided,
@@ -75,14 +77,7 @@ def write_recipe(
 ) -> list[str]:
     """Write an option file, and beside it lists of photos or excerpts and a picture of pairs; return a summary.
 
-    Args:
-        data, lq, kind: See ``find_material``.
-        task: A key of SCALES.
-        device: The device for which to choose the batch.
-        weights: A checkpoint to fine-tune; None: built-in weights if some fit, or else a new network.
-        steps: The training steps; None: by the device, and fewer for fine-tuning.
-        force: Overwrite existing files.
-        new_network: Do not start from built-in weights.
+    The help of ``vsr recipes new`` explains the arguments; ``weights`` is its --from.
 
     Raises:
         FileExistsError: A file exists.
@@ -114,7 +109,7 @@ def write_recipe(
     frames = sizes.frames
 
     whole = excerpts_if_long(whole, side, frames, file, texts, left_out)
-    split = divided(whole, given.get(VAL), side, frames, left_out)
+    split = divided(whole, given.get(VAL), side, frames, left_out, Aside())
     if TEST in given and given[TEST].scale is not None and types.val == "PhotoClipTestDataset":
         left_out.without_test(ValueError("a network for video cannot be tested on pairs of photos"))
     elif TEST in given:
@@ -199,12 +194,11 @@ def excerpts_if_long(
         return whole
     listing = file.with_name(f"{file.stem}_excerpts.txt")
     parts = excerpts(usable_items(whole, side, frames, left_out), room, frames)
-    texts[listing] = list(_shot_lines(parts, listing))
     left_out.remarks.append(
         f"all frames would take about {size_text(int(needed))}, so {listing} names {amount(len(parts), 'excerpt')} "
         "from all over the videos. For more, set $VSR_CACHE_GB to twice their size"
     )
-    return replace(whole.using(parts, meta_info_file=listing.as_posix()), unusable=())
+    return _listed(whole, parts, listing, texts)
 
 
 def with_lists_of_scenes(found: Sequence[Material], file: Path, texts: dict[Path, list[str]]) -> list[Material]:
@@ -213,9 +207,7 @@ def with_lists_of_scenes(found: Sequence[Material], file: Path, texts: dict[Path
     for part in found:
         if part.has_scenes:
             name = "scenes" if part.split == TRAIN else f"{part.split}_scenes"
-            listing = file.with_name(f"{file.stem}_{name}.txt")
-            texts[listing] = list(_shot_lines(part.items, listing))
-            part = replace(part.using(part.items, meta_info_file=listing.as_posix()), unusable=())
+            part = _listed(part, part.items, file.with_name(f"{file.stem}_{name}.txt"), texts)
         parts.append(part)
     return parts
 
@@ -259,12 +251,8 @@ def _advice_for_many_photos(train: Material, scale: int, side: int) -> Iterator[
     """Yield how to speed up photos that do not fit into memory, of which each crop of this side decodes a whole one."""
     if train.kind != "photos" or fits_into_memory(train, scale) or _usual_side(train) < CROPS_A_SIDE * side:
         return
-    roots = [
-        root
-        for key in ("dataroot_gt", "dataroot_lq")
-        if train.arguments[key]
-        for root in list_roots(train.arguments[key])
-    ]
+    given = filter(None, (train.arguments["dataroot_gt"], train.arguments["dataroot_lq"]))
+    roots = [root for option in given for root in list_roots(option)]
     if not any(root.endswith(".lmdb") for root in roots):
         yield (
             "the photos do not fit into RAM, so a GPU would wait while they are decoded. "
@@ -387,16 +375,16 @@ def _photo_lines(photo: Item) -> list[str]:
     return [f"{photo.name} ({photo.size[0]},{photo.size[1]},3)"]
 
 
-def _shot_lines(parts: Sequence[Item], listing: Path) -> Iterator[str]:
-    yield "# Shots for meta_info_file, chosen by vsr recipes new."
-    clips = {}
-    for part in parts:
-        assert part.clip is not None
-        assert part.shot is not None
-        clips[part.clip.name] = part.clip
-        yield part.shot.line(part.clip.name)
-    for clip in clips.values():
-        yield scanned_line(clip, listing.parent)
+def _listed(material: Material, items: Sequence[Item], listing: Path, texts: dict[Path, list[str]]) -> Material:
+    """Return material with these shots, which a new list selects; add the list to ``texts``."""
+    shots = [item.footage for item in items]
+    clips = {clip.name: clip for clip, _ in shots}
+    texts[listing] = [
+        "# Shots for meta_info_file, chosen by vsr recipes new.",
+        *(shot.line(clip.name) for clip, shot in shots),
+        *(scanned_line(clip, listing.parent) for clip in clips.values()),
+    ]
+    return replace(material.using(items, meta_info_file=listing.as_posix()), unusable=())
 
 
 def found_line(split: Split, *, guessed: bool) -> str:

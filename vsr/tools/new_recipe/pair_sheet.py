@@ -15,7 +15,7 @@ from vsr.data.fingerprint import spread
 from vsr.data.inspect.pairing.noisy_truth import reduced
 from vsr.data.inspect.pairing.roles import TEST, TRAIN, VAL
 from vsr.media.images import Frame
-from vsr.tools.new_recipe.material import Item, Material, picture_at
+from vsr.tools.new_recipe.items import Item, Material
 from vsr.tools.prepare.contact_sheet import title_bar
 
 ROWS = {TRAIN: 4, VAL: 1, TEST: 1}
@@ -58,11 +58,10 @@ def neighbour_sheet(sets: Mapping[str, Material]) -> bytes:
     """Return a PNG with a noisy frame on the left and the next one on the right, whose noise should differ."""
 
     def halves(title: str, material: Material, item: Item) -> tuple[Frame, Frame]:
-        assert item.clip is not None
-        assert item.shot is not None
+        clip, shot = item.footage
         first, last = material.arguments.get("frames", (0, -1))
-        used = item.shot.frames[first:][: last + 1 or None]
-        frame, following = (_frame(material, item.clip, at) for at in used[len(used) // 2 :][:2])
+        used = shot.frames[first:][: last + 1 or None]
+        frame, following = (_frame(material, clip, at) for at in used[len(used) // 2 :][:2])
         return _half(title, frame, HEIGHT // ZOOM), _half("next", following, HEIGHT // ZOOM)
 
     return _sheet(sets, halves)
@@ -95,7 +94,7 @@ def _pair(material: Material, item: Item) -> tuple[_Shown, _Shown | None]:
 
 def _frame(material: Material, clip: Clip, position: int) -> _Shown:
     path = f"{clip.folder}, frame {position}" if clip.is_video else clip.path(position)
-    return _Shown(path, picture_at(material.storage, clip, position, material.arguments.get("deinterlace")))
+    return _Shown(path, material.picture(clip, position))
 
 
 def _degraded(gt: _Shown, stages: Sequence[str], scale: int, gt_downscale: int) -> tuple[_Shown, _Shown]:

@@ -11,14 +11,9 @@ from vsr.config.dump import TextDumper
 from vsr.data.inspect.pairing.roles import TEST, VAL
 from vsr.data.loading.worker_count import workers_in_shared_memory
 from vsr.registry import NETWORKS
-from vsr.tools.new_recipe.material import Material
-from vsr.tools.new_recipe.network import (
-    Chosen,
-    Sizes,
-)
-from vsr.tools.new_recipe.split import (
-    Split,
-)
+from vsr.tools.new_recipe.items import Material
+from vsr.tools.new_recipe.network import Chosen, Sizes
+from vsr.tools.new_recipe.split import Split
 from vsr.tools.new_recipe.tasks import DAMAGE, SCALES, degradations_for
 
 MUON_ON_CPU = 10_000_000  # most parameters: for NAFNet's 29 million, its update takes seconds in each step

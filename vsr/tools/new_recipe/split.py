@@ -10,8 +10,8 @@ from typing import NamedTuple
 
 from vsr.data.files.cache_leases import size_limit
 from vsr.data.inspect.pairing.roles import TEST, TRAIN, VAL
+from vsr.tools.new_recipe.items import Item, Material
 from vsr.tools.new_recipe.left_out import LeftOut
-from vsr.tools.new_recipe.material import Item, Material, picture_at
 from vsr.tools.new_recipe.sources import by_source
 from vsr.tools.prepare.scan.cuts import CUT, difference, thumbnail
 from vsr.utils.files import cache_root
@@ -36,9 +36,6 @@ class Aside(NamedTuple):
     frames: int = VAL_FRAMES
     gap: int = GAP
     prefers_ends: bool = False
-
-
-USUALLY_ASIDE = Aside()
 
 
 @dataclass(frozen=True)
@@ -101,12 +98,7 @@ def usable_items(material: Material, side: int, num_frame: int, left_out: LeftOu
 
 
 def divided(
-    whole: Material,
-    given_val: Material | None,
-    side: int,
-    num_frame: int,
-    left_out: LeftOut,
-    aside: Aside = USUALLY_ASIDE,
+    whole: Material, given_val: Material | None, side: int, num_frame: int, left_out: LeftOut, aside: Aside
 ) -> Split:
     """Return the data for training and for validation, without those that are too small or too short.
 
@@ -221,10 +213,7 @@ def _is_whole_scene(material: Material, item: Item) -> bool:
     A jump, a few dropped frames or a false cut leave pieces of one scene. Validating on one of them would measure what
     the network was trained on.
     """
-    clip = item.clip
-    shot = item.shot
-    assert clip is not None
-    assert shot is not None
+    clip, shot = item.footage
     boundaries = []
     for other in material.items:
         if other.clip is clip and other.shot is not None:
@@ -233,7 +222,7 @@ def _is_whole_scene(material: Material, item: Item) -> bool:
             if 0 <= other.shot.frames.start - shot.frames.stop <= EXCERPT:
                 boundaries.append((shot.frames[-1], other.shot.frames[0]))
     for positions in boundaries:
-        pictures = (picture_at(material.storage, clip, at, material.arguments.get("deinterlace")) for at in positions)
+        pictures = (material.picture(clip, at) for at in positions)
         if difference(*map(thumbnail, pictures)) < CUT:
             return False
     return True
@@ -289,10 +278,9 @@ def excerpts(items: Sequence[Item], room: float, num_frame: int) -> list[Item]:
 
 def _parts(item: Item, length: int) -> list[Item]:
     """Divide a clip or a shot into shots of ``length`` frames; a shorter one stays whole."""
-    assert item.clip is not None
-    assert item.shot is not None
+    clip, whole = item.footage
     parts = []
     for start in range(0, max(1, item.frames - length + 1), length):
-        shot = item.shot._replace(frames=item.shot.frames[start : start + length])
-        parts.append(replace(item, name=shot.name(item.clip.name), frames=len(shot.frames), shot=shot))
+        shot = whole._replace(frames=whole.frames[start : start + length])
+        parts.append(replace(item, name=shot.name(clip.name), frames=len(shot.frames), shot=shot))
     return parts

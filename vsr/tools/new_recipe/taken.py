@@ -13,7 +13,7 @@ from vsr.data.files.roots import Clip, absolute, stem
 from vsr.data.fingerprint import spread
 from vsr.data.inspect.pairing.own_lq import COMPARED, OWN_LQ, same_file
 from vsr.data.inspect.pairing.roles import TEST, TRAIN, VAL, mentions_a_split
-from vsr.tools.new_recipe.material import Item, Material
+from vsr.tools.new_recipe.items import Item, Material
 from vsr.tools.new_recipe.parts import shared_length
 from vsr.tools.new_recipe.split import Split
 from vsr.utils.own_files import is_own_folder

@@ -106,16 +106,16 @@ def check_pool(part: Part, gt: Content, storage: Storage, left_out: LeftOut) -> 
     for siblings in siblings_in(top, {path.relative_to(top).parts: names for path, names in content.items()}):
         findings = []
         for one, other in siblings.pairs:
-            if pictures.decoded > MOST_PICTURES:
+            if len(pictures.looks) > MOST_PICTURES:
                 break
             if finding := _judge(one, other, pictures, is_few=siblings.count <= FEW, has_lq=bool(part.lq)):
                 findings.append(finding)
         certain = [finding for finding in findings if finding.is_certain]
         if certain and not part.has_given_lq:
             with_gt = [finding for finding in findings if any(side.is_named_gt for side in finding.sides)]
-            raise _refusal([*certain, *with_gt], part)
+            raise _refusal([*certain, *with_gt], part, part.found_in)
         doubts += findings
-    warnings = dict.fromkeys(_warning(doubt, part) for doubt in doubts)
+    warnings = dict.fromkeys(_warning(doubt, part.found_in) for doubt in doubts)
     left_out.remarks += list(warnings)[:MOST_WARNINGS]
 
 
@@ -124,32 +124,28 @@ class _Pictures:
 
     def __init__(self, storage: Storage) -> None:
         self._storage = storage
-        self._looks: dict[Path, Look | None] = {}
-
-    @property
-    def decoded(self) -> int:
-        return len(self._looks)
+        self.looks: dict[Path, Look | None] = {}
 
     def look(self, branch: Branch, picture: Picture) -> Look | None:
         """Return the look of a picture; None for a damaged file, which is reported elsewhere."""
         path = branch.path.joinpath(*picture)
-        if path not in self._looks:
-            self._looks[path] = None
+        if path not in self.looks:
+            self.looks[path] = None
             with contextlib.suppress(ValueError, OSError):
                 self._decode(path)
-        return self._looks[path]
+        return self.looks[path]
 
     def _decode(self, path: Path) -> None:
         if path.name not in MOMENTS:
             stored_bytes = os.path.getsize(path) if path.is_file() else 0
-            self._looks[path] = look_at(self._storage.read(str(path)), stored_bytes)
+            self.looks[path] = look_at(self._storage.read(str(path)), stored_bytes)
             return
         video = path.parent
         length = min(estimated_frames(video) or FIRST_FRAMES, FIRST_FRAMES)
         moments = dict(zip(spread(range(length), len(MOMENTS)), MOMENTS, strict=False))
         for position, frame in enumerate(itertools.islice(read_pictures(video), length)):
             if position in moments:
-                self._looks[video / moments[position]] = look_at(frame, os.path.getsize(video))
+                self.looks[video / moments[position]] = look_at(frame, os.path.getsize(video))
 
 
 def _judge(first: Branch, second: Branch, pictures: _Pictures, *, is_few: bool, has_lq: bool) -> _Finding | None:
@@ -236,22 +232,21 @@ def _repeats_clips(one: Branch, other: Branch) -> bool:
 # --- messages ------------------------------------------------------------------------------------
 
 
-def _typed(path: Path, part: Part) -> Path:
-    """Return an absolute path as the user has spelled its beginning."""
-    assert part.found_in is not None
-    return part.found_in / path.relative_to(absolute(part.found_in))
+def _typed(path: Path, top: Path) -> Path:
+    """Return an absolute path that lies in ``top``, which is --data as the user has spelled it."""
+    return top / path.relative_to(absolute(top))
 
 
-def _name(branch: Branch, part: Part) -> str:
-    return _selecting(branch, part) if branch.pattern else _typed(branch.path, part).as_posix()
+def _name(branch: Branch, top: Path) -> str:
+    return _selecting(branch, top) if branch.pattern else _typed(branch.path, top).as_posix()
 
 
-def _warning(finding: _Finding, part: Part) -> str:
-    one, other = (_name(side.branch, part) for side in finding.sides)
+def _warning(finding: _Finding, top: Path) -> str:
+    one, other = (_name(side.branch, top) for side in finding.sides)
     return f"warning: {one} and {other} {finding.reason}. Both become GT. If only one is GT, let --data name that"
 
 
-def _refusal(findings: Sequence[_Finding], part: Part) -> UnclearTruthError:
+def _refusal(findings: Sequence[_Finding], part: Part, top: Path) -> UnclearTruthError:
     by_branch = {side.branch: side for finding in findings for side in finding.sides}
     pairs = [pair for finding in findings for pair in itertools.permutations(finding.sides)]
     noisy = {one.branch for one, other in pairs if all(map(is_noisy_copy, one.looks, other.looks))}
@@ -262,17 +257,17 @@ def _refusal(findings: Sequence[_Finding], part: Part) -> UnclearTruthError:
     readings = []
     for gt in [side for side in sides if side.rank == sides[0].rank][:MOST_CANDIDATES]:
         others = [side for side in sides if {gt.branch, side.branch} in related]
-        readings += _readings(gt, others[:MOST_CANDIDATES], part)
+        readings += _readings(gt, others[:MOST_CANDIDATES], part, top)
     if not part.lq:
-        readings.append(Reading("all is GT", _all_beside(sides[0].branch, part)))
+        readings.append(Reading("all is GT", _all_beside(sides[0].branch, top)))
     problem = f"expected one version of each picture as GT, got some that {findings[0].reason}"
-    return UnclearTruthError(problem, [_described(side, part) for side in sides], readings)
+    return UnclearTruthError(problem, [_described(side, top) for side in sides], readings)
 
 
-def _described(side: _Side, part: Part) -> str:
+def _described(side: _Side, top: Path) -> str:
     height, width = side.looks[0].size
-    name = _selecting(side.branch, part)
-    if name == _typed(side.branch.path, part).as_posix() or not side.branch.is_exact:
+    name = _selecting(side.branch, top)
+    if name == _typed(side.branch.path, top).as_posix() or not side.branch.is_exact:
         count = sum(picture[-1] not in MOMENTS[1:] for picture in side.branch.pictures)
     else:
         with noted():  # the search for the data themselves reports what it skips
@@ -286,23 +281,22 @@ def _count_files(folder: Path) -> int:
     return sum(len(images) + len(videos) for _, images, videos in walk(folder))
 
 
-def _readings(gt: _Side, others: Sequence[_Side], part: Part) -> list[Reading]:
+def _readings(gt: _Side, others: Sequence[_Side], part: Part, top: Path) -> list[Reading]:
     """Return the ways to train with ``gt`` as GT: with each of the others as LQ, and alone."""
-    assert part.found_in is not None
-    name = _selecting(gt.branch, part)
-    path = _typed(gt.branch.path, part)
+    name = _selecting(gt.branch, top)
+    path = _typed(gt.branch.path, top)
     for gt_root, lq_root in zip(part.gt, part.lq, strict=False):
         if path.is_relative_to(gt_root) and not gt.branch.pattern:  # its LQ selects this version in all clips
             lq = lq_root / path.relative_to(gt_root)
-            return [Reading(f"{name} is GT", part.found_in.as_posix(), lq.as_posix())]
+            return [Reading(f"{name} is GT", top.as_posix(), lq.as_posix())]
     readings = []
     for other in () if part.lq else others:
         if _can_pair(gt.branch, other.branch) and not _odd_kind(gt, other):
-            data, lq_data = _selecting_pair(gt.branch, other.branch, part)
-            meaning = f"{name} is GT, {_selecting(other.branch, part)} its LQ"
+            data, lq_data = _selecting_pair(gt.branch, other.branch, top)
+            meaning = f"{name} is GT, {_selecting(other.branch, top)} its LQ"
             readings.append(Reading(meaning, data, lq_data, gt.width / other.width))
     if gt.branch.is_exact:
-        readings.append(Reading(f"only {name} is GT", _selecting(gt.branch, part)))
+        readings.append(Reading(f"only {name} is GT", _selecting(gt.branch, top)))
     return readings
 
 
@@ -318,27 +312,25 @@ def _can_pair(gt: Branch, lq: Branch) -> bool:
     return bool(matching_names(gt, lq))
 
 
-def _selecting_pair(gt: Branch, lq: Branch, part: Part) -> tuple[str, str]:
+def _selecting_pair(gt: Branch, lq: Branch, top: Path) -> tuple[str, str]:
     """Return the values of --data and --lq that pair two branches."""
     unwrapped = gt.wrapper != lq.wrapper  # else their clips have the same names as they are
-    of_gt, of_lq = (_selecting(branch, part, unwrapped=unwrapped) for branch in (gt, lq))
+    of_gt, of_lq = (_selecting(branch, top, unwrapped=unwrapped) for branch in (gt, lq))
     if gt.pattern and lq.pattern and gt.path == lq.path:  # both need the same wildcards: take the folders of the rarer
         folders = min(Path(of_gt).parent, Path(of_lq).parent, key=lambda pattern: pattern.parts.count("*"))
         return (folders / gt.pattern).as_posix(), (folders / lq.pattern).as_posix()
     return of_gt, of_lq
 
 
-def _selecting(branch: Branch, part: Part, *, unwrapped: bool = False) -> str:
+def _selecting(branch: Branch, top: Path, *, unwrapped: bool = False) -> str:
     """Return the value of --data that selects a branch, and those of its name in other clips and splits."""
-    assert part.found_in is not None
     if branch.pattern:
-        return in_all_folders(part.found_in, _typed(branch.path, part).joinpath(*branch.first_file), branch.pattern)
-    selected = in_all_folders(part.found_in, _typed(branch.path, part))
+        return in_all_folders(top, _typed(branch.path, top).joinpath(*branch.first_file), branch.pattern)
+    selected = in_all_folders(top, _typed(branch.path, top))
     return Path(selected, *branch.wrapper).as_posix() if unwrapped else selected
 
 
-def _all_beside(branch: Branch, part: Part) -> str:
+def _all_beside(branch: Branch, top: Path) -> str:
     """Return the value of --data that selects a branch with all its siblings."""
-    assert part.found_in is not None
-    path = _typed(branch.path, part)
-    return in_all_folders(part.found_in, path.joinpath(*branch.first_file) if branch.pattern else path, "*")
+    path = _typed(branch.path, top)
+    return in_all_folders(top, path.joinpath(*branch.first_file) if branch.pattern else path, "*")

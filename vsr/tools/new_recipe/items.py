@@ -1,0 +1,117 @@
+"""The clips or photos that `vsr recipes new` has found for a data set, and their pictures."""
+
+import contextlib
+import os
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Any
+
+from vsr.data.files.images import Storage
+from vsr.data.files.roots import Clip, existing
+from vsr.data.files.shots import Shot
+from vsr.data.files.video_decoding import video_pictures
+from vsr.data.fingerprint import spread
+from vsr.data.inspect.pairing.noisy_truth import SAMPLED, reduced
+from vsr.data.inspect.pairing.roles import TRAIN
+from vsr.media.images import Frame
+
+Size = tuple[int, int]  # height, width
+
+
+@dataclass(frozen=True)
+class Item:
+    """A clip, a shot or a photo.
+
+    Attributes:
+        size: The size of the GT, without bars.
+        clip: The clip that it is, or is a part of; None for a photo.
+        shot: The frames of a shot and their region in that clip.
+        lq_clip: The LQ of that clip.
+        partners: The names of a photo's LQ files.
+        frame_bytes: What one of its frames, GT and LQ, takes in the cache of decoded videos.
+    """
+
+    name: str
+    frames: int
+    size: Size
+    clip: Clip | None = None
+    shot: Shot | None = None
+    lq_clip: Clip | None = None
+    partners: tuple[str, ...] = ()
+    frame_bytes: float = 0
+
+    @property
+    def footage(self) -> tuple[Clip, Shot]:
+        """The clip and the shot of an item that is no photo."""
+        assert self.clip is not None
+        assert self.shot is not None
+        return self.clip, self.shot
+
+
+@dataclass(frozen=True)
+class Material:
+    """The clips or photos of a data set.
+
+    Attributes:
+        kind: videos, frames or photos.
+        arguments: The arguments of the data set that find and select them.
+        scale: GT size / LQ size of pairs; None: there is no LQ.
+        unusable: Clips of GT that the data set must not open.
+        has_unpaired_lq: LQ has clips that GT has not.
+        has_scenes: Some items are scenes that share a folder. Only a list can select them.
+        split: TRAIN, VAL or TEST.
+        has_chosen_files: Photos are chosen by the names of their files, and not by their folders.
+        roots: The chosen folders of photos. dataroot_gt is the folder that holds them all.
+    """
+
+    kind: str
+    items: Sequence[Item]
+    arguments: dict[str, Any]
+    scale: float | None
+    storage: Storage
+    unusable: Sequence[str] = ()
+    has_unpaired_lq: bool = False
+    has_scenes: bool = False
+    split: str = TRAIN
+    has_chosen_files: bool = False
+    roots: Sequence[Path] = ()
+
+    @property
+    def has_shots(self) -> bool:
+        return self.kind != "photos" and "meta_info_file" in self.arguments
+
+    @property
+    def noun(self) -> str:
+        """The word for one of the items."""
+        if self.kind == "photos":
+            return "photo"
+        return "shot" if self.has_shots else "clip"
+
+    def using(self, items: Sequence[Item], **arguments: Any) -> "Material":
+        return replace(self, items=items, arguments={**self.arguments, **arguments})
+
+    def picture(self, clip: Clip, position: int) -> Frame:
+        return picture_at(self.storage, clip, position, self.arguments.get("deinterlace"))
+
+
+def picture_at(storage: Storage, clip: Clip, position: int, deinterlace: str | None) -> Frame:
+    """Return one frame of a clip, RGB (h, w, 3), without decoding a video into the cache."""
+    if not clip.is_video:
+        return storage.read(clip.path(position))
+    for picture in video_pictures(clip.folder, position, position, False, deinterlace):
+        return picture[..., ::-1].copy()  # it is decoded as BGR
+    raise ValueError(f"{clip.folder}: expected a frame number {position}, got none. Copy the video again.")
+
+
+def sample_pictures(material: Material) -> Iterator[Frame]:
+    """Yield GT from all over the material, as the data set reduces it; damaged files are skipped."""
+    arguments = material.arguments
+    for item in spread(material.items, SAMPLED):
+        with contextlib.suppress(ValueError):
+            if item.clip is None or item.shot is None:
+                picture = material.storage.read(os.path.join(existing(arguments["dataroot_gt"], "--data"), item.name))
+            else:
+                middle = item.shot.frames[len(item.shot.frames) // 2]
+                picture = material.picture(item.clip, middle)
+            yield reduced(picture, arguments.get("gt_downscale", 1))
