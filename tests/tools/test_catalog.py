@@ -18,13 +18,14 @@ RENEW = "run vsr info --write"
 
 
 @pytest.mark.slow
-def test_the_table_is_current_but_for_its_costs():
+def test_the_table_is_current_but_for_its_costs(monkeypatch):
     def without_costs(option):  # counting them takes a minute
         kind = getattr(NETWORKS.get(option["type"]), "kind", "restoration")
         return {"kind": kind, "parameters": "?", "GMACs a frame": "?"}
 
     committed = re.sub(r"\| [\d,]+ \| \d+\.\d{3} \|", "| ? | ? |", PAGE.read_text(encoding="utf-8"))
-    assert committed == info.page(without_costs), RENEW
+    monkeypatch.setattr(info, "row", without_costs)
+    assert committed == info.page(), RENEW
 
 
 @pytest.mark.slow

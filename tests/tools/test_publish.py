@@ -111,5 +111,6 @@ def test_the_card_names_every_part_of_a_mixed_training_set(tmp_path: Path) -> No
     parts = [{"type": "REDSDataset", "dataroot_gt": "datasets/REDS"}, {"type": "Vimeo90KDataset", "dataroot_gt": "v"}]
     options = {"network_g": {"type": "EDVR"}, "model_type": "VideoModel"}
     options["datasets"] = {"train": {"type": "MixedDataset", "datasets": parts}}
-    card = model_card(read_run(run), options, Path("net_g_10.pth"), "mit", report=False)
+    of_weights = {"results": read_run(run), "step": 10, "folder": "run", "names": FileNames()}
+    card = model_card(read_run(run), options, Path("net_g_10.pth"), "mit", report=False, **of_weights)
     assert "- MixedDataset\n- REDSDataset, `datasets/REDS`\n- Vimeo90KDataset, `v`\n" in card

@@ -67,10 +67,9 @@ def run(given: argparse.Namespace) -> int:
         runs = renamed(runs, given.names, "run")
     show(runs, Path(given.output) if writes_page else None, pictures=given.pictures, curves=given.curves)
     if given.figure:
-        from vsr.tools.pages.figure import Box, write_figure
+        from vsr.tools.pages.figure import write_figure
 
-        box = Box(*given.box) if given.box else None
-        print("", *write_figure(given.figure, runs, frame=given.frame, box=box), sep="\n")
+        print("", *write_figure(given.figure, runs, frame=given.frame, box=given.box), sep="\n")
     return 0
 
 

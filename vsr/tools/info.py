@@ -1,7 +1,7 @@
 """Parameters, GMACs and input sizes of networks: ``vsr info``, and the tables in docs/networks.md."""
 
 import re
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -30,8 +30,6 @@ END = "<!-- End of the tables. -->"
 # The first PSNR of a recipe: 'Set5 33.04 dB, Set14 29.23 dB (Y, border 4; the authors')'
 FIRST_PSNR = re.compile(r"(?P<set>.*?) ?(?P<psnr>\d+\.\d+ dB).*?\((?P<space>RGB|Y|grey), ")
 LINK = re.compile(r"\[(?P<text>.*?)\]\(.*?\)")  # in Markdown
-
-CostOf = Callable[[Mapping[str, Any]], Mapping[str, str]]
 
 
 def facts(network: Any) -> dict[str, str]:
@@ -77,8 +75,8 @@ def cells(columns: Sequence[str], rows: Sequence[Mapping[str, str]]) -> list[Seq
     return [columns, *body]
 
 
-def page(cost_of: CostOf = row) -> str:
-    """Return docs/networks.md with new tables; ``cost_of`` returns the ``row`` of a network."""
+def page() -> str:
+    """Return docs/networks.md with new tables."""
     path = docs_page("networks.md")
     before, _, rest = path.read_text(encoding="utf-8").partition(BEGIN)
     _, end, after = rest.partition(END)
@@ -86,16 +84,16 @@ def page(cost_of: CostOf = row) -> str:
         raise ValueError(f"{path}: expected the lines {BEGIN} and {END}. Put them back around the tables.")
     lines = [BEGIN, ""]
     for task, entries in CATALOG.items():
-        lines += _section(task, entries, cost_of)
+        lines += _section(task, entries)
     return before + "\n".join([*lines, END]) + after
 
 
-def _section(task: str, entries: Sequence[Entry], cost_of: CostOf) -> list[str]:
+def _section(task: str, entries: Sequence[Entry]) -> list[str]:
     """Return the lines for one task: its heading, its table, and the commands of its rows in a folded block."""
     rows, commands = [], []
     for entry in entries:
         option = network_of(entry)
-        cost = cost_of(option)
+        cost = row(option)
         rows.append(
             {
                 "network": f"{entry.title}<br>`{option['type']}`",

@@ -51,13 +51,7 @@ sys.exit(1 if outcome.failed else 0)
 
 
 def publish(run: Run, folder: Path, *, licence: str, weights: Path | None = None, pictures: bool = False) -> None:
-    """Write the folder atomically.
-
-    Args:
-        folder: New, or empty.
-        licence: The licence of the weights, as an SPDX identifier such as 'cc-by-4.0'.
-        weights: The checkpoint; None: that of ``vsr.runs.weights.of_run.run_weights``.
-        pictures: Also publish the report of the test, with its pictures, and the names of the files and clips.
+    """Write the folder atomically; the help of ``vsr publish`` explains the arguments.
 
     Raises:
         ValueError: The folder is not empty, the run has no option file, or the weights belong to another network.
@@ -120,22 +114,19 @@ def model_card(
     licence: str,
     *,
     report: bool,
-    results: Run | None = None,
-    step: int | None = None,
-    folder: str | None = None,
-    names: FileNames | None = None,
+    results: Run,
+    step: int | None,
+    folder: str,
+    names: FileNames,
 ) -> str:
-    """Return the model card: purpose of the network, usage, results, data and licence.
+    """Return the model card in the published ``folder``: purpose of the network, usage, results, data and licence.
 
     Args:
         options: The options, as they are shared.
         report: Whether report.html is published.
-        results: The results of these weights, from ``results_of``; None: there are none.
         step: The step of the weights; None: unknown.
-        folder: Name of the published folder; None: that of the run.
-        names: The file names that the card hides; None: it hides none.
+        names: The file names that the card hides.
     """
-    names = names or FileNames()
     network = options["network_g"]["type"]
     front = {"license": licence, "library_name": "vsr", "tags": ["image-restoration", network]}
     summary = f"{markdown(network)} {_purpose(options)}. Trained with vsr {__version__}"
@@ -146,7 +137,7 @@ def model_card(
         summary += f" The training was {markdown(run.budget_note)}."
 
     paragraphs = [f"---\n{yaml.safe_dump(front, sort_keys=False)}---", f"# {markdown(run.name)}", summary]
-    paragraphs += ["## Use", *_usage(options, folder or run.name, stored_with(weights) or TrainedWith.of(options))]
+    paragraphs += ["## Use", *_usage(options, folder, stored_with(weights) or TrainedWith.of(options))]
     paragraphs += ["## Results", _results(results, names)]
     if report:
         paragraphs.append(f"Each clip, curves and pictures: [{REPORT}]({REPORT}).")
@@ -198,8 +189,8 @@ def _licences(run: Run, licence: str, names: FileNames) -> str:
     return f"{text}\nTraining started from {markdown_code(names.hide_in_text(name))}, whose licence also applies."
 
 
-def _results(results: Run | None, names: FileNames) -> str:
-    if results is None or not any(part.totals for part in results.measured.values()):
+def _results(results: Run, names: FileNames) -> str:
+    if not any(part.totals for part in results.measured.values()):
         log.info("published without results, as these weights were not measured. `vsr test` measures them")
         return "Not measured."
     table = make_table([replace(results, training={}, budget_note="")])

@@ -67,12 +67,9 @@ def caveats(runs: Sequence[Run], metrics: Iterable[tuple[str, str]], *, compare:
             notes.append(Note(f"{run.name}: {text}", "the tested weights are not the final best ones", (run.name,)))
     if stopped := [run for run in runs if run.trained.stopped_at]:
         stops = ", ".join(f"{run.name} at step {run.trained.stopped_at:,}" for run in stopped)
-        notes.append(Note(f"val.early_stop has ended {stops}", "training was stopped early", _names(stopped)))
+        names = tuple(run.name for run in stopped)
+        notes.append(Note(f"val.early_stop has ended {stops}", "training was stopped early", names))
     return list(dict.fromkeys([*notes, *_head_start(runs), *_budgets(runs), *_of_code(runs)]))
-
-
-def _names(runs: Iterable[Run]) -> tuple[str, ...]:
-    return tuple(run.name for run in runs)
 
 
 def _head_start(runs: Sequence[Run]) -> list[Note]:
@@ -167,11 +164,8 @@ def sources(runs: Sequence[Run]) -> list[str]:
 
 def own_test(run: Run) -> Run | None:
     """Return the test of a training run; None if it has none, or one of other than its best or newest weights."""
-    folder = test_folder(run)
-    if folder is None:
-        return None
-    test = read_run(folder, run.name)
-    if not test.measured or _is_of_edited_network(test):
+    test = _stored_test(run)
+    if test is None:
         return None
     models = run.root / MODELS
     best = None if trades_metric_for_texture(run.options, None) else best_weights(models)
@@ -181,7 +175,7 @@ def own_test(run: Run) -> Run | None:
         digests = {part.origin.weights for _, part in run.validations if part.origin}
     if _tests(test, run, digests, [path.name for path in files] or None):
         return replace(test, trained_by=run, membership=run.membership, budget_note=run.budget_note)
-    log.info("%s: ignored, as it measured other weights than those that %s hands out", folder, run.root)
+    log.info("%s: ignored, as it measured other weights than those that %s hands out", test.root, run.root)
     return None
 
 
@@ -192,20 +186,24 @@ def results_of(run: Run, weights: Path, digest: str, step: int | None) -> Run:
         digest: The digest of the weights that are taken from it.
         step: The step of the checkpoint in this run; None: it is from elsewhere.
     """
-    folder = test_folder(run)
-    if folder and (test := read_run(folder, run.name)).measured and not _is_of_edited_network(test):
+    if test := _stored_test(run):
         if _tests(test, run, {digest}, [] if step is None else [weights.name]):
             return test
-        log.info("%s: ignored, as it measured other weights than %s", folder, weights)
+        log.info("%s: ignored, as it measured other weights than %s", test.root, weights)
     found = [*run.validations, *run.measured.items()]  # the newest validation has the values of the baseline, too
     own = {name: part for name, part in found if step is not None and _is_of_weights(part, digest, step)}
     return replace(run, measured=own, validation={}, course={})
 
 
-def _is_of_edited_network(test: Run) -> bool:
+def _stored_test(run: Run) -> Run | None:
+    """Return the test of a run, if it has results of the network that was trained."""
+    folder = test_folder(run)
+    if folder is None or not (test := read_run(folder, run.name)).measured:
+        return None
     if test.is_of_edited_network:
         log.info("%s: ignored, as the code of the network was edited between the training and this test", test.root)
-    return test.is_of_edited_network
+        return None
+    return test
 
 
 def _is_of_weights(part: Measured, digest: str, step: int) -> bool:

@@ -9,7 +9,7 @@ from vsr.config.traits import trait_at
 from vsr.reports.measured import Measured
 from vsr.reports.runs import Run
 from vsr.runs.differences import differences
-from vsr.runs.origin import Origin, listed
+from vsr.runs.origin import Origin
 from vsr.runs.record import Record
 from vsr.tools.comparing.same_training import Obstacle
 from vsr.utils.names import BEST_WEIGHTS
@@ -95,7 +95,7 @@ def _of_val(one: Run, other: Run, *, has_methods: bool) -> Iterator[Obstacle]:
     for each in option_differences({"val": sections[0]}, {"val": sections[1]}, ["measurement"]):
         option = ".".join(each.key.split(".")[:2])  # val.best of val.best.metric
         if trait_at(option).compared in compared_here:
-            yield Obstacle(each.key, _text(each.before), _text(each.now))
+            yield Obstacle.of(each.key, each.before, each.now)
 
 
 def _of_set(one: Run, other: Run, set_name: str) -> Iterator[Obstacle]:
@@ -118,7 +118,7 @@ def _of_set(one: Run, other: Run, set_name: str) -> Iterator[Obstacle]:
         is_shared = same_type or (name in ours and name in theirs)  # classes have arguments of their own
         trait = trait_at(prefix + name, one.options)
         if is_shared and trait.compared != "never" and not trait.locates:
-            yield Obstacle(each.key, _text(each.before), _text(each.now))
+            yield Obstacle.of(each.key, each.before, each.now)
 
 
 def _section(run: Run, set_name: str) -> tuple[str, Mapping[str, Any]]:
@@ -127,7 +127,3 @@ def _section(run: Run, set_name: str) -> tuple[str, Mapping[str, Any]]:
         if key != "train" and isinstance(section, Mapping) and (section.get("name") or key) == set_name:
             return key, section
     return "", {}
-
-
-def _text(value: Any) -> str:
-    return listed(value) or "null"

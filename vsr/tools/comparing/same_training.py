@@ -33,6 +33,11 @@ class Obstacle(NamedTuple):
     one: str
     other: str
 
+    @classmethod
+    def of(cls, key: str, one: Any, other: Any) -> "Obstacle":
+        """Return the obstacle for two values of an option."""
+        return cls(key, listed(one) or "null", listed(other) or "null")
+
 
 @dataclass(frozen=True, kw_only=True)
 class _Intent:
@@ -109,16 +114,16 @@ def _of_progress(one: Training, other: Training) -> Iterator[Obstacle]:
     if is_cut and one.step and other.step and (one.step, one.cut_by) != (other.step, other.cut_by):
         yield Obstacle(STEPS, one.progress, other.progress)
 
-    rules = [(each.record.options.get("val") or {}).get("early_stop") for each in (one, other)]
+    rules = [_option(each.record, "val", "early_stop") for each in (one, other)]
     is_varied = any(each.membership and overlaps(EARLY_STOP, each.membership.varied or ()) for each in (one, other))
     is_known = one.record.options and other.record.options
     if (one.stopped_at or other.stopped_at) and is_known and rules[0] != rules[1] and not is_varied:
-        yield Obstacle(EARLY_STOP, _text(rules[0]), _text(rules[1]))
+        yield Obstacle.of(EARLY_STOP, *rules)
 
 
 def _of_average(one: Training, other: Training) -> Iterator[Obstacle]:
     """Yield a difference if one run has shortened the average that both state, and the other one has kept it."""
-    stated = {(each.record.options.get("train") or {}).get("ema_decay") for each in (one, other)}
+    stated = {_option(each.record, "train", "ema_decay") for each in (one, other)}
     ours, theirs = (each.root and read_budget(each.root) for each in (one, other))
     is_varied = any(each.membership and overlaps("accept", each.membership.varied or ()) for each in (one, other))
     if not ours or not theirs or ours.limits_average == theirs.limits_average or len(stated) > 1 or is_varied:
@@ -170,7 +175,7 @@ def _of_length(one: Record, other: Record, found: Sequence[Difference], intent: 
     if one.steps is None or other.steps is None or intent.equal_time:
         yield from options
     elif one.steps != other.steps and (options or not _see_equal_samples(one, other)):
-        hours = _train_option(one, "hours")
+        hours = _option(one, "train", "hours")
         key = f"{STEPS} within train.hours: {hours:g}" if hours and not options else STEPS
         yield Obstacle(key, f"{one.steps:,}", f"{other.steps:,}")
         yield from options
@@ -178,14 +183,14 @@ def _of_length(one: Record, other: Record, found: Sequence[Difference], intent: 
 
 def _see_equal_samples(one: Record, other: Record) -> bool:
     """Return whether train.scale_iterations has turned other batches into other steps."""
-    is_scaled = any(_train_option(each, "scale_iterations") for each in (one, other))
+    is_scaled = any(_option(each, "train", "scale_iterations") for each in (one, other))
     if not (is_scaled and one.steps and one.samples and other.steps and other.samples):
         return False
     return abs(one.steps * one.samples - other.steps * other.samples) <= max(one.samples, other.samples)
 
 
-def _train_option(record: Record, name: str) -> Any:
-    return (record.options.get("train") or {}).get(name)
+def _option(record: Record, section: str, name: str) -> Any:
+    return (record.options.get(section) or {}).get(name)
 
 
 def _of_fit(one: Start, other: Start, *, same_network: bool) -> Iterator[Obstacle]:
@@ -204,10 +209,10 @@ def _of_start(one: Record, other: Record, intent: _Intent, *, same_network: bool
     digests = (one.start.digest, other.start.digest)
     if digests[0] == digests[1] or intent.varies(STARTING_WEIGHTS):
         return
-    paths = (_start_option(one), _start_option(other))
+    paths = [_option(each, "path", "pretrain_network_g") for each in (one, other)]
     if NO_WEIGHTS in digests:
         if not intent.from_scratch:
-            yield Obstacle(STARTING_WEIGHTS, *map(_text, paths))
+            yield Obstacle.of(STARTING_WEIGHTS, *paths)
         return
 
     other_content = Obstacle(f"the weights in {STARTING_WEIGHTS}", *digests)
@@ -217,22 +222,18 @@ def _of_start(one: Record, other: Record, intent: _Intent, *, same_network: bool
         if paths[0] == paths[1]:
             yield other_content
         elif same_network and same_seed:
-            yield Obstacle(STARTING_WEIGHTS, *map(_text, paths))
+            yield Obstacle.of(STARTING_WEIGHTS, *paths)
         return
 
     for each in _of_stage(first, second, intent):
         yield each._replace(key=f"{each.key} in the run of {STARTING_WEIGHTS}")
     if _is_best(paths[0]) != _is_best(paths[1]):
-        yield Obstacle(STARTING_WEIGHTS, *map(_text, paths))
+        yield Obstacle.of(STARTING_WEIGHTS, *paths)
     elif one.start.cut_at != other.start.cut_at:
         steps = [f"step {start.cut_at:,}" if start.cut_at else "its end" for start in (one.start, other.start)]
         yield Obstacle(f"how far the run of {STARTING_WEIGHTS} had come", *steps)
     elif not differences(first, second, TRAINING) and paths[0] == paths[1]:
         yield other_content
-
-
-def _start_option(record: Record) -> Any:
-    return (record.options.get("path") or {}).get("pretrain_network_g")
 
 
 def _is_best(option: Any) -> bool:
@@ -242,8 +243,4 @@ def _is_best(option: Any) -> bool:
 
 
 def _obstacle(difference: Difference) -> Obstacle:
-    return Obstacle(difference.key, _text(difference.before), _text(difference.now))
-
-
-def _text(value: Any) -> str:
-    return listed(value) or "null"
+    return Obstacle.of(difference.key, difference.before, difference.now)

@@ -13,6 +13,7 @@ from matplotlib.axes import Axes
 from matplotlib.figure import Figure
 from matplotlib.patches import Rectangle
 
+from vsr.data.augment import Region
 from vsr.media.images import Frame, read_image
 from vsr.reports.results import decimals_of
 from vsr.reports.runs import Run, frames_of, metrics_of, worst_frames
@@ -21,6 +22,7 @@ from vsr.tools.comparing.comparable import all_pairs, of_measurement
 from vsr.tools.pages.figure_files import figure_files, save_figure
 from vsr.tools.pages.originals import originals
 from vsr.tools.pages.pictures import saved_picture, shown_picture
+from vsr.tools.prepare.contact_sheet import largest_square
 from vsr.utils.records import Record
 from vsr.utils.text import and_more
 
@@ -34,19 +36,6 @@ MOST_IN_ONE_ROW = 3  # crops; more are set in two rows
 
 
 @dataclass(frozen=True)
-class Box:
-    """A region of a frame, in pixels of the output."""
-
-    left: int
-    top: int
-    width: int
-    height: int
-
-    def crop(self, picture: Frame) -> Frame:
-        return picture[self.top : self.top + self.height, self.left : self.left + self.width]
-
-
-@dataclass(frozen=True)
 class Panel:
     """The whole frame of a method, and its value as text."""
 
@@ -55,13 +44,15 @@ class Panel:
     value: str = ""
 
 
-def write_figure(path: Path, runs: Sequence[Run], *, frame: str | None = None, box: Box | None = None) -> list[Path]:
+def write_figure(
+    path: Path, runs: Sequence[Run], *, frame: str | None = None, box: Sequence[int] | None = None
+) -> list[Path]:
     """Write the figure as PNG and PDF, and return both files.
 
     Args:
         path: The path of either file.
         frame: 'KEY' or 'SET/KEY'; None: the frame of the first set with the median value.
-        box: The enlarged region; None: the region with the most detail.
+        box: Left, top, width and height of the enlarged region, in pixels of the output; None: the most detailed one.
 
     Raises:
         ValueError: The frame or the box does not exist, a run has not saved the frame, or another file is in the way.
@@ -70,12 +61,11 @@ def write_figure(path: Path, runs: Sequence[Run], *, frame: str | None = None, b
     set_name, key = _choose_frame(runs, frame)
     panels = _panels(runs, set_name, key)
     whole = panels[-1].picture  # the ground truth, if there is one
-    box = box or _most_detailed(whole)
-    _check_box(box, whole)
+    region = _checked_box(box, whole) if box else _most_detailed(whole)
     log.info("figure: --frame %s/%s --box %d %d %d %d; values are those of the whole frame",
-             set_name, key, box.left, box.top, box.width, box.height)  # fmt: skip
+             set_name, key, region.left, region.top, region.width, region.height)  # fmt: skip
 
-    return save_figure(path, lambda: _draw(Panel(key, whole, set_name), panels, box))
+    return save_figure(path, lambda: _draw(Panel(key, whole, set_name), panels, region))
 
 
 def _choose_frame(runs: Sequence[Run], frame: str | None) -> tuple[str, str]:
@@ -151,29 +141,25 @@ def _value(records: Sequence[Record], key: str, metric: str) -> str:
     return f"{metric} {value:.{decimals_of([value])}f}"
 
 
-def _most_detailed(picture: Frame) -> Box:
+def _most_detailed(picture: Frame) -> Region:
     """Return the square of a quarter of the short side in which the picture has the most fine detail."""
-    height, width = picture.shape[:2]
-    side = max(1, min(height, width) // 4)
     detail = np.abs(cv2.Laplacian(picture.mean(axis=2), cv2.CV_64F))
-    sums = cv2.boxFilter(detail, -1, (side, side), anchor=(0, 0))  # of the square that starts at each pixel
-    inside = sums[: height - side + 1, : width - side + 1]
-    top, left = np.unravel_index(inside.argmax(), inside.shape)
-    return Box(int(left), int(top), side, side)
+    return largest_square(detail, max(1, min(detail.shape) // 4))
 
 
-def _check_box(box: Box, picture: Frame) -> None:
-    height, width = picture.shape[:2]
-    fits_across = 0 <= box.left < box.left + box.width <= width
-    fits_down = 0 <= box.top < box.top + box.height <= height
-    if not (fits_across and fits_down):
+def _checked_box(box: Sequence[int], picture: Frame) -> Region:
+    left, top, width, height = box
+    region = Region(top, left, height, width)
+    whole = Region(0, 0, *picture.shape[:2])
+    if min(width, height) < 1 or not whole.contains(region):
         raise ValueError(
-            f"--box: expected LEFT TOP WIDTH HEIGHT within the frame of {width}x{height}, "
-            f"got {box.left} {box.top} {box.width} {box.height}."
+            f"--box: expected LEFT TOP WIDTH HEIGHT within the frame of {whole.width}x{whole.height}, "
+            f"got {left} {top} {width} {height}."
         )
+    return region
 
 
-def _draw(whole: Panel, panels: Sequence[Panel], box: Box) -> Figure:
+def _draw(whole: Panel, panels: Sequence[Panel], box: Region) -> Figure:
     """Set the frame on the left, as high as the rows of crops on its right. All lengths are in inches."""
     rows = 1 if len(panels) <= MOST_IN_ONE_ROW else 2
     columns = math.ceil(len(panels) / rows)
@@ -206,6 +192,6 @@ def _draw(whole: Panel, panels: Sequence[Panel], box: Box) -> Figure:
     for number, panel in enumerate(panels):
         row, column = divmod(number, columns)
         left = frame_width + GAP + column * (crop_width + GAP)
-        crop = Panel(panel.name, box.crop(panel.picture), panel.value)
+        crop = Panel(panel.name, panel.picture[box.top : box.bottom, box.left : box.right], panel.value)
         place(crop, left, row * (crop_height + LABEL), crop_width, crop_height)
     return figure

@@ -211,6 +211,14 @@ def _missing(variant: Variant, column: Column, values: Mapping[int, float]) -> l
     return [Note(f"{name}: {text}", printed, (name,)) for name in lacking]
 
 
+def had_equal_time(runs: Sequence[Run]) -> bool:
+    return all(run.membership and run.membership.equal_time for run in runs)
+
+
+def have_earlier_stage(runs: Sequence[Run]) -> bool:
+    return any(run.trained.record.start and run.trained.record.start.run for run in runs)
+
+
 def _steps(variant: Variant) -> str:
     steps = sorted({run.trained.step or 0 for run in variant.runs})
     return f"{steps[0]:,}" if len(steps) == 1 else f"{steps[0]:,} to {steps[-1]:,}"
@@ -224,10 +232,10 @@ def _method(variants: Sequence[Variant]) -> list[str]:
         f"Difference to {variants[0].name}: paired by seed, with its {INTERVAL} (Student's t)",
     ]
     runs = [run for variant in variants for run in variant.runs]
-    if runs and all(run.membership and run.membership.equal_time for run in runs):
+    if runs and had_equal_time(runs):
         steps = (f"{variant.name}: {_steps(variant)}" for variant in variants if variant.runs)
         lines.append(f"The variants had the same time, not the same steps ({'; '.join(steps)})")
-    if any(run.trained.record.start and run.trained.record.start.run for run in runs):
+    if have_earlier_stage(runs):
         lines.append("The time of training is that of the last stage")
     if len(variants) > 2:
         lines.append("Each interval holds by itself: of 20 variants without effect, about one seems to differ")

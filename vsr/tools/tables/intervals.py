@@ -36,7 +36,6 @@ class Difference:
 
     mean: float
     margin: float | None
-    seeds: int
 
     def verdict(self, *, higher_is_better: bool) -> Verdict | None:
         """Return BETTER or WORSE only if the interval excludes 0; None for one seed, which shows no noise."""
@@ -68,6 +67,6 @@ def paired_difference(variant: Mapping[int, float], baseline: Mapping[int, float
         return None
     found = estimate(differences)
     if found.spread is None:
-        return Difference(found.mean, None, found.seeds)
+        return Difference(found.mean, None)
     quantile = float(stdtrit(found.seeds - 1, (1 + CONFIDENCE) / 2))
-    return Difference(found.mean, quantile * found.spread / math.sqrt(found.seeds), found.seeds)
+    return Difference(found.mean, quantile * found.spread / math.sqrt(found.seeds))

@@ -16,7 +16,7 @@ from vsr.reports.runs import Run, definitions_of, higher_is_better, metrics_of
 from vsr.tools.comparing.checks import caveats, differences, own_test, sources
 from vsr.tools.comparing.comparable import all_pairs, of_task
 from vsr.tools.comparing.notes import Note, joined
-from vsr.tools.tables.ablation import Ablation, Column, compare_variants
+from vsr.tools.tables.ablation import Ablation, Column, compare_variants, had_equal_time, have_earlier_stage
 from vsr.tools.tables.caption import measured, origins, sentences, statistics
 from vsr.tools.tables.quoted import read_quoted
 from vsr.tools.tables.row_costs import own_size, row_cost
@@ -70,7 +70,7 @@ def make_table(
         rows = [_run_row(run, costs) for run in shown]
         runs_of_rows = {run.name: [run] for run in shown}
         notes = sources(shown)
-        if _had_equal_time(shown):
+        if had_equal_time(shown):
             notes.append("The runs had the same time, not the same steps")
         method = ["Each value is from a single run"]
         doubts = [Note(f"{run.name}: no results") for run in shown if not run.measured]
@@ -88,7 +88,7 @@ def make_table(
     higher = {metric: higher_is_better(shown, metric) for _, metric in metrics}
     caption = definitions_of(shown, higher)
     printed = [*measured(shown, metrics, higher), *method, *sentences([*origins(shown), *doubts], runs_of_rows)]
-    if _had_equal_time(shown):
+    if had_equal_time(shown):
         printed.append("All runs had the same training time")
     if quoted is not None:
         from_papers = read_quoted(quoted, metrics)
@@ -101,7 +101,7 @@ def make_table(
         caption.append(f"{unprocessed.name}: {BESIDE[unprocessed.name]}")
         printed.append(f"The reference \u201c{unprocessed.name}\u201d is {BESIDE[unprocessed.name]}")
     printed += costs.printed()
-    if any(row.hours for row in rows) and any(_has_earlier_stage(run) for run in shown):
+    if any(row.hours for row in rows) and have_earlier_stage(shown):
         printed.append("The training time is that of the last stage")
     return Table(
         rows=rows,
@@ -112,15 +112,6 @@ def make_table(
         paper_caption=printed,
         unranked=unranked,
     )
-
-
-def _had_equal_time(runs: Sequence[Run]) -> bool:
-    return all(run.membership and run.membership.equal_time for run in runs)
-
-
-def _has_earlier_stage(run: Run) -> bool:
-    start = run.trained.record.start
-    return bool(start and start.run)
 
 
 def tested(run: Run) -> Run:

@@ -4,7 +4,7 @@ import csv
 import io
 import math
 import re
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Literal
 
@@ -204,17 +204,6 @@ def _score_columns(table: Table, column: Column) -> list[ShownColumn]:
     return [ShownColumn(title, means, set_name), ShownColumn(f"{title} difference", differences, set_name)]
 
 
-def _lines(
-    table: Table, columns: Sequence[ShownColumn], escape: Callable[[str], str], marks: Sequence[str]
-) -> list[list[str]]:
-    """Return the cells of each row; ``marks`` has a format for each rank."""
-    lines = []
-    for number, row in enumerate(table.rows):
-        cells = [column.cells[number] for column in columns]
-        lines.append([escape(row.label), *(marks[cell.rank].format(cell.text) for cell in cells)])
-    return lines
-
-
 def _latex(table: Table) -> str:
     """Return the table for a paper; what only its author needs is in comments."""
     same_seeds = len({row.seeds for row in table.rows} - {None}) == 1  # the caption has their number
@@ -243,7 +232,10 @@ def _above(mean: str, difference: Cell) -> str:
 def _markdown(table: Table) -> str:
     columns = shown_columns(table)
     titles = ["method", *(markdown(f"{column.set_name} {column.title}") for column in columns)]
-    rows = _lines(table, columns, markdown, ("{}", "**{}**", "{}"))
+    rows = []
+    for number, row in enumerate(table.rows):
+        cells = [column.cells[number] for column in columns]
+        rows.append([markdown(row.label), *(f"**{cell.text}**" if cell.rank == 1 else cell.text for cell in cells)])
     lines = markdown_table([titles, *rows], numbers=True)
     caption = [f"{markdown(text)}.  " for text in table.caption]
     return "\n".join([*lines, "", *caption])

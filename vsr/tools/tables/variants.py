@@ -1,7 +1,7 @@
 """Group runs into the variants of an ablation: the runs of a variant differ only in their seed."""
 
 import re
-from collections.abc import Callable, Hashable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
@@ -47,13 +47,6 @@ def variants_of(runs: Sequence[Run], baseline: str | None = None) -> list[Varian
             return [variant, *(other for other in variants if other is not variant)]
     names = and_more([variant.name for variant in variants], 8)
     raise ValueError(f"--baseline: expected one of {names}, got {baseline}.")
-
-
-def _group_by(runs: Sequence[Run], key: Callable[[Run], Hashable]) -> list[list[Run]]:
-    groups: dict[Hashable, list[Run]] = {}
-    for run in runs:
-        groups.setdefault(key(run), []).append(run)
-    return list(groups.values())
 
 
 def _group_by_variant(runs: Sequence[Run]) -> list[list[Run]]:
@@ -113,8 +106,11 @@ def _with_distinct_seeds(group: list[Run]) -> list[list[Run]]:
     """Split runs of equal options if a seed repeats: then their code differed, and only their names show it."""
     if not _repeats_a_seed(group):
         return [group]
+    by_name: dict[str, list[Run]] = {}
+    for run in group:
+        by_name.setdefault(_name_without_seed(run), []).append(run)
     parts: list[list[Run]] = []
-    for part in _group_by(group, _name_without_seed):
+    for part in by_name.values():
         if _repeats_a_seed(part):
             parts += [[run] for run in part]
         else:
