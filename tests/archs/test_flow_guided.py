@@ -163,7 +163,7 @@ def test_weights_of_the_other_kind_are_refused_or_warned_of(was_guided, caplog):
 
 def test_the_second_stage_takes_the_whole_alignment_of_the_first(caplog):
     first = guided(with_tsa=False).state_dict()
-    loaded = fill(guided(), first, source="a.pth", strict=False)
+    loaded = fill(guided(), first, source="a.pth", strict=False).keys()
     assert loaded == {name for name in first if not name.startswith("fusion.")}
     assert "flow_guided" not in caplog.text
 

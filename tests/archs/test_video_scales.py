@@ -28,7 +28,7 @@ def test_real_world_networks_enlarge_by_two_with_most_weights_of_x4(name: str, a
     four, two = (vsr.build_network({"type": name, **arguments, "scale": scale}) for scale in (4, 2))
     assert two.scale == 2
     assert two(torch.rand(1, 2, 3, 8, 12)).shape == (1, 2, 3, 16, 24)
-    taken = fill(two, four.state_dict(), source="x4.pth", strict=False)
+    taken = fill(two, four.state_dict(), source="x4.pth", strict=False).keys()
     lacking = {"upconv2.weight"} if name == "RealViformer" else set()
     assert set(two.state_dict()) - taken == lacking
 
@@ -50,10 +50,10 @@ def test_x2_begins_with_all_of_x4_but_the_step_that_it_lacks(name: str, caplog: 
     torch.manual_seed(0)
     four, two, three = (vsr.build_network({"type": name, **NETWORKS[name], "scale": scale}) for scale in (4, 2, 3))
     caplog.set_level(logging.INFO, logger="vsr")
-    assert fill(two, four.state_dict(), source="x4.pth", strict=False) == set(two.state_dict())
+    assert fill(two, four.state_dict(), source="x4.pth", strict=False).keys() == set(two.state_dict())
     assert "2 unexpected: upconv1.weight, upconv1.bias" in caplog.text
     assert two.state_dict().keys() < four.state_dict().keys()
-    taken = fill(three, four.state_dict(), source="x4.pth", strict=False)
+    taken = fill(three, four.state_dict(), source="x4.pth", strict=False).keys()
     assert three.state_dict().keys() - taken == {"upconv2.weight", "upconv2.bias"}
     assert f"{len(taken)} of {len(taken) + 2} tensors loaded" in caplog.text
 

@@ -156,7 +156,7 @@ def test_weights_that_are_not_finite_are_refused_by_name(value: float, dtype: to
     with pytest.raises(ValueError, match="expected finite weights"):
         convert(tmp_path / "net.pth", tmp_path / "new.pth")
     other = vsr.build_network({"type": "MSRResNet", "num_feat": 4, "num_block": 1})
-    loaded = fill(other, weights, source="net.pth", strict=False)  # the way out: it keeps its own there
+    loaded = fill(other, weights, source="net.pth", strict=False).keys()  # the way out: it keeps its own there
     assert weights.keys() - loaded == {"body.0.conv2.weight"}
     assert other.body[0].conv2.weight.isfinite().all()
 

@@ -21,10 +21,8 @@ def expects_bgr(path: Path, content: Mapping[Any, Any], weights: Mapping[str, Te
     """Return whether a checkpoint was trained on BGR; warn if that is likely, but unknown.
 
     Args:
-        path: The file.
-        content: All of it.
-        weights: The tensors of its network.
-        stated: path.bgr_g. It describes the start of a run, so it does not apply to the files that vsr writes.
+        content, weights: All that the file holds, and the tensors of its network.
+        stated: path.bgr_g. It describes starting weights, so it does not apply to the files that vsr writes.
     """
     if stated is None and not can_turn_colours(weights):
         return False

@@ -1,14 +1,13 @@
-"""Detect the arguments of single-image networks and discriminators from the shapes of their tensors."""
+"""Detect the arguments of networks for images and stereo pairs, and of discriminators, from their tensors."""
 
 import math
 import re
 from typing import Any
 
-from vsr.weights.shapes import Assumed, Shapes, count, in_out, root, unless_rgb
+from vsr.weights.shapes import Assumed, Shapes, count, has_any, in_out, root, unless_rgb
 
 
 def msrresnet(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
-    del assume
     num_feat = shapes["conv_first.weight"][0]
     factor = root(shapes["upconv1.weight"][0] // num_feat, "upconv1.weight: channels in / out")
     return {
@@ -38,7 +37,6 @@ def edsr(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
 
 
 def quick_deblur(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
-    del assume
     return {
         "type": "QuickDeblur",
         "num_feat": shapes["coarse_trunk.0.weight"][0],
@@ -248,6 +246,91 @@ def span(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
     }
 
 
+def ridnet(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
+    assume("the published network works on [0, 255]", img_range=255.0)
+    mid_channels, channels, *_ = shapes["head.weight"]
+    option = {"type": "RIDNet", "mid_channels": mid_channels, "num_block": count(shapes, r"body\.(\d+)\.")}
+    if channels != 3:
+        option |= {"in_channels": channels, "out_channels": channels}
+    return option
+
+
+def ecbsr(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
+    width, channels, *_ = shapes["backbone.0.conv3x3.weight"]
+    blocks = count(shapes, r"backbone\.(\d+)\.")
+    if "backbone.0.act.weight" not in shapes:
+        raise ValueError("ECBSR has these tensors with any activation except prelu, but would restore differently.")
+    assume("the published recipes have no identity", with_idt=False)
+    return {
+        "type": "ECBSR",
+        "num_in_ch": channels,
+        "num_out_ch": channels,
+        "num_block": blocks - 2,
+        "num_channel": width,
+        "act_type": "prelu",
+        "scale": math.isqrt(shapes[f"backbone.{blocks - 1}.conv3x3.weight"][0] // channels),
+    }
+
+
+def nafnet(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
+    width, img_channel, *_ = shapes["intro.weight"]
+    levels = range(count(shapes, r"downs\.(\d+)\."))
+    baseline = has_any(shapes, r"\.se\.1\.")
+    name = "Baseline" if baseline else "NAFNet"
+    option = {
+        "img_channel": img_channel,
+        "width": width,
+        "enc_blk_nums": [count(shapes, rf"encoders\.{i}\.(\d+)\.") for i in levels],
+        "middle_blk_num": count(shapes, r"middle_blks\.(\d+)\."),
+        "dec_blk_nums": [count(shapes, rf"decoders\.{i}\.(\d+)\.") for i in levels],
+    }
+    if not baseline:
+        option["attention"] = (
+            "sca" if has_any(shapes, r"\.sca\.1\.") else "eca" if has_any(shapes, r"\.sca\.conv\.") else "none"
+        )
+        option["skip"] = "fft" if "skips.0.conv1.weight" in shapes else "identity"
+        option["depthwise"] = "doconv" if has_any(shapes, r"\.conv2\.W$") else "conv"
+    else:
+        block = next(name.removesuffix("beta") for name in shapes if name.endswith(".beta"))
+        channels = shapes[f"{block}conv1.weight"][1]
+        option["dw_expand"] = shapes[f"{block}conv1.weight"][0] // channels
+        option["ffn_expand"] = shapes[f"{block}conv4.weight"][0] // channels
+    assume(
+        f"{name}Local has the same tensors, and averages over windows of 1.5 times its train_size instead of the whole "
+        "image: the published results on GoPro and REDS belong to it. `vsr restore --pooling local` uses it, and so "
+        "do options with that type",
+        type=name,
+    )
+    return option
+
+
+def nafssr(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
+    width, channels, *_ = shapes["intro.weight"]
+    num_blks = count(shapes, r"body\.(\d+)\.")
+    fused = [i for i in range(num_blks) if f"body.{i}.module.fusion.beta" in shapes]
+    guided = [i for i in range(num_blks) if f"fusions.{i}.gate.weight" in shapes]
+    option: dict[str, Any] = {
+        "up_scale": root(shapes["up.0.weight"][0] // channels, "up.0.weight: channels out / of the image"),
+        "width": width,
+        "num_blks": num_blks,
+        "img_channel": channels,
+    }
+    if guided or fused:
+        assume("it averages over windows of 1.5 times the size of its training images", train_size=[1, 6, 30, 90])
+    if guided:
+        assume("it only affects training", drop_path_rate=0.0)
+        assume("it searches the other view this far", max_disparity=24)
+        return {"type": "GuidedNAFSSR", **option, "fusion_after": guided}
+    assume("these only affect training", drop_path_rate=0.0, drop_out_rate=0.0)
+    if not fused:
+        assume("a network without fusion of the views restores single images", dual=False)
+        return {"type": "NAFNetSR", **option}
+    if len(fused) < num_blks:
+        option |= {"fusion_from": fused[0], "fusion_to": fused[-1]}
+    assume("NAFNetSR with dual has the same tensors, but averages over the whole image", type="NAFSSR")
+    return option
+
+
 # ---- discriminators
 
 
@@ -258,7 +341,6 @@ def unet_discriminator(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
 
 
 def vgg_discriminator(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
-    del assume
     num_feat, num_in_ch, *_ = shapes["conv0_0.weight"]
     size = 256 if "conv5_0.weight" in shapes else 128
     return {"type": "VGGStyleDiscriminator", "num_in_ch": num_in_ch, "num_feat": num_feat, "input_size": size}

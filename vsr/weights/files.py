@@ -7,7 +7,7 @@ import sys
 import zipfile
 from _compat_pickle import IMPORT_MAPPING
 from collections import OrderedDict
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from pathlib import Path
 from types import ModuleType
 from typing import IO, Any
@@ -19,7 +19,6 @@ from torch.serialization import get_unsafe_globals_in_checkpoint, safe_globals
 from vsr.utils.files import atomic_write
 from vsr.utils.names import OPTIONS
 from vsr.utils.old_checkpoints import load_safely
-from vsr.weights.torchscript import is_frozen, is_program, without_code
 
 # Classes of the standard library that trainers save with tensors. All others are rejected, because some functions there
 # could do harm.
@@ -78,6 +77,7 @@ _MEMBERS = (
 
 
 _TORCH_PICKLE = b"\x80\x02\x8a\nl\xfc\x9cF\xf9 j\xa8P\x19."  # start of files written by torch before 1.6
+_CODE = ("code/", "constants", "traced_inputs")  # the members of a TorchScript program that are never read
 _METADATA = {"written_by": "vsr"}  # of .safetensors files
 ENTRY = "vsr"  # an attribute of a checkpoint, or a key of its metadata; see ``vsr.weights.trained_with``
 
@@ -117,7 +117,6 @@ def read_file(path: Path, *, device: str = "cpu") -> Any:
     torch archive are verified.
 
     Args:
-        path: The file.
         device: 'meta': only read names and shapes, which is fast.
 
     Raises:
@@ -132,7 +131,7 @@ def read_file(path: Path, *, device: str = "cpu") -> Any:
             return _safetensors(path).load_file(path)
         if device != "meta":
             _check_sums(path)
-        return _read(path, without_code(path) if is_program(path) else None, device)
+        return _read(path, _program_without_code(path), device)
     except (MemoryError, _RefusedError):
         raise
     except Exception as error:  # damaged or malicious files cause many kinds
@@ -175,11 +174,7 @@ def with_entries(networks: Mapping[str, Any], entries: Mapping[str, str]) -> dic
 
 
 def write_file(path: Path, weights: Mapping[str, Tensor], entries: Mapping[str, str] | None = None) -> None:
-    """Write a network's tensors atomically: a .safetensors file contains them directly, others under 'params'.
-
-    Args:
-        entries: Texts to store beside them, or in the metadata.
-    """
+    """Write tensors and texts atomically: a .safetensors file has the tensors directly, others under 'params'."""
     entries = entries or {}
     path.parent.mkdir(parents=True, exist_ok=True)
     if path.suffix == ".safetensors":
@@ -255,7 +250,7 @@ def other_kind(path: Path) -> tuple[str, str] | None:
         for pattern, what, advice in _MEMBERS:
             if any(re.fullmatch(pattern, name) for name in names):
                 return what, advice
-        if is_frozen(names):
+        if _has_part(names, "constants.pkl") and not _has_part(names, "data/"):
             return "a frozen TorchScript program, whose weights are constants in its code", _SOURCE
     if start.lstrip().lower().startswith((b"<!doctype html", b"<html")):
         return "a web page", "Download the file itself, not the page that links to it."
@@ -291,6 +286,28 @@ def _check_sums(path: Path) -> None:
                 f"{path}: expected unchanged data, but the checksum of {changed} in it differs. "
                 "Download or copy the file again."
             )
+
+
+def _program_without_code(path: Path) -> bytes | None:
+    """Return a file of ``torch.jit.save`` without its code; None for any other file.
+
+    ``torch.load`` reads the rest like a network that was saved as an object.
+    """
+    if not zipfile.is_zipfile(path):
+        return None
+    kept = io.BytesIO()
+    with zipfile.ZipFile(path) as program, zipfile.ZipFile(kept, "w") as archive:
+        if not _has_part(program.namelist(), "constants.pkl"):
+            return None
+        for member in program.infolist():
+            if not _has_part([member.filename], _CODE):
+                archive.writestr(member.filename, program.read(member))
+    return kept.getvalue()
+
+
+def _has_part(members: Collection[str], start: str | tuple[str, ...]) -> bool:
+    """Return whether a member of a torch archive has a name that begins so, within the archive's only folder."""
+    return any(member.partition("/")[2].startswith(start) for member in members)
 
 
 def _read(path: Path, program: bytes | None, device: str) -> Any:

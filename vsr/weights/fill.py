@@ -13,17 +13,9 @@ from vsr.utils.meta import on_meta
 from vsr.utils.text import and_more
 from vsr.weights.build import build_network
 from vsr.weights.grey import folded_to_grey
-from vsr.weights.key_maps import translate
 from vsr.weights.mismatch import compare, random_share
 
 log = logging.getLogger(__name__)
-
-
-def fitting_option(option: Option, weights: Mapping[str, Tensor], source: str) -> dict[str, Tensor]:
-    """Return ``weights`` by the names of the network of ``option``; raise ValueError unless all match."""
-    with on_meta():
-        network = build_network(option)
-    return _fitting(network, weights, source=source, strict=True)
 
 
 def fill(
@@ -36,11 +28,11 @@ def fill(
     is_stage: bool = False,
     must_fit: bool = False,
     option: str = "network_g",
-) -> set[str]:
-    """Copy ``weights`` into ``network``; return the names of the loaded tensors.
+    only_check: bool = False,
+) -> dict[str, Tensor]:
+    """Copy ``weights`` into ``network``; return those that were loaded, by the network's names.
 
     Args:
-        network: The network to load into.
         weights: The tensors, as returned by ``read_weights``; names of another framework are translated if that
             increases the number of matches.
         source: Name of the file, for messages.
@@ -50,43 +42,11 @@ def fill(
         is_stage: The weights are from an earlier stage, so further parts and another scale cause no warning.
         must_fit: Refuse any other difference that leaves parameters random, although ``strict`` is not set.
         option: 'network_g' or 'network_d', for messages.
+        only_check: Copy nothing.
 
     Raises:
         ValueError: There is a difference and ``strict`` is set, or nothing matches.
     """
-    fitting = _fitting(
-        network,
-        weights,
-        source=source,
-        strict=strict,
-        fold_rgb=fold_rgb,
-        is_stage=is_stage,
-        must_fit=must_fit,
-        option=option,
-    )
-    network.load_state_dict(fitting, strict=False)
-    return set(fitting)
-
-
-def fits_as_stage(network: nn.Module, weights: Mapping[str, Tensor]) -> bool:
-    """Return whether ``weights`` fit ``network``, but for its scale and for whole parts, as between stages."""
-    weights = in_own_names(weights, "the checkpoint", network.state_dict().keys())
-    mismatch = compare(network, folded_to_grey(network, weights)[0])
-    return not mismatch.exists or mismatch.is_next_stage()
-
-
-def _fitting(
-    network: nn.Module,
-    weights: Mapping[str, Tensor],
-    *,
-    source: str,
-    strict: bool,
-    fold_rgb: bool = False,
-    is_stage: bool = False,
-    must_fit: bool = False,
-    option: str = "network_g",
-) -> dict[str, Tensor]:
-    """Return those of ``weights`` that match ``network``, by its names; see ``fill``."""
     own = network.state_dict()
     if weights.keys() != own.keys():
         weights = in_own_names(weights, source, own.keys())
@@ -119,7 +79,24 @@ def _fitting(
             raise ValueError(f"{source}: {report} Use a checkpoint of an earlier step, or download the file again.")
         left = random_share(network, own.keys() - broken)
         findings.found("unfitting_weights", f"{source}: {report} They are not loaded{left}. Use an earlier checkpoint")
-    return {name: value for name, value in fitting.items() if name not in broken}
+    fitting = {name: value for name, value in fitting.items() if name not in broken}
+    if not only_check:
+        network.load_state_dict(fitting, strict=False)
+    return fitting
+
+
+def fitting_option(option: Option, weights: Mapping[str, Tensor], source: str) -> dict[str, Tensor]:
+    """Return ``weights`` by the names of the network of ``option``; raise ValueError unless all match."""
+    with on_meta():
+        network = build_network(option)
+    return fill(network, weights, source=source, only_check=True)
+
+
+def fits_as_stage(network: nn.Module, weights: Mapping[str, Tensor]) -> bool:
+    """Return whether ``weights`` fit ``network``, but for its scale and for whole parts, as between stages."""
+    weights = in_own_names(weights, "the checkpoint", network.state_dict().keys())
+    mismatch = compare(network, folded_to_grey(network, weights)[0])
+    return not mismatch.exists or mismatch.is_next_stage()
 
 
 def _finite(value: Tensor) -> bool:
@@ -132,6 +109,8 @@ def _finite(value: Tensor) -> bool:
 
 def in_own_names(weights: Mapping[str, Tensor], source: str, wanted: Collection[str] = ()) -> Mapping[str, Tensor]:
     """Return ``weights`` by vsr's names, unless that reduces the number of ``wanted`` names."""
+    from vsr.weights.key_maps import translate  # only here: the weights that vsr has saved need no translation
+
     translated, what = translate(weights)
     if not what or len(translated.keys() & wanted) < len(weights.keys() & wanted):
         return weights

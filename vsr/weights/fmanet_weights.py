@@ -41,7 +41,6 @@ def read_parts(path: Path, read: Callable[[Path], dict[Any, Any]]) -> list[dict[
     Args:
         path: A file, or a folder with model_D_best.pt and, for stage 2, model_R_best.pt. A file of Net^R needs
             the file of Net^D beside it, such as model_R_best.pt and model_D_best.pt.
-        read: Function that reads a file.
 
     Raises:
         FileNotFoundError: The folder has no such files, or only a file of Net^R.

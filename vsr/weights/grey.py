@@ -7,7 +7,6 @@ import torch
 from torch import Tensor, nn
 
 from vsr.archs.blocks import LUMA
-from vsr.archs.span import with_branches
 from vsr.interfaces import spec_of
 
 UNSHUFFLED = (4, 16)  # channels that a grey image has after a pixel unshuffle
@@ -43,6 +42,8 @@ def folded_to_grey(network: nn.Module, weights: Mapping[str, Tensor]) -> tuple[d
             weight = _luma_of_outputs(weight, len(own[name]))
         if weight.shape == own[name].shape:
             folded[name] = weight
+    from vsr.archs.span import with_branches  # only here: an error in that file must not stop other networks
+
     return with_branches(given | folded), list(folded)
 
 

@@ -22,12 +22,11 @@ _DISCRIMINATOR = ("discriminator", "net_d", "netD", "network_d", "params_d", "ad
 
 
 def find_network(content: Any, *, averaged: bool = True, depth: int = 4) -> tuple[str, dict[str, Tensor]] | None:
-    """Return the entry of a file's content with a network ('' for the whole), and its tensors by name.
+    """Return the entry of ``read_file``'s result with a network ('' for the whole), and its tensors by name.
 
     Numbers, texts and everything else between the tensors is dropped.
 
     Args:
-        content: The content, as returned by ``read_file``.
         averaged: Prefer averaged weights to the trained ones.
         depth: Number of nested levels to search.
 

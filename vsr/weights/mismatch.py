@@ -9,8 +9,6 @@ import torch
 from torch import Tensor, nn
 
 from vsr.utils.text import and_more
-from vsr.weights.detect import deduce_option
-from vsr.weights.other_networks import name_other
 
 _GUIDED = "pcd_align.flow_guided"  # the buffer that marks a flow-guided EDVR
 _ENLARGING = re.compile(r"upsampl|upconv|conv_up|subpixels|^up\.")  # layers that depend on the scale
@@ -23,8 +21,7 @@ class Mismatch:
 
     Args:
         network: The name of its class.
-        own: The tensors of the network.
-        weights: The tensors of the checkpoint.
+        own, weights: The tensors of the network, and those of the checkpoint.
         fitting: Names that both have, with the same shape.
         unlike: Names that both have, with other shapes.
         missing: Names that only the network has.
@@ -161,6 +158,9 @@ def _is_same(value: Tensor, buffer: Tensor | None) -> bool:
 
 def _held(weights: Mapping[str, Tensor]) -> str | None:
     """Return the network type of a checkpoint, or None if it cannot be detected."""
+    from vsr.weights.detect import deduce_option  # only here: weights that fit need no detection
+    from vsr.weights.other_networks import name_other
+
     try:
         return str(deduce_option({name: tuple(value.shape) for name, value in weights.items()})[0]["type"])
     except ValueError:

@@ -1,6 +1,7 @@
-"""Find the base class of the model class of a run, and whether a user has replaced its way of restoring."""
+"""Tell the part of a model class that is vsr's from the part that a user has written."""
 
 import inspect
+from typing import Any
 
 from vsr.registry import MODELS
 
@@ -8,22 +9,31 @@ OF_SAMPLES = ("restored", "arranged", "prepare")  # methods of a model class tha
 _RESTORING = ("restore", "extra_inputs_of", *OF_SAMPLES)
 
 
+def is_of_vsr(kind: type) -> bool:
+    return kind.__module__.partition(".")[0] == "vsr"
+
+
+def class_named(model_type: str) -> type:
+    """Return the model class of this name; ``object`` if there is none: its fork may have been unloaded."""
+    entry = MODELS.get(model_type) if model_type in MODELS else None
+    return entry if inspect.isclass(entry) else object
+
+
+def class_of_vsr(kind: type) -> Any:
+    """Return the nearest class of vsr that a model class is, or inherits from; None if there is none."""
+    return next(filter(is_of_vsr, kind.__mro__), None)
+
+
 def base_of_vsr(model_type: str) -> str | None:
-    """Return the name of the nearest class of vsr that a model class is, or inherits from."""
-    return next((kind.__name__ for kind in _classes_of(model_type) if kind.__module__.startswith("vsr.")), None)
+    """Return the name of ``class_of_vsr`` for the model class of this name."""
+    return getattr(class_of_vsr(class_named(model_type)), "__name__", None)
+
+
+def defines(kind: type, *methods: str) -> bool:
+    """Return whether a model class has one of these methods from a class that is not vsr's."""
+    return any(method in vars(base) for base in kind.__mro__ if not is_of_vsr(base) for method in methods)
 
 
 def restores_in_own_way(model_type: str) -> bool:
     """Return whether the user's model class replaces a method on the way from a sample to its restored frames."""
-    return defines(model_type, *_RESTORING)
-
-
-def defines(model_type: str, *methods: str) -> bool:
-    """Return whether a model class has one of these methods from the user."""
-    of_user = [kind for kind in _classes_of(model_type) if not kind.__module__.startswith("vsr.")]
-    return any(method in vars(kind) for kind in of_user for method in methods)
-
-
-def _classes_of(model_type: str) -> tuple[type, ...]:
-    entry = MODELS.get(model_type) if model_type in MODELS else None  # its fork may have been unloaded
-    return inspect.getmro(entry) if inspect.isclass(entry) else ()
+    return defines(class_named(model_type), *_RESTORING)

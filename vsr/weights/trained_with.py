@@ -1,7 +1,7 @@
 """What the tensors of a checkpoint do not show: how its data were scaled, and what a predictor returns.
 
 A checkpoint carries this as one JSON text: a .pth file as an attribute of its dict, which other programs ignore, and a
-.safetensors file in its metadata. The checkpoint of a run on ordinary pictures has no such record.
+.safetensors file in its metadata. Weights for ordinary pictures have no such record.
 """
 
 import dataclasses
@@ -55,10 +55,10 @@ class PredictionSettings:
 
 @dataclass(frozen=True, kw_only=True)
 class TrainedWith:
-    """The options of a run that a user of its weights needs.
+    """The options of a training that a user of its weights needs.
 
     Attributes:
-        prediction: The settings of a predictor; None unless the run predicts frames.
+        prediction: The settings of a predictor; None for any other network.
         network: network_g, if it is one of vsr's. The tensors do not always show the bands or the number of frames.
     """
 

@@ -37,12 +37,7 @@ Report = Callable[[int, int], None]
 def fetch(name: str, folder: str | Path = FOLDER, *, report: Report | None = None) -> Path:
     """Download the entry ``name`` of ``TABLE`` into ``folder``, unless it exists, and return its path.
 
-    If several processes call this, one downloads and the others wait.
-
-    Args:
-        name: A key of ``TABLE``.
-        folder: Created if necessary.
-        report: See ``vsr.utils.download.download``.
+    If several processes call this, one downloads and the others wait. ``vsr.utils.download`` explains ``report``.
 
     Raises:
         ValueError: The name is unknown, or the existing or downloaded file is a different one.

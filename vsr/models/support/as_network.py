@@ -12,13 +12,13 @@ from vsr.inference.tiles import select_output
 from vsr.interfaces import example_extras, spec_of
 from vsr.models.restoration import Batch, RestorationModel
 from vsr.models.support.build import build_model
-from vsr.models.support.own_code import class_of_vsr, replaces
+from vsr.models.support.own_code import replaces
 from vsr.models.support.own_forward import describe_unused_forward, forward_differs_on_noise, noise_for
 from vsr.runs.weights.load import add_facts, load_network, options_beside
 from vsr.utils.command import with_flag
 from vsr.utils.seeds import seeded
 from vsr.weights.loaded_from import remember_checkpoint
-from vsr.weights.model_class import OF_SAMPLES, base_of_vsr, defines, restores_in_own_way
+from vsr.weights.model_class import OF_SAMPLES, base_of_vsr, class_named, class_of_vsr, defines, restores_in_own_way
 
 log = logging.getLogger(__name__)
 
@@ -72,7 +72,7 @@ def load_to_restore(
     options = options or options_beside(path)
     if bare or options is None or not restores_in_own_way(options.model_type):
         network = load_network(path, options, device, param_key=param_key, keep=keep)
-        if not bare and options is not None and defines(options.model_type, "forward"):
+        if not bare and options is not None and defines(class_named(options.model_type), "forward"):
             _check_forward(path, _loaded_model(path, options, device, param_key))
         return network
     model = _loaded_model(path, options, device, param_key)
@@ -108,7 +108,7 @@ def _with_plain_base(model: RestorationModel) -> RestorationModel:
         return select_output(self.network_g(batch["lq"], **self.extra_inputs_of(batch)), "restored")
 
     kind = type(model)
-    base = class_of_vsr(model)
+    base = class_of_vsr(kind)
     plain = type(base.__name__, (base,), {"restore": restore})
     model.__class__ = type(kind.__name__, (kind, plain), {})
     return model

@@ -7,6 +7,8 @@ import logging
 from collections.abc import Iterator
 from types import CodeType
 
+from vsr.weights.model_class import is_of_vsr
+
 log = logging.getLogger(__name__)
 
 # docs/model-classes.md lists both; a test compares them with the page.
@@ -25,7 +27,7 @@ _SEE = "docs/compatibility.md lists the names that vsr uses"
 
 def names_of_vsr(kind: type) -> set[str]:
     """Return the methods and attributes that a model class inherits from vsr's classes."""
-    ours = [each for each in kind.__mro__ if _is_ours(each)]
+    ours = [each for each in kind.__mro__ if is_of_vsr(each)]
     names = {name for each in ours for name in (*vars(each), *inspect.get_annotations(each), *_assigned(each))}
     return {name for name in names if not name.startswith("__")}
 
@@ -115,20 +117,16 @@ def _calls_super(member: object, name: str) -> bool:
     return any(name in code.co_names for code in _codes(member))
 
 
-def _is_ours(kind: type) -> bool:
-    return kind.__module__.partition(".")[0] == "vsr"
-
-
 def _users_classes(kind: type) -> list[type]:
     """Return the user's classes in a model class. Those for BasicSR have none: vsr keeps their names apart."""
     if any(each.__module__.startswith("vsr.compat.") for each in kind.__mro__):
         return []
-    return [each for each in kind.__mro__[:-1] if not _is_ours(each)]
+    return [each for each in kind.__mro__[:-1] if not is_of_vsr(each)]
 
 
 def _inherited(kind: type, name: str) -> object:
     """Return what vsr's classes define under a name; None for an attribute of the instance."""
-    return next((vars(each)[name] for each in kind.__mro__ if _is_ours(each) and name in vars(each)), None)
+    return next((vars(each)[name] for each in kind.__mro__ if is_of_vsr(each) and name in vars(each)), None)
 
 
 def _assigned(kind: type) -> set[str]:

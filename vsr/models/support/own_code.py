@@ -9,17 +9,12 @@ from torch import Tensor, nn
 
 from vsr.config import TrainOptions
 from vsr.config.findings import found
+from vsr.weights.model_class import defines
 
 
 def replaces(model: object, *methods: str) -> bool:
     """Return whether a class of the user's defines one of these methods of ``model``."""
-    users = [kind for kind in type(model).__mro__ if kind.__module__.partition(".")[0] != "vsr"]
-    return any(method in vars(kind) for kind in users for method in methods)
-
-
-def class_of_vsr(model: object) -> Any:
-    """Return the nearest class of vsr that a model inherits from."""
-    return next(kind for kind in type(model).__mro__ if kind.__module__.startswith("vsr."))
+    return defines(type(model), *methods)
 
 
 def check_own_step(model: object, options: TrainOptions) -> None:

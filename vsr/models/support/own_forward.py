@@ -10,12 +10,13 @@ from torch import Tensor, nn
 from vsr.config.findings import found
 from vsr.inference.complexity import input_shapes
 from vsr.interfaces import example_extras, outputs_of, spec_of
-from vsr.models.support.own_code import class_of_vsr, replaces
+from vsr.models.support.own_code import replaces
 from vsr.ops.twins import with_weights
 from vsr.processes import dist
 from vsr.utils.memory import out_of_memory
 from vsr.utils.seeds import keeping_random_state, seeded
 from vsr.utils.source_files import is_users
+from vsr.weights.model_class import class_of_vsr
 
 log = logging.getLogger(__name__)
 
@@ -55,7 +56,7 @@ def forward_differs_on_noise(model: Any) -> bool:
     model.network_spec = spec_of(network)
     results = []
     try:
-        for forward in (type(model).forward, class_of_vsr(model).forward):
+        for forward in (type(model).forward, class_of_vsr(type(model)).forward):
             with seeded(0):
                 x = noise_for(network).to(model.device)
                 results.append(outputs_of(forward(model, {"lq": x, **example_extras(network, x)}))["restored"])
@@ -122,7 +123,7 @@ def _plain_result(model: Any, network: nn.Module, batch: Mapping[str, Any], seed
     try:
         with keeping_random_state(), model.gradients.autocast():
             torch.manual_seed(seed)
-            result: Tensor = class_of_vsr(model).forward(model, batch)["restored"]
+            result: Tensor = class_of_vsr(type(model)).forward(model, batch)["restored"]
         return result.float()
     finally:
         model.network_g, model.parallel = kept

@@ -118,7 +118,7 @@ class TrainingParts(Restorer, Showing):
         )
         if self.trains:
             check_early_copies(self)
-        loaded = load(self.network_g.to(self.device))  # a subclass may have added layers
+        loaded = set(load(self.network_g.to(self.device)))  # a subclass may have added layers
         if self.network_ema is not None:
             with logs.muted(logging.WARNING):  # the same lines again
                 load(self.network_ema)
