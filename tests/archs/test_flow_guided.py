@@ -14,7 +14,7 @@ from vsr.archs.matching_flow import matching_flow, shifted_copies
 from vsr.archs.memory_edvr import MemoryEDVR
 from vsr.config import OffsetWatchOptions
 from vsr.inference.export import export_onnx
-from vsr.inference.features import FeatureCache
+from vsr.inference.shortcuts import FeatureCache
 from vsr.models.support.offset_watch import OffsetWatch
 from vsr.ops import accelerated
 from vsr.ops.deform_conv import ModulatedDeformConv2dPack

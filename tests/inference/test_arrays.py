@@ -1,14 +1,11 @@
 """``vsr.restore`` with numpy arrays: what comes out is of the kind that went in."""
 
-import inspect
-
 import numpy as np
 import pytest
 import torch
 from torch import Tensor, nn
 
 import vsr
-from vsr.inference import Keywords
 
 
 class Doubled(nn.Module):
@@ -80,10 +77,3 @@ def test_tensors_are_restored_as_before() -> None:
 def test_other_arrays_are_refused_with_the_way_out(frames: np.ndarray, message: str) -> None:
     with pytest.raises(ValueError, match=message):
         vsr.restore(Doubled(), frames)
-
-
-def test_type_checkers_know_every_argument() -> None:
-    known = inspect.signature(vsr.restore).parameters
-    assert list(Keywords.__annotations__) == [
-        name for name in known if name not in ("network", "frames", "output", "more")
-    ]

@@ -10,8 +10,7 @@ from torch import Tensor, nn
 
 from vsr.archs.edvr import EDVR
 from vsr.inference import restore
-from vsr.inference.features import FeatureCache
-from vsr.inference.shortcuts import extracts_once
+from vsr.inference.shortcuts import FeatureCache, extracts_once
 from vsr.interfaces import WindowNetwork
 
 SMALL = {"num_feat": 8, "num_frame": 3, "deformable_groups": 2, "num_extract_block": 1, "num_reconstruct_block": 1}

@@ -18,8 +18,7 @@ from vsr.engine.train import train
 from vsr.inference import Runner
 from vsr.interfaces.network_spec import NetworkSpec
 from vsr.models import build_model
-from vsr.models.noisy_video import local_error, residual_of, targets_of, trust
-from vsr.models.support.noisy_video_checks import check_noisy_sample
+from vsr.models.noisy_video import check_noisy_sample, local_error, residual_of, targets_of, trust
 from vsr.runs.weights.load import build_network, load_network
 
 WINDOW = 3  # in samples of 5 frames: the network sees 0, 2 and 4, and the targets are 1 and 3

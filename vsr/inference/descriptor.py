@@ -3,15 +3,18 @@
 import enum
 import functools
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
 from torch import nn
 
 from vsr.inference import shortcuts
-from vsr.inference.identity import NetworkIdentity, identity_of
 from vsr.inference.inputs import arguments_of, frames_first
 from vsr.inference.settings import AnyNetwork
 from vsr.interfaces import RECURRENT_STEPS, WINDOW_STEPS, NetworkSpec, RecurrentNetwork, WindowNetwork, spec_of
 from vsr.ops.library import is_hooked
+
+if TYPE_CHECKING:
+    from vsr.inference.identity import NetworkIdentity
 
 WRAPPERS = (nn.DataParallel, nn.parallel.DistributedDataParallel)
 
@@ -39,8 +42,10 @@ class NetworkDescriptor:
     required_extras: tuple[str, ...]
 
     @functools.cached_property
-    def identity(self) -> NetworkIdentity:
+    def identity(self) -> "NetworkIdentity":
         """Hashes of the classes and arguments, the code and the weights."""
+        from vsr.inference.identity import identity_of  # only restore jobs ask for it
+
         return identity_of(self.network)
 
     @functools.cached_property

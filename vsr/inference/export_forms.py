@@ -9,7 +9,6 @@ import torch
 from torch import Tensor, nn
 from torch.export import Dim
 
-from vsr.inference.complexity import input_channels
 from vsr.inference.export_sizes import Turn
 from vsr.interfaces import NetworkSpec, example_extras, size_factor, spec_of
 
@@ -51,7 +50,7 @@ class Form:
         self.dynamic = tuple(dynamic)
         self.batch = max(batch, 2) if "batch" in dynamic else batch  # a trace with batch size 1 is only valid for 1
         self.frames = _time_axis(spec, num_frame)
-        self.channels = channels or input_channels(network)
+        self.channels = channels or spec.input_channels
         self.count = 2 if spec.kind == "flow" else 1  # of the inputs that are pictures
         self.step = 0  # step of dynamic sides; 0: they are fixed
         self.turns: list[Turn] = []  # the trace finds them

@@ -12,6 +12,7 @@ from torch import Tensor, nn
 
 from vsr.inference.settings import AnyNetwork
 from vsr.interfaces import spec_of
+from vsr.utils.text import amount
 
 N = TypeVar("N", bound=AnyNetwork)
 
@@ -87,11 +88,6 @@ def evaluating(network: Any) -> Iterator[None]:
     finally:
         for layer in training:
             layer.training = True
-
-
-def valid_side(network: object, side: int) -> int:
-    """Return the shortest side, from ``side`` on, that a network accepts."""
-    return spec_of(network).valid_side(side)
 
 
 def trial_frames(shape: tuple[int, ...], like: Tensor) -> Tensor:
@@ -206,15 +202,10 @@ class _Brightness:
                 )
 
 
-def stated_channels(network: object) -> tuple[str, int]:
-    """Return the number of input channels and the attribute that states it; 0: none does. Stereo pairs count both."""
-    spec = spec_of(network)
-    return spec.channels_attribute, spec.channels or 0
-
-
 def explain_channels(network: Any, frame: Tensor) -> str | None:
     """Return why ``network`` cannot process a frame (..., c, h, w) with this number of channels; None if it might."""
-    argument, wanted = stated_channels(network)
+    spec = spec_of(network)
+    wanted = spec.channels
     follows_interface = isinstance(getattr(network, "kind", None), str)  # else the attribute may mean something else
     if not wanted or not follows_interface:
         return None
@@ -233,8 +224,8 @@ def explain_channels(network: Any, frame: Tensor) -> str | None:
         advice = f"Remove the others, such as alpha: frame[:{wanted}]."
     else:
         advice = f"It was trained on images with {wanted} channels, perhaps including alpha."
-    channels = f"{wanted} channel{'' if wanted == 1 else 's'}"
-    return f"frames: expected {channels}, as {type(network).__name__} takes ({argument}), got {got}. {advice}"
+    taken = f"{amount(wanted, 'channel')}, as {type(network).__name__} takes ({spec.channels_attribute})"
+    return f"frames: expected {taken}, got {got}. {advice}"
 
 
 def describe(value: object) -> str:

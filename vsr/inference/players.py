@@ -14,9 +14,9 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from vsr.inference.complexity import input_channels
 from vsr.inference.descriptor import RunMode, describe_network
-from vsr.inference.export import Exported, UntraceableError, write_onnx
+from vsr.inference.export import Exported, write_onnx
+from vsr.inference.export_checks import UntraceableError
 from vsr.inference.export_forms import CHECKED, Form, FreeForm
 from vsr.inference.inputs import evaluating, frames_first
 from vsr.interfaces import Chunk, RecurrentNetwork, outputs_of, spec_of
@@ -44,7 +44,7 @@ class Played(nn.Module):
         self.center_frame = center_frame
         self.spec = spec_of(network)
         self.takes = self.spec.temporal
-        self.channels = input_channels(network)
+        self.channels = self.spec.input_channels
         self.multiple = self.spec.size_multiple
         self.min_size = max(self.spec.min_size, self.multiple)
 
@@ -174,7 +174,7 @@ def for_players(
     descriptor = describe_network(network)
     network = frames_first(folded(network))
     spec = spec_of(network)
-    channels = input_channels(network)
+    channels = spec.input_channels
     if descriptor.required_extras:
         raise ValueError(
             f"{name}: expected a default for its extra input {', '.join(descriptor.required_extras)}, because players "

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Iterator, Sized
 from pathlib import Path
-from typing import Any, TypedDict, overload
+from typing import Any, overload
 
 import numpy as np
 import torch
@@ -18,20 +18,6 @@ from vsr.interfaces.network_io import Extras
 from vsr.utils.levels import check_finite, to_levels
 
 LEVELS = {"uint8": 255, "uint16": 65535}  # value of white
-
-
-class Keywords(TypedDict, total=False):
-    """The arguments of ``restore`` except network, frames and extra inputs, for type checkers."""
-
-    padding: str
-    chunk: int
-    chunk_overlap: int
-    tile: int
-    tile_overlap: int
-    self_ensemble: bool
-    tiling: Tiling | None
-    device: torch.device | str | None
-    precision: Precision
 
 
 Describable = AnyNetwork | NetworkDescriptor

@@ -12,12 +12,10 @@ from typing import Any, Protocol, cast
 import torch
 from torch import Tensor
 
-from vsr.inference import exact
 from vsr.inference.chunks import Cut, cut_clip, even_borders, overlapping, separately, windows
 from vsr.inference.descriptor import NetworkDescriptor, RunMode, describe_network
 from vsr.inference.estimate import TrialResult
 from vsr.inference.extras import Inputs, extras_between, with_extras
-from vsr.inference.features import FeatureCache
 from vsr.inference.inputs import Moved, arguments_of, check_restores, device_of
 from vsr.inference.plan import Planner
 from vsr.inference.prepared import PreparedNetwork, on_device
@@ -34,6 +32,7 @@ from vsr.inference.recurrent import (
 )
 from vsr.inference.runaway import RunawayError, RunawayWatch, Warned
 from vsr.inference.settings import AnyNetwork, Settings
+from vsr.inference.shortcuts import FeatureCache
 from vsr.inference.tiles import select_output
 from vsr.interfaces import Chunk, WindowNetwork
 from vsr.interfaces.network_io import Extras
@@ -349,6 +348,8 @@ class Runner:
         watch: RunawayWatch | None,
         report: OnFrames | None,
     ) -> Iterator[Tensor]:
+        from vsr.inference import exact
+
         runner = exact.exact_runner(self._loop, self.network)
         if self.settings.chunk < 0:
             raise ValueError(f"chunk: expected a number of frames, or 0, got {self.settings.chunk}.")

@@ -126,7 +126,7 @@ class FMANetModel(RestorationModel):
         weights = {name: with_defaults(loss, Loss).loss_weight for name, loss in self.criteria.items()}
         disabled = [name for name in own if weights.get(name, 0) == 0]
         log.info("FMA-Net, stage %d; loss terms disabled by the options: %s", self.stage, ", ".join(disabled) or "none")
-        further = [name for name in self._train_options.losses if name not in own]
+        further = [name for name in self.options.training.losses if name not in own]
         if further and self.stage == 1:
             log.info("%s: in stage 1, 'restored' and GT are the blurred LQ frame, as for recon", ", ".join(further))
         if self.frozen_teacher and not self.frozen_teacher.losses:

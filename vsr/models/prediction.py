@@ -14,23 +14,14 @@ from vsr.config import Options, PredictionOptions
 from vsr.interfaces import Metric
 from vsr.losses.routes import Route
 from vsr.models.restoration import Batch, RestorationModel
+from vsr.models.support import prediction_verdict as verdict
 from vsr.models.support.batching import is_for_batches, takes_batches
 from vsr.models.support.inference_parts import OnFrame, Restore, Totals
-from vsr.models.support.prediction_checks import check_network, check_sequence
-from vsr.models.support.prediction_metrics import DEFINITIONS, ItemLoss, Unrounded
-from vsr.models.support.prediction_options import check_prediction
-from vsr.models.support.prediction_results import PredictionResults, write_pictures
+from vsr.models.support.prediction_checks import check_network, check_prediction, check_sequence
+from vsr.models.support.prediction_results import write_pictures, write_run_results
 from vsr.models.support.prediction_rollout import Forecast, Rollout, as_frame, with_time
 from vsr.models.support.prediction_teacher import TEACHER_FLOW, PredictionTeacher
-from vsr.models.support.prediction_verdict import (
-    CONSTANT,
-    COPY,
-    LOSS,
-    Contrast,
-    default_metric,
-    judging_metric,
-    log_verdict,
-)
+from vsr.models.support.prediction_verdict import CONSTANT, COPY, DEFINITIONS, LOSS, ItemLoss, Unrounded
 from vsr.models.support.samples import frame_keys
 from vsr.models.support.teacher import Teacher
 from vsr.models.support.terms import Term
@@ -220,7 +211,7 @@ class PredictionModel(RestorationModel):
         """
         predict = restore or self.restore_at_precision
         is_network = restore is None  # and not a baseline
-        contrast = Contrast()
+        contrast = verdict.Contrast()
         unfilled = deque[dict[str, Unrounded | None]]()
 
         def with_entries(batches: Iterable[Batch]) -> Iterator[Batch]:
@@ -303,14 +294,14 @@ class PredictionModel(RestorationModel):
         of_copy = others.pop("input", {})  # the baseline 'input' repeats the last frame
         by_baseline = {COPY: of_copy, **others}
 
-        metric = judging_metric(self.options)
+        metric = verdict.judging_metric(self.options)
         stated = self.options.val.metrics.get(metric)
         if stated is not None and stated.better:
             higher = stated.better == "higher"
         else:
             higher = metric in self.metrics and self.metrics[metric].higher_is_better
         is_blank = self._is_blank.pop(set_name, False)
-        log_verdict(set_name, totals, by_baseline, self.options, higher=higher, is_blank=is_blank)
+        verdict.log_verdict(set_name, totals, by_baseline, self.options, higher=higher, is_blank=is_blank)
 
         values = {}
         for baseline, its_totals in by_baseline.items():
@@ -319,7 +310,7 @@ class PredictionModel(RestorationModel):
         return values
 
     def selecting_metric(self, so_far: str | None) -> str | None:
-        return LOSS if so_far == LOSS else default_metric(self.options)
+        return LOSS if so_far == LOSS else verdict.default_metric(self.options)
 
     def write_results(
         self, root: Path, name: str, dataset: Any, *, step: int | None = None, best: float | None = None
@@ -328,7 +319,7 @@ class PredictionModel(RestorationModel):
             return {}
         if step is None:
             return write_pictures(self, dataset, root / "Results" / name)
-        return PredictionResults(self, dataset, root).write(name, step, best)
+        return write_run_results(self, dataset, root, name, step, best)
 
     # ---------------------------------------------------------------- construction and checks
 

@@ -1,13 +1,26 @@
-"""The base of all model classes: what it computes, and the training step."""
+"""The base of all model classes: what it computes, and the training step.
+
+The loop in ``engine/train.py`` calls ``train_step``. Its way, in the order of this file::
+
+    train_step
+        accumulate                    for each micro-batch:
+            _augmented_batch              to the device, and train.batch_augment
+            _backward
+                _forward_and_losses       forward, and then losses
+                backward()                adds to the gradient
+        _update                       clip the gradient, and optimizer.step()
+        _update_average               the moving average of the weights (EMA)
+
+``adversary`` (network_d) and ``frozen_teacher`` (train.teacher) are None in most runs: skip their lines at first.
+"""
 
 import contextlib
-import gc
 import math
 from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
 import torch
-from torch import Tensor, nn
+from torch import Tensor
 
 from vsr.data.batch_augment import augment_batch, log_unknown_augments
 from vsr.interfaces import outputs_of
@@ -25,20 +38,15 @@ from vsr.models.support.average import take_average, update_ema
 from vsr.models.support.gradients import check_gradients, check_learns
 from vsr.models.support.inference_parts import Batch as Batch
 from vsr.models.support.own_code import check_own_step, replaces
-from vsr.models.support.own_forward import check_forward
-from vsr.models.support.parallel import averaging, averaging_afterwards, check_equal_weights, parallel
+from vsr.models.support.parallel import averaging, averaging_afterwards, check_equal_weights
 from vsr.models.support.pieces import Carry, Piece
-from vsr.models.support.terms import Term, describe_terms
 from vsr.models.support.training_parts import TrainingParts
-from vsr.ops import accelerated, synchronized
-from vsr.ops.recompute import checkpoint_activations
 from vsr.optim import take_step
 from vsr.optim.optional import ScheduleFree
 from vsr.processes import dist
 from vsr.utils.log_names import apart_from
 from vsr.utils.seeds import derive_seed
 
-CUDA_GRAPHS = ("reduce-overhead", "max-autotune")  # the modes of torch.compile that record them
 COMPARED_STEPS = (1, 2, 10, 100)  # after the start of a run: the processes compare their weights
 
 
@@ -51,16 +59,11 @@ class Pass(NamedTuple):
 
 
 class RestorationModel(TrainingParts):
-    """Trains a network, step by step. ``TrainingParts`` builds and stores what a step uses, ``Restorer`` validates.
+    """Trains a network, step by step. It has no loop, and knows no paths.
 
-    Owns the network, its losses, optimiser, schedule, moving average and DDP wrapper, but no loop, paths, logger or
-    YAML. Subclasses override ``forward``, ``losses``, ``restore`` and ``check_sample`` for their kind of data, and
-    little else.
-
-    Args:
-        options: A checked option file.
-        device: Device to use. With several processes the process group must exist already.
-        train: Also build what training needs.
+    Subclasses override ``forward``, ``losses``, ``restore`` and ``check_sample`` for their kind of data, and little
+    else. ``TrainingParts`` has the constructor: it builds ``network_g``, ``criteria`` (the losses), ``optimizer``,
+    ``schedule`` and ``network_ema``, and stores them. Its base ``Restorer`` validates.
     """
 
     _carry: Carry | None = None  # only while a micro-batch runs in pieces
@@ -75,7 +78,7 @@ class RestorationModel(TrainingParts):
 
     def losses(self, outputs: Mapping[str, Tensor], batch: Batch, step: int) -> dict[str, Tensor]:
         """Return the weighted loss terms, scalars, by the names of ``train.losses``; a loss may have several terms."""
-        if not self._train_options.losses and "gt" in batch and not self.own_objective:
+        if not self.options.training.losses and "gt" in batch and not self.own_objective:
             raise ValueError(criteria.NO_LOSSES)
         terms: dict[str, Tensor] = {}
         for name in self.criteria:
@@ -105,13 +108,13 @@ class RestorationModel(TrainingParts):
             ``total``, the gradient's norm ``grad_norm``, and the deformable layers' ``offset/<layer>``.
         """
         self._set_rates(step)
-        self._start_phase(step)
-        with self._undoing_statistics(), self._on_twin():
+        self._start_phase(step)  # train.freeze, and DDP
+        with self._undoing_statistics(), self._on_twin():  # batch norms forget a skipped step; fast paths are on
             terms = self.accumulate(batches, step)
             self._check_layers()
             if not self.gradients_checked:
                 self.gradients_checked = check_gradients(self.network_g, allow_unused=self.allows_unused)
-            offsets, has_large_offsets = self.offsets.read(step)
+            offsets, has_large_offsets = self.offsets.read(step)  # train.offset_watch
             terms["grad_norm"] = self._update(has_large_offsets)
         self._update_average()
         return terms | offsets
@@ -131,10 +134,10 @@ class RestorationModel(TrainingParts):
         means: dict[str, Tensor] = {}
         is_first = True
         for index, batch in enumerate(batches):
-            for piece in self._pieces(self._augmented_batch(batch, step, index), step):
+            for piece in self._pieces(self._augmented_batch(batch, step, index), step):  # one, except in long clips
                 is_last = piece.is_last and index == len(batches) - 1
                 divisor = count / piece.share
-                with self.benchmark.of(piece.batch), attention_kernels(self._train_options, self.device):
+                with self.benchmark.of(piece.batch), attention_kernels(self.options.training, self.device):
                     terms = self._backward(piece.batch, step, divisor, is_last=is_last)
                 if self._replays and is_first and not is_last:  # the next replay of the CUDA graph would overwrite them
                     own_gradients(self.network_g.parameters())
@@ -142,10 +145,6 @@ class RestorationModel(TrainingParts):
                 for name, term in terms.items():
                     means[name] = means.get(name, 0) + term.detach() / divisor
         return means
-
-    def _pieces(self, batch: Batch, step: int) -> Iterator[Piece]:
-        """Yield the parts of a micro-batch that each get a pass. Only ``VideoModel`` may have more than one."""
-        yield Piece(batch)
 
     def _augmented_batch(self, batch: Batch, step: int, index: int) -> dict[str, Any]:
         """Prepare and augment micro-batch ``index`` of a step."""
@@ -163,10 +162,10 @@ class RestorationModel(TrainingParts):
         trains_g = self.adversary is None or self.adversary.teaches(step)
         frozen_d = self.adversary.frozen() if self.adversary else contextlib.nullcontext()
         # DDP sees only the calls of self.parallel. A user's ``forward`` may call self.network_g, as pieces do.
-        average = averaging_afterwards if replaces(self, "forward") or self._carry else averaging
+        average = averaging_afterwards if self._has_own_forward or self._carry else averaging
         with average(self.parallel, now=is_last):  # the processes exchange gradients once in a step
             with torch.set_grad_enabled(trains_g), frozen_d, criteria.explaining_missing_entries(batch):
-                result = self._run_pass(self, batch, step)
+                result = self._run_pass(self, batch, step)  # ``_forward_and_losses``, perhaps compiled
             if trains_g:
                 self._check_pass(batch, result, step)
                 self.gradients.scaled(result.terms["total"] / count).backward()
@@ -194,26 +193,6 @@ class RestorationModel(TrainingParts):
         terms["total"] = criteria.total_of(terms)
         return Pass(terms, restored, tuple(outputs))
 
-    def _terms_of_loss(self, name: str, outputs: Mapping[str, Tensor], batch: Batch) -> dict[str, Tensor]:
-        """Return the weighted terms of one loss of train.losses, for its output and its target."""
-        route = self.loss_routes.get(name, Route())
-        criteria.check_targets({name: route}, batch.keys(), "datasets.train")
-        with_target = dict(batch)
-        if "gt" in batch or route.target != "gt":  # a loss with ``of_step`` may need no target
-            with_target["gt"] = self._target_of(name, batch, route.target)
-        return criteria.compute_terms(name, self.criteria[name], route, outputs, with_target, self.network_g)
-
-    def _judged_images(self, outputs: Mapping[str, Tensor]) -> Tensor:
-        """Return the output that a discriminator judges."""
-        return outputs["restored"]
-
-    def _target_of(self, loss: str, batch: Batch, entry: str) -> Tensor:
-        """Return what a loss compares with: the teacher's output, else this entry ('real': see SharpenGT), else GT."""
-        if self.frozen_teacher is not None and loss in self.frozen_teacher.losses:
-            entry = "teacher"
-        target: Tensor = batch[entry if entry in batch else "gt"]
-        return target
-
     def _update(self, drop: Tensor | None) -> Tensor:
         """Apply the gradients to the weights, or skip the update if ``drop`` is true; return the norm."""
         gradients = [parameter.grad for parameter in self.network_g.parameters() if parameter.grad is not None]
@@ -238,7 +217,7 @@ class RestorationModel(TrainingParts):
         if isinstance(self.optimizer, ScheduleFree):
             take_average(self.network_ema, self.network_g, self.optimizer)
         else:
-            weight = (1 - self._train_options.ema_decay) * (1 - self.skipped)  # 0 after a skipped step
+            weight = (1 - self.options.training.ema_decay) * (1 - self.skipped)  # 0 after a skipped step
             update_ema(self.network_ema, self.network_g, weight)
 
     # ---------------------------------------------------------------- the learning rate
@@ -261,87 +240,49 @@ class RestorationModel(TrainingParts):
         if self.adversary:
             self.adversary.set_rate(step, self._slowdown())
 
-    # ---------------------------------------------------------------- before and around a step
+    # ---------------------------------------------------------------- what subclasses adapt or call
+
+    def _pieces(self, batch: Batch, step: int) -> Iterator[Piece]:
+        """Yield the parts of a micro-batch that each get a pass. Only ``VideoModel`` may have more than one."""
+        yield Piece(batch)
+
+    def _terms_of_loss(self, name: str, outputs: Mapping[str, Tensor], batch: Batch) -> dict[str, Tensor]:
+        """Return the weighted terms of one loss of train.losses, for its output and its target."""
+        route = self.loss_routes.get(name, Route())
+        criteria.check_targets({name: route}, batch.keys(), "datasets.train")
+        with_target = dict(batch)
+        if "gt" in batch or route.target != "gt":  # a loss with ``of_step`` may need no target
+            with_target["gt"] = self._target_of(name, batch, route.target)
+        return criteria.compute_terms(name, self.criteria[name], route, outputs, with_target, self.network_g)
+
+    def _target_of(self, loss: str, batch: Batch, entry: str) -> Tensor:
+        """Return what a loss compares with: the teacher's output, else this entry ('real': see SharpenGT), else GT."""
+        if self.frozen_teacher is not None and loss in self.frozen_teacher.losses:
+            entry = "teacher"
+        target: Tensor = batch[entry if entry in batch else "gt"]
+        return target
+
+    def _judged_images(self, outputs: Mapping[str, Tensor]) -> Tensor:
+        """Return the output that a discriminator judges."""
+        return outputs["restored"]
+
+    # ---------------------------------------------------------------- construction and checks
 
     def _prepare_training(self) -> None:
         """Build the parts, then apply the options that change how a step is computed, but not its result."""
         super()._prepare_training()
-        options = self._train_options
+        options = self.options.training
         if options.checkpoint_activations and not self.network_spec.checkpointed:
             name = self.options.network_g.type
             raise ValueError(f"train.checkpoint_activations: expected false, since {name} does not support it.")
-        self._twin: nn.Module | None = None  # network_g with the fast paths; see ``_on_twin``
         self._has_augmented = False
+        self._has_own_forward = replaces(self, "forward")
         self.benchmark = Benchmark(options)
         if options.deterministic:
             warn_of_atomics(self.network_g, self.device)
         self._run_pass = type(self)._forward_and_losses  # a bound method would keep the model in a reference cycle
         if self.compiled:
             self._run_pass = compiled(self._run_pass, options.compile)
-        self._replays = options.compile in CUDA_GRAPHS
-
-    def _start_phase(self, step: int) -> None:
-        """Freeze parameters for step ``step``; then rebuild DDP, so that it exchanges only trainable ones."""
-        self.take_added_layers()
-        changed = self.freezing.apply(step)
-        if self._twin is None:  # only now, because a model class may add layers or hooks in its constructor
-            self._twin = accelerated(self.network_g.train())
-            if self._replays:
-                self.offsets.keep_in_place()
-            if self._train_options.checkpoint_activations:
-                checkpoint_activations(self._twin)
-        has_no_wrapper = self.parallel is self.network_g
-        if dist.world_size() > 1 and (changed or has_no_wrapper):
-            self.parallel = self.network_g
-            gc.collect()  # the old wrapper is in reference cycles, and its hooks would continue to exchange gradients
-            self.parallel = parallel(self._twin, self.device, find_unused=self.options.find_unused_parameters)
-
-    @contextlib.contextmanager
-    def _on_twin(self) -> Iterator[None]:
-        """Replace network_g, in this block, by a twin that shares its weights and has the fast paths.
-
-        So the network itself keeps PyTorch's own layers, for the user's code that counts or changes them.
-        """
-        network = self.network_g
-        wrapper = self.parallel
-        twin = self._twin
-        assert twin is not None, "_start_phase makes it"
-        network.train()
-        with synchronized(twin, network):
-            self.network_g = twin
-            if wrapper is network:
-                self.parallel = twin
-            try:
-                yield
-            finally:
-                self.network_g = network
-                self.parallel = wrapper
-
-    @contextlib.contextmanager
-    def _undoing_statistics(self) -> Iterator[None]:
-        """Restore running statistics if the step in this block is skipped or fails."""
-        buffers: list[Tensor] = []
-        for network in self.trained_networks().values():
-            buffers += network.buffers()
-        before = [buffer.clone() for buffer in buffers]
-        try:
-            yield
-        except Exception:  # the statistics must match the previous step, whose state the run saves now
-            with torch.no_grad(), contextlib.suppress(RuntimeError):  # a failed GPU cannot return them
-                for buffer, kept in zip(buffers, before, strict=True):
-                    buffer.copy_(kept)
-            raise
-        for buffer, kept in zip(buffers, before, strict=True):
-            buffer.copy_(torch.where(self.skipped > 0, kept, buffer))
-
-    def loss_terms(self, values: int) -> dict[str, Term]:
-        """Return the properties of network_g's loss terms, for logging; ``values``: number of values in a GT batch."""
-        losses = dict(self.criteria)
-        if self.adversary:
-            losses[self.adversary.name] = self.adversary.criterion
-        return describe_terms(losses, values, self._term_gradients.missing)
-
-    # ---------------------------------------------------------------- checks
 
     def check_step(self, step: int, start: int) -> None:
         """Check what only a step shows. The loop calls it on every process after each step of a run from ``start``.
@@ -352,7 +293,7 @@ class RestorationModel(TrainingParts):
         if step == start + 1:
             log_unknown_augments(self.batch_augments, self.network_spec.extra_inputs)
             if not self._has_augmented:
-                check_own_step(self, self._train_options)
+                check_own_step(self, self.options.training)
         if step - start in COMPARED_STEPS:
             for option, network in self.trained_networks().items():
                 check_equal_weights(network, option, step)
@@ -362,7 +303,9 @@ class RestorationModel(TrainingParts):
         is_first_pass = not self._term_gradients.checked
         if is_first_pass:
             check_pooling_gradients(result.terms["total"])
-            if not self._carry:  # pieces call vsr's ``forward``, and only once
+            if self._has_own_forward and not self._carry:  # pieces call vsr's ``forward``, and only once
+                from vsr.models.support.own_forward import check_forward
+
                 check_forward(self, batch, result.restored)
             if replaces(self, "losses"):
                 criteria.log_unused_losses(self.criteria, result.terms, type(self).__name__)
@@ -370,14 +313,6 @@ class RestorationModel(TrainingParts):
                 criteria.log_unused_outputs(result.output_names, self.criteria, self.loss_routes)
         self._term_gradients.check(result.terms, result.restored, self.network_g, step)
         check_learns(result.terms["total"])
-
-    def _check_layers(self) -> None:
-        """Refuse layers that nothing trains. Runs that have begun with them, and forks, only get a warning."""
-        assert self._stray_layers is not None, "_start_phase sets it"
-        if self.gradients_checked and not replaces(self, "__init__", "forward", "losses", "train_step"):
-            return
-        refuses = not self._is_resumed and self.options.basicsr is None
-        self._stray_layers.check(self, saves_itself=replaces(self, "state_dict"), refuses=refuses)
 
 
 def _in_float32(output: Any) -> Any:

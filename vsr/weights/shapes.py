@@ -34,8 +34,8 @@ def root(number: int, what: str) -> int:
     return root
 
 
-def in_out(shapes: Shapes, first: str = "conv_first", last: str = "conv_last") -> dict[str, int]:
-    return {"num_in_ch": shapes[f"{first}.weight"][1], "num_out_ch": shapes[f"{last}.weight"][0]}
+def in_out(shapes: Shapes, first: str = "conv_first") -> dict[str, int]:
+    return {"num_in_ch": shapes[f"{first}.weight"][1], "num_out_ch": shapes["conv_last.weight"][0]}
 
 
 def upsampled_by(shapes: Shapes) -> int:

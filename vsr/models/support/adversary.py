@@ -9,7 +9,7 @@ from torch import Tensor, nn
 
 from vsr.config import Options
 from vsr.data.sample import to_float
-from vsr.interfaces import Loss, spec_of, with_defaults
+from vsr.interfaces import spec_of
 from vsr.losses.gan import gradient_penalty_loss, r1_penalty
 from vsr.models.support.gradients import Gradients
 from vsr.models.support.parallel import averaging, parallel
@@ -35,9 +35,7 @@ class Adversary:
 
     Args:
         options: A checked option file with network_d and train.optim_d.
-        name: Name of the adversarial loss in train.losses.
-        criterion: The adversarial loss.
-        device: Device to train on. With several processes the process group must exist already.
+        name, criterion: The adversarial loss of train.losses.
     """
 
     of_pairs = False  # StereoModel sets it
@@ -139,7 +137,6 @@ class Adversary:
 
         Args:
             restored, real: Images or clips of the same shape.
-            step: The step, from 1.
             share: Factor on the gradient: 1 / number of micro-batches.
             last: Whether this is the step's last micro-batch, in which the processes exchange gradients.
 
@@ -229,21 +226,3 @@ class Adversary:
         except ValueError as error:
             raise ValueError(f"{source}: {error}") from error
         self.gradients.load_state_dict(state["gradients"])
-
-
-def take_adversary(options: Options, criteria: dict[str, nn.Module], device: torch.device) -> Adversary | None:
-    """Remove the adversarial loss from ``criteria`` and build its discriminator; return None if there is none.
-
-    Raises:
-        ValueError: There are several adversarial losses, or only one of loss and network_d.
-    """
-    names = [name for name, criterion in criteria.items() if with_defaults(criterion, Loss).adversarial]
-    if len(names) > 1:
-        raise ValueError(f"train.losses: expected one adversarial loss, got {', '.join(names)}. Choose one.")
-    if names and options.network_d is None:
-        raise ValueError(f"network_d: expected a discriminator for train.losses.{names[0]}, got none. Add it.")
-    if not names and options.network_d is not None:
-        raise ValueError(
-            "train.losses: expected an adversarial loss for network_d, got none. Add gan: {type: GANLoss, ...}."
-        )
-    return Adversary(options, names[0], criteria.pop(names[0]), device) if names else None

@@ -12,8 +12,6 @@ def update_ema(average: nn.Module, network: nn.Module, weight: Tensor) -> None:
     """Move the parameters of ``average`` towards those of ``network`` by ``weight``, and copy the buffers.
 
     Args:
-        average: Changed in place.
-        network: A network of the same class.
         weight: Scalar on the device, 1 - decay; 0 leaves the parameters unchanged, without synchronising with the
             device.
     """

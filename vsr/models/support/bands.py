@@ -20,9 +20,7 @@ def check_network_g(
     """Raise ValueError, with the option to change, if network_g does not map the bands of LQ to those of GT.
 
     Args:
-        network: The option network_g.
-        sample: One item of a data set, without batch dimension.
-        where: The option of the data set, such as 'datasets.train'.
+        sample, where: See ``check_sample`` of a model class.
         trial: Restores the sample. A user's network is judged by that, since it may join or split channels.
         outputs_images: The output of the network has the channels of GT.
     """

@@ -1,5 +1,6 @@
 """Build the model class that the options name."""
 
+import functools
 from typing import cast
 
 import torch
@@ -7,9 +8,9 @@ import torch
 from vsr.config import load_options
 from vsr.config.load import Source
 from vsr.models.restoration import RestorationModel
-from vsr.models.support.name_clashes import check_class, check_model
 from vsr.registry import MODELS
 from vsr.utils.devices import choose_device
+from vsr.weights.model_class import class_named, is_of_vsr
 
 
 def build_model(options: Source, device: str | torch.device | None = None, *, train: bool = True) -> RestorationModel:
@@ -25,9 +26,13 @@ def build_model(options: Source, device: str | torch.device | None = None, *, tr
     """
     loaded = load_options(options, kind="train" if train else "test")
     given = {"options": loaded, "device": device if isinstance(device, torch.device) else choose_device(device)}
-    kind = MODELS.get(loaded.model_type)
-    if isinstance(kind, type):
-        check_class(kind)
-    model = MODELS.build({"type": loaded.model_type}, train=train, **given)
+    build = functools.partial(MODELS.build, {"type": loaded.model_type}, train=train, **given)
+    kind = class_named(loaded.model_type)
+    if is_of_vsr(kind):
+        return cast(RestorationModel, build())
+    from vsr.models.support.name_clashes import check_class, check_model
+
+    check_class(kind)
+    model = build()
     check_model(model, dict(given), train=train)
     return cast(RestorationModel, model)

@@ -10,6 +10,7 @@ from torch import Tensor, nn
 
 from vsr.config import Options
 from vsr.config.findings import found
+from vsr.interfaces import Loss, with_defaults
 from vsr.losses.routes import ALL, Route, reduce_target
 from vsr.models.support.samples import check_output
 from vsr.models.support.terms import term_name
@@ -33,12 +34,8 @@ def compute_terms(
     """Return the weighted terms of one loss, each summed over the outputs of its route.
 
     Args:
-        name: The name of the loss in train.losses.
-        criterion: The loss; see ``vsr.interfaces.Loss`` for its three forms.
-        route: The outputs that the loss gets.
-        outputs: All outputs of the network.
+        name, criterion: A loss of train.losses; see ``vsr.interfaces.Loss`` for its three forms.
         batch: A prepared batch, with the target of this loss as ``gt``, if there is one.
-        network: network_g.
     """
     option = f"train.losses.{name}"
     of_step = getattr(criterion, "of_step", None)
@@ -143,6 +140,24 @@ def check_targets(routes: Mapping[str, Route], entries: Collection[str], where: 
                 f"'{route.target}'. Let the data set read it (extra: {{{route.target}: FOLDER}}), or return it from "
                 "your own data set."
             )
+
+
+def adversarial_name(options: Options, criteria: Mapping[str, nn.Module]) -> str | None:
+    """Return the name of the adversarial loss; None if there is none.
+
+    Raises:
+        ValueError: There are several adversarial losses, or only one of loss and network_d.
+    """
+    names = [name for name, criterion in criteria.items() if with_defaults(criterion, Loss).adversarial]
+    if len(names) > 1:
+        raise ValueError(f"train.losses: expected one adversarial loss, got {', '.join(names)}. Choose one.")
+    if names and options.network_d is None:
+        raise ValueError(f"network_d: expected a discriminator for train.losses.{names[0]}, got none. Add it.")
+    if not names and options.network_d is not None:
+        raise ValueError(
+            "train.losses: expected an adversarial loss for network_d, got none. Add gan: {type: GANLoss, ...}."
+        )
+    return names[0] if names else None
 
 
 def check_routes(options: Options, routes: Mapping[str, Route], adversarial: str | None) -> None:

@@ -90,10 +90,7 @@ def _as_float32(entry: Any) -> Any:
 def per_frame(extras: Mapping[str, Any], lq: Tensor, windows: list[list[int]] | None = None) -> dict[str, Any]:
     """Arrange the extra inputs of clips ``lq`` (b, t, c, h, w) for a batch of their b * t frames.
 
-    Args:
-        extras: Entries without frames are repeated for each frame.
-        lq: The clips.
-        windows: The indices of the window around each frame, for a window network.
+    Entries without frames are repeated for each frame. ``windows`` has the indices of the window around each frame.
     """
     clips, length = lq.shape[:2]
     arranged = {}

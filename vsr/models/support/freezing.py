@@ -16,10 +16,6 @@ class Freezing:
 
     A frozen parameter gets no gradient, and so neither updates nor optimiser state.
 
-    Args:
-        network: The network to train.
-        options: The option train.freeze; None: nothing is ever frozen.
-
     Raises:
         ValueError: A name matches no parameter, everything or nothing would be frozen, or ``until`` is
             not a step.

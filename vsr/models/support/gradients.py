@@ -32,13 +32,8 @@ class Gradients:
     A step that overflows is skipped like any other with a non-finite gradient. If its loss has overflowed already,
     the factor is not the cause, and stays: a few such samples would otherwise lower it until all gradients vanish.
 
-    Args:
-        precision: float32, bfloat16 or float16.
-        clip: Limits for the gradient; None: no clipping.
-        device: Device on which the network is trained.
-
     Raises:
-        ValueError: A limit is not above 0, or there is none.
+        ValueError: A limit of ``clip`` is not above 0, or there is none.
     """
 
     def __init__(self, precision: str, clip: ClipGradOptions | None, device: torch.device) -> None:

@@ -19,13 +19,14 @@ from vsr.config import Options
 from vsr.data.sample import collated, to_device
 from vsr.inference import AnyNetwork, Runner, Settings, Tiling
 from vsr.interfaces import Metric, Model, with_defaults
+from vsr.interfaces.network_spec import extra_inputs_of
 from vsr.metrics.meter import Frame, Meter
 from vsr.metrics.meter import OnFrame as OnFrame
 from vsr.metrics.rounding import Rounding
-from vsr.models.support.bands import check_network_g, check_restored_bands
 from vsr.models.support.batching import in_batches, is_for_batches, takes_batches
+from vsr.models.support.extra_inputs import DefaultInputs, take_extra_inputs
 from vsr.models.support.gradients import autocast
-from vsr.models.support.measures import check_own_names, values_by_frame
+from vsr.models.support.measures import check_measurable, check_own_names, values_by_frame
 from vsr.models.support.own_code import replaces
 from vsr.models.support.samples import frame_keys
 from vsr.utils.precision import tf32
@@ -50,7 +51,7 @@ class OnDemand(UserDict[str, Any]):
 class Restorer(Model):
     """Restores and measures with the network of ``RestorationModel``, which defines these attributes and trains it.
 
-    The last four methods are hooks for additions to validations, tests and run folders.
+    The methods under "hooks" are for additions to validations, tests and run folders.
     """
 
     options: Options
@@ -58,6 +59,9 @@ class Restorer(Model):
     network_ema: nn.Module | None
     tiling: Tiling
     compiled: bool
+    enlarges: int  # size of the output of ``restore`` / LQ size
+    applied_methods: set[str]  # the keys of val, such as tile, that restoring has applied
+    _default_inputs: DefaultInputs
     compares_input = False  # also measure the input if val.compare_bicubic is false
     set_key = ""  # key in ``datasets`` of the set that is being restored
     rounding: Rounding | None = None  # of that set; None: each frame decides by its own GT
@@ -94,6 +98,7 @@ class Restorer(Model):
         counts = tuple(sample[name].shape[-3] for name in ("lq", "gt") if name in sample)
         if counts in self._checked_bands:
             return
+        from vsr.models.support.bands import check_network_g, check_restored_bands
 
         @torch.no_grad()
         def trial() -> Tensor:
@@ -106,6 +111,11 @@ class Restorer(Model):
             check_network_g(self.options.network_g, sample, where, trial, outputs_images=self.outputs_images)
         check_restored_bands(self.options, sample, where)
         self._checked_bands = (*self._checked_bands, counts)
+
+    def check_frame_size(self, sample: Batch, where: str, height: int, width: int) -> None:
+        """Raise ValueError if a metric cannot measure a sample like this one whose LQ has this size."""
+        metrics = {name: metric for name, metric in self.metrics.items() if "gt" in sample or not metric.needs_gt}
+        check_measurable(metrics, where, self.enlarges * height, self.enlarges * width, video=sample["lq"].dim() == 4)
 
     def arranged(self, batch: Batch) -> Batch:
         """Return a batch of the loader in which ``gt`` is the target of ``restore``."""
@@ -125,6 +135,7 @@ class Restorer(Model):
 
     @property
     def _settings(self) -> Settings:
+        self.applied_methods |= {"tile", "self_ensemble"}  # every runner applies them
         val = self.options.val
         return Settings(
             chunk=val.chunk,
@@ -146,7 +157,9 @@ class Restorer(Model):
 
     def extra_inputs_of(self, batch: Batch) -> dict[str, Any]:
         """Return the entries of a batch that the network takes as ``extra_inputs``."""
-        raise NotImplementedError
+        # Without ``spec_of``, which torch.compile would have to trace.
+        names = extra_inputs_of(self.network_g)
+        return take_extra_inputs(batch, names, self.options.network_g.type, self._default_inputs.names)
 
     def _runner_with(self, *, self_ensemble: bool, network: AnyNetwork | None = None) -> Runner:
         """Return a runner like ``runner``, with another choice of the self-ensemble, or for another function."""
@@ -174,6 +187,23 @@ class Restorer(Model):
     def restored(self, batches: Iterable[Batch]) -> Iterator[tuple[Batch, Tensor]]:
         """Restore this process's share of an evaluation set; yield each batch with its restored frames."""
         return _restore_batches(self, self.restore_at_precision, batches)
+
+    @contextlib.contextmanager
+    def restoring_output(self, name: str) -> Iterator[None]:
+        """Let ``restored`` yield this output of the network in the block, instead of the restored frames."""
+        has_used_runner = "tile" in self.applied_methods
+        if replaces(self, "restore", "restored", "test") and not has_used_runner:
+            raise ValueError(
+                f"val.save_outputs: expected none, because {type(self).__name__} restores without vsr's runner, which "
+                "selects an output. Call super().restore(batch), or remove the option."
+            )
+        self.inference_network.eval()
+        self.output_name = name
+        try:
+            with torch.no_grad(), self._validating():
+                yield
+        finally:
+            del self.output_name  # the class has the default
 
     def uncompiled(self) -> contextlib.AbstractContextManager[Any]:
         """Run a compiled network uncompiled: compiling it for each frame size would take minutes."""
@@ -205,6 +235,17 @@ class Restorer(Model):
             number of processes.
         """
         return restore_and_measure(self, loader, restore=restore, on_frame=on_frame, lead=lead, after_gaps=after_gaps)
+
+    def validate_set(self, dataset: Any, key: str, *, stop: Callable[[], bool], trial: bool = False) -> list[Record]:
+        """Measure a whole set, for a class with ``validates_itself``; every process calls it, and returns all records.
+
+        Args:
+            dataset: The set.
+            key: The key of the set in ``datasets``.
+            stop: Returns whether any process was asked to stop; all processes must call it alike.
+            trial: Only one sample is needed, to find errors before the first step.
+        """
+        raise NotImplementedError
 
     @contextlib.contextmanager
     def _validating(self) -> Iterator[None]:
@@ -243,8 +284,6 @@ class Restorer(Model):
         """Log a comparison of the network's totals on a set with its baselines; every process calls it.
 
         Args:
-            set_name: Name of the set.
-            totals: The totals of the network.
             baselines: Totals of ``baselines``, by name, and 'input' if the input was measured.
 
         Returns:

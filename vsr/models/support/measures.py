@@ -19,7 +19,6 @@ def build_metrics(options: Options, *, of_pairs: bool, device: torch.device | st
     """Build val.metrics, by name; their definitions include the precision of the network.
 
     Args:
-        options: A checked option file.
         of_pairs: The model restores stereo pairs, which some metrics measure jointly.
         device: Device for metrics that are networks, unless their options set another one.
 
@@ -100,15 +99,10 @@ def _built(option: Component, device: torch.device | str, *, bands: bool) -> Met
     return as_metric(metric)
 
 
-def check_measurable(metrics: Mapping[str, Metric], where: str, height: int, width: int, *, video: bool = True) -> None:
-    """Raise ValueError if frames are too small for a metric.
+def check_measurable(metrics: Mapping[str, Metric], where: str, height: int, width: int, *, video: bool) -> None:
+    """Raise ValueError if the restored frames of the data set ``where`` are too small for a metric.
 
-    Args:
-        metrics: The metrics, by their names in val.metrics.
-        where: The option of the data set, such as 'datasets.val', for error messages.
-        height: The height of a restored frame, in pixels.
-        width: The width of a restored frame, in pixels.
-        video: The frames belong to clips; only then metrics that compare consecutive frames apply.
+    Metrics that compare consecutive frames apply only to ``video``.
     """
     for name, metric in metrics.items():
         smallest = metric.min_size if video or not metric.follows else 1

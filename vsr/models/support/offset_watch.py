@@ -16,11 +16,7 @@ PREFIX = "offset/"  # of the layers' names in the scalars of a step
 class OffsetWatch:
     """Records the mean |offset|, in pixels, of each deformable layer on the device.
 
-    Does nothing without options or without such layers.
-
-    Args:
-        network: The network in training, already on the device.
-        options: The limit, and the action if it is exceeded.
+    Does nothing without options or without such layers. The network must be on its device already.
     """
 
     def __init__(self, network: nn.Module, options: OffsetWatchOptions | None) -> None:

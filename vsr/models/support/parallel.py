@@ -108,13 +108,7 @@ def _copy_from_flat(tensors: list[Tensor], flat: Tensor) -> None:
 
 @torch.no_grad()
 def check_equal_weights(network: nn.Module, option: str, step: int) -> None:
-    """Raise ValueError on all processes if their parameters differ. Waits for the device.
-
-    Args:
-        network: The network of this process.
-        option: 'network_g' or 'network_d', for the message.
-        step: The step that has just ended.
-    """
+    """Raise ValueError on all processes if their parameters of the network ``option`` differ. Waits for the device."""
     parameters = dict(network.named_parameters())
     if dist.world_size() == 1 or not parameters:
         return

@@ -13,15 +13,14 @@ earlier experiments, exactly so with prediction.legacy_names, although some memo
 their training states; nothing is read from this folder.
 """
 
-import contextlib
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import Any, Protocol
+from typing import TYPE_CHECKING, Any
 
 import cv2
 import numpy as np
 import torch
-from torch import Tensor, nn
+from torch import Tensor
 
 from vsr.config import Options, PredictionOptions
 from vsr.media.images import Frame, write_image
@@ -32,6 +31,9 @@ from vsr.utils.background import handing_over
 from vsr.utils.files import atomic_write
 from vsr.utils.levels import three_bands, to_levels
 
+if TYPE_CHECKING:
+    from vsr.models.prediction import PredictionModel
+
 DATASETS = {"HumanEvaDataset": "Humaneva", "CharadesDataset": "Charades_v1_480"}
 ROWS = "rows"  # the picture of several frames ahead
 GAP, GAP_LEVEL = 2, 128  # pixels between its frames, and their grey
@@ -39,23 +41,7 @@ WAITING_PICTURES = 64  # for the thread that writes them; about those of two sam
 Pictures = dict[str, Frame]
 
 
-class Predictor(Protocol):
-    """The parts of ``PredictionModel`` from which the folder is written."""
-
-    options: Options
-    prediction: PredictionOptions
-    network_g: nn.Module
-    optimizer: torch.optim.Optimizer
-
-    @property
-    def inference_network(self) -> nn.Module: ...
-    def prepare(self, batch: Mapping[str, Any]) -> dict[str, Any]: ...
-    def forecast(self, network: Callable[..., Any], batch: Mapping[str, Any], **asked: Any) -> Forecast: ...
-    def as_frame(self, output: Tensor, batch: Mapping[str, Any]) -> Tensor: ...
-    def uncompiled(self) -> contextlib.AbstractContextManager[Any]: ...
-
-
-def results_folder(options: Options, model: Predictor) -> Path:
+def results_folder(options: Options, model: "PredictionModel") -> Path:
     """Return the path of a run's results, relative to its folder."""
     train = options.training
     prediction = options.prediction or PredictionOptions()
@@ -91,7 +77,7 @@ def memory_name(net: Mapping[str, Any], *, legacy: bool) -> str:
     return "_".join(parts)
 
 
-def _rate(model: Predictor, part: str) -> float | None:
+def _rate(model: "PredictionModel", part: str) -> float | None:
     """Return the initial learning rate of a part of the network; None if there is no such part."""
     parameter = next((value for name, value in model.network_g.named_parameters() if name.startswith(part)), None)
     if parameter is None:
@@ -102,47 +88,27 @@ def _rate(model: Predictor, part: str) -> float | None:
     return rate
 
 
-class PredictionResults:
-    """Writes the folder Results; for rank 0 alone.
-
-    Args:
-        model: The model that predicts.
-        dataset: Source of the samples.
-        root: The run's folder.
-    """
-
-    def __init__(self, model: Predictor, dataset: Any, root: Path) -> None:
-        self.model, self.dataset = model, dataset
-        self.folder = root / results_folder(model.options, model)
-
-    def write(self, name: str, step: int, best_loss: float | None) -> Pictures:
-        """Write pictures and weights to ``name``; return pictures of the first sample, by tag.
-
-        Args:
-            name: best_loss or last.
-            step: The step of the network.
-            best_loss: Minimum of all validations of the run so far.
-        """
-        shown = write_pictures(self.model, self.dataset, self.folder / name)
-        (self.folder / "weight").mkdir(parents=True, exist_ok=True)
-        with atomic_write(self.folder / "weight" / f"{name}.pth") as file:
-            torch.save(self._checkpoint(step, best_loss), file)
-        return {f"{'prediction' if title == ROWS else 'weights'}/{name}/{title}": each for title, each in shown.items()}
-
-    def _checkpoint(self, step: int, best_loss: float | None) -> dict[str, Any]:
-        """Return the parts of the network as used for validation, with metadata like those of a training state."""
-        network = self.model.inference_network
-        parts = {name: part.state_dict() for name, part in network.named_children()}
-        return {
-            **parts,  # encoder, decoder, mem_net; with QSsep query_encoder
-            "optimizer": state_by_name(self.model.optimizer, self.model.network_g.named_parameters()),
-            "iter": step,
-            "best_loss": best_loss,
-            "rng": {"manual_seed": self.model.options.manual_seed, "torch": torch.get_rng_state()},
-        }
+def write_run_results(
+    model: "PredictionModel", dataset: Any, root: Path, name: str, step: int, best_loss: float | None
+) -> Pictures:
+    """Write the pictures and the weights ``name`` into the run's folder ``root``; return the first sample's, by tag."""
+    folder = root / results_folder(model.options, model)
+    shown = write_pictures(model, dataset, folder / name)
+    checkpoint = {
+        # encoder, decoder, mem_net; with QSsep query_encoder
+        **{key: part.state_dict() for key, part in model.inference_network.named_children()},
+        "optimizer": state_by_name(model.optimizer, model.network_g.named_parameters()),
+        "iter": step,
+        "best_loss": best_loss,
+        "rng": {"manual_seed": model.options.manual_seed, "torch": torch.get_rng_state()},
+    }
+    (folder / "weight").mkdir(parents=True, exist_ok=True)
+    with atomic_write(folder / "weight" / f"{name}.pth") as file:
+        torch.save(checkpoint, file)
+    return {f"{'prediction' if title == ROWS else 'weights'}/{name}/{title}": each for title, each in shown.items()}
 
 
-def write_pictures(model: Predictor, dataset: Any, folder: Path) -> Pictures:
+def write_pictures(model: "PredictionModel", dataset: Any, folder: Path) -> Pictures:
     """Write pictures of samples and of their weights to ``folder``; return the first one's weights and rows."""
     shown: Pictures = {}
     with handing_over(_write_all, WAITING_PICTURES, "pictures") as write:
@@ -160,7 +126,7 @@ def _write_all(pictures: Iterator[tuple[Path, Frame]]) -> None:
         write_image(path, picture)
 
 
-def _samples(model: Predictor, dataset: Any) -> Iterator[tuple[Pictures, Pictures]]:
+def _samples(model: "PredictionModel", dataset: Any) -> Iterator[tuple[Pictures, Pictures]]:
     """Yield the pictures of each selected sample, and those of its weights."""
     model.inference_network.eval()
     for index in drawn_indices(len(dataset), model.prediction.pictures):
@@ -172,7 +138,7 @@ def _samples(model: Predictor, dataset: Any) -> Iterator[tuple[Pictures, Picture
         yield images, weight_pictures(forecast.weights, batch["gt"].shape[-2:])
 
 
-def _pictures(model: Predictor, forecast: Forecast, batch: Mapping[str, Any]) -> Pictures:
+def _pictures(model: "PredictionModel", forecast: Forecast, batch: Mapping[str, Any]) -> Pictures:
     """Return the pictures of a batch of one: each frame of the first step ahead, and the rows if there are more."""
 
     def picture(frame: Tensor) -> Frame:

@@ -37,7 +37,6 @@ class Rollout:
     """Calls a network until it has predicted enough frames.
 
     Args:
-        test_type: prediction.test_type.
         arguments: The names of the arguments of the network's ``forward``.
     """
 

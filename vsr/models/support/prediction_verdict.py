@@ -1,12 +1,14 @@
-"""Judge a predictor by one metric against predictions without a network, and detect blank predictions."""
+"""Judge a predictor: its metric ``loss``, predictions without a network, and blank predictions."""
 
 import logging
 from collections.abc import Mapping
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from torch import Tensor
 
 from vsr.config import Options
+from vsr.interfaces import Array, Metric
 from vsr.models.support.inference_parts import Totals
 from vsr.processes import dist
 
@@ -15,6 +17,32 @@ log = logging.getLogger(__name__)
 LOSS = "loss"  # the metric of every prediction model: an L1 distance
 COPY, CONSTANT = "copy-last", "constant"  # two of the baselines
 BLANK = 0.1  # share of the true frames' contrast below which predictions are blank
+DEFINITIONS = {
+    "nextframe": "mean |predicted - true frame| in [0, 1], neither clamped nor rounded",
+    "subtract": "mean |predicted - true difference to the last frame|, frames in [0, 1], neither clamped nor rounded",
+    "opticalflow": "mean |predicted - DIS flow from the last frame to the true one|, in widths and heights of a frame",
+}
+
+
+class ItemLoss(Metric):
+    """The loss of the last prediction, as a metric. Other metrics get pictures, which are clamped and rounded."""
+
+    higher_is_better = False
+
+    def __init__(self, definition: str) -> None:
+        self.definition = definition
+        self.value = float("nan")
+
+    def measure(self, restored: Array, target: Array, **_: object) -> float:
+        return self.value
+
+
+class Unrounded(NamedTuple):
+    """A predicted frame and its GT, (c, h, w) as the network and the data set gave them, and its ``ItemLoss``."""
+
+    frame: Tensor
+    target: Tensor
+    loss: float
 
 
 def trains_with_l1(options: Options) -> bool:
@@ -53,8 +81,7 @@ def log_verdict(
     """Log how a validation compares with predictions without a network; warn if it has learned nothing.
 
     Args:
-        name: The name of the set.
-        means: The network's totals, by metric.
+        name, means: The set, and the network's totals on it.
         baselines: The totals of COPY, CONSTANT and others.
         higher: Whether higher values of the judging metric are better.
         is_blank: See ``Contrast``.

@@ -11,16 +11,7 @@ from vsr.interfaces import spec_of
 def check_sizes(
     sample: Mapping[str, Any], where: str, network: nn.Module, name: str, scale: int, *, train: bool
 ) -> None:
-    """Check the sizes of a data set's sample before step 1.
-
-    Args:
-        sample: One item of the set, without batch dimension.
-        where: The option of the data set, such as 'datasets.train', for error messages.
-        network: The network that gets it.
-        name: The network's name, as in network_g.type.
-        scale: GT size / LQ size.
-        train: Whether it is a training sample, which is not padded; others are padded and cropped.
-    """
+    """Check the sizes of a sample for the network ``name``, and for ``check_sample`` of a model class."""
     height, width = sample["lq"].shape[-2:]
     spec = spec_of(network)
     multiple = spec.size_multiple

@@ -29,8 +29,6 @@ class Teacher:
     It may be of another kind than network_g: it takes clips, the window around each frame, or each frame or view alone.
 
     Args:
-        options: A checked option file with train.teacher.
-        device: Device to compute on.
         window: Frames of network_g's window; None if it is not a window network.
         of_pairs: The batches are stereo pairs.
 

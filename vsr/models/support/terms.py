@@ -53,7 +53,7 @@ def term_name(loss: str, part: str) -> str:
 
 
 def readings(numbers: Mapping[str, float], terms: Mapping[str, Term]) -> dict[str, dict[str, float]]:
-    """Return further readings of the terms, by term and kind.
+    """Return further readings of the terms that have a value in ``numbers``, by term and kind.
 
     ====== ================================================================================================
     raw    the unweighted value; missing if the weight is 0 or unknown
@@ -61,10 +61,6 @@ def readings(numbers: Mapping[str, float], terms: Mapping[str, Term]) -> dict[st
     mean   for a sum: raw divided by the number of values
     dB     for PSNRLoss, whose value is negative: the PSNR
     ====== ================================================================================================
-
-    Args:
-        numbers: The values of the terms, among others.
-        terms: Properties of the terms; those without a value in ``numbers`` are skipped.
     """
     known = {name: term for name, term in terms.items() if name in numbers}
     training = [name for name, term in known.items() if name not in term.without_gradient]

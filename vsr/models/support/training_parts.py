@@ -1,12 +1,13 @@
-"""Build, check and store the parts of a model class. ``vsr.models.restoration`` has the training step."""
+"""Build, check and store the parts that a training step uses. ``vsr.models.restoration`` has the step."""
 
 import contextlib
 import copy
+import gc
 import logging
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import torch
 from torch import Tensor, nn
@@ -14,44 +15,47 @@ from torch import Tensor, nn
 from vsr.config import Options, StageOptions, TrainOptions
 from vsr.config.model_rules import NO_GT
 from vsr.data.batch_augment import build_batch_augments, with_attributes
-from vsr.inference import Settings, Tiling
+from vsr.inference import Tiling
 from vsr.interfaces import Metric, has_own_objective, spec_of
 from vsr.interfaces.network_spec import extra_inputs_of
 from vsr.losses import build as build_loss
 from vsr.losses.routes import split_route
 from vsr.models.support import criteria
-from vsr.models.support.added_layers import BuiltLayers, StrayLayers, parameters_in
-from vsr.models.support.adversary import take_adversary
-from vsr.models.support.extra_inputs import DefaultInputs, check_extra_inputs, check_flow_inputs, take_extra_inputs
+from vsr.models.support.extra_inputs import DefaultInputs, check_extra_inputs, check_flow_inputs
 from vsr.models.support.freezing import Freezing
 from vsr.models.support.gradients import Gradients, TermGradients
 from vsr.models.support.inference_parts import Batch, Restorer
-from vsr.models.support.measures import build_metrics, check_measurable, described_own_metrics
+from vsr.models.support.measures import build_metrics, described_own_metrics
 from vsr.models.support.offset_watch import OffsetWatch
-from vsr.models.support.own_code import check_early_copies, replaces
-from vsr.models.support.parallel import share_buffers
+from vsr.models.support.own_code import BuiltLayers, StrayLayers, check_early_copies, parameters_in, replaces
+from vsr.models.support.parallel import parallel, share_buffers
 from vsr.models.support.samples import check_sizes
 from vsr.models.support.showing import Showing
-from vsr.models.support.teacher import Teacher
+from vsr.models.support.terms import Term, describe_terms
+from vsr.ops import accelerated, synchronized
+from vsr.ops.recompute import checkpoint_activations
 from vsr.optim import build_optimizer, build_schedule, load_by_name, state_by_name
 from vsr.optim.optional import ScheduleFree
 from vsr.processes import dist, logs
-from vsr.runs.folder import is_of_run
-from vsr.runs.weights.find import find_checkpoint
-from vsr.runs.weights.load import read_weights
-from vsr.runs.weights.settings import trained_with
-from vsr.utils.records import Record
 from vsr.weights.build import build_network, for_inference
 from vsr.weights.fill import fill
 from vsr.weights.trained_with import check_settings
 
+if TYPE_CHECKING:  # few trainings need them
+    from vsr.models.support.adversary import Adversary
+    from vsr.models.support.teacher import Teacher
+
 log = logging.getLogger(__name__)
+
+CUDA_GRAPHS = ("reduce-overhead", "max-autotune")  # the modes of torch.compile that record them
 
 
 class TrainingParts(Restorer, Showing):
-    """The network with its metrics; for training also its losses, optimiser, schedule and moving average."""
+    """The network with its metrics; with ``train`` also its losses, optimiser, schedule and moving average.
 
-    of_pairs = False  # whether it restores stereo pairs, which some metrics measure jointly
+    With several processes, the process group must exist already.
+    """
+
     takes_teacher = True  # whether ``losses`` compares restored frames, which train.teacher can supply
     forward_only_trains = False  # True: validation is meant to restore otherwise than a user's ``forward``
     validates_itself = False  # True: ``validate_set`` loads and measures the sets, instead of ``validate``
@@ -60,14 +64,14 @@ class TrainingParts(Restorer, Showing):
         self.options = options
         self.device = device
         self.trains = train
-        self.enlarges = options.scale  # size of the output of ``restore`` / LQ size
+        self.enlarges = options.scale
         self.compiled = train and options.train is not None and bool(options.train.compile)
         self.network_g = self._build_network()
         self.network_ema: nn.Module | None = None
         self.metrics = {**self._build_metrics(), **described_own_metrics(self.own_metrics, options)}
         if replaces(self, "own_values") and not self.own_metrics:
             log.warning("%s.own_values is never called: name its values in own_metrics", type(self).__name__)
-        self.applied_methods: set[str] = set()  # the keys of val, such as tile, that restoring has applied
+        self.applied_methods = set()
         self._default_inputs = DefaultInputs()
         val = options.val
         self.tiling = Tiling(val.tile, val.tile_overlap, shrink=val.auto_tile, option="val.tile")
@@ -99,6 +103,11 @@ class TrainingParts(Restorer, Showing):
 
     def load_pretrained(self, source: str) -> set[str]:
         """Load a checkpoint, using path.param_key_g and path.strict_load_g; return the names of loaded tensors."""
+        from vsr.runs.folder import is_of_run
+        from vsr.runs.weights.find import find_checkpoint
+        from vsr.runs.weights.load import read_weights
+        from vsr.runs.weights.settings import trained_with
+
         path = self.options.path
         averaged = self.trains or self.options.val.weights == "ema"
         checkpoint = find_checkpoint(source)
@@ -128,15 +137,19 @@ class TrainingParts(Restorer, Showing):
 
     @property
     def allows_unused(self) -> bool:
-        """Whether parameters may get no gradient; as in BasicSR, those of a fork may in a single process."""
-        return self.options.find_unused_parameters or (self.options.basicsr is not None and dist.world_size() == 1)
+        """Whether parameters may get no gradient. With several processes, DDP has to know that beforehand."""
+        return self.options.find_unused_parameters or (self._allows_idle_layers and dist.world_size() == 1)
+
+    @property
+    def _allows_idle_layers(self) -> bool:
+        return self.options.basicsr is not None
 
     @property
     def _train_options(self) -> TrainOptions:
         return self.options.training
 
     def _prepare_training(self) -> None:
-        options = self._train_options
+        options = self.options.training
         self.network_spec = spec_of(self.network_g)
         self._prepare_losses()
         train_set = self.options.datasets.get("train")
@@ -151,17 +164,24 @@ class TrainingParts(Restorer, Showing):
         self._built_d = list(self.adversary.network.parameters()) if self.adversary else []
         self._stray_layers: StrayLayers | None = None  # set by ``take_added_layers``
         self._is_resumed = False
+        self._twin: nn.Module | None = None  # network_g with the fast paths; see ``_on_twin``
+        self._replays = options.compile in CUDA_GRAPHS
         self.gradients = Gradients(options.precision, options.clip_grad, self.device)
         self.gradients_checked = False  # whether a step has given every trainable parameter a gradient
         self.bad_steps_in_a_row = torch.zeros((), device=self.device)
         self.skipped = torch.zeros((), device=self.device)  # 1 if the last step was skipped
 
     def _prepare_losses(self) -> None:
-        losses = {name: loss.as_option() for name, loss in self._train_options.losses.items()}
+        losses = {name: loss.as_option() for name, loss in self.options.training.losses.items()}
         self.criteria = {name: build_loss(loss).to(self.device) for name, loss in losses.items()}
         self.loss_routes = {name: split_route(loss)[1] for name, loss in losses.items()}
-        self.adversary = take_adversary(self.options, self.criteria, self.device)
-        criteria.check_routes(self.options, self.loss_routes, self.adversary.name if self.adversary else None)
+        self.adversary: Adversary | None = None
+        adversarial = criteria.adversarial_name(self.options, self.criteria)
+        if adversarial is not None:
+            from vsr.models.support import adversary
+
+            self.adversary = adversary.Adversary(self.options, adversarial, self.criteria.pop(adversarial), self.device)
+        criteria.check_routes(self.options, self.loss_routes, adversarial)
         self._term_gradients = TermGradients()
         # train.fit_batch sets these two, so that a step has the gradient of the recipe's batch.
         self.loss_factors: dict[str, float] = {}  # by term, for losses that sum over a micro-batch
@@ -169,7 +189,7 @@ class TrainingParts(Restorer, Showing):
 
     def _prepare_optimizer(self) -> None:
         """Build the optimiser, its schedule, and the network that holds the average of the weights."""
-        options = self._train_options
+        options = self.options.training
         self._set_memory_format()
         self.roll_backs: list[dict[str, Any]] = []  # of this run: {"at", "to": steps, "lr_mul": factor, "parts": [...]}
         self.optimizer = self._optimizer()
@@ -189,7 +209,7 @@ class TrainingParts(Restorer, Showing):
 
     def _set_memory_format(self) -> None:
         """Apply train.channels_last; before the optimiser, whose moments copy the memory format of the parameters."""
-        if not self._train_options.channels_last:
+        if not self.options.training.channels_last:
             return
         for parameter in self.network_g.parameters():
             if parameter.dim() == 4:  # 3-D convolutions, as in FMA-Net, have no such format
@@ -197,7 +217,7 @@ class TrainingParts(Restorer, Showing):
 
     def _prepare_layers(self) -> None:
         """Build the other parts that refer to the layers of network_g."""
-        options = self._train_options
+        options = self.options.training
         self.offsets = OffsetWatch(self.network_g, options.offset_watch)
         self.freezing = Freezing(self.network_g, options.freeze)
         self.parallel: nn.Module = self.network_g  # called by the training step; wrapped in DDP at the first step
@@ -228,7 +248,9 @@ class TrainingParts(Restorer, Showing):
         trained = parameters_in([self.optimizer]).intersection(self.network_g.parameters())
         self._stray_layers = StrayLayers([*built, *trained, *self._built_d])
 
-    def _teacher(self) -> Teacher:
+    def _teacher(self) -> "Teacher":
+        from vsr.models.support.teacher import Teacher
+
         if not self.takes_teacher:
             raise ValueError(
                 f"train.teacher: expected none with model_type {self.options.model_type}, whose losses do not read a "
@@ -239,7 +261,7 @@ class TrainingParts(Restorer, Showing):
 
     def _optimizer(self) -> torch.optim.Optimizer:
         """Build the optimiser of network_g, with separate factors for parts that a roll-back slowed down."""
-        options = self._train_options
+        options = self.options.training
         slowed = [(entry["parts"], entry["lr_mul"]) for entry in self.roll_backs if entry["parts"]]
         parameters = self.network_g.named_parameters()
         return build_optimizer(options.optim_g.as_option(), parameters, lr_mul=options.lr_mul, slowed=slowed)
@@ -249,6 +271,13 @@ class TrainingParts(Restorer, Showing):
         if self.adversary is None:
             return {"network_g": self.network_g}
         return {"network_g": self.network_g, "network_d": self.adversary.network}
+
+    def loss_terms(self, values: int) -> dict[str, Term]:
+        """Return the properties of network_g's loss terms, for logging; ``values``: number of values in a GT batch."""
+        losses = dict(self.criteria)
+        if self.adversary:
+            losses[self.adversary.name] = self.adversary.criterion
+        return describe_terms(losses, values, self._term_gradients.missing)
 
     # ---------------------------------------------------------------- checks before the first step
 
@@ -293,54 +322,69 @@ class TrainingParts(Restorer, Showing):
         names = extra_inputs_of(self.network_g)
         check_extra_inputs(names, entries, where, self.options.network_g.type, self._default_inputs.names)
 
-    def check_frame_size(self, sample: Batch, where: str, height: int, width: int) -> None:
-        """Raise ValueError if a metric cannot measure a sample like this one whose LQ has this size."""
-        metrics = {name: metric for name, metric in self.metrics.items() if "gt" in sample or not metric.needs_gt}
-        check_measurable(metrics, where, self.enlarges * height, self.enlarges * width, video=sample["lq"].dim() == 4)
+    # ---------------------------------------------------------------- around each step
 
-    # ---------------------------------------------------------------- validation
-
-    def extra_inputs_of(self, batch: Batch) -> dict[str, Any]:
-        # Without ``spec_of``, which torch.compile would have to trace.
-        names = extra_inputs_of(self.network_g)
-        return take_extra_inputs(batch, names, self.options.network_g.type, self._default_inputs.names)
+    def _start_phase(self, step: int) -> None:
+        """Freeze parameters for step ``step``; then rebuild DDP, so that it exchanges only trainable ones."""
+        self.take_added_layers()
+        changed = self.freezing.apply(step)
+        if self._twin is None:  # only now, because a model class may add layers or hooks in its constructor
+            self._twin = accelerated(self.network_g.train())
+            if self._replays:
+                self.offsets.keep_in_place()
+            if self.options.training.checkpoint_activations:
+                checkpoint_activations(self._twin)
+        has_no_wrapper = self.parallel is self.network_g
+        if dist.world_size() > 1 and (changed or has_no_wrapper):
+            self.parallel = self.network_g
+            gc.collect()  # the old wrapper is in reference cycles, and its hooks would continue to exchange gradients
+            self.parallel = parallel(self._twin, self.device, find_unused=self.options.find_unused_parameters)
 
     @contextlib.contextmanager
-    def restoring_output(self, name: str) -> Iterator[None]:
-        """Let ``restored`` yield this output of the network in the block, instead of the restored frames."""
-        has_used_runner = "tile" in self.applied_methods
-        if replaces(self, "restore", "restored", "test") and not has_used_runner:
-            raise ValueError(
-                f"val.save_outputs: expected none, because {type(self).__name__} restores without vsr's runner, which "
-                "selects an output. Call super().restore(batch), or remove the option."
-            )
-        self.inference_network.eval()
-        self.output_name = name
-        try:
-            with torch.no_grad(), self._validating():
-                yield
-        finally:
-            del self.output_name  # the class has the default
+    def _on_twin(self) -> Iterator[None]:
+        """Replace network_g, in this block, by a twin that shares its weights and has the fast paths.
 
-    @property
-    def _settings(self) -> Settings:
-        self.applied_methods |= {"tile", "self_ensemble"}  # every runner applies them
-        return super()._settings
-
-    def share_statistics(self) -> None:
-        """Give all processes the running statistics of rank 0, which saves them; every process calls it."""
-        share_buffers(self.inference_network)
-
-    def validate_set(self, dataset: Any, key: str, *, stop: Callable[[], bool], trial: bool = False) -> list[Record]:
-        """Measure a whole set, for a class with ``validates_itself``; every process calls it, and returns all records.
-
-        Args:
-            dataset: The set.
-            key: The key of the set in ``datasets``.
-            stop: Returns whether any process was asked to stop; all processes must call it alike.
-            trial: Only one sample is needed, to find errors before the first step.
+        So the network itself keeps PyTorch's own layers, for the user's code that counts or changes them.
         """
-        raise NotImplementedError
+        network = self.network_g
+        wrapper = self.parallel
+        twin = self._twin
+        assert twin is not None, "_start_phase makes it"
+        network.train()
+        with synchronized(twin, network):
+            self.network_g = twin
+            if wrapper is network:
+                self.parallel = twin
+            try:
+                yield
+            finally:
+                self.network_g = network
+                self.parallel = wrapper
+
+    @contextlib.contextmanager
+    def _undoing_statistics(self) -> Iterator[None]:
+        """Restore running statistics if the step in this block is skipped or fails."""
+        buffers: list[Tensor] = []
+        for network in self.trained_networks().values():
+            buffers += network.buffers()
+        before = [buffer.clone() for buffer in buffers]
+        try:
+            yield
+        except Exception:  # the statistics must match the previous step, whose state the run saves now
+            with torch.no_grad(), contextlib.suppress(RuntimeError):  # a failed GPU cannot return them
+                for buffer, kept in zip(buffers, before, strict=True):
+                    buffer.copy_(kept)
+            raise
+        for buffer, kept in zip(buffers, before, strict=True):
+            buffer.copy_(torch.where(self.skipped > 0, kept, buffer))
+
+    def _check_layers(self) -> None:
+        """Refuse layers that nothing trains. A run that has begun with them only gets a warning."""
+        assert self._stray_layers is not None, "_start_phase sets it"
+        if self.gradients_checked and not replaces(self, "__init__", "forward", "losses", "train_step"):
+            return
+        refuses = not (self._is_resumed or self._allows_idle_layers)
+        self._stray_layers.check(self, saves_itself=replaces(self, "state_dict"), refuses=refuses)
 
     # ---------------------------------------------------------------- state
 
@@ -377,6 +421,10 @@ class TrainingParts(Restorer, Showing):
         elif self.adversary:
             self.adversary.load_state_dict(state["adversary"], str(source))
         self.bad_steps_in_a_row.copy_(state["bad_steps_in_a_row"])
+
+    def share_statistics(self) -> None:
+        """Give all processes the running statistics of rank 0, which saves them; every process calls it."""
+        share_buffers(self.inference_network)
 
     def _optimizer_state(self) -> dict[str, Any] | None:
         return state_by_name(self.optimizer, self.network_g.named_parameters())
