@@ -148,6 +148,7 @@ def test_the_errors_are_those_of_the_noise(file, monkeypatch):
 
 
 def test_a_still_clip_without_noise_says_that_there_is_nothing_to_learn(tmp_path, caplog):
+    caplog.set_level("INFO")
     train(load_options(write_run(tmp_path, shift=(0, 0), sigma=0)))
     assert "there is little or nothing to learn" in caplog.text
     assert history(tmp_path / "experiments/run")[2]["neighbours"] == 0
@@ -161,6 +162,7 @@ def test_only_the_weights_of_a_noisy_run_take_a_folder_as_a_clip(file):
 
 
 def test_a_network_that_does_harm_does_not_blame_the_footage(file, caplog):
+    caplog.set_level("INFO")
     model_of(file).compare("val", {"neighbour_error": 15.0, "input_error": 10.0}, {})
     assert "50.0 % above that of the input. If it stays so, the network does harm" in caplog.text
 
