@@ -9,9 +9,11 @@ from typing import Any
 
 import numpy as np
 import pytest
+from forks import Fork
 
 from vsr.data.files.lmdb_reader import LmdbStorage
 from vsr.media.images import write_image
+from vsr.tools.prepare import lmdb_build
 
 ROOT = Path(__file__).parents[2]
 COMMAND = [sys.executable, str(ROOT / "scripts" / "make_lmdb.py")]
@@ -79,21 +81,24 @@ def test_wrong_command_lines_are_refused(make: Any, arguments: list[str], messag
 @pytest.mark.slow
 @pytest.mark.fault
 @pytest.mark.parametrize("end", [signal.SIGKILL, signal.SIGINT])
-def test_a_command_that_was_ended_in_the_middle_is_continued(tmp_path: Path, make: Any, end: signal.Signals) -> None:
+def test_a_command_that_was_ended_in_the_middle_is_continued(
+    tmp_path: Path, make: Any, monkeypatch: pytest.MonkeyPatch, end: signal.Signals
+) -> None:
+    monkeypatch.setattr(lmdb_build, "BATCH_BYTES", 2 << 20)  # also in the fork
     (tmp_path / "gt").mkdir()
-    image = np.random.default_rng(0).integers(0, 256, (600, 800, 3), dtype=np.uint8)
+    image = np.random.default_rng(0).integers(0, 256, (300, 400, 3), dtype=np.uint8)
     for i in range(80):
         write_image(tmp_path / "gt" / f"{i}.bmp", image)
-    process = subprocess.Popen(
+    process = Fork(
         [*COMMAND, "gt", "--workers", "1"],
         cwd=tmp_path,
-        stderr=-1,
+        stderr=subprocess.PIPE,
         text=True,
         # a shell that runs the tests in the background lets them, and so this process, ignore Ctrl-C
-        preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),
+        preexec_fn=lambda: signal.signal(signal.SIGINT, signal.default_int_handler),
     )
     data = tmp_path / "gt.lmdb.partial" / "data.mdb"
-    while not data.exists() or data.stat().st_size < 30 << 20:  # the first commit is of 32 MB
+    while not data.exists() or data.stat().st_size < lmdb_build.BATCH_BYTES:  # until the first commit
         assert process.poll() is None, process.communicate()
         time.sleep(0.002)
     process.send_signal(end)

@@ -126,6 +126,7 @@ dist_params: {backend: nccl, port: 29500}
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_a_file_of_nafnets_own_keys_trains_on_the_lmdbs(
     large: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, run_script: Any
 ) -> None:

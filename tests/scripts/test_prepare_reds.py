@@ -78,6 +78,7 @@ def test_the_script_writes_the_lines_for_an_option_file(root: Path) -> None:
 @pytest.mark.slow
 @pytest.mark.fault
 @pytest.mark.parametrize("after", [100, 1000])  # unpacking; copying
+@pytest.mark.long_cases("1000")
 def test_a_resumed_preparation_gives_the_files_of_an_uninterrupted_one(root: Path, tmp_path: Path, after: int) -> None:
     whole = tmp_path / "whole" / root.name
     shutil.copytree(root, whole)

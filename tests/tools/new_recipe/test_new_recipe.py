@@ -58,12 +58,18 @@ def photos(count: int) -> list[np.ndarray]:
     return [pan(seed, 1)[0] for seed in range(count)]
 
 
-def new(data: str, start: dict[str, Any] | None = IMAGE, task: str = "x2", **more: Any) -> tuple[Options, Any, Any]:
-    """Write mine.yml and print the summary; return its options and data sets, after taking a sample of each."""
+def new(
+    data: str, start: dict[str, Any] | None = IMAGE, task: str = "x2", *, spreads: bool = False, **more: Any
+) -> tuple[Options, Any, Any]:
+    """Write mine.yml and print the summary; return its options and data sets, after taking a sample of each.
+
+    Args:
+        spreads: Keep spread_degradations, which degrades dozens of samples to choose those for validation.
+    """
     start_file = start and weights(start)
     lines = write_recipe(Path("mine.yml"), data=data, task=task, device=CPU, weights=start_file, force=True, **more)
     sys.stdout.write("\n".join(lines))
-    options = load_options("mine.yml")
+    options = load_options("mine.yml", [] if spreads else ["datasets.val.spread_degradations=false"])
     train, val = (build_dataset(part, scale=options.scale, seed=0, key=key) for key, part in options.datasets.items())
     for sample in (train[0], val[0]):
         assert sample["gt"].shape[-1] == SCALES[task] * sample["lq"].shape[-1]
@@ -220,7 +226,7 @@ def test_photos_get_lists_without_small_ones_and_without_a_copy_in_validation() 
 
 def test_photos_are_moved_for_a_video_network() -> None:
     images("photos", photos(4))
-    options, train, _ = new("photos", WINDOW)
+    options, train, _ = new("photos", WINDOW, spreads=True)
     assert options.datasets["train"].dataset.type == "PhotoClipDataset"
     assert len(train[0]["lq"]) == 3
 
@@ -241,6 +247,7 @@ def test_large_ground_truth_is_halved_and_a_grey_network_gets_grey_images() -> N
     assert (options.color, val[0]["lq"].shape[-2:]) == ("gray", (400, 400))
 
 
+@pytest.mark.usefixtures("measured_memory")
 def test_the_batch_and_then_the_crop_shrink_with_the_free_memory(monkeypatch: pytest.MonkeyPatch) -> None:
     network = build_network(IMAGE | {"num_feat": 16})
     sample = 32 * 32 * choosing._bytes_per_pixel(network, CPU)
@@ -267,6 +274,7 @@ def test_what_cannot_train_is_refused_and_no_file_is_replaced() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("task", ["x3", "deblur", "decompress"])
 @pytest.mark.parametrize("kind", ["photos", "frames"])
+@pytest.mark.long_except("photos-deblur", "frames-decompress")
 def test_each_task_has_a_network_and_degradations(task: str, kind: str) -> None:
     images("data", photos(4) if kind == "photos" else pan(0, 45))
     options, train, _ = new("data", None, task)
@@ -421,7 +429,7 @@ def test_deblurring_names_its_blurs_and_validates_on_no_sharp_clip(capsys) -> No
     images("data/train/a", pan(9, 2))
     for seed in range(8):
         images(f"data/val/clip{seed}", pan(seed, 2))
-    _, train, val = new("data", None, "deblur", kind="frames")
+    _, train, val = new("data", None, "deblur", kind="frames", spreads=True)
     assert {"MotionBlur", "RandomBlur"} < {type(stage).__name__ for stage in train.degradations.stages}
     assert (
         "motion blur, compression and slight noise; expect no gain on frames that are out of" in capsys.readouterr().out
@@ -431,6 +439,7 @@ def test_deblurring_names_its_blurs_and_validates_on_no_sharp_clip(capsys) -> No
 
 @pytest.mark.slow
 @pytest.mark.parametrize("data", ["film.mp4", "photos", "pairs"])
+@pytest.mark.long_cases("photos")
 def test_the_command_times_its_file_without_decoding_the_training_set(data, monkeypatch, capsys) -> None:
     monkeypatch.setattr(forecast, "TRIAL", 0.01)
     write_video(Path("film.mp4"), pan(0, 40))
@@ -451,14 +460,18 @@ def test_every_task_trains_with_compression(task: str) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("new_network", [False, True])
+@pytest.mark.long_cases("True")
+@pytest.mark.usefixtures("measured_memory")
 def test_the_files_for_video_train(new_network: bool) -> None:
     images("data", pan(0, 20))
     new("data", None, steps=2, new_network=new_network)
-    assert main(["train", "-opt", "mine.yml"]) == 0
+    assert main(["train", "-opt", "mine.yml", "--set", "datasets.train.num_worker_per_gpu=0"]) == 0
     assert validations(Path("experiments/mine"))[2, "val"]["psnr"] > 15
 
 
 @pytest.mark.slow
+@pytest.mark.long
+@pytest.mark.usefixtures("measured_memory")
 def test_four_commands_lead_from_a_film_with_cuts_and_bars_to_a_restored_video() -> None:
     write_video(Path("film.mp4"), with_bars([frame for seed in range(4) for frame in pan(seed, 9)]))
     write_video(Path("old.mp4"), [frame[::2, ::2].copy() for frame in with_bars(pan(9, 4))])

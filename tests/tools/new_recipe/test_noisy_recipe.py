@@ -203,6 +203,7 @@ def test_without_the_flag_denoise_says_that_it_takes_the_frames_as_clean():
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("measured_memory")
 def test_the_file_is_checked_trained_tested_and_restores_without_a_word_of_psnr(monkeypatch, capsys):
     monkeypatch.setattr(forecast, "TRIAL", 0.1)
     write("clip", [picture[:32, :32] for picture in pan(0, 10)])

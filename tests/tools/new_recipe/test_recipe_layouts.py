@@ -79,6 +79,8 @@ LAYOUTS = {
 }  # fmt: skip
 
 
+@pytest.mark.slow
+@pytest.mark.long_except("*-None", "GoPro-photos", "flat GoPro-photos", "SIDD-photos")
 @pytest.mark.parametrize("kind", [None, "photos"])
 @pytest.mark.parametrize("layout", LAYOUTS)
 def test_pairs_and_split_are_taken(layout, kind):

@@ -9,6 +9,7 @@ import time
 from pathlib import Path
 
 import pytest
+from forks import Fork
 from killing import environment, tree
 
 from vsr.tools.prepare.jobs import run_jobs, target_folder
@@ -82,7 +83,7 @@ def test_no_worker_outlives_a_killed_parent(tmp_path: Path) -> None:
         encoding="utf-8",
     )
     (tmp_path / "pids").mkdir()
-    process = subprocess.Popen([sys.executable, str(script), str(tmp_path / "pids")], env=environment())
+    process = Fork([sys.executable, str(script), str(tmp_path / "pids")], env=environment())
     end = time.monotonic() + 60
     while len(pids := os.listdir(tmp_path / "pids")) < 2 and time.monotonic() < end:
         time.sleep(0.01)
@@ -231,14 +232,13 @@ def test_an_interrupted_run_leaves_whole_outputs_only(tmp_path: Path, workers: s
     )
     out = tmp_path / "out"
     out.mkdir()
-    process = subprocess.Popen(
+    process = Fork(
         [sys.executable, str(script), str(out), workers],
         env=environment(),
         stderr=subprocess.PIPE,
         text=True,
-        start_new_session=True,
         # a shell that runs the tests in the background lets them, and so this process, ignore Ctrl-C
-        preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),
+        preexec_fn=lambda: signal.signal(signal.SIGINT, signal.default_int_handler),
     )
     end = time.monotonic() + 60
     while not list(out.glob("[0-9]*.png")) and time.monotonic() < end:

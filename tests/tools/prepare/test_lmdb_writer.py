@@ -7,7 +7,6 @@ import os
 import re
 import shutil
 import signal
-import subprocess
 import sys
 import threading
 import time
@@ -21,6 +20,7 @@ import numpy as np
 import pytest
 from faultkit import in_child, make_read_only, tmpfs
 from filelock import FileLock
+from killing import run_script
 
 from vsr.data.files.images import DiskStorage
 from vsr.data.files.lmdb_encodings import ENCODINGS
@@ -30,8 +30,6 @@ from vsr.tools.prepare import lmdb_build, lmdb_writer
 from vsr.tools.prepare.lmdb_sources import check_pair, find_sources
 from vsr.tools.prepare.lmdb_writer import Recipe, make_lmdb, plan_lmdb
 from vsr.utils.locks import lock_file
-
-ROOT = Path(__file__).parents[3]
 
 
 def recipe(root: Path, **arguments: Any) -> Recipe:
@@ -412,8 +410,9 @@ except OSError as error:
 @pytest.mark.slow
 @pytest.mark.fault
 def test_a_disk_that_fills_up_keeps_what_was_written(clips: Path, caplog: pytest.LogCaptureFixture) -> None:
-    run = [sys.executable, "-c", LIMITED, str(clips), f"{clips}.lmdb"]
-    done = subprocess.run(run, cwd=ROOT, capture_output=True, text=True, check=False)
+    script = clips.with_name("limited.py")
+    script.write_text(LIMITED, encoding="utf-8")
+    done = run_script([sys.executable, str(script), str(clips), f"{clips}.lmdb"])
     assert done.returncode == 1
     # LMDB calls a write that was cut short an input/output error.
     assert re.match(rf"{errno.EIO} .*gt.lmdb.partial: the disk did not accept everything", done.stderr.splitlines()[-1])

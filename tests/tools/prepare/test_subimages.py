@@ -97,6 +97,7 @@ def test_parts_of_all_resolutions_show_the_same(div2k: Path) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("workers", [0, 2])
+@pytest.mark.long_cases("2")
 def test_the_parts_train_from_files_and_every_kind_of_lmdb_alike(div2k: Path, workers: int) -> None:
     extract_subimages(roots(div2k), grid=Grid(32, 16))
     arguments: dict[str, Any] = {"scale": 4, "gt_size": 16, "seed": 5}
