@@ -57,12 +57,12 @@ def test_crops_and_flips_move_pixels_as_the_official_ones_do(factor: int, corner
 
 def test_a_crop_lies_within_the_image_and_can_be_anywhere() -> None:
     rng = np.random.default_rng(0)
-    drawn = {draw_region(rng, (5, 4), 3)[:2] for _ in range(300)}
+    drawn = {draw_region(rng, (5, 4), (3, 3))[:2] for _ in range(300)}
     assert drawn == set(itertools.product(range(3), range(2)))
 
 
 def test_a_crop_as_large_as_the_image_is_the_image() -> None:
-    assert draw_region(np.random.default_rng(0), (3, 3), 3) == (0, 0, 3, 3)
+    assert draw_region(np.random.default_rng(0), (3, 3), (3, 3)) == (0, 0, 3, 3)
 
 
 def test_every_flip_is_drawn_equally_often() -> None:

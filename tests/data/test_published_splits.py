@@ -191,7 +191,6 @@ def test_sub_images_of_a_validation_picture_are_found_by_their_pixels(tmp_path):
     assert "0002_s007.png overlaps" in shared_frames(val, parts("0002_s007"))
     assert "0001_s002.png overlaps" in shared_frames(parts("0001_s001", "0002_s002"), parts("0001_s002"))
     assert not shared_frames(parts("0001_s001", "0001_s002"), parts("0002_s001"))
-    assert not shared_frames(parts("0002_s007"), val, sub_images=False)
     unrelated = images(as_files(tmp_path / "other", {"0001": noise(7, (32, 48)), "0002": noise(8, (32, 48))}))
     assert not shared_frames(images(tmp_path / "hr_sub"), unrelated)
 

@@ -1,21 +1,22 @@
 """Data: ``sets/`` has the data sets, ``files/`` finds their images, ``degradations/`` makes LQ, ``loading/`` makes
 batches, and ``inspect/`` refuses data that would give a wrong result.
 
-Read ``__getitem__`` in ``sets/train_clips.py`` first: it makes a sample of REDS and of all other sets of clips. The
-package may import ``config``, ``media``, ``ops`` and all below them.
+Read ``__getitem__`` in ``sets/train_clips.py`` first: it makes a sample of REDS and of all other sets of clips. Then
+read ``files/index.py``: all that concerns the files of a set reads its index. The package may import ``config``,
+``media``, ``ops`` and all below them. Degradations, flows, lists and arrays are imported only by a set that has them.
 """
 
 from typing import TYPE_CHECKING
 
 from vsr.data.build import build_dataset
-from vsr.data.degradations.in_memory import degrade
-from vsr.data.loading.epochs import build_loader
 from vsr.data.loading.loader import build_train_loader, build_val_loader
 from vsr.data.loading.sampler import TrainSampler
 from vsr.data.sample import to_device
 from vsr.registry import DATASETS, importable
 
 if TYPE_CHECKING:  # for type checkers and editors; a test compares them with the registry
+    from vsr.data.degradations.in_memory import degrade
+    from vsr.data.loading.epochs import build_loader
     from vsr.data.sets.fmanet import FMANetDataset as FMANetDataset
     from vsr.data.sets.fmanet import FMANetTestDataset as FMANetTestDataset
     from vsr.data.sets.mixed import MixedDataset as MixedDataset
@@ -49,4 +50,6 @@ __all__ = [
     "degrade",
     "to_device",
 ]
-__getattr__, __dir__ = importable(globals(), DATASETS)
+__getattr__, __dir__ = importable(
+    globals(), DATASETS, degrade="vsr.data.degradations.in_memory", build_loader="vsr.data.loading.epochs"
+)

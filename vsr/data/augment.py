@@ -135,10 +135,10 @@ def crop_fits(size: tuple[int, int], crop: tuple[int, int] | None) -> bool:
     return crop[0] <= size[0] and crop[1] <= size[1]
 
 
-def draw_region(rng: np.random.Generator, size: tuple[int, int], crop: int | tuple[int, int]) -> Region:
-    """Draw a crop within (height, width), with uniform probability; ``crop`` is its side, or its (height, width)."""
+def draw_region(rng: np.random.Generator, size: tuple[int, int], crop: tuple[int, int]) -> Region:
+    """Draw a crop within (height, width), with uniform probability."""
     height, width = size
-    crop_height, crop_width = (crop, crop) if isinstance(crop, int) else crop
+    crop_height, crop_width = crop
     top = int(rng.integers(0, height - crop_height + 1))
     left = int(rng.integers(0, width - crop_width + 1))
     return Region(top, left, crop_height, crop_width)

@@ -7,16 +7,15 @@ from typing import Any
 
 from vsr.config.dump import to_data
 from vsr.config.schema import ArrayOptions, Component, DatasetOptions, Options
-from vsr.data.degradations.building import check_stages
+from vsr.data.file_list import note_places
+from vsr.data.files.index import index_of, parts_of
 from vsr.data.files.reading import reading_as
 from vsr.data.files.scenes import splitting_scenes
 from vsr.data.fingerprint import check_fingerprint, fingerprint
 from vsr.data.grey import GreyDataset, with_grey_noise
-from vsr.data.known_files import known_files, parts_of
-from vsr.data.known_sets import with_advice
 from vsr.data.loading.bad_samples import ReplacingDataset
-from vsr.data.named_files import note_places
 from vsr.data.plain import completed
+from vsr.data.sample import prefixed
 from vsr.interfaces import DataSet, with_defaults
 from vsr.interfaces.network_spec import flow_inputs_of
 from vsr.processes import dist
@@ -52,11 +51,12 @@ def build_dataset(
         ValueError, FileNotFoundError: The data set's constructor has failed. The message names the section.
     """
     if isinstance(options, Mapping):
-        check_stages(options.get("degradations") or (), color)
-        try:
-            options = _section_of(options)
-        except ValueError as error:
-            raise ValueError(f"datasets.{key}: {error}") from error
+        if options.get("degradations"):
+            from vsr.data.degradations.building import check_stages
+
+            check_stages(options["degradations"], color)
+        with prefixed(f"datasets.{key}"):
+            options = section_of(options)
     try:
         stages = [stage.as_option() for stage in options.degradations]
         if stages and "degradations" not in parameters_of(DATASETS.get(options.dataset.type)):
@@ -78,10 +78,11 @@ def build_dataset(
             dataset = completed(dataset, seed=seed, train=key == "train")
         if key == "train":
             _check_one_size(dataset, options.batch_size_per_gpu)
-    except FileNotFoundError as error:
-        raise FileNotFoundError(f"datasets.{key}: {with_advice(error, options.dataset)}") from error
-    except ValueError as error:
-        raise ValueError(f"datasets.{key}: {with_advice(error, options.dataset)}") from error
+    except (FileNotFoundError, ValueError) as error:
+        from vsr.data.known_sets import with_advice
+
+        kind = FileNotFoundError if isinstance(error, FileNotFoundError) else ValueError
+        raise kind(f"datasets.{key}: {with_advice(error, options.dataset)}") from error
     for_training = key == "train"
     if with_defaults(dataset, DataSet, is_train=for_training).is_train != for_training:
         kinds = ("a training set (random samples)", "a test set (whole frames, in order)")
@@ -132,7 +133,7 @@ def _kind_advice(name: str, *, train: bool) -> str:
     return "Change the type: docs/datasets.md has a table of them."
 
 
-def _section_of(option: Mapping[str, Any]) -> DatasetOptions:
+def section_of(option: Mapping[str, Any]) -> DatasetOptions:
     """Split a dict into the options of the loader, the degradations, and the data set with its arguments."""
     own = {field.name for field in dataclasses.fields(DatasetOptions)} - {"dataset"}
     section = {key: value for key, value in option.items() if key in own}
@@ -153,7 +154,9 @@ def _component(option: Any, table: Registry, where: str) -> Component:
 
 def _check_one_size(dataset: Any, batch_size: int) -> None:
     """Raise ValueError if whole pictures of different sizes would have to share a batch."""
-    sizes = {size: name for part in parts_of(dataset).values() for size, name in known_files(part).sample_sizes.items()}
+    sizes: dict[tuple[int, int], str] = {}  # the LQ sizes of the samples, each with a file or clip
+    for part in parts_of(dataset).values():
+        sizes |= part.sample_sizes if index_of(part) and hasattr(part, "sample_sizes") else {}
     if batch_size > 1 and len(sizes) > 1:
         got = " and ".join(f"{height}x{width} ({name})" for (height, width), name in list(sizes.items())[:2])
         raise ValueError(

@@ -63,3 +63,18 @@ def check_extra_name(name: str | None) -> str | None:
 def check_odd(name: str, value: int) -> None:
     if value < 1 or value % 2 == 0:
         raise ValueError(f"{name}: expected an odd number of 1 or more, got {value}.")
+
+
+def check_roots(dataroot_gt: object, dataroot_lq: object, scale: int) -> None:
+    """Raise ValueError unless the roots determine the source of GT and LQ."""
+    if dataroot_gt is None and dataroot_lq is None:
+        raise ValueError("dataroot_gt: expected this or dataroot_lq, got neither. Set the folder of the data.")
+    if dataroot_lq is None and scale == 1:
+        raise ValueError(
+            "dataroot_lq: expected a folder at scale 1, got none. LQ is only made from GT if it is smaller."
+        )
+
+
+def check_seed(seed: int) -> int:
+    check_at_least(0, seed=seed)
+    return seed

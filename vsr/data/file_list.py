@@ -7,20 +7,39 @@ import hashlib
 import itertools
 import json
 import os
+import re
+import weakref
+from collections import deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from vsr.data.files.clips import ClipSet
 from vsr.data.files.extras import Extras
+from vsr.data.files.folders import is_litter, kind_of
+from vsr.data.files.index import Index, Side, index_of, parts_of
+from vsr.data.files.listing import once
+from vsr.data.files.picture_files import file_and_side
 from vsr.data.files.roots import Clip
 from vsr.data.fingerprint import spread
-from vsr.data.known_files import known_files, parts_of
+from vsr.interfaces import EvaluationSet, with_defaults
+from vsr.registry import DATASETS
+from vsr.utils.own_files import OwnFiles
 from vsr.utils.progress import Progress
 from vsr.utils.provenance import content_mark
 
 SMALL = 5000  # files of a set of which the start of a run looks at all
 SAMPLED_FILES = 1000  # of a larger set
+
+MOST_FOLDERS = 2000  # to list for one argument, which may name a whole drive
+MOST_FILES = 200_000  # after which no further folder is listed
+
+# What a run or its data set writes is no data: arguments, folders and files with these words, and texts.
+_WRITTEN = re.compile(
+    r"cache|(?<![a-z])(logs?|tmp|temp|debug|save|lock|experiments|results|tb_logger|wandb|venv)(?![a-z])", re.IGNORECASE
+)
+_TEXTS = (".txt", ".csv", ".json", ".jsonl", ".yml", ".yaml", ".md", ".out", ".py", ".pyc", ".ipynb", ".sh")
+
+_places: dict[int, list[str]] = {}  # by the id of a data set: vsr adds no attribute to an object of the user
 
 
 class Group(NamedTuple):
@@ -104,23 +123,40 @@ def group_of(paths: Mapping[str, str], prefix: str = "") -> Group:
 
 
 def _groups(prefix: str, part: Any) -> Iterator[Group]:
-    files = known_files(part)
-    if isinstance(files.extras, Extras):
-        yield group_of(files.extras.stored_files(), prefix)
-    clips = files.clips
-    if isinstance(clips, ClipSet):
-        for pair in clips.clips:
-            for kind, clip in (("gt", pair.gt), ("lq", pair.lq)):
-                if clip is not None:
-                    yield _of_clip(f"{prefix}{kind}/{pair.name}", clip, clips.videos)
-    elif clips and all(isinstance(clip, Clip) for clip in clips):
-        yield from (_of_clip(f"{prefix}gt/{clip.name}", clip, {}) for clip in clips)
-    elif files.stored_files:
-        yield group_of(files.stored_files(), prefix)
-    else:
-        pairs = zip(files.keys, files.gt_files, strict=False)
-        named = [(f"{key}{os.path.splitext(path)[1]}", path) for key, path in pairs]
+    if isinstance(extras := getattr(part, "extras", None), Extras):
+        yield group_of(extras.stored_files(), prefix)
+    index = _rooted_index(part)
+    if index is None:
+        own = with_defaults(part, EvaluationSet, keys=())
+        named = [(f"{key}{os.path.splitext(path)[1]}", path) for key, path in zip(own.keys, own.gt_files, strict=False)]
         yield group_of(dict(sorted(named)), prefix)  # a user's set may have another order in each process
+        return
+    for pair in index.clips:
+        for kind, clip in (("gt", pair.gt), ("lq", pair.lq)):
+            if clip is not None:
+                yield _of_clip(f"{prefix}{kind}/{pair.name}", clip, index.reader.videos)
+    files = dict(index.others)
+    for group in index.pictures:
+        sides = [_named(kind, group.label, side) for kind, side in (("gt", group.gt), ("lq", group.lq)) if side]
+        # The order decides the sample of a large set, which runs have stored: GT and LQ in turn, but views by root.
+        files.update(itertools.chain.from_iterable(zip(*sides, strict=True) if index.views == 1 else sides))
+    yield group_of(files, prefix)
+
+
+def _rooted_index(part: Any) -> Index | None:
+    """Return the index of a data set if it has its files by their paths below its roots."""
+    index = index_of(part)
+    if index is None or any(group.lq and not group.lq.folder for group in index.pictures):
+        return None
+    return index
+
+
+def _named(kind: str, label: str, side: Side) -> Iterator[tuple[str, str]]:
+    """Yield the name and the path of each file; a picture that holds both views counts as one."""
+    start = f"{kind}/{label}/" if label else f"{kind}/"
+    is_packed = bool(side.files) and file_and_side(side.files[0])[1] is not None
+    files = [file_and_side(file)[0] for file in side.files] if is_packed else side.files
+    return ((start + file, side.folder + file) for file in files)
 
 
 def _of_clip(name: str, clip: Clip, videos: Mapping[Path, Path]) -> Group:
@@ -139,3 +175,71 @@ def marks_of(paths: Mapping[str, str]) -> dict[str, str]:
         with contextlib.suppress(OSError):
             marks[name] = content_mark(Path(path))
     return marks
+
+
+# --- a user's own set, which need not list its files: those in the folders that its arguments name -
+
+
+def note_places(dataset: Any, option: Mapping[str, Any]) -> None:
+    """Record the paths in the option of a data set, if it has parts of the user that do not list their files."""
+    if all(_rooted_index(part) is not None for part in parts_of(dataset).values()):
+        return
+    if places := list(dict.fromkeys(_paths_in(option, is_own=False))):
+        with contextlib.suppress(TypeError):  # its class has __slots__
+            weakref.finalize(dataset, _places.pop, id(dataset), None)
+            _places[id(dataset)] = places
+
+
+def named_files(dataset: Any) -> FileList:
+    """Return the files at the places of ``note_places``; those of the second and later places are numbered."""
+    places = enumerate(_places.get(id(dataset), ()), start=1)
+    return FileList(_files_at(place)._replace(prefix="" if number == 1 else f"{number}:") for number, place in places)
+
+
+def _paths_in(value: Any, *, is_own: bool) -> Iterator[str]:
+    """Yield the existing files and folders that the arguments of a user's classes name, at any depth."""
+    if isinstance(value, Mapping):
+        is_own = is_own or ("type" in value and value["type"] not in DATASETS.table)
+        for key, entry in value.items():
+            if key not in ("type", "name", "degradations") and not _WRITTEN.search(str(key)):
+                yield from _paths_in(entry, is_own=is_own)
+    elif isinstance(value, list | tuple):
+        for entry in value:
+            yield from _paths_in(entry, is_own=is_own)
+    elif is_own and isinstance(value, str) and value.strip("/\\"):  # a slash alone is a separator
+        path = os.path.expanduser(value)
+        if os.path.isdir(path) or (os.path.isfile(path) and _is_data(os.path.basename(path))):
+            yield os.path.abspath(path)
+
+
+def _is_data(name: str) -> bool:
+    return not (name[0] == "." or name.lower().endswith(_TEXTS) or is_litter(name) or _WRITTEN.search(name))
+
+
+def _files_at(place: str) -> Group:
+    if not os.path.isdir(place):
+        return group_of({f"the file{os.path.splitext(place)[1]}": place})  # it may be renamed, as a folder may
+    return once(("named files", place), lambda: group_of(_files_below(place)))
+
+
+def _files_below(root: str) -> dict[str, str]:
+    """Return the paths of files by their names in a folder, those of the upper folders first; none of vsr's."""
+    found: dict[str, str] = {}
+    own = OwnFiles(root, kind_of)
+    pending = deque([""])
+    progress = Progress(f"listing {root}", None, unit="folders")
+    for _ in range(MOST_FOLDERS):
+        if not pending or len(found) > MOST_FILES:
+            break
+        below = pending.popleft()
+        progress.step()
+        folder = os.path.normpath(os.path.join(root, below))
+        with contextlib.suppress(OSError), os.scandir(folder) as listing:  # the set reports it
+            entries = {entry.name: entry for entry in listing}
+            names = sorted(filter(_is_data, entries)) if own.enter(folder, entries) else []
+            pending += [f"{below}{name}/" for name in names if entries[name].is_dir()]
+            files = [name for name in names if entries[name].is_file()]
+            made = own.made_here(folder, files)
+            found |= {below + name: entries[name].path for name in files if name not in made}
+    strays = {os.path.join(folder, name) for folder in own.imported for name in own.strays(folder)}
+    return {name: path for name, path in found.items() if path not in strays}

@@ -17,17 +17,16 @@ images. JPEG files are an exception: decoders may differ in the last bit.
 import hashlib
 import logging
 from collections.abc import Iterable, Iterator, Sequence
-from typing import Any, NamedTuple
+from typing import Any
 
 import numpy as np
 
 from vsr.config import findings
 from vsr.data.augment import Region
 from vsr.data.files.array_parts import strips
-from vsr.data.files.clips import ClipSet
 from vsr.data.files.images import Storage
-from vsr.data.files.pairs import ClipPair, Pair, PairReader
-from vsr.data.known_files import known_files, parts_of
+from vsr.data.files.index import Index, Row, index_of, parts_of
+from vsr.data.files.pairs import Pair
 from vsr.data.plain import Wrapper
 from vsr.media.images import natural_key
 
@@ -37,89 +36,51 @@ VERSION = "v1"
 SAMPLED = 32
 
 
-class Image(NamedTuple):
-    """An image of a data set, in up to two versions.
-
-    Args:
-        pair: The files of the image.
-        reader: Reads them, and the sharp file unless ``sharp_reader`` is set.
-        in_clip: Whether it is a frame of the clip in its key, 'CLIP/FRAME'.
-        sharp: The sharp LQ file, if the set has both blurred and sharp LQ; not part of the fingerprint.
-        sharp_reader: Reader of the sharp file; None: ``reader``.
-    """
-
-    key: str
-    pair: Pair
-    reader: PairReader
-    in_clip: bool = False
-    sharp: str | None = None
-    sharp_reader: PairReader | None = None
-
-    def storage_of(self, path: str) -> Storage:
-        """Return the storage from which one of the files is read."""
-        if path == self.pair.gt:
-            return self.reader.storage
-        reader = self.sharp_reader if self.sharp_reader is not None and path == self.sharp else self.reader
-        return reader.lq_storage
-
-    @property
-    def files(self) -> list[str]:
-        """The existing files: GT, LQ, sharp LQ."""
-        return [path for path in (*self.pair[:2], self.sharp) if path is not None]
-
-
-def images_of(dataset: Any) -> list[Image]:
-    """Return all images that a data set uses, in order, without decoding them.
-
-    A data set provides them by ``named_pairs()`` and ``reader``, or those of its ``clips``; a data set that is
-    composed of others by ``parts``. See ``vsr.data.known_files``.
+def images_of(dataset: Any) -> list[Row]:
+    """Return all images that a data set uses, in order, with the sizes from their headers.
 
     Raises:
-        TypeError: It provides neither.
-        ValueError, OSError: Raised by ``named_pairs``.
+        TypeError: A part of the set has no index, and does not list them by ``named_pairs()`` and ``reader``.
+        ValueError, OSError: A header cannot be read, or the sizes of GT and LQ do not match.
     """
-    found = []
+    found: list[Row] = []
     for name, part in parts_of(dataset).items():
-        files = known_files(part)
-        source = files if files.named_pairs else known_files(files.clips)
-        if source.named_pairs is None or source.reader is None:
-            name = type(part.dataset if isinstance(part, Wrapper) else part).__name__
-            raise TypeError(f"{name}: expected a data set with named_pairs() and reader, got another.")
-        prefix, in_clip, sharp = f"{name}/" if name else "", bool(files.clip_names), files.sharp
-        of_sharp = {key: pair.lq for key, pair in sharp.named_pairs()} if sharp else {}
-        found += [
-            Image(prefix + key, pair, source.reader, in_clip, of_sharp.get(key), sharp.reader if sharp else None)
-            for key, pair in source.named_pairs()
-        ]
+        found += (row._replace(key=f"{name}/{row.key}") if name else row for row in _rows_of(part))
     return found
 
 
-def some_images(dataset: Any, count: int) -> list[Image]:
+def _rows_of(part: Any) -> Iterator[Row]:
+    if getattr(part, "named_pairs", None) and getattr(part, "reader", None):  # a user's set; see docs/extending.md
+        in_clip = bool(getattr(part, "clip_names", ()))
+        return (Row(key, gt, lq, part.reader, size, in_clip) for key, (gt, lq, size) in part.named_pairs())
+    if index := index_of(part):
+        return (row._replace(size=pair.size) for row, pair in zip(index.rows(), index.all_pairs(), strict=True))
+    name = type(part.dataset if isinstance(part, Wrapper) else part).__name__
+    raise TypeError(f"{name}: expected a data set with named_pairs() and reader, got another.")
+
+
+def some_images(dataset: Any, count: int) -> list[Row]:
     """Return about ``count`` images from all over each part of a data set.
 
     Unlike ``images_of``, whose errors it has, it does no work for the other images.
     """
-    found = []
+    found: list[Row] = []
     for part in parts_of(dataset).values():
-        files = known_files(part)
-        if isinstance(files.clips, ClipSet):
-            clips = list(spread(files.clips.clips, count))
-            reader = files.clips.reader
-        elif files.reader and files.clips:  # a set for prediction
-            clips = [ClipPair(clip.name, clip, None, files.reader) for clip in spread(files.clips, count)]
-            reader = files.reader
-        elif files.reader and files.views:
-            views = (view for index in spread(range(len(part)), count) for view in files.views(index))
-            found += [Image(view.name, view, files.reader) for view in views]
-            continue
+        if index := index_of(part):
+            found += (Row(pair.name, pair.gt, pair.lq, index.reader, pair.size) for pair in _some_pairs(index, count))
         else:
             found += spread(images_of(part), count)
-            continue
-        each = count // len(clips)
-        for clip in clips:
-            centres = dict.fromkeys((2 * number + 1) * len(clip) // (2 * each) for number in range(each))
-            found += [Image(clip.key(position), clip.pair(position), reader, True) for position in centres]
     return found
+
+
+def _some_pairs(index: Index, count: int) -> Iterator[Pair]:
+    if index.pictures:
+        yield from (view for item in spread(range(len(index)), count) for view in index.pairs(item))
+    clips = list(spread(index.clips, count))
+    for clip in clips:
+        each = count // len(clips)
+        centres = dict.fromkeys((2 * number + 1) * len(clip) // (2 * each) for number in range(each))
+        yield from map(clip.pair, centres)
 
 
 def fingerprint(dataset: Any) -> str | None:
@@ -132,7 +93,7 @@ def fingerprint(dataset: Any) -> str | None:
     digest, sizes = hashlib.sha256(), (set[str](), set[str]())
     in_order = sorted(images, key=lambda image: natural_key(image.key))  # in whatever order the set lists them
     for image in spread(in_order, SAMPLED):
-        for path, found in zip(image.pair[:2], sizes, strict=True):
+        for path, found in zip((image.gt, image.lq), sizes, strict=True):
             if path is not None:
                 found.add(_add_pixels(digest, image.storage_of(path), path))
     gt, lq = (("mixed" if len(found) > 1 else next(iter(found), "none")) for found in sizes)

@@ -11,11 +11,10 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from vsr.data.file_list import FileList, file_list, marks_of
+from vsr.data.file_list import FileList, file_list, marks_of, named_files
 from vsr.data.files.listing import facts_of, without_garbage_collection
 from vsr.data.files.roots import holds_lmdb
 from vsr.data.fingerprint import spread
-from vsr.data.named_files import named_files
 from vsr.utils.formats import format_of
 from vsr.utils.progress import Progress
 

@@ -21,6 +21,7 @@ from vsr.data.worker_status import note_key
 Item: TypeAlias = tuple[int, int] | int  # (index, draw), or the index
 
 WHITE = {torch.uint8: 255, torch.uint16: 65535}
+FLOW_BYTES = 8  # of a pixel of a flow: dx and dy in float32
 QUICK_SIDE = 128  # side in pixels above which OpenCV is faster than numpy in spite of its call overhead
 _FLIP_CODES = {(True, False): 0, (False, True): 1, (True, True): -1}  # of cv2.flip, by (vertical, horizontal)
 

@@ -21,7 +21,7 @@ def sources_of(dataset: Any) -> dict[str, Sources]:
         return {}
     found = {}
     for image in images:
-        gt, lq, _ = image.pair
+        gt, lq = image.gt, image.lq
         found[image.key] = Sources(
             lq=image.reader.lq_storage.source(lq) if lq is not None and lq != gt else None,
             gt=image.reader.storage.source(gt) if gt is not None else None,

@@ -10,6 +10,7 @@ import numpy as np
 import torch
 from torch import Tensor
 
+from vsr.data.files.extra_files import layouts_of
 from vsr.interfaces import Array
 from vsr.jobs.comparison import spread
 from vsr.jobs.feed import Extra, ExtraFrames
@@ -103,13 +104,8 @@ class ExtraValues:
 
     def _as_map(self, stored: Array, size: tuple[int, int], factors: Collection[int]) -> tuple[int | None, Array]:
         """Return the factor and the planes (c, h, w) of a map; None and the array itself if it has another size."""
-        layouts = []
-        if stored.ndim == 2:
-            layouts = [stored[None]]
-        elif stored.ndim == 3:
-            layouts = [stored.transpose(2, 0, 1)] + [stored] * (not _is_picture(stored))
         height, width = size
-        for planes in sorted(layouts, key=len):  # if both fit, the shorter axis is that of the channels
+        for planes in [stored.transpose(2, 0, 1)] if _is_picture(stored) else layouts_of(stored):
             for factor in factors:
                 if (planes.shape[1] // factor, planes.shape[2] // factor) == size:  # GT may have a few more pixels
                     return factor, planes[:, : factor * height, : factor * width]

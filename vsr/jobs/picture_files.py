@@ -10,7 +10,7 @@ from pathlib import Path
 
 import numpy as np
 
-from vsr.data.files.tiff_kinds import is_tiff_array
+from vsr.data.files.picture_files import holds_array
 from vsr.interfaces import Array
 from vsr.jobs.names import listed
 from vsr.media.array_files import ARRAY_SUFFIXES, unread_array_format
@@ -36,10 +36,7 @@ class PictureFiles:
 
     def is_array(self, path: Path) -> bool:
         """Return whether a file is read as an array, with the range and the axes."""
-        suffix = path.suffix.lower()
-        if suffix == NPY or suffix not in ARRAY_SUFFIXES:
-            return suffix == NPY
-        return is_tiff_array(str(path), as_stored=self.arrays.bands or self.arrays.input_rules.describes_pictures)
+        return holds_array(str(path), as_stored=self.arrays.bands or self.arrays.input_rules.describes_pictures)
 
     def takes_range(self, path: Path) -> bool:
         """Return whether a file holds the values of the range. A picture of 8 bits shows them from black to white."""

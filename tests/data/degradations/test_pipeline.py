@@ -11,7 +11,7 @@ import yaml
 from scipy import ndimage
 
 from vsr.data.augment import Region
-from vsr.data.degradations.pipeline import Degradations, neighbours_of
+from vsr.data.degradations.pipeline import Degradations
 from vsr.data.files.images import open_storage
 from vsr.data.files.pairs import PairReader
 from vsr.media.images import read_image, write_image
@@ -72,7 +72,7 @@ def pairs_of(root: Path, scale: int = 4) -> tuple[PairReader, list[Any]]:
 def crops(degradations: Degradations, root: Path, region: Region) -> np.ndarray:
     """LQ crops (t, 3, h, w) of frames 1 to 3, always with the same draws."""
     reader, pairs = pairs_of(root)
-    frames = [[pairs[i] for i in neighbours_of(p, 6, degradations.neighbours)] for p in (1, 2, 3)]
+    frames = [[pairs[i] for i in degradations.neighbours_of(p, 6)] for p in (1, 2, 3)]
     degraded, _ = degradations.degrade_crop(reader.gt, frames, pairs[0].size, region, np.random.default_rng(8))
     return np.stack([frame.lq for frame in degraded])
 

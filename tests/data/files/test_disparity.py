@@ -13,7 +13,6 @@ from stereo_pairs import made_pair, write_pair
 from vsr.data.files.disparity import find_disparities, read_disparity
 from vsr.data.sets.paired_stereo_image import PairedStereoImageDataset
 from vsr.media.images import write_image
-from vsr.tools.prepare.check_names import roots_of
 
 KNOWN = np.array([[1.5, 2.25, 0], [30, 0.00390625, 255.5]], np.float32)  # multiples of 1/256, one unknown
 
@@ -143,10 +142,6 @@ def test_files_of_another_size_are_refused_when_the_set_is_opened(pairs: Path) -
     np.save(pairs / "0002.npy", np.ones((12, 33)))
     with pytest.raises(ValueError, match=r"0002.npy: expected disparities of the left view's size, 24x66, got 12x33"):
         opened(pairs)
-
-
-def test_the_check_of_a_set_looks_for_no_images_there() -> None:
-    assert roots_of({"dataroot_gt": "a", "dataroot_disparity": "b", "dataroot_lq": None}) == {"dataroot_gt": ["a"]}
 
 
 @pytest.mark.parametrize("arguments", [{"gt_size_h": 8, "gt_size_w": 16}, {"dataroot_gt": None}])

@@ -6,10 +6,9 @@ import cv2
 import numpy as np
 import pytest
 
-from vsr.config.schema import Component, DatasetOptions
+from vsr.data.files.problems import collecting
 from vsr.data.sets.paired_image import PairedImageDataset
 from vsr.data.sets.single_image import SingleImageDataset
-from vsr.tools.prepare.check_names import search
 
 
 @pytest.fixture(autouse=True)
@@ -55,7 +54,8 @@ def test_a_line_that_fits_two_files_is_refused(line):
 
 
 def test_the_check_finds_the_listed_pairs_of_a_set_that_cannot_be_built():
-    arguments = {"dataroot_gt": "data", "dataroot_lq": "data", "meta_info_file": listed("hr/0.png, lr/1.png")}
-    section = DatasetOptions(dataset=Component(type="PairedImageDataset", args=arguments))
-    [image] = search(section, 1, train=True, tell=pytest.fail)
+    lines = listed("hr/0.png, lr/1.png")
+    with collecting() as found, pytest.raises(ValueError, match="expected a GT of 2 x 8x8"):
+        PairedImageDataset(dataroot_gt="data", dataroot_lq="data", scale=2, meta_info_file=lines)
+    [image] = found.indexes[0].rows()
     assert [path.replace("\\", "/")[-8:] for path in image.files] == ["hr/0.png", "lr/1.png"]

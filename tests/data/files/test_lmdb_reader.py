@@ -21,6 +21,7 @@ import pytest
 from vsr.data.augment import Region
 from vsr.data.files.images import DiskStorage, open_storage
 from vsr.data.files.lmdb_reader import LmdbStorage, check_whole
+from vsr.data.files.problems import collecting
 from vsr.data.sets.video import VideoTestDataset
 
 Image = npt.NDArray[np.uint8]
@@ -128,7 +129,9 @@ def test_lmdbs_of_2018_have_a_shape_for_each_key(tmp_path: Path) -> None:
     frames = {key: rng.integers(0, 256, shape, dtype=np.uint8) for key, shape in shapes.items()}
     root, storage = basicsr_2018(tmp_path / "hr.lmdb", frames), LmdbStorage()
     assert storage.images(str(root), "x") == ["0001.png", "0002.png", "grey.png"]
-    assert storage.held(str(root), "x") == (["0001.png", "0002.png", "grey.png"], [])
+    with collecting() as found:
+        assert storage.images(str(root), "x") == ["0001.png", "0002.png", "grey.png"]
+    assert not found.problems
     for key, image in frames.items():
         assert storage.size(str(root / f"{key}.png")) == image.shape[:2]
         expected = np.broadcast_to(image, (*image.shape[:2], 3))
@@ -181,11 +184,6 @@ def test_lists_may_have_blank_lines_and_names_with_spaces(tmp_path: Path) -> Non
     root = basicsr(tmp_path / "x.lmdb", {"my clip (1)/0": images()["000/00000000"]})
     (root / "meta_info.txt").write_text("\n\nmy clip (1)/0.png (20, 30, 3) 1\r\n\n")
     assert list(LmdbStorage().clips(str(root), "x")) == ["my clip (1)"]
-
-
-def test_lists_made_for_folders_fit(tmp_path: Path) -> None:
-    assert LmdbStorage().listed("a/im1.jpg") == "a/im1.png"
-    assert DiskStorage().listed("a/im1.jpg") == "a/im1.jpg"
 
 
 # --- faults --------------------------------------------------------------------------------------

@@ -6,6 +6,7 @@ from pathlib import Path
 import numpy as np
 import pytest
 
+from vsr.data.file_list import file_list
 from vsr.data.files.stereo_layouts import find_views, pairs_among, pairs_in
 from vsr.data.sets.paired_stereo_image import PairedStereoImageDataset
 from vsr.media.images import write_image
@@ -85,7 +86,7 @@ def test_gt_and_lq_of_two_folders_make_pairs_in_files_and_lmdbs(tmp_path: Path) 
                 expected = [images[kind, view, sample["key"]] for view in ("image_2", "image_3")]
                 found = sample[kind].permute(1, 2, 0).numpy()
                 np.testing.assert_array_equal(found, np.concatenate(expected, axis=2))
-        assert len(dataset.stored_files()) == 8
+        assert len(file_list(dataset)) == 8
     listed = PairedStereoImageDataset(
         dataroot_gt=str(tmp_path / "gt"), scale=2, meta_info_file=str(tmp_path / "list.txt")
     )

@@ -9,6 +9,7 @@ from stereo_pairs import made_pair, write_pair
 from videos import write_video
 
 from vsr.config.schema import Component, DatasetOptions, Options
+from vsr.data.file_list import file_list
 from vsr.data.fingerprint import fingerprint
 from vsr.data.inspect.overlap import shared_frames
 from vsr.data.sets.paired_stereo_image import PairedStereoImageDataset
@@ -72,8 +73,8 @@ def test_lmdbs_and_videos_may_hold_both_views(tmp_path, root):
 def test_the_files_of_packed_views_are_known(tmp_path):
     write_sets(tmp_path, "top_bottom")
     packed = opened(tmp_path / "gt", frame_packing="top_bottom")
-    assert list(packed.stored_files()) == ["gt/a.png", "gt/b.png"]
-    assert all(map(os.path.isfile, packed.stored_files().values()))
+    assert list(dict(file_list(packed))) == ["gt/a.png", "gt/b.png"]
+    assert all(map(os.path.isfile, dict(file_list(packed)).values()))
     assert "same pixels" in shared_frames(packed, opened(tmp_path / "apart"))
 
 

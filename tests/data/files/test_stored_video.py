@@ -9,9 +9,9 @@ import pytest
 from videos import write_video
 
 from vsr.data import build_dataset
-from vsr.data.files.frame_encodings import PNG, for_crops
 from vsr.data.files.lmdb_encodings import Picture
 from vsr.data.files.video_cache import frames_of_video
+from vsr.data.files.video_decoding import PNG, for_crops
 from vsr.data.fingerprint import fingerprint
 from vsr.data.inspect.overlap import shared_frames
 from vsr.utils.resize import imresize

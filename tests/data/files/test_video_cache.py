@@ -10,7 +10,7 @@ import cv2
 import numpy as np
 import pytest
 
-from vsr.data.files import cache_leases, video_cache, video_identity
+from vsr.data.files import cache_leases, video_cache
 from vsr.data.files.video_cache import frames_of_video, list_frames, read_cached
 from vsr.media.images import read_image
 from vsr.utils.files import temporary_beside
@@ -159,7 +159,7 @@ def test_frames_of_a_cache_that_may_only_be_read_are_used(video: Path, monkeypat
     expected = frames_of_video(video)
     shutil.rmtree(expected[0].parent / ".known")
     monkeypatch.setattr(cache_leases, "_own", {})
-    for module, name in ((video_identity, "atomic_write"), (cache_leases, "FileLock"), (os, "utime")):
+    for module, name in ((cache_leases, "atomic_write"), (cache_leases, "FileLock"), (os, "utime")):
         monkeypatch.setattr(module, name, mock.Mock(side_effect=PermissionError(13, "Permission denied")))
     monkeypatch.setattr(os, "access", lambda *_: False)
     assert frames_of_video(video) == expected

@@ -135,6 +135,7 @@ def test_lmdbs_and_kept_frames_give_the_samples_of_files(flat: dict[str, str], t
 def test_the_clips_of_reds4_are_left_out_and_taken_and_share_nothing(
     roots: dict[str, str], caplog: pytest.LogCaptureFixture
 ) -> None:
+    caplog.set_level("INFO", "vsr")
     train = build(**roots)
     assert "2 clips to train on: REDS has 266 outside val_partition REDS4" in caplog.text
     test = build("FMANetTestDataset", **{name: roots[name] for name in ("dataroot_gt", "dataroot_lq")})

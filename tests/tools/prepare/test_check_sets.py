@@ -1,4 +1,6 @@
+import itertools
 import shutil
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -193,6 +195,31 @@ def test_lmdbs_are_checked_like_files(roots: Path) -> None:
         "lq.lmdb: expected the key 'c/005', listed in its meta_info, got none in data.mdb",
         "lq.lmdb/b/002.png: expected",
     )
+
+
+def test_the_faults_of_all_parts_of_a_mix_are_listed(roots: Path) -> None:
+    (roots / "lq/a/001.png").unlink()
+    shutil.rmtree(roots / "lq/b")
+    (roots / "gt/c/002.png").write_bytes(b"")
+    part = {"type": "VideoTrainDataset", "dataroot_gt": str(roots / "gt"), "dataroot_lq": str(roots / "lq")}
+    parts = [part | {"num_frame": 3, "gt_size": 16, "clips": [clip], "weight": 1} for clip in "abc"]
+    mix = DatasetOptions(dataset=Component(type="MixedDataset", args={"datasets": parts}))
+    [found] = check_data(replace(options(roots), datasets={"train": mix}))
+    assert found.problems[0].startswith("datasets[0] (VideoTrainDataset): dataroot_lq: expected the same frames")
+    assert_reported(found, "gt/a/001.png: expected an LQ image", "gt/b: expected an LQ clip", "gt/c/002.png: expected")
+
+
+def test_every_stereo_pair_without_a_partner_is_named(tmp_path: Path) -> None:
+    for root, name, keys, side in (("gt", "hr", "abc", 16), ("lq", "lr", "cd", 4)):
+        for key, view in itertools.product(keys, "01"):
+            (tmp_path / root / key).mkdir(parents=True, exist_ok=True)
+            write_image(tmp_path / root / key / f"{name}{view}.png", np.zeros((side, side, 3), np.uint8))
+    found = checked(tmp_path, type="PairedStereoImageDataset")
+    assert_reported(found, "a/hr0.png: expected an LQ pair", "b/hr0.png: expected an LQ", "d/lr0.png: expected a GT")
+    assert (len(found.problems), found.images) == (4, 2)
+    (tmp_path / "gt/c/hr1.png").unlink()  # now no pair is left, for which the masks could be read
+    found = checked(tmp_path, type="PairedStereoImageDataset", extra={"mask": str(tmp_path / "lq")})
+    assert_reported(found, "gt/c: expected hr1, got none", "a/hr0.png: expected an LQ pair")
 
 
 def test_a_root_that_is_missing_does_not_hide_the_faults_of_the_other(roots: Path) -> None:

@@ -31,7 +31,7 @@ class Interlace(ClipStage):
         prob: Probability of applying the degradation.
     """
 
-    vary, of_lines = False, True
+    of_lines = True
 
     def __init__(self, *, method: Sequence[Method] = METHODS, prob: float = 1.0) -> None:
         if not method or not set(method) <= set(METHODS):
@@ -69,7 +69,7 @@ class Telecine(ClipStage):
         prob: Probability of applying the degradation.
     """
 
-    vary, of_lines = False, True
+    of_lines = True
 
     def __init__(
         self, *, pulldown_prob: float = 0.5, repeat_every: Sequence[float] = (2, 12), prob: float = 1.0

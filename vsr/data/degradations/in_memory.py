@@ -9,7 +9,7 @@ from torch import Tensor
 
 from vsr.data.augment import Planes, Region
 from vsr.data.degradations.building import check_stages
-from vsr.data.degradations.pipeline import Degradations, drawn_maps, neighbours_of
+from vsr.data.degradations.pipeline import Degradations
 from vsr.data.files.reading import reading_as
 from vsr.data.grey import luma, with_grey_noise
 from vsr.data.sample import WHITE, as_tensor, stacked, to_float
@@ -53,7 +53,7 @@ def degrade(
         return region.scaled(scale).of(planes[position])
 
     size = planes.shape[-2] // scale, planes.shape[-1] // scale
-    sources = [neighbours_of(position, len(planes), degradations.neighbours) for position in range(len(planes))]
+    sources = [degradations.neighbours_of(position, len(planes)) for position in range(len(planes))]
     rng = np.random.default_rng(int(torch.randint(2**62, ())) if seed is None else seed)
     degraded, gt = degradations.degrade_crop(read, sources, size, Region(0, 0, *size), rng)
     entries = {"lq": stacked([frame.lq for frame in degraded]), "gt": stacked(gt)}
@@ -61,7 +61,9 @@ def degrade(
         entries = {name: to_float(value).to(frames.dtype) for name, value in entries.items()}
     if is_grey:
         entries = {name: luma(value) for name, value in entries.items()}
-    return {name: _laid_out_like(images, value) for name, value in (entries | drawn_maps(degraded)).items()}
+    return {
+        name: _laid_out_like(images, value) for name, value in (entries | degradations.drawn_maps(degraded)).items()
+    }
 
 
 def _as_frames(images: Any, scale: int, *, keeps_bands: bool) -> Tensor:

@@ -23,7 +23,6 @@ from vsr.data.degradations.building import build_stage
 from vsr.data.degradations.filters import resized
 from vsr.data.degradations.stages import SEED_IN_TRAINING, Shuffle, check_colours, extra_names
 
-Root = TypeVar("Root", str | None, str | list[str] | None)
 Frame = TypeVar("Frame", bound=Hashable)  # whatever names a frame for the function that reads it
 
 # GT pixels to read around a crop if the receptive field of later degradations is unknown: this keeps most border
@@ -37,16 +36,6 @@ class Degraded:
 
     lq: Planes
     drawn: Mapping[str, float]
-
-
-def drawn_maps(frames: Sequence[Degraded]) -> dict[str, Tensor]:
-    """Return the values that were drawn for frames as maps of LQ's size, float32 (t, 1, h, w), by name."""
-    height, width = frames[0].lq.shape[-2:]
-    maps = {}
-    for name in frames[0].drawn:
-        values = torch.tensor([frame.drawn[name] for frame in frames], dtype=torch.float32)
-        maps[name] = values.view(-1, 1, 1, 1).repeat(1, 1, height, width)
-    return maps
 
 
 class Degradations:
@@ -181,6 +170,21 @@ class Degradations:
             self._recent.popitem(last=False)
         return result
 
+    def neighbours_of(self, position: int, total: int) -> list[int]:
+        """Return the positions of the frames that affect a frame, clamped to its clip of ``total`` frames."""
+        around = range(position - self.neighbours, position + self.neighbours + 1)
+        return [min(max(neighbour, 0), total - 1) for neighbour in around]
+
+    @staticmethod
+    def drawn_maps(frames: Sequence[Degraded]) -> dict[str, Tensor]:
+        """Return the values that were drawn for frames as maps of LQ's size, float32 (t, 1, h, w), by name."""
+        height, width = frames[0].lq.shape[-2:]
+        maps = {}
+        for name in frames[0].drawn:
+            values = torch.tensor([frame.drawn[name] for frame in frames], dtype=torch.float32)
+            maps[name] = values.view(-1, 1, 1, 1).repeat(1, 1, height, width)
+        return maps
+
     def ground_truth(self, gt: Planes) -> Planes:
         """Return a GT frame, or a part of one, after the list's USM."""
         return _planes(self.sharpen.sharpened(_image(gt)), gt.dtype) if self.sharpen else gt
@@ -228,27 +232,6 @@ class Degradations:
             Degraded(self._lq(resized(image, size, "antialiased"), _middle(sources).dtype), values)
             for image, sources, values in zip(images, gt, drawn, strict=True)
         ]
-
-
-def build_degradations(
-    options: Sequence[Mapping[str, Any]], *, scale: int, dataroot_gt: Root, dataroot_lq: Root, keep: int = 1
-) -> tuple[Degradations | None, Root]:
-    """Return the degradations, or None for an empty list; and the root to use for LQ."""
-    if not options:
-        return None, dataroot_lq
-    if dataroot_gt is None or dataroot_lq is not None:
-        advice = "Remove dataroot_lq, or degradations." if dataroot_gt is not None else "Remove degradations."
-        raise ValueError(
-            "degradations: expected a dataroot_gt to make LQ from, and no dataroot_lq, got "
-            f"dataroot_gt {dataroot_gt} and dataroot_lq {dataroot_lq}. {advice}"
-        )
-    # At scale 1 data sets require LQ files: give them those of GT, which have the right size.
-    return Degradations(options, scale=scale, keep=keep), dataroot_gt if scale == 1 else None
-
-
-def neighbours_of(position: int, total: int, count: int) -> list[int]:
-    """Return the positions from ``count`` before to ``count`` after, clamped to the clip."""
-    return [min(max(i, 0), total - 1) for i in range(position - count, position + count + 1)]
 
 
 def _run_stage(

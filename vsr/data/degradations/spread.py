@@ -11,7 +11,7 @@ from collections.abc import Sequence
 import numpy as np
 
 from vsr.data.augment import Planes
-from vsr.data.degradations.pipeline import Degradations, neighbours_of
+from vsr.data.degradations.pipeline import Degradations
 
 DRAWS = 32  # that are tried; a larger set uses each of them several times
 MILDEST = 0.2  # share of their mean squared error; a draw that does less damage is dropped
@@ -46,7 +46,7 @@ def _degraded(degradations: Degradations, draw: str) -> Planes:
     def read(position: int, _: None) -> Planes:
         return np.roll(_rectangles(SIDE * degradations.scale), position, axis=2)
 
-    sources = [neighbours_of(position, FRAMES, degradations.neighbours) for position in range(FRAMES)]
+    sources = [degradations.neighbours_of(position, FRAMES) for position in range(FRAMES)]
     keys = [f"/{draw}/{position}" for position in range(FRAMES)]  # no real frame has these, so none is found in a cache
     return np.stack([frame.lq for frame in degradations.degrade_whole(read, sources, (SIDE, SIDE), draw, keys)])
 

@@ -7,7 +7,7 @@ from typing import Any
 
 from vsr.data.augment import Planes, Region
 from vsr.data.degradations.base import Rng, Size
-from vsr.data.degradations.pipeline import Degradations, Degraded, build_degradations
+from vsr.data.degradations.pipeline import Degradations, Degraded
 from vsr.data.files.pairs import Pair
 
 log = logging.getLogger(__name__)
@@ -55,11 +55,3 @@ class StereoDegradations(Degradations):
             own_noises = [[of_stage[side]] for of_stage in noises]
             views += super()._degrade([view], copy.deepcopy(streams), own_noises, size)
         return views
-
-
-def build_stereo_degradations(
-    options: Sequence[Mapping[str, Any]], *, scale: int, dataroot_gt: str | None, dataroot_lq: str | None
-) -> tuple[StereoDegradations | None, str | None]:
-    """Return the degradations, or None for an empty list, and the root to use for LQ; see ``build_degradations``."""
-    checked, dataroot_lq = build_degradations(options, scale=scale, dataroot_gt=dataroot_gt, dataroot_lq=dataroot_lq)
-    return StereoDegradations(options, scale=scale) if checked else None, dataroot_lq

@@ -45,7 +45,6 @@ class VideoCompression(ClipStage):
             is added.
     """
 
-    vary = False
     needs_rgb = True
 
     def __init__(
@@ -100,7 +99,6 @@ class MPEG2(ClipStage):
         prob: Probability of applying the degradation.
     """
 
-    vary = False
     needs_rgb = True
 
     def __init__(self, *, quantiser: Sequence[float] = (3, 16), prob: float = 1.0) -> None:
@@ -128,7 +126,6 @@ class DV(ClipStage):
         prob: Probability of applying the degradation.
     """
 
-    vary = False
     needs_rgb = True
 
     def __init__(self, *, ntsc_prob: float = 0.5, prob: float = 1.0) -> None:
@@ -181,7 +178,6 @@ class WebVideo(ClipStage):
         prob: Probability of applying the degradation.
     """
 
-    vary = False
     needs_rgb = True
 
     def __init__(

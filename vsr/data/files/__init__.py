@@ -1,4 +1,6 @@
-"""Find and read the files of data sets: images.py (folders and LMDBs), clips.py (sets of clips), pairs.py (GT and LQ).
+"""Find and read the files of data sets. Read index.py first: the rows of key, GT, LQ and storage that each set has.
 
-Also videos (video_*.py), flow and disparity maps, lists of names (name_lists.py) and rules for names.
+clips.py, image_pairs.py and stereo_pairs.py build it, and pass their problems to problems.py. images.py has the storage
+(folders and LMDBs), and pairs.py reads GT and LQ from it. Also videos (video_*.py), flow and disparity maps, lists of
+names (name_lists.py) and rules for names.
 """

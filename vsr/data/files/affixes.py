@@ -10,10 +10,32 @@ import posixpath
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 
+from vsr.utils.disk_space import spread
+
 log = logging.getLogger(__name__)
 
 _COMPARED = 200  # evenly spaced names by which affixes are chosen
 _LOGGED = 3  # pairs
+
+# The words by which folders, files and columns are named after GT or LQ.
+GT_WORDS = ("gt", "gts", "hr", "hq", "sharp", "clean", "target", "targets", "groundtruth", "truth")
+LQ_WORDS = (
+    "lq",
+    "lr",
+    "blur",
+    "blurred",
+    "blurry",
+    "noisy",
+    "input",
+    "inputs",
+    "degraded",
+    "lowres",
+    "bicubic",
+    "lrbic",
+)
+# These are too common to mean anything beside other words of a name: low_tide.
+GT_WORDS_ALONE = ("high", "highres", "original", "reference", "label", "labels", "clear", "norain")
+LQ_WORDS_ALONE = ("low", "noise", "compressed", "rainy", "hazy", "bi", "bd")
 
 
 @dataclass(frozen=True)
@@ -52,7 +74,7 @@ def find_affixes(gt: Sequence[str], lq: Collection[str]) -> Affixes:
     known = set(lq)
     if not known or known.issuperset(gt):
         return Affixes()
-    compared = gt[:: -(-len(gt) // _COMPARED)]
+    compared = spread(gt, _COMPARED)
 
     def matches(affixes: Affixes) -> int:
         return sum(affixes.fits(name) and affixes.lq_name(name) in known for name in compared)
@@ -86,11 +108,11 @@ def log_pairs(argument: str, pairs: Sequence[tuple[str, str]]) -> None:
 def _candidates(gt: list[str], lq: list[str]) -> Iterable[Affixes]:
     if len(gt) == len(lq) == 1:
         return _of_one_pair(gt[0], lq[0])
-    gt_prefix, lq_prefix = _common_prefix(gt), _common_prefix(lq)
+    gt_prefix, lq_prefix = posixpath.commonprefix(gt), posixpath.commonprefix(lq)
     gt_suffix, lq_suffix = _common_suffix(gt), _common_suffix(lq)
     # What both sides have next to the varying part belongs to that part: the zeros of gt_001 and blur_001.
     before = _common_suffix([gt_prefix, lq_prefix])
-    after = _common_prefix([gt_suffix, lq_suffix])
+    after = posixpath.commonprefix([gt_suffix, lq_suffix])
     own_prefixes = gt_prefix.removesuffix(before), lq_prefix.removesuffix(before)
     own_suffixes = gt_suffix.removeprefix(after), lq_suffix.removeprefix(after)
     # If one side has only some of the names, these may have more in common than their affix.
@@ -138,9 +160,5 @@ def _is_boundary(left: str, right: str) -> bool:
     return not (left.isdigit() and right.isdigit())
 
 
-def _common_prefix(names: list[str]) -> str:
-    return posixpath.commonprefix(names)
-
-
 def _common_suffix(names: list[str]) -> str:
-    return _common_prefix([name[::-1] for name in names])[::-1]
+    return posixpath.commonprefix([name[::-1] for name in names])[::-1]

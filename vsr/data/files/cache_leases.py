@@ -1,6 +1,7 @@
-"""Track which cached videos running processes use, and remove the oldest others when the cache is full."""
+"""The records of the cache of videos: which video a file is, which ones are in use, and which to remove for room."""
 
 import contextlib
+import hashlib
 import json
 import logging
 import os
@@ -13,8 +14,9 @@ from pathlib import Path
 from filelock import FileLock, Timeout
 
 from vsr.data.worker_status import note_work
-from vsr.utils.files import atomic_write, read_json, temporary_beside
+from vsr.utils.files import atomic_write, file_version, read_json, temporary_beside
 from vsr.utils.own_files import is_cache_folder
+from vsr.utils.provenance import content_hash
 from vsr.utils.text import amount
 
 log = logging.getLogger(__name__)
@@ -229,3 +231,49 @@ def _entry(folder: Path) -> tuple[float, float, Path]:
         with os.scandir(folder) as entries:
             size = sum(entry.stat().st_size for entry in entries)
     return folder.stat().st_mtime, size, folder
+
+
+# --- the identity of a video -----------------------------------------------------------------------
+
+
+def identity(path: Path, memory: Path) -> str:
+    """Return ``content_hash`` of a file, cached in a folder until the file changes.
+
+    Args:
+        memory: Has a small file for each video that was read.
+    """
+    facts = (os.path.realpath(path), *file_version(path))
+    known = memory / hashlib.sha256("\0".join(map(str, facts)).encode(errors="surrogateescape")).hexdigest()[:32]
+    try:
+        found = known.read_text(encoding="ascii")
+    except (OSError, ValueError):
+        found = ""
+    if len(found) != 64:
+        found = content_hash(path)
+        with contextlib.suppress(OSError):  # the cache may be read-only
+            memory.mkdir(parents=True, exist_ok=True)
+            with atomic_write(known, "w", durable=False) as file:
+                file.write(found)
+    return found
+
+
+def first_name(file: Path, proposal: str) -> str:
+    """Return the name that the first process proposed for a file."""
+    if name := _stored_name(file):
+        return name
+    with contextlib.suppress(OSError):  # the cache may be read-only
+        file.parent.mkdir(parents=True, exist_ok=True)
+        with FileLock(file.parent / ".lock"):
+            if name := _stored_name(file):
+                return name
+            with atomic_write(file, "w", durable=False) as out:
+                out.write(proposal)
+    return proposal
+
+
+def _stored_name(file: Path) -> str:
+    """Return the name in a file; '' if it is missing, or a power failure has emptied it."""
+    try:
+        return file.read_text(encoding="utf-8").strip("\0")
+    except OSError:
+        return ""

@@ -14,12 +14,10 @@ from vsr.data.augment import Flips, Flow, Region
 from vsr.data.files.clips import ClipSet
 from vsr.data.files.flow import SUFFIX, chained, flow_name, flow_pairs, read_flow
 from vsr.data.files.folders import folders_with
-from vsr.data.files.images import RootPair, Roots, list_roots
-from vsr.data.files.pairs import ClipPair
+from vsr.data.files.images import Roots, list_roots
+from vsr.data.files.index import ClipPair
 from vsr.data.files.roots import existing
 from vsr.data.files.spelling import keyed_as
-
-FLOW_BYTES = 8  # of a pixel: dx and dy in float32
 
 
 class ClipFlows:
@@ -54,9 +52,8 @@ class ClipFlows:
             possible_names += [source, *_last_folders(source)]
         found = [keyed_as(folders, possible_names) for folders in found]
         self._folders: dict[str, str] = {}  # by the name of the clip
-        for clip, source in zip(clips.clips, sources, strict=True):
-            number = _root_number(source, clips.roots)
-            below = clips.roots[number].below(source)
+        for clip in clips.clips:
+            number, below = clips.root_of(clip)
             last_folder = below.rpartition("/")[2]
             folder = found[number].get(below) or found[number].get(last_folder)
             if folder is None:
@@ -148,14 +145,6 @@ def _last_folders(name: str) -> list[str]:
     """Return the possible names of a clip's folder below its root: for 'a/b/c' these are b/c and c."""
     parts = name.split("/")
     return ["/".join(parts[first:]) for first in range(1, len(parts))]
-
-
-def _root_number(clip: str, roots: Sequence[RootPair]) -> int:
-    """Return the number of the root that has a clip. With several roots, a clip's name begins with its root's label."""
-    for number, root in enumerate(roots):
-        if clip == root.label or clip.startswith(f"{root.label}/"):
-            return number
-    return 0
 
 
 def _folders(root: Path) -> dict[str, str]:

@@ -5,16 +5,18 @@ import re
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import TypeVar
+from typing import TYPE_CHECKING, TypeVar
 
 from vsr.data.files.images import RootPair, Storage
-from vsr.data.files.name_lists import read_clip_list, read_first_frames
-from vsr.data.files.names import log_left_out, paired_names, pick, same_names
+from vsr.data.files.names import log_left_out, paired_names, pick, same_names, unpaired
 from vsr.data.files.part_names import nested_name, whole_name
+from vsr.data.files.problems import reported
 from vsr.data.files.roots import Clip, existing, in_order, stem
-from vsr.data.files.shots import Shot, check_unchanged, read_shots, selected_shots, shot_names
 from vsr.data.files.spelling import keyed_as, spelled_as
 from vsr.utils.text import and_more
+
+if TYPE_CHECKING:
+    from vsr.data.files.shots import Shot
 
 log = logging.getLogger(__name__)
 
@@ -53,7 +55,7 @@ class SelectedClip:
     lq: Clip | None
     count: int | None
     first_frame: int | None
-    shots: Sequence[Shot]
+    shots: Sequence["Shot"]
 
     @property
     def versions(self) -> list[Clip]:
@@ -66,7 +68,7 @@ class _Listing:
 
     counts: dict[str, int | None] = field(default_factory=dict)
     first_frames: dict[str, int] = field(default_factory=dict)
-    shots: dict[str, list[Shot]] = field(default_factory=dict)
+    shots: dict[str, list["Shot"]] = field(default_factory=dict)
 
 
 class FoundClips:
@@ -110,7 +112,7 @@ class FoundClips:
         counts = _for_parts(self._by_full_names(listing.counts), parts, self.names)
         first_frames = _for_parts(self._by_full_names(listing.first_frames), parts, self.names)
         shots = self._by_full_names(listing.shots)
-        known = dict.fromkeys([*self.names, *shot_names(shots)])
+        known = dict.fromkeys([*self.names, *(shot.name(clip) for clip in shots for shot in shots[clip])])
         clips = self._full_names(clips, known)
         if clips is not None:
             clips = list(_for_parts(dict.fromkeys(clips), parts, known))
@@ -119,6 +121,8 @@ class FoundClips:
             exclude_clips = self._full_names(exclude_clips, known) or []
             exclude_clips = [*_for_parts(dict.fromkeys(exclude_clips), parts, known), *cut]
         if shots:  # the two options may name shots; from here on only clips count
+            from vsr.data.files.shots import check_unchanged, selected_shots
+
             shots = selected_shots(shots, self.names, clips, exclude_clips)
             clips = [name for name in shots if name in self.names]
             exclude_clips = None
@@ -127,7 +131,9 @@ class FoundClips:
         if self.gt and self.lq:
             has_selection = bool(counts or clips or exclude_clips)  # then only the selected clips must match
             lq_names = self.lq.keys() & names if has_selection else set(self.lq)
-            same_names(names, lq_names, "clips")
+            gt_folders = ((name, self.gt[name].folder) for name in names)
+            lq_folders = ((name, self.lq[name].folder) for name in sorted(lq_names))
+            same_names(names, lq_names, "clips", details=unpaired(gt_folders, lq_folders, "clip"))
         selected = [
             SelectedClip(
                 name,
@@ -159,9 +165,10 @@ class FoundClips:
         return labelled(gt), labelled(lq)
 
     def _in_root(self, root: str | None, argument: str) -> dict[str, Clip]:
-        if root is None:
-            return {}
-        clips = self._storage.clips(root, argument)
+        clips: dict[str, Clip] = {}
+        with reported():
+            if root is not None:
+                clips = self._storage.clips(root, argument)
         if self._depth == 1:
             clips = _regrouped(clips)
         return clips if self._depth is None else _by_last_folders(clips, self._depth, argument)
@@ -175,6 +182,9 @@ class FoundClips:
         return {gt_names.get(name, name): clip for name, clip in lq.items()}
 
     def _read_list(self, path: str) -> _Listing:
+        from vsr.data.files.name_lists import read_clip_list, read_first_frames
+        from vsr.data.files.shots import read_shots
+
         folders = [roots.gt or roots.lq for roots in self._roots]
         # A list may name a clip as the data set does, or by its path in one of several roots.
         known = {*self.names, *(roots.below(name) for roots in self._roots for name in self.names)}

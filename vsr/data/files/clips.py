@@ -1,39 +1,45 @@
 """Open the clips that the options select, and pair the frames of GT with those of LQ."""
 
 import logging
-import math
-import os
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import Any, Literal
+from typing import TYPE_CHECKING, Any, Literal
 
 import numpy as np
 
 from vsr.data.augment import crop_fits
+from vsr.data.checks import check_roots
 from vsr.data.files.affixes import log_pairs
 from vsr.data.files.clip_selection import FoundClips, Partition, SelectedClip
 from vsr.data.files.folders import note_change
 from vsr.data.files.images import Roots, open_storage, pair_roots
+from vsr.data.files.index import ClipPair, Index, Pictures, Side, index_of
 from vsr.data.files.listing import even_if_own, is_quick_start, takes_own_files, without_garbage_collection
 from vsr.data.files.names import (
     check_template,
-    first_duplicate,
+    each_once,
+    gap_lines,
     gaps,
     log_left_out,
     paired_names,
     same_names,
+    unpaired,
 )
-from vsr.data.files.pairs import Bars, ClipPair, Pair, PairReader
+from vsr.data.files.pairs import Bars, PairReader
+from vsr.data.files.problems import collected, report, reported
 from vsr.data.files.roots import Clip, stem
 from vsr.data.files.scenes import doubtful_times, note_on_rule, scenes_of_clip
-from vsr.data.files.short_clips import note_early_ends, require_frames, require_used
-from vsr.data.files.shots import Shot
+from vsr.data.files.short_clips import note_early_ends, require_frames, require_used, used_range
 from vsr.data.files.spelling import keyed_as
 from vsr.data.files.stored_video import StoredVideo
 from vsr.data.files.video_cache import frame_size, frames_folder, frames_of_video, list_frames, reserve_videos
+from vsr.utils.disk_space import spread
 from vsr.utils.progress import Progress
 from vsr.utils.text import amount, and_more, some
+
+if TYPE_CHECKING:
+    from vsr.data.files.shots import Shot
 
 log = logging.getLogger(__name__)
 
@@ -42,8 +48,8 @@ SIZED = 100  # clips whose sizes the start of a run reads, if these are all equa
 Deinterlace = Literal["auto", "off", "frames", "fields", "film"]  # see vsr.media.interlacing
 
 
-class ClipSet:
-    """The clips of a video data set. For the arguments see the data sets in vsr.data.sets.video.
+class ClipSet(Index):
+    """The index of a video data set. For the arguments see the data sets in vsr.data.sets.video.
 
     Args:
         depth: A clip is named after this many folders at the end of its path; None: after its path
@@ -52,9 +58,9 @@ class ClipSet:
         partition: The side of a split that the set takes; other clips are ignored even if lists name them.
         most: Use at most this many frames of each clip, from the first; None: all.
         for_crops: Store the frames of videos as a training reads them; see ``StoredVideo``.
+        lq_kind: What messages call its LQ.
 
     Attributes:
-        videos: The video file of each folder with decoded frames.
         stored_frames: The number of frames that the selected clips have, of which options may use fewer.
         sized_clips: The clips whose sizes are known: all, or at the start of a run some of a large, uniform set.
 
@@ -63,6 +69,8 @@ class ClipSet:
         ValueError: A root has no clip, LQ and GT do not match, a name is unknown ...
     """
 
+    of_clips = True
+
     @without_garbage_collection()
     def __init__(
         self,
@@ -70,12 +78,12 @@ class ClipSet:
         dataroot_gt: Roots | None,
         dataroot_lq: Roots | None,
         scale: int,
-        gt_downscale: int,
-        filename_tmpl: str,
+        gt_downscale: int = 1,
+        filename_tmpl: str = "{}",
         meta_info_file: str | None,
         clips: Sequence[str] | None,
         exclude_clips: Sequence[str] | None,
-        frames: Sequence[int] | None,
+        frames: Sequence[int] | None = None,
         io_backend: Mapping[str, Any] | None,
         exact: bool,
         keep: int = 1,
@@ -87,12 +95,15 @@ class ClipSet:
         deinterlace: Deinterlace | None = None,
         root_name_level: int = 0,
         for_crops: bool = False,
+        lq_kind: str = "an LQ",
     ) -> None:
         check_roots(dataroot_gt, dataroot_lq, scale)
         self.storage = open_storage(io_backend)
         self.depth = depth
-        self.reader = PairReader(storage=self.storage, scale=scale, gt_downscale=gt_downscale, exact=exact, keep=keep)
-        self.videos = self.reader.videos
+        super().__init__(
+            PairReader(storage=self.storage, scale=scale, gt_downscale=gt_downscale, exact=exact, keep=keep)
+        )
+        self._lq_kind = lq_kind
         self._tmpl = check_template(filename_tmpl)
         self._single_gt = single_gt
         self._allow_gaps = allow_gaps
@@ -103,13 +114,15 @@ class ClipSet:
         found, selected = self._select(meta_info_file, clips, exclude_clips, partition)
         self._unlike = found.renamed  # paired clips and frames whose names differ, for the log
         self._look_ahead(selected, frames, is_listed=meta_info_file is not None)
-        self.clips: list[ClipPair] = []
         self.stored_frames = 0
         self._doubts: list[str] = []  # about folders that may have several scenes
         self._by_other_rule: list[str] = []  # about folders whose clips split_scenes has changed
         self._ending_early: list[str] = []  # clips that end before the range of the option frames
         for clip in selected:
-            self.clips += self._open(clip, frames)
+            with reported():
+                self.clips += self._open(clip, frames)
+        if not self.clips:
+            raise ValueError("frames: expected [first, last] within one of the shots, but all are shorter. Lower it.")
         self._count()
         self._read_sizes()
         if self._doubts:
@@ -125,18 +138,6 @@ class ClipSet:
             log.info(
                 "meta_info_file %s: lists only the first frames of the clips %s", meta_info_file, and_more(shortened)
             )
-
-    def __len__(self) -> int:
-        """Return the total number of frames."""
-        return int(self._ends[-1])
-
-    def locate(self, index: int) -> tuple[ClipPair, int]:
-        """Return the clip of frame number ``index`` of the set, and the frame's position in it."""
-        if not 0 <= index < len(self):
-            raise IndexError(f"index: expected 0 to {len(self) - 1}, got {index}.")
-        number = int(np.searchsorted(self._ends, index, side="right"))
-        first_index = int(self._ends[number]) - self.lengths[number]
-        return self.clips[number], index - first_index
 
     def _select(
         self,
@@ -171,12 +172,15 @@ class ClipSet:
             counted = clip.versions[0] if self._single_gt is None else clip.versions[-1]  # GT may have a single frame
             if not counted.is_video and not clip.shots:
                 lengths[clip.name] = len(counted.files)
-        require_used(lengths, {clip.name: clip.count for clip in selected}, frames)
+        with reported():
+            require_used(lengths, {clip.name: clip.count for clip in selected}, frames)
 
     def _open(self, clip: SelectedClip, frames: Sequence[int] | None) -> list[ClipPair]:
         """Return the used frames of a clip, or its shots."""
         is_part = bool(clip.shots) or any(limit is not None for limit in (clip.count, frames, self._most))
         whole = self._paired(clip.name, clip.gt, clip.lq, part=is_part)
+        if whole is None:
+            return []
         self.stored_frames += sum(len(shot.frames) for shot in clip.shots) or len(whole)
         if clip.first_frame is not None:
             whole = _from_frame(whole, clip.first_frame)
@@ -209,14 +213,13 @@ class ClipSet:
                 shots.append(replace(shot, name=f"{whole.name}@{scene.start}", source=whole.name))
         return shots
 
-    def files(self) -> list[str]:
-        """Return the GT file of every frame, or its LQ file without GT; links to folders are resolved."""
-        folders = [(os.path.realpath(clip.main.folder), clip.main.files) for clip in self.clips]
-        return [os.path.join(folder, file) for folder, files in folders for file in files]
-
-    def named_pairs(self) -> list[tuple[str, Pair]]:
-        """Return each frame's key and its files."""
-        return [(clip.key(i), clip.pair(i)) for clip in self.clips for i in range(len(clip))]
+    def root_of(self, clip: ClipPair) -> tuple[int, str]:
+        """Return the number of the root that has a clip, and its path in it; for a shot those of its clip."""
+        name = clip.source or clip.name
+        labels = [roots.label for roots in self.roots]
+        first_folder = name.partition("/")[0]
+        number = labels.index(first_folder) if first_folder in labels else 0
+        return number, self.roots[number].below(name)
 
     def after_gaps(self) -> set[str]:
         """Return the keys of frames after a gap (with allow_gaps)."""
@@ -227,41 +230,31 @@ class ClipSet:
             found |= {clip.key(position) for position, file in enumerate(files) if file in resumed}
         return found
 
-    def preload(self, *, with_gt: bool) -> None:
-        """Keep all frames in memory; see ``PairReader.preload``."""
-        pairs = [(clip.pair(i), with_gt) for clip in self.clips for i in range(len(clip))]
-        self.reader.preload(pairs, where=amount(len(self.clips), "clip"))
+    def require(self, needed: int, what: str, crop: tuple[int, int] | None = None) -> None:
+        """Drop the shots with fewer than ``needed`` frames or too small for an LQ crop, unless that leaves none.
 
-    def require(self, needed: int, what: str) -> None:
-        """Raise an error that names every clip with fewer than ``needed`` frames; see short_clips.py."""
-        require_frames({clip.name: len(clip) for clip in self.clips}, needed, what)
-
-    def drop_shots(self, needed: int, crop: int | tuple[int, int] | None = None) -> None:
-        """Drop the shots with fewer than ``needed`` frames or too small for an LQ crop, unless that leaves none."""
-        size = (crop, crop) if isinstance(crop, int) else crop
+        Then ``report`` the clips that are too short; ``what`` names the options that need the frames.
+        """
         fit = []
         for clip in self.clips:
             is_shot = bool(clip.source)
-            if not is_shot or (len(clip) >= needed and crop_fits(clip.size, size)):
+            if not is_shot or (len(clip) >= needed and crop_fits(clip.size, crop)):
                 fit.append(clip)
         if 0 < len(fit) < len(self.clips):
             names = [clip.name for clip in self.clips]
             fit_names = [clip.name for clip in fit]
             log_left_out("num_frame, gt_size", names, fit_names, "shots, which are too short or too small")
-            self.clips = fit
+            self.clips = self.sized_clips = fit
             self._count()
-
-    def _count(self) -> None:
-        if not self.clips:
-            raise ValueError("frames: expected [first, last] within one of the shots, but all are shorter. Lower it.")
-        self.lengths = [len(clip) for clip in self.clips]
-        self._ends = np.cumsum(self.lengths)  # the index after each clip's last frame
-        self.sized_clips = self.clips
+        with reported():
+            require_frames({clip.name: len(clip) for clip in self.clips}, needed, what)
 
     def _read_sizes(self) -> None:
         """Read the sizes of the clips from their headers, which raises ValueError if GT and LQ do not match."""
-        stride = math.ceil(len(self.clips) / SIZED)
-        some_clips = self.clips[::stride]
+        self.sized_clips = self.clips
+        if collected():  # `vsr data check` reads the headers of all frames itself
+            return
+        some_clips = list(spread(self.clips, SIZED))
         if is_quick_start() and len({clip.size for clip in some_clips}) == 1:
             self.sized_clips = some_clips
             return
@@ -270,19 +263,16 @@ class ClipSet:
             _ = clip.size
             progress.step()
 
-    def _paired(self, name: str, gt: Clip | None, lq: Clip | None, *, part: bool) -> ClipPair:
-        """Match the frames of a clip's two versions."""
+    def _paired(self, name: str, gt: Clip | None, lq: Clip | None, *, part: bool) -> ClipPair | None:
+        """Match the frames of a clip's two versions; None if some were reported to have no partner."""
         gt = self._opened(gt, part=part) if gt is not None else None
         lq = self._opened(lq, part=part) if lq is not None else None
-        for clip in (gt, lq):
-            if clip is not None and (twice := first_duplicate(clip.files)):
-                raise ValueError(f"{clip.folder}: expected one image for each name, got {twice}. Remove one of them.")
         if gt is not None and lq is not None:
             has_one_gt_frame = len(gt.files) == 1 and len(lq.files) > 1
             if self._single_gt is not None and has_one_gt_frame:
-                gt = self._spread(name, gt, lq)
-            else:
-                lq = self._matched(name, gt, lq)
+                gt = self._repeated(name, gt, lq)
+            elif (lq := self._matched(name, gt, lq)) is None:
+                return None
         return ClipPair(name, gt, lq, self.reader)
 
     def _clip(self, whole: ClipPair, used: slice, *, part: bool) -> ClipPair:
@@ -292,7 +282,7 @@ class ClipSet:
             self._decode([clip])
         return clip
 
-    def _shots(self, whole: ClipPair, shots: Sequence[Shot], frames: Sequence[int] | None) -> list[ClipPair]:
+    def _shots(self, whole: ClipPair, shots: Sequence["Shot"], frames: Sequence[int] | None) -> list[ClipPair]:
         """Return the shots of a clip, without their bars; ``frames`` selects of each those that it has."""
         for shot in shots:
             shot.check_length(whole.name, len(whole))
@@ -303,7 +293,7 @@ class ClipSet:
         self._decode(list(parts.values()))
         return [self._without_bars(shot, part) for shot, part in parts.items()]
 
-    def _without_bars(self, shot: Shot, clip: ClipPair) -> ClipPair:
+    def _without_bars(self, shot: "Shot", clip: ClipPair) -> ClipPair:
         shot.check_size(clip.name, (self.storage if clip.gt else self.reader.lq_storage).size(clip.main.path(0)))
         region = shot.region_in(clip.size)
         size = region.height, region.width
@@ -321,21 +311,23 @@ class ClipSet:
         if missing:
             before, after, lost = missing[0]
             more = f"; {len(missing)} gaps in total" if len(missing) > 1 else ""
-            raise ValueError(
+            error = ValueError(
                 f"{clip_pair.main.folder}: expected frames without a gap, but {after} follows {before}: {lost} missing"
                 f"{more}. Complete the clip, exclude it (exclude_clips), or set allow_gaps: true."
             )
+            report(error, (line for version in (clip_pair.gt, clip_pair.lq) if version for line in gap_lines(version)))
         return clip_pair
 
     def _opened(self, clip: Clip, *, part: bool) -> Clip:
         """Return a clip with the names of its frames; a video is decoded for this unless only a part is used."""
         if not clip.is_video:
-            return clip
+            files = tuple(each_once(clip.files, clip.folder))
+            return clip if files is clip.files else replace(clip, files=files)
         video = clip.folder
         folder = frames_folder(video, self._deinterlace)
-        if folder not in self.videos and video in self._factors:
+        if folder not in self.reader.videos and video in self._factors:
             self._store(video, folder)
-        self.videos[folder] = video
+        self.reader.videos[folder] = video
         if part:
             _, files = list_frames(video, deinterlace=self._deinterlace)
         else:
@@ -361,7 +353,7 @@ class ClipSet:
     def _decode(self, parts: Sequence[ClipPair]) -> None:
         """Decode the frames of videos that these parts of one clip use."""
         for clips in ([part.gt for part in parts if part.gt], [part.lq for part in parts if part.lq]):
-            if clips and (video := self.videos.get(clips[0].folder)):
+            if clips and (video := self.reader.videos.get(clips[0].folder)):
                 numbers = np.unique([int(stem(file)) for clip in clips for file in clip.files])
                 factor = self._factor_of(clips[0].folder)
                 for near in np.split(numbers, np.flatnonzero(np.diff(numbers) > SEEK) + 1):
@@ -370,7 +362,7 @@ class ClipSet:
                         video, min(only), max(only), deinterlace=self._deinterlace, only=only, factor=factor
                     )
 
-    def _spread(self, name: str, gt: Clip, lq: Clip) -> Clip:
+    def _repeated(self, name: str, gt: Clip, lq: Clip) -> Clip:
         """Expand a GT clip of one frame to the length of LQ; only the frame's own position is ever read."""
         assert self._single_gt is not None
         own = stem(lq.files[min(self._single_gt, len(lq.files) - 1)])
@@ -382,8 +374,8 @@ class ClipSet:
             )
         return replace(gt, files=gt.files * len(lq.files))
 
-    def _matched(self, name: str, gt: Clip, lq: Clip) -> Clip:
-        """Return the LQ clip with its files in the order of GT's."""
+    def _matched(self, name: str, gt: Clip, lq: Clip) -> Clip | None:
+        """Return the LQ clip with its files in the order of GT's; None if it has other frames."""
         if gt.numbered or lq.numbered:  # frames of a video have no names
             if len(gt.files) != len(lq.files):
                 raise ValueError(
@@ -401,52 +393,32 @@ class ClipSet:
         hint = ""
         if by_stem.keys().isdisjoint(wanted):
             hint = "Give the frames the same names." if self._tmpl == "{}" else "Correct filename_tmpl, or remove it."
-        same_names(wanted, by_stem, f"frames of clip '{name}'", hint)
+        details = self._unpaired(name, gt, lq, wanted, by_stem)
+        if not same_names(wanted, by_stem, f"frames of clip '{name}'", hint, details):
+            surplus = sorted(by_stem.keys() - wanted)
+            gt_side = Side.below(gt.folder, [*gt.files, *[""] * len(surplus)])
+            lq_side = Side.below(lq.folder, [by_stem.get(frame, "") for frame in (*wanted, *surplus)])
+            keys = [f"{name}/{frame}" for frame in (*gt_names, *surplus)]
+            self.pictures.append(Pictures("", keys, gt_side, lq_side))  # it is no clip, but its files are checked
+            return None
         files = tuple(by_stem[want] for want in wanted)
         if self._tmpl == "{}" and wanted != gt_names:
             self._unlike += [(f"{name}/{gt.files[i]}", files[i]) for i in (0, len(files) // 2, -1)]
         return replace(lq, files=files)
 
-
-# --- arguments of all sets of clips and images ---------------------------------------------------
-
-
-def check_roots(dataroot_gt: Roots | None, dataroot_lq: Roots | None, scale: int) -> None:
-    """Raise ValueError unless the roots determine the source of GT and LQ."""
-    if dataroot_gt is None and dataroot_lq is None:
-        raise ValueError("dataroot_gt: expected this or dataroot_lq, got neither. Set the folder of the data.")
-    if dataroot_lq is None and scale == 1:
-        raise ValueError(
-            "dataroot_lq: expected a folder at scale 1, got none. LQ is only made from GT if it is smaller."
-        )
+    def _unpaired(self, name: str, gt: Clip, lq: Clip, wanted: list[str], found: Mapping[str, str]) -> Iterator[str]:
+        """Yield a line for each frame without a partner, and for each gap of the two versions."""
+        gt_paths = ((f"{name}/{frame}", gt.path(position)) for position, frame in enumerate(wanted))
+        lq_paths = ((f"{name}/{frame}", lq.folder / file) for frame, file in found.items())
+        yield from unpaired(gt_paths, lq_paths, lq_kind=self._lq_kind)
+        if not self._allow_gaps:
+            yield from (*gap_lines(gt), *gap_lines(lq))
 
 
-def check_seed(seed: int) -> int:
-    if seed < 0:
-        raise ValueError(f"seed: expected 0 or more, got {seed}.")
-    return seed
-
-
-def used_range(name: str, total: int, count: int | None, frames: Sequence[int] | None) -> slice:
-    """Return the frames that the meta file's count and ``frames`` [first, last] select; last may be too high."""
-    if count is not None:
-        if not 1 <= count <= total:
-            raise ValueError(
-                f"meta_info_file: clip '{name}': expected {count} frames, found {total}. Correct the line."
-            )
-        total = count
-    if frames is None:
-        return slice(0, total)
-    if len(frames) != 2:
-        raise ValueError(f"frames: expected [first, last], got {list(frames)}.")
-    first, last = (position + total if position < 0 else position for position in frames)
-    last = min(last, total - 1)
-    if not 0 <= first <= last:
-        raise ValueError(
-            f"frames: expected [first, last] that begins within the {total} frames of clip '{name}' "
-            f"(0 to {total - 1}; -1 is the last), got {list(frames)}."
-        )
-    return slice(first, last + 1)
+def clips_of(dataset: object) -> ClipSet | None:
+    """Return the index of a data set whose samples are the frames of clips as they are; None for any other set."""
+    index = index_of(dataset)
+    return index if isinstance(index, ClipSet) else None
 
 
 def _from_frame(clip: ClipPair, first: int) -> ClipPair:

@@ -1,214 +1,26 @@
-"""Read further entries of samples, such as masks, depth or events: the option ``extra`` of data sets."""
+"""The further entries of samples, such as masks, depth or events: the option ``extra``. extra_files.py reads them."""
 
-import logging
-import os
 import posixpath
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from functools import partial
-from typing import Any, TypeAlias
+from typing import TYPE_CHECKING, TypeAlias
 
-import numpy as np
-import numpy.typing as npt
-import torch
 from torch import Tensor
 
 from vsr.data.augment import Flips, Region
 from vsr.data.checks import check_extra_name
 from vsr.data.files.clips import ClipSet
-from vsr.data.files.extra_roots import ARRAY_SUFFIX, ExtraRoot
 from vsr.data.files.images import RootStorage, list_roots
-from vsr.data.files.pairs import ClipPair, Pair, PairReader, require_memory
-from vsr.data.files.reading import current_reading
+from vsr.data.files.index import ClipPair, Index
 from vsr.data.files.roots import Clip
-from vsr.data.sample import prefixed, stacked
-from vsr.data.worker_status import note_file
-from vsr.utils.drives import read_again
-from vsr.utils.resize import imresize, output_length
 
-log = logging.getLogger(__name__)
+if TYPE_CHECKING:
+    from vsr.data.files.extra_files import Extra, ExtraRoot
 
-Array: TypeAlias = npt.NDArray[Any]
+
 ExtraOption: TypeAlias = Mapping[str, str | list[str]]  # by the name of the entry: a root, or one for each dataroot
 
-CHECKED_AT_START = 16  # evenly spaced files of each entry that are read before the first step
 DRAWN_BYTES = 4  # of a pixel of a degradation's map, float32
-
-
-class Extra:
-    """One further entry of the samples of a data set.
-
-    A file of the size of LQ or GT is a map (c, h, w), which is cropped and flipped with its image. Any other file is
-    passed on as it is. Pictures keep their bit depth, like LQ; arrays become float32 with the same values.
-
-    Args:
-        name: Name of the entry.
-        files: The files of each image, stereo pair or clip: one for each view or frame, or one for all of them.
-        pair_of: Returns the GT and LQ at a position of one of these.
-        reader: The reader of the data set's images.
-        storage: Reads the entry's pictures.
-
-    Attributes:
-        factor: Size of a map relative to LQ, 1 or the scale; None: the files are no maps.
-        per_frame: Whether the entry has a value for each frame, along its first dimension.
-        is_flow: Whether the network declares it as a flow: its channels are vectors (dx, dy) in pixels of the map.
-
-    Raises:
-        ValueError: A file cannot be read, or differs from the first in size or channels.
-    """
-
-    def __init__(
-        self,
-        name: str,
-        files: Sequence[Clip],
-        pair_of: Callable[[int, int], Pair],
-        reader: PairReader,
-        storage: RootStorage,
-    ) -> None:
-        self.name, self.files = name, files
-        self.is_flow = name in current_reading().flows
-        self._pair_of, self._storage = pair_of, storage
-        self._scale, self._downscale = reader.scale, reader.gt_downscale
-        self._cached: dict[str, Array] = {}
-        checked = range(0, len(files), -(-len(files) // CHECKED_AT_START))
-        self._first = files[0].path(0)
-        self.is_picture = not _is_array(self._first)
-        with prefixed(f"extra.{name}"):
-            # Files and LMDBs do not keep reliably whether a picture is grey, so its pixels decide.
-            self._grey = self.is_picture and all(_is_grey(self._load(files[index].path(0))) for index in checked)
-            self.factor, first = self._as_map(self._load(self._first), pair_of(0, 0))
-        self._shape = first.shape
-        if self.is_flow:
-            self._check_flow()
-        for index in checked:
-            example = self.read(index, 0)
-        self.per_frame = self.factor is not None or any(len(clip.files) > 1 for clip in files)
-        self.channels = len(example) if self.factor else 0
-        self.bytes_per_lq_pixel = example.itemsize * self.channels * (self.factor or 0) ** 2
-        self._log(example)
-
-    def read(self, index: int, position: int, region: Region | None = None) -> Array:
-        """Return the value for an image, view or frame: a map (c, h, w) within ``region``, in LQ pixels."""
-        files = self.files[index]
-        path = files.path(position if len(files.files) > 1 else 0)
-        pair = self._pair_of(index, position)
-        with prefixed(f"extra.{self.name}"):
-            stored = self._cached[path] if self._cached else self._load(path)
-            factor, value = self._as_map(stored, pair)
-            self._check_like_first(path, factor, value, pair)
-            if factor is not None:
-                value = self._part(value, factor, pair, region)
-            if not self.is_picture:
-                return np.array(value, np.float32)
-            if self._grey and not _is_grey(value):
-                raise ValueError(
-                    f"{path}: expected a grey picture like {self._first}, got colours. Make it grey, or save all files "
-                    f"of this entry as arrays ({ARRAY_SUFFIX})."
-                )
-            return value[:1] if self._grey else value
-
-    def of_image(self, index: int, region: Region | None = None, flips: Flips | None = None) -> Tensor:
-        """Return the entry of a single image: (c, h, w) for a map."""
-        value = self.of_frames(index, [0], region, flips)
-        return value[0] if self.per_frame else value
-
-    def of_frames(
-        self, index: int, positions: Sequence[int], region: Region | None = None, flips: Flips | None = None
-    ) -> Tensor:
-        """Return the entry of a sample with these frames: (t, c, h, w) for maps, (t, 1, 1, 1) for numbers."""
-        if not self.per_frame:
-            return torch.from_numpy(np.array(self.read(index, 0)))
-        if len(self.files[index].files) == 1:
-            values = [self.read(index, positions[0], region)] * len(positions)
-        else:
-            values = [self.read(index, position, region) for position in positions]
-        if self.factor is None and values[0].size == 1:  # in this layout they are windowed and chunked with the frames
-            values = [value.reshape(1, 1, 1) for value in values]
-        elif self.factor is not None and flips is not None:
-            flipped = flips.apply_flow if self.is_flow else flips.apply
-            values = [flipped(value) for value in values]
-        return self.stack(values)
-
-    def stack(self, values: Sequence[Array]) -> Tensor:
-        """Copy values of this entry, which may be views, into one tensor."""
-        return stacked(values) if self.is_picture else torch.from_numpy(np.ascontiguousarray(np.stack(values)))
-
-    def preload(self) -> None:
-        """Load all files into memory; processes forked afterwards share them."""
-        paths = dict.fromkeys(clip.path(i) for clip in self.files for i in range(len(clip.files)))
-        require_memory(len(paths) * self._load(self._first).nbytes, f"the files of extra.{self.name}")
-        with prefixed(f"extra.{self.name}"):
-            self._cached = {path: np.array(self._load(path)) for path in paths}
-
-    def _load(self, path: str) -> Array:
-        """Return a picture as (3, h, w), an array as it is stored."""
-        if _is_array(path) == self.is_picture:
-            raise ValueError(f"{path}: expected files of one kind, got this and {self._first}. Convert one of them.")
-        return self._storage.read(path).transpose(2, 0, 1) if self.is_picture else _read_array(path)
-
-    def _as_map(self, stored: Array, pair: Pair) -> tuple[int | None, Array]:
-        """Return the size relative to LQ and the planes (c, h, w) of a map; None and the file's content for others."""
-        if stored.ndim == 2:
-            layouts = [stored[None]]
-        elif stored.ndim == 3:
-            layouts = [stored] if self.is_picture else [stored.transpose(2, 0, 1), stored]
-        else:
-            layouts = []
-        whole, _ = pair.in_whole()
-        for planes in sorted(layouts, key=len):  # if both fit, the shorter axis is that of the channels
-            if planes.shape[1:] == whole.size:
-                return 1, planes
-            reduced = [output_length(side, 1 / self._downscale) for side in planes.shape[1:]]
-            if (reduced[0] // self._scale, reduced[1] // self._scale) == whole.size:  # GT may have a few more pixels
-                return self._scale, planes
-        return None, stored
-
-    def _part(self, planes: Array, factor: int, pair: Pair, region: Region | None) -> Array:
-        whole, part = pair.in_whole(region)
-        part = part.scaled(factor)
-        if self._downscale == 1 or planes.shape[1:] == whole.size:
-            return part.of(planes)
-        pixels = planes if self.is_picture else planes.astype(np.float32)
-        reduced = imresize(pixels.transpose(1, 2, 0), 1 / self._downscale, region=part).transpose(2, 0, 1)
-        return reduced / self._downscale if self.is_flow else reduced
-
-    def _check_flow(self) -> None:
-        if self.is_picture or self.factor is None or self._shape[0] % 2:
-            got = "a picture" if self.is_picture else f"the shape {self._load(self._first).shape}"
-            raise ValueError(
-                f"extra.{self.name}: {self._first}: expected a flow, an array ({ARRAY_SUFFIX}) of (h, w, 2) in the "
-                f"size of its LQ or GT, got {got}. Save dx and dy, or remove the name from flow_inputs of the network."
-            )
-
-    def _check_like_first(self, path: str, factor: int | None, value: Array, pair: Pair) -> None:
-        if self.factor is None:
-            if value.shape != self._shape:
-                raise ValueError(
-                    f"{path}: expected the shape of {self._first}, {self._shape}, got {value.shape}. Give all files "
-                    "one shape, or the size of their LQ or GT."
-                )
-        elif factor != self.factor:
-            height, width = (self.factor * side for side in pair.in_whole()[0].size)
-            raise ValueError(
-                f"{path}: expected the size of its {'LQ' if self.factor == 1 else 'GT'}, {height}x{width}, as in "
-                f"{self._first}, got the shape {value.shape}. Make the file again."
-            )
-        elif len(value) != self._shape[0]:
-            raise ValueError(
-                f"{path}: expected {self._shape[0]} channels like {self._first}, got {len(value)}. Make the file again."
-            )
-
-    def _log(self, example: Array) -> None:
-        if self.factor is not None:
-            size = "LQ" if self.factor == 1 else "GT"
-            kind = "flows" if self.is_flow else "maps"
-            log.info("extra.%s: %s of the size of %s, channels: %d", self.name, kind, size, len(example))
-            return
-        level = logging.WARNING if self.is_picture else logging.INFO  # such a picture is more often a mistake
-        log.log(
-            level, "extra.%s: %s has the shape %s, not the size of its LQ or GT: it is neither cropped nor flipped",
-            self.name, self._first, example.shape,
-        )  # fmt: skip
 
 
 class Extras:
@@ -216,7 +28,7 @@ class Extras:
 
     Args:
         find: Returns the files of each image, stereo pair or clip, given the entry's root for each dataroot.
-        pair_of, reader: The arguments of ``Extra``.
+        index: The index of the data set.
         roots: Number of the data set's roots.
         drawn: Names of the entries that its degradations add.
         cache_data: Keep the files in memory.
@@ -228,9 +40,8 @@ class Extras:
     def __init__(
         self,
         option: ExtraOption | None,
-        find: Callable[[Sequence[ExtraRoot]], Sequence[Clip]],
-        pair_of: Callable[[int, int], Pair],
-        reader: PairReader,
+        find: Callable[[Sequence["ExtraRoot"]], Sequence[Clip]],
+        index: Index,
         *,
         roots: int = 1,
         drawn: Collection[str] = (),
@@ -239,6 +50,8 @@ class Extras:
         check_one_source(option or {}, drawn)
         self._entries: list[Extra] = []
         for name, given in (option or {}).items():
+            from vsr.data.files import extra_files  # few sets need it
+
             check_extra_name(name)
             paths = list_roots(given)
             if len(paths) not in (1, roots):
@@ -247,14 +60,14 @@ class Extras:
                     "Name them in the order of the dataroots."
                 )
             storage = RootStorage()
-            opened = [ExtraRoot(path, name, storage) for path in paths]
-            extra = Extra(name, find(opened * (roots // len(opened))), pair_of, reader, storage)
+            opened = [extra_files.ExtraRoot(path, name, storage) for path in paths]
+            extra = extra_files.Extra(name, find(opened * (roots // len(opened))), index, storage)
             if cache_data:
                 extra.preload()
             self._entries.append(extra)
         self.bytes_per_lq_pixel: int = sum(extra.bytes_per_lq_pixel for extra in self) + DRAWN_BYTES * len(drawn)
 
-    def __iter__(self) -> Iterator[Extra]:
+    def __iter__(self) -> Iterator["Extra"]:
         return iter(self._entries)
 
     def of_image(self, index: int, region: Region | None = None, flips: Flips | None = None) -> dict[str, Tensor]:
@@ -285,9 +98,7 @@ class ClipExtras(Extras):
     ) -> None:
         self._clips = clips
         self._indices = {clip.name: index for index, clip in enumerate(clips.clips)}
-        super().__init__(
-            option, self._find, self._pair, clips.reader, roots=len(clips.roots), drawn=drawn, cache_data=cache_data
-        )
+        super().__init__(option, self._find, clips, roots=len(clips.roots), drawn=drawn, cache_data=cache_data)
 
     def of_frames(
         self, clip: ClipPair, positions: Sequence[int], region: Region | None = None, flips: Flips | None = None
@@ -301,24 +112,13 @@ class ClipExtras(Extras):
         reason = "a file for each frame does not say to which frame it leads. Change that, or use dataroot_flow"
         self.refuse_flows(option, expected, reason)
 
-    def _pair(self, index: int, position: int) -> Pair:
-        return self._clips.clips[index].pair(position)
-
-    def _find(self, roots: Sequence[ExtraRoot]) -> list[Clip]:
-        sources = [clip.source or clip.name for clip in self._clips.clips]  # a shot has the files of its clip
-        numbers = {source: self._root_of(source) for source in sources}
-        counts = Counter(numbers.values())
-        files = []
-        for source, clip in zip(sources, self._clips.clips, strict=True):
-            number = numbers[source]
-            name = self._clips.roots[number].below(source)
-            files.append(roots[number].of_clip(name, clip, alone=counts[number] == 1))
-        return files
-
-    def _root_of(self, clip: str) -> int:
-        labels = [roots.label for roots in self._clips.roots]
-        first_folder = clip.partition("/")[0]
-        return labels.index(first_folder) if first_folder in labels else 0
+    def _find(self, roots: Sequence["ExtraRoot"]) -> list[Clip]:
+        places = [self._clips.root_of(clip) for clip in self._clips.clips]
+        counts = Counter(number for number, _ in set(places))
+        return [
+            roots[number].of_clip(name, clip, alone=counts[number] == 1)
+            for (number, name), clip in zip(places, self._clips.clips, strict=True)
+        ]
 
 
 def check_one_source(option: ExtraOption, drawn: Collection[str]) -> None:
@@ -326,26 +126,3 @@ def check_one_source(option: ExtraOption, drawn: Collection[str]) -> None:
     for name in option:
         if name in drawn:
             raise ValueError(f"extra.{name}: expected one source, got files and a degradation. Rename one of them.")
-
-
-def _is_array(path: str) -> bool:
-    return os.path.splitext(path)[1].lower() == ARRAY_SUFFIX
-
-
-def _is_grey(planes: Array) -> bool:
-    return bool((planes[0] == planes[1:]).all())
-
-
-def _read_array(path: str) -> Array:
-    """Map an array into memory, so that a crop reads only its part of the file."""
-    note_file(path)
-    try:
-        array = read_again(partial(np.load, path, mmap_mode="r", allow_pickle=False), path)
-    except (ValueError, EOFError) as error:
-        raise ValueError(
-            f"{path}: expected an array of numbers from numpy.save, but it cannot be read ({error}). Save it again."
-        ) from error
-    if not isinstance(array, np.ndarray) or array.dtype.kind not in "biuf" or not array.size:
-        got = f"{array.dtype} {array.shape}" if isinstance(array, np.ndarray) else "an archive of arrays"
-        raise ValueError(f"{path}: expected an array of real numbers, got {got}. Save one with numpy.save.")
-    return array

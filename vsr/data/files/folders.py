@@ -1,17 +1,17 @@
 """Find images and videos in folders, and report everything that is skipped."""
 
-import contextlib
 import logging
 import os
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from vsr.data.files.listing import facts_of, takes_own_files
+from vsr.data.files.listing import facts_of, setting, takes_own_files
 from vsr.data.files.roots import in_order
 from vsr.media.array_files import ARRAY_SUFFIXES, UNREAD_ARRAY_SUFFIXES, unread_array_format
 from vsr.media.images import IMAGE_SUFFIXES, MORE_IMAGE_SUFFIXES, UNREAD_IMAGE_SUFFIXES, VIDEO_SUFFIXES
@@ -171,15 +171,9 @@ class Skipped:
                 log.info("%s", text)
 
 
-@contextlib.contextmanager
-def noted() -> Iterator[list[str]]:
+def noted() -> AbstractContextManager[list[str]]:
     """Collect the messages about skipped files and changed data in this block instead of logging them."""
-    notes: list[str] = []
-    token = _notes.set(notes)
-    try:
-        yield notes
-    finally:
-        _notes.reset(token)
+    return setting(_notes, [])
 
 
 def note_change(text: str, *, is_warning: bool = False) -> None:

@@ -1,4 +1,4 @@
-"""Find the pairs of a data set of single images: by equal names, by names with affixes, or by a list."""
+"""Build the index of a data set of single images: pair them by equal names, by names with affixes, or by a list."""
 
 import os
 import posixpath
@@ -8,24 +8,25 @@ from typing import NamedTuple
 
 from vsr.data.files.affixes import find_affixes, log_pairs, several_lq
 from vsr.data.files.images import RootPair, Storage
+from vsr.data.files.index import Index, Pictures, Side
 from vsr.data.files.listing import even_if_own
-from vsr.data.files.name_lists import check_suffixes_listed, match_names, read_image_list, read_pair_list
-from vsr.data.files.names import first_duplicate, log_left_out, pick, same_names
+from vsr.data.files.name_lists import check_suffixes_listed, read_image_list, read_pair_list
+from vsr.data.files.names import each_once, first_duplicate, log_left_out, pick, same_names, unpaired
+from vsr.data.files.pairs import PairReader
+from vsr.data.files.problems import reported
 from vsr.data.files.roots import absolute, stem
-from vsr.data.files.spelling import keyed_as, spelled_as
+from vsr.data.files.spelling import keyed_as, match_names, spelled_as
 
 _LIST_OF_PAIRS = "Give GT and LQ the same names, or name the pairs in meta_info_file, with lines `gt, lq`."
 
 
-class PairNames(NamedTuple):
+class _Names(NamedTuple):
     """The files of a pair, relative to their roots; '' for none.
 
     Args:
-        root: Number of the pair of roots.
         by_lq: The pair is named after its LQ file, as other pairs have the same GT.
     """
 
-    root: int
     gt: str
     lq: str
     by_lq: bool = False
@@ -37,21 +38,30 @@ class PairNames(NamedTuple):
         return self.gt
 
 
-def find_pairs(
-    roots: Sequence[RootPair], storage: Storage, filename_tmpl: str, meta_info_file: str | None, *, is_train: bool
-) -> list[PairNames]:
+def index_of_pairs(
+    roots: Sequence[RootPair], reader: PairReader, filename_tmpl: str, meta_info_file: str | None, *, is_train: bool
+) -> Index:
     """Return the pairs below the roots, in order; for the arguments see ``PairedImageDataset``.
 
     Raises:
         FileNotFoundError, ValueError: A root or the list is missing, or an image has no partner.
     """
-    find = partial(_pairs, roots, storage, filename_tmpl, meta_info_file, is_train=is_train)
-    return even_if_own(find, by_name=meta_info_file is not None)
+    find = partial(_pairs, roots, reader.storage, filename_tmpl, meta_info_file, is_train=is_train)
+    found = even_if_own(find, by_name=meta_info_file is not None)
+    return Index(reader, pictures=[_pictures(pair, names) for pair, names in zip(roots, found, strict=True)])
+
+
+def _pictures(roots: RootPair, pairs: Sequence[_Names]) -> Pictures:
+    keys = [roots.name(stem(pair.named_after)) for pair in pairs]
+    gt = Side.below(absolute(roots.gt), [pair.gt for pair in pairs]) if roots.gt is not None else None
+    lq = Side.below(absolute(roots.lq), [pair.lq for pair in pairs]) if roots.lq is not None else None
+    return Pictures(roots.label, keys, gt, lq)
 
 
 def _pairs(
     roots: Sequence[RootPair], storage: Storage, filename_tmpl: str, meta_info_file: str | None, *, is_train: bool
-) -> list[PairNames]:
+) -> list[list[_Names]]:
+    """Return the pairs below each pair of roots."""
     is_listed = meta_info_file is not None
     gt = [_images(storage, pair.gt, pair.argument("dataroot_gt"), is_listed=is_listed) for pair in roots]
     lq = [_images(storage, pair.lq, pair.argument("dataroot_lq"), is_listed=is_listed) for pair in roots]
@@ -61,33 +71,29 @@ def _pairs(
             listed = read_pair_list(meta_info_file, gt[0], lq[0], roots=roots[0][:2])
             if listed:
                 _check_pair_list(meta_info_file, listed, roots[0], gt[0], lq[0])
-                return _listed_pairs(listed, meta_info_file, is_train=is_train)
+                return [_listed_pairs(listed, meta_info_file, is_train=is_train)]
         chosen = _listed_images(meta_info_file, roots, chosen)
     pairs = []
     for number, names in enumerate(chosen):
         if not gt[number]:
-            pairs += [PairNames(number, "", name) for name in names]
+            pairs.append([_Names("", name) for name in names])
         elif not lq[number]:
-            pairs += [PairNames(number, name, "") for name in names]
+            pairs.append([_Names(name, "") for name in names])
         else:
-            matched = _matched(number, names, gt[number], lq[number], filename_tmpl, listed=is_listed)
+            matched = _matched(roots[number], names, gt[number], lq[number], filename_tmpl, listed=is_listed)
             if is_listed:  # the list names only GT, so it cannot choose between a.png and a.jpg in LQ
                 used = {stem(pair.lq) for pair in matched}
-                _check_once([name for name in lq[number] if stem(name) in used], roots[number].lq)
-            pairs += matched
+                each_once([name for name in lq[number] if stem(name) in used], roots[number].lq)
+            pairs.append(matched)
     return pairs
 
 
 def _images(storage: Storage, root: str | None, argument: str, *, is_listed: bool) -> list[str]:
-    names = storage.images(root, argument) if root is not None else []
-    if not is_listed:  # images that a list does not name may have any names
-        _check_once(names, root)
-    return names
-
-
-def _check_once(names: Sequence[str], root: str | None) -> None:
-    if twice := first_duplicate(names):
-        raise ValueError(f"{root}: expected one image for each name, got {twice}. Remove one of them.")
+    names = []
+    with reported():
+        if root is not None:
+            names = storage.images(root, argument)
+    return names if is_listed else list(each_once(names, root))  # images that a list does not name may have any names
 
 
 def _check_pair_list(
@@ -105,12 +111,12 @@ def _check_pair_list(
     log_left_out(f"meta_info_file {path}", dict.fromkeys([*gt_names, *candidates]), gt_names, "images")
 
 
-def _listed_pairs(listed: Sequence[tuple[str, str]], meta_info_file: str, *, is_train: bool) -> list[PairNames]:
+def _listed_pairs(listed: Sequence[tuple[str, str]], meta_info_file: str, *, is_train: bool) -> list[_Names]:
     """Return the pairs of a list. In a test set each needs a name of its own, for its result."""
     by_lq = not is_train and bool(first_duplicate([gt for gt, _ in listed]))
     if by_lq and (twice := first_duplicate([lq for _, lq in listed])):
         raise ValueError(f"{meta_info_file}: expected each LQ image once in a test set, got {twice}. Remove a line.")
-    return [PairNames(0, gt, lq, by_lq) for gt, lq in listed]
+    return [_Names(gt, lq, by_lq) for gt, lq in listed]
 
 
 def _listed_images(meta_info_file: str, roots: Sequence[RootPair], found: Sequence[Sequence[str]]) -> list[list[str]]:
@@ -125,15 +131,15 @@ def _listed_images(meta_info_file: str, roots: Sequence[RootPair], found: Sequen
         there = set(names)
         below = match_names([pair.below(name) for name in listed], there)
         chosen.append([name for name in dict.fromkeys(below) if name in there])
-        _check_once(chosen[-1], pair.gt or pair.lq)
+        each_once(chosen[-1], pair.gt or pair.lq)
         check_suffixes_listed(meta_info_file, chosen[-1], names)
         log_left_out(f"meta_info_file {meta_info_file}", names, chosen[-1], "images")
     return chosen
 
 
 def _matched(
-    root: int, chosen: list[str], gt: list[str], lq: list[str], filename_tmpl: str, *, listed: bool
-) -> list[PairNames]:
+    roots: RootPair, chosen: list[str], gt: list[str], lq: list[str], filename_tmpl: str, *, listed: bool
+) -> list[_Names]:
     """Pair the ``chosen`` ones of the GT images with LQ images. Unless they are ``listed``, no LQ image may be left."""
     wanted = [posixpath.join(folder, filename_tmpl.format(stem(file))) for folder, file in map(os.path.split, chosen)]
     lq_files = keyed_as({stem(name): name for name in lq}, wanted)
@@ -141,9 +147,7 @@ def _matched(
     if names_differ:
         gt_names = [stem(name) for name in gt]
         if len(lq) > len(gt) and (groups := several_lq(gt_names, list(lq_files))):
-            return _logged(
-                [PairNames(root, name, lq_files[one], True) for name in chosen for one in groups[stem(name)]]
-            )
+            return _logged([_Names(name, lq_files[one], True) for name in chosen for one in groups[stem(name)]])
         affixes = find_affixes(gt_names, lq_files)
         wanted = spelled_as(map(affixes.lq_name, wanted), lq_files)
     asked = set(wanted)
@@ -151,11 +155,14 @@ def _matched(
     hint = "Complete the folders, or select by meta_info_file."
     if asked.isdisjoint(lq_files):
         hint = _LIST_OF_PAIRS if filename_tmpl == "{}" else "Correct filename_tmpl, or remove it."
-    same_names(wanted, found, "images", hint)
-    pairs = [PairNames(root, name, lq_files[partner]) for name, partner in zip(chosen, wanted, strict=True)]
+    gt_paths = ((partner, absolute(str(roots.gt)) / name) for name, partner in zip(chosen, wanted, strict=True))
+    lq_paths = ((name, absolute(str(roots.lq)) / lq_files[name]) for name in found)
+    pairs = [_Names(name, lq_files.get(partner, "")) for name, partner in zip(chosen, wanted, strict=True)]
+    if not same_names(wanted, found, "images", hint, unpaired(gt_paths, lq_paths)):
+        return pairs + [_Names("", lq_files[name]) for name in found if name not in asked]
     return _logged(pairs) if names_differ else pairs
 
 
-def _logged(pairs: list[PairNames]) -> list[PairNames]:
+def _logged(pairs: list[_Names]) -> list[_Names]:
     log_pairs("dataroot_lq", [(pair.gt, pair.lq) for pair in pairs])
     return pairs

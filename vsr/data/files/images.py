@@ -66,13 +66,6 @@ class Storage(Protocol):
             ValueError: It has no images.
         """
 
-    def listed(self, name: str, root: str | None = None) -> str:
-        """Convert a name in a list made for folders to the path that ``images`` returns.
-
-        Args:
-            root: Root of the image; None: the only root that was searched.
-        """
-
     def has_fast_crops(self, path: str) -> bool:
         """Return whether reading a region of an image is faster than reading the whole."""
 
@@ -209,9 +202,6 @@ class DiskStorage:
 
         return once(("images", path, self._reading), find)
 
-    def listed(self, name: str, root: str | None = None) -> str:
-        return name
-
     def has_fast_crops(self, path: str) -> bool:
         return path.lower().endswith(".png") or self._files.is_array(path)
 
@@ -260,7 +250,7 @@ class RootStorage:
     """
 
     def __init__(self, *, expects_lmdb: bool = False, reading: Reading | None = None) -> None:
-        self._expects_lmdb = expects_lmdb
+        self.expects_lmdb = expects_lmdb
         self.keeps_bands = reading is not None and reading.keeps_bands
         self.disk = DiskStorage(reading)
         self._lmdbs = _Lmdbs()  # shared with ``for_lq``
@@ -282,24 +272,13 @@ class RootStorage:
     def is_lmdb(self, root: str) -> bool:
         """Return whether a root is an LMDB, or an incomplete one, judged by its name and the option."""
         path = absolute(root)
-        return holds_lmdb(path) or (self._expects_lmdb and path.suffix == ".lmdb")
+        return holds_lmdb(path) or (self.expects_lmdb and path.suffix == ".lmdb")
 
     def clips(self, root: str, argument: str) -> dict[str, Clip]:
         return self._open_root(root, argument).clips(root, argument)
 
     def images(self, root: str, argument: str) -> list[str]:
         return self._open_root(root, argument).images(root, argument)
-
-    def held(self, root: str, argument: str) -> tuple[list[str], list[str]]:
-        """Return the images that ``images`` returns, and the keys in an LMDB's list that are missing in the LMDB."""
-        storage = self._open_root(root, argument)
-        if storage is self.disk:
-            return storage.images(root, argument), []
-        return self._lmdb.held(root, argument)
-
-    def listed(self, name: str, root: str | None = None) -> str:
-        in_lmdb = bool(self._lmdbs.roots) if root is None else self.is_lmdb(root)
-        return (self._lmdb if in_lmdb else self.disk).listed(name)
 
     def has_fast_crops(self, path: str) -> bool:
         return self._storage_of(path).has_fast_crops(path)
@@ -323,7 +302,7 @@ class RootStorage:
         """Return the storage of a root, and remember the root if it is an LMDB."""
         path = existing(root, argument)
         if not self.is_lmdb(root):
-            if self._expects_lmdb:
+            if self.expects_lmdb:
                 log.info("%s: io_backend is lmdb, but '%s' is not one; reading it as files", argument, root)
             return self.disk
         if self.keeps_bands:

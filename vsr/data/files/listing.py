@@ -8,6 +8,7 @@ import contextlib
 import gc
 import os
 from collections.abc import Callable, Hashable, Iterator
+from contextlib import AbstractContextManager
 from contextvars import ContextVar
 from typing import Any, NamedTuple, TypeVar
 
@@ -20,13 +21,18 @@ _takes_own_files = ContextVar("takes_own_files", default=False)
 
 
 @contextlib.contextmanager
-def quick_start() -> Iterator[None]:
-    """Assume in this block that no file changes, and leave checks of every file to `vsr data check`."""
-    token = _memory.set({} if (known := _memory.get()) is None else known)
+def setting(variable: ContextVar[Any], value: Found) -> Iterator[Found]:
+    """Give a context variable a value in this block."""
+    token = variable.set(value)
     try:
-        yield
+        yield value
     finally:
-        _memory.reset(token)
+        variable.reset(token)
+
+
+def quick_start() -> AbstractContextManager[object]:
+    """Assume in this block that no file changes, and leave checks of every file to `vsr data check`."""
+    return setting(_memory, {} if (known := _memory.get()) is None else known)
 
 
 def is_quick_start() -> bool:
@@ -59,12 +65,9 @@ def even_if_own(select: Callable[[], Found], *, by_name: bool) -> Found:
         return select()
     except ValueError:
         if by_name:
-            token = _takes_own_files.set(True)
-            try:
-                with contextlib.suppress(ValueError):  # the first error is about the user's own files
-                    return select()
-            finally:
-                _takes_own_files.reset(token)
+            # If this fails too, raise the first error, which is about the user's own files.
+            with setting(_takes_own_files, True), contextlib.suppress(ValueError):
+                return select()
         raise
 
 

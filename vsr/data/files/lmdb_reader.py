@@ -28,9 +28,11 @@ from vsr.data.augment import Region
 from vsr.data.files.lmdb_encodings import Picture
 from vsr.data.files.part_names import nested_name
 from vsr.data.files.plain_pickle import read_plain_pickle
+from vsr.data.files.problems import collected
 from vsr.data.files.roots import Clip, existing, holds_lmdb, in_order, named_clips, stem
 from vsr.data.worker_status import note_file
 from vsr.media.images import Array, Frame
+from vsr.utils.disk_space import spread
 from vsr.utils.drives import read_again
 from vsr.utils.files import FileId, file_id, read_text
 
@@ -39,6 +41,7 @@ log = logging.getLogger(__name__)
 CHECKED_AT_START = 1000  # evenly spaced keys of the list that are looked up before training starts
 SEARCHED = 20000  # keys to search for suggestions if one is missing
 
+_NO_KEY = "{}: expected the key '{}', listed in its meta_info, got none in data.mdb."
 _META = ".meta"  # suffix of keys with shapes in an LMDB of 2018
 _SHAPE = re.compile(rb"\s*([1-9]\d*)\s*,\s*([1-9]\d*)\s*,\s*(\d+)\s*")  # height, width, channels
 _OTHER_KEYS = {"__keys__", "__len__"}  # lists written by other programs
@@ -114,18 +117,6 @@ class LmdbStorage:
     def images(self, root: str, argument: str) -> list[str]:
         return list(in_order([f"{key}.png" for key in self._listing(root, argument)[1].keys]))
 
-    def held(self, root: str, argument: str) -> tuple[list[str], list[str]]:
-        """Return the images of an LMDB that exist, and the keys in its list that are missing in it."""
-        path = existing(root, argument)
-        listing, database = read_listing(path), self._opened(str(path))
-        self._roots[str(path)] = replace(listing, keys=())
-        missing = [key for key in listing.keys if database.get(key) is None]
-        lost = set(missing)
-        return list(in_order([f"{key}.png" for key in listing.keys if key not in lost])), missing
-
-    def listed(self, name: str, root: str | None = None) -> str:
-        return f"{stem(name)}.png"
-
     def has_fast_crops(self, path: str) -> bool:
         return self._picture(path).has_fast_crops
 
@@ -151,7 +142,7 @@ class LmdbStorage:
         try:
             listing = read_listing(path)
             database = self._opened(str(path))
-            _check_keys(path, listing, database)
+            listing = _checked(path, listing, database)
         except ValueError as error:
             raise ValueError(f"{argument}: {error}") from error
         self._roots[str(path)] = replace(listing, keys=())
@@ -379,8 +370,12 @@ def _septuplet_frames(listed: Sequence[str], path: Path) -> list[str]:
     return [f"{name}_{i}" for name in listed for i in frames]
 
 
-def _check_keys(path: Path, listing: Listing, database: Database) -> None:
-    """Compare the list with the database, as far as this is fast."""
+def _checked(path: Path, listing: Listing, database: Database) -> Listing:
+    """Compare the list with the database, as far as this is fast. `vsr data check` compares all, and drops the lost."""
+    if found := collected():
+        lost = dict.fromkeys(key for key in listing.keys if database.get(key) is None)
+        found.problems += [_NO_KEY.format(path, key) for key in lost]
+        return replace(listing, keys=tuple(key for key in listing.keys if key not in lost))
     listed, held = len(listing.keys), len(database)
     if listed > held:
         raise ValueError(
@@ -389,12 +384,13 @@ def _check_keys(path: Path, listing: Listing, database: Database) -> None:
         )
     if listed < held and not listing.described:
         log.info("%s: its meta_info lists %d of the %d images in data.mdb; the others are ignored", path, listed, held)
-    for key in listing.keys[:: -(-listed // CHECKED_AT_START)]:
+    for key in spread(listing.keys, CHECKED_AT_START):
         if database.get(key) is None:
             raise ValueError(
-                f"{path}: expected the key '{key}', listed in its meta_info, got none in data.mdb. "
-                f"The nearest: {', '.join(_nearest(key, database))}. Copy both files again, or make the LMDB again."
+                f"{_NO_KEY.format(path, key)} The nearest: {', '.join(_nearest(key, database))}. "
+                "Copy both files again, or make the LMDB again."
             )
+    return listing
 
 
 def _nearest(key: str, database: Database) -> Sequence[str]:

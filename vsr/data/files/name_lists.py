@@ -6,23 +6,18 @@ that exist, and then by the form of the other lines.
 
 import contextlib
 import functools
-import os
 import re
-import unicodedata
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from typing import NamedTuple, TypeAlias
 
+from vsr.data.files.affixes import GT_WORDS, GT_WORDS_ALONE, LQ_WORDS, LQ_WORDS_ALONE
 from vsr.data.files.csv_lists import DELIMITERS, LOOKED_AT, Row, read_rows
 from vsr.data.files.roots import existing, stem
-from vsr.data.files.side_words import GT_WORDS, GT_WORDS_ALONE, LQ_WORDS, LQ_WORDS_ALONE
-from vsr.data.files.spelling import check_listable, spelled_as
-from vsr.media.array_files import ARRAY_SUFFIXES
-from vsr.media.images import IMAGE_SUFFIXES, VIDEO_SUFFIXES
+from vsr.data.files.spelling import Known, check_listable, composed, has_suffix, match_names, searchable, spelled_as
 from vsr.utils.files import read_text
 
-Known: TypeAlias = Mapping[str, object] | AbstractSet[str]
 Roots: TypeAlias = Iterable[str | None]
 _Candidate: TypeAlias = tuple[int, str, str]  # the number of a line, and what may be its GT and its LQ
 
@@ -54,9 +49,7 @@ class _Reading(NamedTuple):
         return f"'{self.name}'" if self.frames is None else f"{self.frames} frames of '{self.name}'"
 
 
-def read_clip_list(
-    path: str, known: Collection[str] | None = None, *, argument: str = "meta_info_file", roots: Roots = ()
-) -> dict[str, int | None]:
+def read_clip_list(path: str, known: Collection[str] | None = None, *, roots: Roots = ()) -> dict[str, int | None]:
     """Read a list of clips, BasicSR's lines ``folder n (h,w,c)`` or only names: name -> number of frames, if given.
 
     Empty lines and lines that start with # are skipped.
@@ -65,14 +58,13 @@ def read_clip_list(
         path: The list, in UTF-8.
         known: The existing clips. Names are returned in their spelling here, whatever the Unicode form, suffix and
             slashes in the list; unknown names are returned unchanged. None: lines are interpreted by their form.
-        argument: The option with the list, for error messages.
         roots: The folders of the data set; names may start with them, as in 'C:\\data\\gt\\a' for a folder gt.
 
     Raises:
         FileNotFoundError: The file does not exist.
         ValueError: It is not a text file, or a line is malformed, ambiguous or repeats a name.
     """
-    return {reading.name: reading.frames for reading in _read(path, known, CLIPS, argument, roots=roots)}
+    return {reading.name: reading.frames for reading in _read(path, known, CLIPS, "meta_info_file", roots=roots)}
 
 
 def read_first_frames(path: str, known: Collection[str]) -> dict[str, int]:
@@ -90,19 +82,14 @@ def read_image_list(
 
 
 def read_pair_list(
-    path: str,
-    gt: Collection[str],
-    lq: Collection[str],
-    *,
-    argument: str = "meta_info_file",
-    roots: Sequence[str | None] = (),
+    path: str, gt: Collection[str], lq: Collection[str], *, roots: Sequence[str | None] = ()
 ) -> list[tuple[str, str]]:
     """Read a list of pairs; return the names in the spelling of ``gt`` and ``lq``. Another kind of list gives none.
 
     The list has Real-ESRGAN's lines ``gt, lq``, or is a csv file with GT and LQ in its first two columns, or in those
     that its heading names so.
     """
-    text = _list_text(path, argument)
+    text = _list_text(path, "meta_info_file")
     lines = _numbered(text)
     first_lines = [
         (number, line) for number, line in lines[:LOOKED_AT] if len(_readings(line, IMAGES)) == 1
@@ -136,7 +123,7 @@ def _heading(rows: Sequence[Row], find: Callable[[Sequence[_Candidate]], Mapping
     first = next((row for row in rows if not _NO_PAIR.fullmatch(",".join(row.cells))), None)
     if first is None or len(set(first.cells) - {""}) < 2:
         return None
-    names_a_file = any(_has_suffix(cell) or _FOLDER_OR_NUMBER.search(cell) for cell in first.cells)
+    names_a_file = any(has_suffix(cell) or _FOLDER_OR_NUMBER.search(cell) for cell in first.cells)
     return None if names_a_file or find(_in_columns([first], None)) else first
 
 
@@ -178,7 +165,7 @@ def read_any_list(path: str, known: Collection[str], *, argument: str) -> list[s
 
 def clips_in_lines(path: str, lines: Sequence[tuple[int, str]], known: Collection[str]) -> list[str | None]:
     """Return the clip in each numbered line, as found by ``read_clip_list``, or None."""
-    readings = _matched(path, lines, _searchable(known), CLIPS)
+    readings = _matched(path, lines, searchable(known), CLIPS)
     return [reading.name if reading is not None else None for reading in readings]
 
 
@@ -198,57 +185,18 @@ def _numbered(text: str) -> list[tuple[int, str]]:
     return [(number, stripped) for number, line in enumerate(text.split("\n"), start=1) if (stripped := line.strip())]
 
 
-def match_names(names: Iterable[str], known: Collection[str], *, roots: Roots = ()) -> list[str]:
-    """Return names in the spelling of ``known``; unknown names unchanged.
-
-    Ignored differences: Unicode form, '.\\a\\b' for 'a/b/', the suffix of an image or video, spaces at the ends, and
-    folders up to one with the name of a root.
-    """
-    there = _searchable(known)
-    given = list(names)
-    if not all(isinstance(name, str) for name in given):  # numbers from an option file
-        return given
-    given = spelled_as(given, there)
-    if all(name in there for name in given):
-        return given
-    short_forms: dict[str, str] = {}  # the known names by the shorter forms that lists may have
-    for name in there:
-        if _has_suffix(name):
-            short_forms.setdefault(stem(name), name)
-        if name != name.strip():
-            short_forms.setdefault(name.strip(), name)
-    plain = [_plain(name) for name in given]
-    bare = [stem(name) if _has_suffix(name) else name for name in plain]
-    attempts = (  # for each name, from the most literal reading to the freest
-        given,
-        [name if name in there else short_forms.get(name, name) for name in spelled_as(plain, there)],
-        spelled_as(bare, there),
-        [short_forms.get(name, "") for name in spelled_as(bare, short_forms)],
-    )
-    matched = [next((name for name in tried if name in there), tried[0]) for tried in zip(*attempts, strict=True)]
-    folders = {os.path.basename(os.path.abspath(root)) for root in roots if root is not None}
-    if not folders or all(name in there for name in matched):
-        return matched
-    below = match_names([_below(name, folders) for name in matched], there)
-    return [name if name in there or other not in there else other for name, other in zip(matched, below, strict=True)]
-
-
 def check_suffixes_listed(path: str, chosen: Iterable[str], known: Collection[str]) -> None:
     """Raise ValueError if a list names an image without its suffix, and several images differ only in that."""
     counts = Counter(map(stem, known))
     if not (with_twins := [name for name in chosen if counts[stem(name)] > 1]):
         return
     text = "\n".join(line for _, line in list_lines(path, "meta_info_file"))
-    words = {word.rpartition("/")[2] for word in re.split(r"[\s,;\"']+", _composed(text).replace("\\", "/"))}
+    words = {word.rpartition("/")[2] for word in re.split(r"[\s,;\"']+", composed(text).replace("\\", "/"))}
     for name in with_twins:
-        last_word = re.split(r"[\s,;\"'/]+", _composed(name))[-1]
+        last_word = re.split(r"[\s,;\"'/]+", composed(name))[-1]
         if last_word not in words:
             both = " and ".join(other for other in known if stem(other) == stem(name))
             raise ValueError(f"{path}: expected one image for each name, got {both}. Write the suffix into the list.")
-
-
-def _composed(text: str) -> str:
-    return unicodedata.normalize("NFC", text)
 
 
 def check_list_names(names: Collection[str], root: object) -> None:
@@ -261,27 +209,6 @@ def check_list_names(names: Collection[str], root: object) -> None:
                 f"{root}: expected names that differ by more than spaces at their ends, which lists do not keep, "
                 f"got '{name}'. Rename the file or folder."
             )
-
-
-def _below(name: str, folders: Collection[str]) -> str:
-    """Return the part of a path after the last of ``folders`` in it."""
-    parts = _plain(name).split("/")
-    last = max((i for i, part in enumerate(parts) if part in folders), default=-1)
-    return "/".join(parts[last + 1 :])
-
-
-def _plain(name: str) -> str:
-    """Return a path in the form of lists: '.\\a\\b\\' becomes 'a/b'."""
-    if len(name) > 1 and name[0] == name[-1] and name[0] in "\"'":  # quoted by a spreadsheet or shell
-        name = name[1:-1]
-    return "/".join(part for part in name.replace("\\", "/").split("/") if part not in ("", "."))
-
-
-def _has_suffix(name: str) -> bool:
-    return name[name.rfind(".") :].lower() in _SUFFIXES
-
-
-_SUFFIXES = frozenset((*IMAGE_SUFFIXES, *VIDEO_SUFFIXES, *ARRAY_SUFFIXES))
 
 
 # --- lines ---------------------------------------------------------------------------------------
@@ -297,7 +224,7 @@ def _read(
         lines = [(number, _clip_part(line)) for number, line in lines]
     found: Sequence[_Reading | None] = [None] * len(lines)
     if known is not None:
-        found = _matched(path, lines, _searchable(known), form, roots)
+        found = _matched(path, lines, searchable(known), form, roots)
     result: dict[str, _Reading] = {}
     for (number, line), match in zip(lines, found, strict=True):
         if match is None and not (line := _COMMENT.sub("", line)):
@@ -317,10 +244,6 @@ def _clip_part(line: str) -> str:
         line = re.sub(SHOT, "", line)
     kair = _WITH_FIRST.fullmatch(line)
     return kair["line"] if kair else line
-
-
-def _searchable(names: Collection[str]) -> Known:
-    return names if isinstance(names, Mapping | AbstractSet) else set(names)
 
 
 def _read_alone(path: str, number: int, line: str, form: str, *, strict: bool) -> _Reading:

@@ -2,16 +2,18 @@
 
 import difflib
 import logging
+import os
 import re
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 
 import numpy as np
 import numpy.typing as npt
 
 from vsr.data.files.affixes import find_affixes
-from vsr.data.files.name_lists import match_names
-from vsr.data.files.roots import stem
-from vsr.data.files.time_stamps import times_of
+from vsr.data.files.problems import report
+from vsr.data.files.roots import Clip, stem
+from vsr.data.files.scenes import times_of
+from vsr.data.files.spelling import match_names
 from vsr.utils.pasted import pasted_hint
 from vsr.utils.text import and_more, some
 
@@ -21,6 +23,7 @@ _NUMBER = re.compile(r"(.*?)(\d+)(\D*)")  # the last number of a name, with or w
 JITTER = 0.2  # share by which the time between two frames may differ from the usual one
 
 Lost = npt.NDArray[np.int64]
+Named = tuple[str, object]  # a name, and its path
 
 
 def check_template(filename_tmpl: str) -> str:
@@ -50,18 +53,54 @@ def log_left_out(option: str, known: Collection[str], used: Collection[str], wha
         log.info("%s: leaves out %d of %d %s: %s", option, len(others), len(known), what, and_more(others))
 
 
-def same_names(wanted: Sequence[str], found: Collection[str], what: str, hint: str = "") -> None:
-    """Raise ValueError with the first differences unless LQ has exactly the names that GT requires."""
+def same_names(
+    wanted: Sequence[str], found: Collection[str], what: str, hint: str = "", details: Iterable[str] = ()
+) -> bool:
+    """Return whether LQ has exactly the names that GT requires; if not, ``report`` the first differences."""
     known, asked = set(found), set(wanted)
     missing, extra = [n for n in wanted if n not in known], sorted(known - asked)
     if not missing and not extra:
-        return
+        return True
     parts = [f"{len(names)} {text} ({some(names)})" for names, text in
              ((missing, "of GT are missing in LQ"), (extra, "of LQ are missing in GT")) if names]  # fmt: skip
-    raise ValueError(
+    error = ValueError(
         f"dataroot_lq: expected the same {what} as in dataroot_gt ({len(asked)}), got {len(known)}: "
         f"{'; '.join(parts)}. {hint or 'Complete the folders, or use clips or meta_info_file to select.'}"
     )
+    report(error, details)
+    return False
+
+
+def unpaired(gt: Iterable[Named], lq: Iterable[Named], what: str = "image", lq_kind: str = "an LQ") -> Iterator[str]:
+    """Yield the ``details`` of ``same_names``, given the paths of both sides, each with the name that LQ must have."""
+    gt_paths, lq_paths = dict(gt), dict(lq)
+    for name, path in gt_paths.items():
+        if name not in lq_paths:
+            yield f"{path}: expected {lq_kind} {what} '{name}' for it, got none."
+    yield from (
+        f"{path}: expected a GT {what} for it, got none." for name, path in lq_paths.items() if name not in gt_paths
+    )
+
+
+def each_once(files: Sequence[str], folder: object) -> Sequence[str]:
+    """Return the files of a folder; ``report`` those that only differ in their suffix from an earlier one."""
+    if not (twice := first_duplicate(files)):
+        return files
+    firsts = {stem(file): file for file in reversed(files)}
+    details = (
+        f"{os.path.join(str(folder), file)}: expected one image for each name, got "
+        f"{os.path.basename(firsts[stem(file)])} as well. Remove one."
+        for file in files
+        if firsts[stem(file)] != file
+    )
+    report(ValueError(f"{folder}: expected one image for each name, got {twice}. Remove one of them."), details)
+    return [file for file in files if firsts[stem(file)] == file]
+
+
+def gap_lines(clip: Clip) -> Iterator[str]:
+    """Yield a line for each of the ``gaps`` of a clip."""
+    for before, after, lost in gaps(clip.files):
+        yield f"{clip.folder}: expected frames without a gap, but {after} follows {before}: {lost} missing."
 
 
 def paired_names(gt: Sequence[str], lq: Collection[str], filename_tmpl: str = "{}") -> list[str]:

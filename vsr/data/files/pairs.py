@@ -7,8 +7,6 @@ import logging
 import math
 from collections import OrderedDict
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass, replace
-from functools import cached_property
 from pathlib import Path
 from typing import NamedTuple
 
@@ -18,7 +16,6 @@ import torch
 from vsr.data.augment import Planes, Region
 from vsr.data.checks import check_at_least
 from vsr.data.files.images import Storage
-from vsr.data.files.roots import Clip, stem
 from vsr.media.images import Frame
 from vsr.processes import dist
 from vsr.utils import memory
@@ -72,73 +69,6 @@ class PairWithinBars(Pair):
         top, left, height, width = region or Region(0, 0, *self.size)
         with_bars = Pair(self.gt, self.lq, self.bars.size)
         return with_bars, Region(top + self.bars.top, left + self.bars.left, height, width)
-
-
-@dataclass(frozen=True)
-class ClipPair:
-    """A clip in two resolutions, with matching frames.
-
-    Args:
-        name: The name of the clip.
-        gt: The high-quality files, or None.
-        lq: The low-quality files, in the same order; None: made from gt.
-        size_or_reader: The value of ``size``, or the reader that finds it when it is needed.
-        bars: The bars to remove; None: whole frames are used.
-        source: The name of the clip that a shot comes from; else ''.
-    """
-
-    name: str
-    gt: Clip | None
-    lq: Clip | None
-    size_or_reader: "tuple[int, int] | PairReader"
-    bars: Bars | None = None
-    source: str = ""
-
-    @cached_property
-    def size(self) -> tuple[int, int]:
-        """(height, width) of an LQ frame, without bars."""
-        if not isinstance(self.size_or_reader, PairReader):
-            return self.size_or_reader
-        gt = self.gt.path(0) if self.gt else None
-        lq = self.lq.path(0) if self.lq else None
-        return self.size_or_reader.pair(gt, lq).size
-
-    @property
-    def main(self) -> Clip:
-        """The version whose files name the frames: GT if available."""
-        clip = self.gt or self.lq
-        assert clip is not None
-        return clip
-
-    def __len__(self) -> int:
-        return len(self.main.files)
-
-    def pair(self, position: int) -> Pair:
-        """Return the files of a frame."""
-        gt = self.gt.path(position) if self.gt else None
-        lq = self.lq.path(position) if self.lq else None
-        if self.bars is None:
-            return Pair(gt, lq, self.size)
-        pair = PairWithinBars(gt, lq, self.size)
-        pair.bars = self.bars
-        return pair
-
-    def frame(self, position: int) -> str:
-        """Return the name of a frame without suffix."""
-        return stem(self.main.files[position])
-
-    def key(self, position: int) -> str:
-        """Return the name of a frame in its data set: 'clip/frame'."""
-        return f"{self.name}/{self.frame(position)}"
-
-    def cut(self, used: slice) -> "ClipPair":
-        """Return the clip with only these frames."""
-        positions = range(len(self))
-        if positions[used] == positions:
-            return self
-        gt = replace(self.gt, files=self.gt.files[used]) if self.gt else None
-        lq = replace(self.lq, files=self.lq.files[used]) if self.lq else None
-        return replace(self, gt=gt, lq=lq)
 
 
 class _StoredCrop(NamedTuple):

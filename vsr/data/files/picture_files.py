@@ -1,51 +1,36 @@
 """Read pictures and arrays from files, with the channels and the range that ``color`` and ``arrays`` ask for.
 
-A frame of a clip array has a path like a file in a folder: 'clip.npy/00000003.npy'.
+A frame of a clip array has a path like a file in a folder: 'clip.npy/00000003.npy'. So has a view of a
+picture that holds a stereo pair: '0001.png/left'.
 """
 
 import contextlib
-import logging
 import os
 from collections.abc import Collection, Iterable
+from functools import cached_property
 from pathlib import Path
-from typing import NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
-import numpy as np
-
-from vsr.config.findings import found
 from vsr.data.augment import Region
 from vsr.data.files.png_crops import decode_crop
 from vsr.data.files.reading import Reading
 from vsr.data.files.roots import Clip
-from vsr.data.files.tiff_kinds import is_tiff_array
 from vsr.media.array_files import ARRAY_SUFFIXES
-from vsr.media.arrays import (
-    MOST_COLOURS,
-    ArrayHeader,
-    ArrayRules,
-    Crop,
-    ShapeError,
-    array_header,
-    read_array,
-    to_unit_range,
-)
-from vsr.media.image_decoding import decode_pixels
-from vsr.media.image_headers import PNG
 from vsr.media.images import (
-    IMAGE_SUFFIXES,
     Frame,
-    check_header,
-    checked_header,
     image_size,
-    quick_header,
     read_bytes,
     read_image,
 )
-from vsr.utils.text import amount
 
-log = logging.getLogger(__name__)
+if TYPE_CHECKING:
+    from vsr.data.files.stored_values import StoredValues
+    from vsr.media.arrays import ArrayHeader
+
 
 NPY = ".npy"
+TIFF = (".tif", ".tiff")
+SIDES = ("left", "right")  # the views in a packed picture; no picture has such a name, without a suffix
 RGB_BYTES = 3  # of a pixel of an ordinary picture
 FLOAT_BYTES = 4
 
@@ -60,12 +45,7 @@ class Source(NamedTuple):
 
     path: str
     frame: int | None = None
-    header: ArrayHeader | None = None
-
-
-class _Bands(NamedTuple):
-    number: int
-    path: str  # the first file that was seen
+    header: "ArrayHeader | None" = None
 
 
 def frame_names(count: int) -> tuple[str, ...]:
@@ -81,61 +61,70 @@ def file_and_frame(path: str) -> tuple[str, int | None]:
     return path, None
 
 
+def file_and_side(path: str) -> tuple[str, int | None]:
+    """Split the path of a packed view into its file and 0 for left, 1 for right; other paths have no side."""
+    file, name = os.path.split(path)
+    return (file, SIDES.index(name)) if name in SIDES else (path, None)
+
+
 class PicturesAndArrays:
     """Reads the files of one side of a data set, GT or LQ. With color: bands all must have the bands of the first.
 
     Args:
         reading: The options of a data set; None: all files are ordinary pictures of 8 or 16 bits, and read as RGB.
-
-    Attributes:
-        rules: The rules for the arrays of this side.
-        pixel_bytes: The size of the largest pixel that was seen, in memory.
     """
 
     def __init__(self, reading: Reading | None, *, of_lq: bool = False) -> None:
         self.reads_arrays = reading is not None
-        reading = reading or Reading()
-        self.rules: ArrayRules = reading.rules(of_lq=of_lq)
-        self.keeps_bands = reading.keeps_bands
-        self.pixel_bytes = RGB_BYTES
-        self._color = reading.color
-        self._as_stored = self.keeps_bands or self.rules.describes_pictures
-        self._bands: _Bands | None = None
-        self._confirmed = set[tuple[str, bool, bool]]()  # forms of ordinary pictures that have those bands
+        self._reading = reading or Reading()
+        self._of_lq = of_lq
+        self.keeps_bands = self._reading.keeps_bands
         self._expects_ordinary_tiffs = False  # then TIFFs are not opened twice, to find out what they are
+
+    @cached_property
+    def _values(self) -> "StoredValues":
+        """The reader of all but ordinary RGB pictures, which most data sets never import."""
+        from vsr.data.files.stored_values import StoredValues
+
+        return StoredValues(self._reading, of_lq=self._of_lq)
+
+    @property
+    def pixel_bytes(self) -> int:
+        """The size of the largest pixel that was seen, in memory."""
+        return self._values.pixel_bytes if "_values" in vars(self) else RGB_BYTES
 
     def read(self, path: str, region: Region | None) -> Frame:
         """Read an image, or a region of it, as (h, w, c)."""
         if self.is_array(path):
-            return self._read_array(path, region)
+            return self._values.read_array(path, region)
         try:
             if self.keeps_bands:
-                return self._as_it_is(path, region)
+                return self._values.read_picture(path, region)
             if region is None:
                 return read_image(path, most_bits=16)
             return decode_crop(read_bytes(path), path, region)
         except ValueError as error:
             self._raise_unless_array(path, error)
-        return self._read_array(path, region)
+        return self._values.read_array(path, region)
 
     def size(self, path: str) -> tuple[int, int]:
         """Return (height, width) of an image without decoding it."""
         if self.is_array(path):
-            return self._array_size(path)
+            return self._values.array_size(path)
         try:
             if self.keeps_bands:
-                return self._size_as_it_is(path)
+                return self._values.picture_size(path)
             return image_size(path, most_bits=16)
         except ValueError as error:
             self._raise_unless_array(path, error)
-        return self._array_size(path)
+        return self._values.array_size(path)
 
     def source(self, path: str) -> Source:
         file, frame = file_and_frame(path)
         is_array = frame is not None or self._opens_as_array(path)
         if not self.reads_arrays or not is_array:
             return Source(path)
-        return Source(file, frame, array_header(file, self.rules))
+        return Source(file, frame, self._values.header(file))
 
     def is_array(self, path: str) -> bool:
         """Return whether a file is read as an array. After ordinary TIFFs a TIFF counts as one, until it fails."""
@@ -147,7 +136,7 @@ class PicturesAndArrays:
         """Return the number of frames of a clip array; None for any other file."""
         with contextlib.suppress(ValueError, OSError):  # reported when the file is used
             if self._opens_as_array(str(path)):
-                return array_header(path, self.rules).frames
+                return self._values.header(path).frames
         return None
 
     def check_clips(self, clips: Collection[Clip]) -> None:
@@ -155,88 +144,25 @@ class PicturesAndArrays:
         # A stack that is not understood counts as one frame, and later errors would only speak of a short clip.
         errors = []
         for clip in clips:
-            if clip.is_video or clip.numbered or not self.is_array(first := clip.path(0)):
+            is_array = not (clip.is_video or clip.numbered) and self.is_array(clip.path(0))
+            error = self._values.shape_error(clip) if is_array else None
+            if error is None:
                 return
-            try:
-                self._check_colours(first, header := array_header(first, self.rules))
-            except ShapeError as error:
-                errors.append(error)
-                continue
-            except (ValueError, OSError):  # reported when the file is used
-                return
-            if len(clip.files) == 1 and header.bands > 1:
-                log.warning(
-                    "%s: its shape %s is read as a clip of one frame with %d bands. For grey frames set arrays.axes to "
-                    "thw", first, header.shape, header.bands,
-                )  # fmt: skip
-            return
+            errors.append(error)
         raise errors[0]
 
     def check_range_applies(self, files: Iterable[str], argument: str) -> None:
         """Refuse a stated range that could be meant for the ordinary pictures of a root, which do not get it."""
-        if self.rules.range is None or self.keeps_bands:
-            return
-        other = next((file for file in files if not file.lower().endswith(ARRAY_SUFFIXES)), None)
-        if other is None:
-            return
-        white = 255
-        with contextlib.suppress(ValueError, OSError):  # a video or an LMDB; a damaged file is reported when it is used
-            if other.lower().endswith(IMAGE_SUFFIXES):
-                white = np.iinfo(read_image(other, most_bits=16).dtype).max
-        text = f"{self.rules.range_option}: not applied to ordinary pictures and videos in {argument}, such as {other}"
-        if 1 < self.rules.range[1] <= white and self.rules.range != (0, white):
-            found("unused_range", f"{text}. Set color: bands, with which it applies to pictures, or save them as TIFF")
-        else:  # it is meant for other files
-            log.info("%s", text)
-
-    # --- arrays ----------------------------------------------------------------------------------
-
-    def _read_array(self, path: str, region: Region | None) -> Frame:
-        file, frame = file_and_frame(path)
-        pixels: Frame = read_array(file, self.rules, frame=frame, crop=Crop(*region) if region else None)
-        if not self.keeps_bands and pixels.shape[2] not in (1, 3):
-            self._check_colours(file, array_header(file, self.rules))
-        self._check_bands(file, pixels.shape[2], pixels.dtype.itemsize)
-        if pixels.shape[2] == 1 and not self.keeps_bands:
-            return pixels.repeat(3, 2)  # grey as RGB
-        return pixels
-
-    def _array_size(self, path: str) -> tuple[int, int]:
-        file, frame = file_and_frame(path)
-        header = array_header(file, self.rules)
-        if frame is None and header.frames not in (None, 1):
-            raise ValueError(
-                f"{path}: expected one picture, got a clip or volume of {header.frames} frames. Use a data set of "
-                "clips, such as VideoTrainDataset, with clips in a folder of their own; or save each slice as a file."
-            )
-        keeps_type = header.dtype in (np.uint8, np.uint16) and self.rules.range is None
-        self._check_colours(file, header)
-        self._check_bands(file, header.bands, header.dtype.itemsize if keeps_type else FLOAT_BYTES)
-        return header.size
-
-    def _check_colours(self, path: str, header: ArrayHeader) -> None:
-        if self.keeps_bands or header.bands in (1, 3):
-            return
-        advice = "Set color: bands to use the channels as they are."
-        if (
-            header.frames is None
-            and header.tiff_axes != "YXS"
-            and (header.layout == "chw" or header.bands > MOST_COLOURS)
-        ):
-            advice = "If these are the grey frames of a clip, set arrays.axes to thw; if not, set color: bands."
-        raise ShapeError(
-            f"{path}: expected 1 or 3 bands with color: {self._color}, got {header.bands} in the shape {header.shape}. "
-            f"{advice}"
-        )
+        options = self._reading.arrays
+        if not self.keeps_bands and (options.range or options.lq_range):
+            self._values.check_range_applies(files, argument)
 
     def _opens_as_array(self, path: str) -> bool:
-        lower = path.lower()
-        if not self.reads_arrays or not lower.endswith(ARRAY_SUFFIXES):
-            return False
-        if lower.endswith(NPY):
-            return True
-        is_array = is_tiff_array(path, as_stored=self._as_stored)
-        self._expects_ordinary_tiffs = not is_array and not self._as_stored
+        if not self.reads_arrays or not path.lower().endswith(TIFF):
+            return self.reads_arrays and path.lower().endswith(NPY)
+        as_stored = self.keeps_bands or self._values.rules.describes_pictures
+        is_array = holds_array(path, as_stored=as_stored)
+        self._expects_ordinary_tiffs = not is_array and not as_stored
         return is_array
 
     def _raise_unless_array(self, path: str, error: ValueError) -> None:
@@ -248,41 +174,23 @@ class PicturesAndArrays:
             raise ValueError(f"{error}. To use all channels as data, set color: bands") from error
         raise error
 
-    # --- color: bands ----------------------------------------------------------------------------
 
-    def _as_it_is(self, path: str, region: Region | None) -> Frame:
-        """Read an ordinary picture with its own channels: one for grey, and alpha as a further one."""
-        data = read_bytes(path)
-        header = checked_header(data, path, most_bits=16)
-        if region is not None and data.startswith(PNG) and not header.alpha:
-            pixels = decode_crop(data, path, region)[..., : 1 if header.grey else 3]
-        else:
-            pixels = decode_pixels(data, path, header)
-            if region is not None:
-                pixels = region.of(pixels.transpose(2, 0, 1)).transpose(1, 2, 0)
-        mapped: Frame = to_unit_range(pixels, path, self.rules)
-        self._check_bands(path, mapped.shape[2], mapped.itemsize)
-        return mapped
+def holds_array(path: str, *, as_stored: bool) -> bool:
+    """Return whether a file has to be read by ``vsr.media.arrays``, and not by ``vsr.media.images``.
 
-    def _size_as_it_is(self, path: str) -> tuple[int, int]:
-        header = quick_header(path) or checked_header(read_bytes(path), path, most_bits=16)
-        check_header(path, header, 16)
-        # Not all headers state the channels, so the first picture of each form is decoded.
-        form = os.path.splitext(path)[1], header.grey, header.alpha
-        if form not in self._confirmed:
-            self._as_it_is(path, None)
-            self._confirmed.add(form)
-        return header.size
+    Floats, signed integers, 12 bits, further bands and several pages make a TIFF an array. A damaged one is a picture.
 
-    def _check_bands(self, path: str, count: int, value_bytes: int) -> None:
-        if not self.keeps_bands:
-            self.pixel_bytes = max(self.pixel_bytes, 3 * value_bytes)
-            return
-        if self._bands is None:
-            self._bands, self.pixel_bytes = _Bands(count, path), 0
-        if count != self._bands.number:
-            raise ValueError(
-                f"{path}: expected {amount(self._bands.number, 'band')} like {self._bands.path}, got {count}. "
-                "Give all files the same bands, or move one of the two away."
-            )
-        self.pixel_bytes = max(self.pixel_bytes, count * value_bytes)
+    Args:
+        as_stored: The options state the range, the bands or the axes of the files, so a picture is an array, too.
+    """
+    if not path.lower().endswith(TIFF):
+        return path.lower().endswith(NPY)
+    from vsr.media.tiff_index import is_picture, open_tiff  # tifffile takes 0.1 s, and few data sets need it
+
+    try:
+        with open_tiff(path) as file:
+            series: Any = file.series[0]
+            has_one_page = series.size == series.keyframe.size
+            return not is_picture(series) or (as_stored and has_one_page)
+    except Exception:  # damaged files cause many kinds, and the reader of pictures reports them
+        return False

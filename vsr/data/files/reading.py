@@ -4,13 +4,17 @@
 class of data set has to pass them on, not even a user's subclass.
 """
 
-import contextlib
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
+from contextlib import AbstractContextManager
 from contextvars import ContextVar
 from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
 
 from vsr.config.schema import ArrayOptions
-from vsr.media.arrays import ArrayRules
+from vsr.data.files.listing import setting
+
+if TYPE_CHECKING:
+    from vsr.media.arrays import ArrayRules
 
 
 @dataclass(frozen=True)
@@ -25,8 +29,10 @@ class Reading:
     def keeps_bands(self) -> bool:
         return self.color == "bands"
 
-    def rules(self, *, of_lq: bool = False) -> ArrayRules:
+    def rules(self, *, of_lq: bool = False) -> "ArrayRules":
         """Return how the arrays of GT, or those of LQ, become pictures."""
+        from vsr.media.arrays import ArrayRules  # ordinary pictures need none of it
+
         name = "lq_range" if of_lq and self.arrays.lq_range is not None else "range"
         ends = getattr(self.arrays, name)
         stated = None if ends is None else tuple(ends)
@@ -41,14 +47,11 @@ def current_reading() -> Reading:
     return _current.get() or Reading()
 
 
-@contextlib.contextmanager
-def reading_as(color: str = "rgb", arrays: ArrayOptions | None = None, flows: Sequence[str] = ()) -> Iterator[None]:
+def reading_as(
+    color: str = "rgb", arrays: ArrayOptions | None = None, flows: Sequence[str] = ()
+) -> AbstractContextManager[Reading]:
     """Let the data sets and degradations that are built in this block use these options."""
-    token = _current.set(Reading(color, arrays or ArrayOptions(), tuple(flows)))
-    try:
-        yield
-    finally:
-        _current.reset(token)
+    return setting(_current, Reading(color, arrays or ArrayOptions(), tuple(flows)))
 
 
 def require_rgb(option: str, what: str, advice: str = "Remove it") -> None:

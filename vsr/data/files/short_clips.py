@@ -1,4 +1,4 @@
-"""Report all clips that are too short for a data set's windows or sequences in one message."""
+"""Choose the frames of a clip that the options ask for, and report all clips that are too short in one message."""
 
 import json
 from collections.abc import Collection, Mapping, Sequence
@@ -8,6 +8,28 @@ from vsr.utils.text import and_more
 
 NAMED = 200  # clips named in a message; the others are counted
 OMIT = "exclude them by exclude_clips"
+
+
+def used_range(name: str, total: int, count: int | None, frames: Sequence[int] | None) -> slice:
+    """Return the frames that the meta file's count and ``frames`` [first, last] select; last may be too high."""
+    if count is not None:
+        if not 1 <= count <= total:
+            raise ValueError(
+                f"meta_info_file: clip '{name}': expected {count} frames, found {total}. Correct the line."
+            )
+        total = count
+    if frames is None:
+        return slice(0, total)
+    if len(frames) != 2:
+        raise ValueError(f"frames: expected [first, last], got {list(frames)}.")
+    first, last = (position + total if position < 0 else position for position in frames)
+    last = min(last, total - 1)
+    if not 0 <= first <= last:
+        raise ValueError(
+            f"frames: expected [first, last] that begins within the {total} frames of clip '{name}' "
+            f"(0 to {total - 1}; -1 is the last), got {list(frames)}."
+        )
+    return slice(first, last + 1)
 
 
 def require_frames(

@@ -20,9 +20,10 @@ from pathlib import Path
 from typing import NamedTuple
 
 from vsr.data.augment import Region
-from vsr.data.files.name_lists import SHOT, Roots, list_lines, match_names
+from vsr.data.files.name_lists import SHOT, Roots, list_lines
 from vsr.data.files.names import pick
 from vsr.data.files.roots import Clip, absolute
+from vsr.data.files.spelling import match_names
 from vsr.utils.files import way_to
 from vsr.utils.provenance import content_mark, short_digest
 
@@ -172,10 +173,6 @@ def _clip_digest(clip: Clip) -> str:
     return short_digest(" ".join(content_mark(Path(clip.path(position))) for position in positions).encode())
 
 
-def shot_names(shots: Mapping[str, Sequence[Shot]]) -> list[str]:
-    return [shot.name(clip) for clip, found in shots.items() for shot in found]
-
-
 def selected_shots(
     shots: Mapping[str, Sequence[Shot]],
     known: Iterable[str],
@@ -183,7 +180,7 @@ def selected_shots(
     exclude: Sequence[str] | None,
 ) -> dict[str, list[Shot]]:
     """Return the shots selected by ``clips`` and ``exclude_clips``, which name shots or whole clips."""
-    names = dict.fromkeys([*shot_names(shots), *known])
+    names = dict.fromkeys([*(shot.name(clip) for clip in shots for shot in shots[clip]), *known])
     wanted = set(names if clips is None else pick(clips, names, "clips"))
     unwanted = set(pick(exclude or [], names, "exclude_clips"))
     chosen: dict[str, list[Shot]] = {}

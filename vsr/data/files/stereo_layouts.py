@@ -1,6 +1,7 @@
 """Detect stereo pairs below a root: in a folder per pair, in one folder per view, in one folder, or in one picture."""
 
 import functools
+import itertools
 import logging
 import os
 import re
@@ -8,11 +9,13 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import Any
 
 from vsr.data.files.images import DiskStorage
+from vsr.data.files.picture_files import SIDES
+from vsr.data.files.problems import report
 from vsr.data.files.roots import in_order, stem
 from vsr.data.files.spelling import spelled_as
-from vsr.data.files.stereo_packing import SIDES
 from vsr.utils.text import some
 
 log = logging.getLogger(__name__)
@@ -29,6 +32,7 @@ FOLDERS = (
     ("view1", "view5"), ("im0", "im1"), ("cam0", "cam1"), ("hr0", "hr1"), ("lr0", "lr1"),
     ("image_0", "image_1"), ("image_00", "image_01"),
 )  # fmt: skip
+VIEW_WORDS = {mark.strip("_").lower() for marks in (*MARKS, *FOLDERS) for mark in marks}
 _GREY = FOLDERS[-2:]
 _NAMED = 3  # number of files listed in a message
 
@@ -36,8 +40,8 @@ Files = tuple[str, str]  # left and right view
 
 
 @dataclass(frozen=True)
-class Views:
-    """The pairs below a root.
+class Views(Sequence[str]):
+    """The pairs below a root. As a sequence it has their files, left, right, left ..., without storing each path.
 
     Args:
         keys: The names of the pairs, in order.
@@ -48,6 +52,16 @@ class Views:
     keys: list[str]
     same: Files | None = None
     files: Mapping[str, Files] = field(default_factory=dict)
+
+    def __len__(self) -> int:
+        return 2 * len(self.keys)
+
+    def __getitem__(self, position: Any) -> Any:
+        pair, side = divmod(position, 2)
+        return self.of(self.keys[pair])[side]
+
+    def __iter__(self) -> Iterator[str]:
+        return itertools.chain.from_iterable(map(self.of, self.keys))
 
     def spelled_as(self, known: Sequence[str]) -> "Views":
         """Return the same pairs, named in the spelling of ``known`` (another Unicode form)."""
@@ -113,17 +127,20 @@ def find_views(names: Sequence[str], official: Files, argument: str, root: str, 
     if len(suffixes) > 1:
         files = " and ".join(list(suffixes.values())[:2])
         raise ValueError(f"{argument}: expected files of one kind in '{root}', got {files}. Convert or remove some.")
-    single = [folder for folder, found in counts.items() if found != 3]
+    single = {folder: official[1] if found == 1 else official[0] for folder, found in counts.items() if found != 3}
     if single:
-        lacking = [f"{folder} (no {official[1] if counts[folder] == 1 else official[0]})" for folder in single]
-        raise ValueError(
+        lacking = [f"{folder} (no {view})" for folder, view in single.items()]
+        error = ValueError(
             f"{argument}: expected both views in each folder of '{root}', got one alone in {len(single)} of "
             f"{len(counts)}: {some(lacking, _NAMED)}. Complete or remove them."
         )
+        report(error, (f"{os.path.join(root, folder)}: expected {view}, got none." for folder, view in single.items()))
     if others := [folder or "." for folder in folders if folder not in counts]:
         log.info("%s: ignored %d folders without %s and %s: %s", argument, len(others), *official, some(others, _NAMED))
     suffix = f".{next(iter(suffixes))}"
-    return Views(list(counts), same=(official[0] + suffix, official[1] + suffix))
+    return Views(
+        [folder for folder in counts if folder not in single], same=(official[0] + suffix, official[1] + suffix)
+    )
 
 
 def pairs_among(names: Sequence[str], place: str) -> dict[str, Files]:

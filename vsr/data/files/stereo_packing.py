@@ -1,24 +1,15 @@
 """Read the two views of a stereo pair from one picture. Each has a path like a file in a folder: '0001.png/left'."""
 
-import os
 from typing import Literal, TypeAlias, get_args
 
 from vsr.data.augment import Region
-from vsr.data.files.images import Storage
-from vsr.data.files.picture_files import Source
-from vsr.data.files.roots import Clip
+from vsr.data.files.images import RootStorage
+from vsr.data.files.picture_files import Source, file_and_side
 from vsr.media.images import Frame
 from vsr.utils.text import require_known
 
 # side_by_side and top_bottom begin with the left view; cross_eyed is side by side, and begins with the right one.
 FramePacking: TypeAlias = Literal["side_by_side", "top_bottom", "cross_eyed"]
-SIDES = ("left", "right")  # no picture has such a name, without a suffix
-
-
-def file_and_side(path: str) -> tuple[str, int | None]:
-    """Split the path of a packed view into its file and 0 for left, 1 for right; other paths have no side."""
-    file, name = os.path.split(path)
-    return (file, SIDES.index(name)) if name in SIDES else (path, None)
 
 
 def view_region(packing: FramePacking, size: tuple[int, int], side: int, file: str) -> Region:
@@ -36,65 +27,43 @@ def view_region(packing: FramePacking, size: tuple[int, int], side: int, file: s
     return Region(0, half * width // 2, height, width // 2)
 
 
-class PackedViews:
-    """Adds packed views to a storage; its own images are read as before. For the methods see ``Storage``."""
+class PackedViews(RootStorage):
+    """Adds packed views to a storage that has opened no root yet; its own images are read as before."""
 
-    def __init__(self, storage: Storage, packing: FramePacking) -> None:
+    def __init__(self, storage: RootStorage, packing: FramePacking) -> None:
         require_known("frame_packing", get_args(FramePacking), packing)
-        self._storage, self._packing = storage, packing
+        super().__init__(expects_lmdb=storage.expects_lmdb)
+        self.keeps_bands, self.disk = storage.keeps_bands, storage.disk
+        self._packing = packing
         self._last: tuple[str, Frame] | None = None  # the other view is read next
 
-    @property
-    def for_lq(self) -> "PackedViews":
-        return PackedViews(self._storage.for_lq, self._packing)
-
-    @property
-    def pixel_bytes(self) -> int:
-        return self._storage.pixel_bytes
-
-    @property
-    def keeps_bands(self) -> bool:
-        return self._storage.keeps_bands
-
-    def clips(self, root: str, argument: str) -> dict[str, Clip]:
-        return self._storage.clips(root, argument)
-
-    def images(self, root: str, argument: str) -> list[str]:
-        return self._storage.images(root, argument)
-
-    def listed(self, name: str, root: str | None = None) -> str:
-        return self._storage.listed(name, root)
-
     def has_fast_crops(self, path: str) -> bool:
-        return self._storage.has_fast_crops(file_and_side(path)[0])
+        return super().has_fast_crops(file_and_side(path)[0])
 
     def is_array(self, path: str) -> bool:
-        return self._storage.is_array(file_and_side(path)[0])
+        return super().is_array(file_and_side(path)[0])
 
     def source(self, path: str) -> Source:
-        return self._storage.source(file_and_side(path)[0])
-
-    def video_of(self, path: str) -> None:
-        return None
+        return super().source(file_and_side(path)[0])
 
     def size(self, path: str) -> tuple[int, int]:
         file, side = file_and_side(path)
-        size = self._storage.size(file)
+        size = super().size(file)
         return size if side is None else view_region(self._packing, size, side, file)[2:]
 
     def read(self, path: str, region: Region | None = None) -> Frame:
         file, side = file_and_side(path)
         if side is None:
-            return self._storage.read(path, region)
+            return super().read(path, region)
         if region is None:
             both = self._whole(file)
             top, left, height, width = view_region(self._packing, both.shape[:2], side, file)
             return both[top : top + height, left : left + width]
-        view = view_region(self._packing, self._storage.size(file), side, file)
-        return self._storage.read(file, region._replace(top=view.top + region.top, left=view.left + region.left))
+        view = view_region(self._packing, super().size(file), side, file)
+        return super().read(file, region._replace(top=view.top + region.top, left=view.left + region.left))
 
     def _whole(self, file: str) -> Frame:
         last = self._last  # another thread may replace it
         if last is None or last[0] != file:
-            last = self._last = file, self._storage.read(file)
+            last = self._last = file, super().read(file)
         return last[1]

@@ -16,6 +16,8 @@ import torch
 from vsr.data.files.cache_leases import (
     Room,
     decoding,
+    first_name,
+    identity,
     lease,
     new_frames,
     read_record,
@@ -24,7 +26,6 @@ from vsr.data.files.cache_leases import (
     write_record,
 )
 from vsr.data.files.video_decoding import FOR_CROPS, check_count, decode_video, video_pictures
-from vsr.data.files.video_identity import first_name, identity
 from vsr.media.reader import (
     DECODING,
     count_frames,
@@ -142,10 +143,7 @@ def video_length(path: Path, *, deinterlace: str | None = None) -> int:
     if isinstance(known, int):
         return known
     count = VideoSource(path, deinterlace=deinterlace).frames if deinterlace else count_frames(path)
-    lease(folder.parent, [folder.name])
-    with contextlib.suppress(OSError):  # a read-only cache: count again next time
-        folder.mkdir(parents=True, exist_ok=True)
-        write_record(folder, frames=count)
+    _remember(folder, frames=count)
     return count
 
 
@@ -162,11 +160,15 @@ def frame_size(path: Path, *, deinterlace: str | None = None) -> tuple[int, int]
     decoded = list(video_pictures(path, 0, 0, False, deinterlace))
     check_count(path, len(decoded), 1)
     height, width = decoded[0].shape[:2]
-    lease(folder.parent, [folder.name])
-    with contextlib.suppress(OSError):  # a read-only cache: decode it again next time
-        folder.mkdir(parents=True, exist_ok=True)
-        write_record(folder, size=[height, width])
+    _remember(folder, size=[height, width])
     return height, width
+
+
+def _remember(folder: Path, **facts: object) -> None:
+    lease(folder.parent, [folder.name])
+    with contextlib.suppress(OSError):  # a read-only cache: they are found again next time
+        folder.mkdir(parents=True, exist_ok=True)
+        write_record(folder, **facts)
 
 
 def reserve_videos(

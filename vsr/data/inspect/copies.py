@@ -13,9 +13,9 @@ import numpy as np
 
 from vsr.data.files.array_parts import glimpse
 from vsr.data.files.images import Storage
+from vsr.data.files.index import indexes_of
 from vsr.data.files.roots import stem
 from vsr.data.fingerprint import spread
-from vsr.data.known_files import known_files, parts_of
 from vsr.media.images import Array
 from vsr.utils.parallel_map import map_files
 
@@ -57,11 +57,8 @@ def copied_photo(train_set: Any, val_set: Any) -> str:
 
 
 def _photos(dataset: Any) -> list[_Photo]:
-    parts = map(known_files, parts_of(dataset).values())
-    return [
-        _Photo(part.reader.storage, path) for part in parts if part.gt_images and part.reader
-        for _, path in part.gt_images()
-    ]  # fmt: skip
+    indexes = indexes_of(dataset).values()
+    return [_Photo(index.reader.storage, path) for index in indexes for _, path in index.gt_images()]
 
 
 def _beside(photos: Sequence[_Photo], at: int) -> list[_Photo]:

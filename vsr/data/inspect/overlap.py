@@ -6,25 +6,25 @@ import hashlib
 import itertools
 import os
 from collections import Counter, defaultdict
-from collections.abc import Container, Hashable, Iterator, Sequence
+from collections.abc import Container, Hashable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from itertools import islice
 from pathlib import Path
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 import numpy as np
 
 from vsr.data.files.array_parts import glimpse
-from vsr.data.files.clips import ClipSet
 from vsr.data.files.images import Storage
+from vsr.data.files.index import Index, index_of, indexes_of, parts_of
 from vsr.data.files.listing import facts_of, without_garbage_collection
 from vsr.data.files.picture_files import RGB_BYTES
 from vsr.data.files.roots import Clip, stem
-from vsr.data.files.stereo_layouts import FOLDERS, MARKS
 from vsr.data.inspect.part_overlap import Source, shared_part
-from vsr.data.known_files import KnownFiles, known_files, parts_of
+from vsr.interfaces import DataSet, with_defaults
 from vsr.media.array_files import ARRAY_SUFFIXES
 from vsr.media.images import IMAGE_SUFFIXES, MORE_IMAGE_SUFFIXES
+from vsr.utils.disk_space import spread
 
 COMPARED = 100  # maximum number of clips or folders with equal names, and of validation pictures, to compare by pixels
 LOOKED_AT = 5000  # maximum number of training pictures to compare with them, whatever their names
@@ -32,11 +32,7 @@ OF_LARGE_SET = 500  # the same if there are more
 OPENED = 300  # of those, to compare by pixels and not only by bytes
 DECODED = 50_000_000  # RGB pixels to decode for this, about a second
 SAMPLED_BYTES = 4096  # of two files of one size, to compare before all others
-# Names that do not distinguish pictures.
-_VIEWS = {mark.strip("_").lower() for marks in (*MARKS, *FOLDERS) for mark in marks}
 _ENDINGS = {"", *(suffix[1:] for suffix in (*IMAGE_SUFFIXES, *MORE_IMAGE_SUFFIXES, *ARRAY_SUFFIXES))}
-
-Item = TypeVar("Item")
 
 
 class _Frames(NamedTuple):
@@ -61,13 +57,13 @@ class _Picture(NamedTuple):
 
 
 @without_garbage_collection()
-def shared_frames(train_set: Any, val_set: Any, *, sub_images: bool = True) -> str:
+def shared_frames(train_set: Any, val_set: Any) -> str:
     """Describe which frames two data sets share; '' if none.
 
     They share frames if they use the same files, even through links; if clips or folders with the same name have frames
     with the same name and pixels, such as a copy, or a folder and its LMDB; or if pictures are equal under any name and
     in any layout, including a single view of a stereo pair. For the last check only a part of a large set is searched.
-    Of large arrays only the middle is compared. With ``sub_images`` they also share different cuts of a picture.
+    Of large arrays only the middle is compared. They also share different cuts of a picture.
     """
     if shared := _shared_files(train_set, val_set):
         return f"{len(shared)}, such as {min(shared)}"
@@ -76,23 +72,18 @@ def shared_frames(train_set: Any, val_set: Any, *, sub_images: bool = True) -> s
             where = f"those of '{other.clip.name}': " if other.clip.name else ""
             return f"{where}{frames[1]} has the same pixels as {frames[0]} there"
     train, val = _pictures(train_set), _pictures(val_set)
-    pictures = [_picture(source) for source in _spread(val, COMPARED)]
+    pictures = [_picture(source) for source in spread(val, COMPARED)]
     names = Counter(stem(os.path.basename(picture.path)) for picture in pictures if picture.clip is not None)
     ((usual, _),) = names.most_common(1) or [("", 0)]
     if copied := _copied(train, pictures, usual):
         return f"{copied[1].path} has the same pixels as {copied[0].path} there"
-    return _shared_cuts(train, val) if sub_images else ""
-
-
-def _shared_cuts(train: Sequence[Source], val: Sequence[Source]) -> str:
     paths = shared_part(train, val)
     return f"sub-images: {paths[1]} overlaps {paths[0]} there" if paths else ""
 
 
 def _shared_files(train_set: Any, val_set: Any) -> set[str]:
     """Return the ground truth files that both sets use, links resolved."""
-    parts = [known_files(part) for part in parts_of(train_set).values()]
-    val_parts = [known_files(part) for part in parts_of(val_set).values()]
+    parts, val_parts = parts_of(train_set).values(), parts_of(val_set).values()
     if all(map(_clip_folders, parts)):  # then the folders show for most sets that no frame needs a look
         val_folders = {_identity(folder) for part in val_parts for folder in _clip_folders(part) or _folders_of(part)}
         if val_folders.isdisjoint(_identity(folder) for part in parts for folder in _clip_folders(part)):
@@ -101,19 +92,18 @@ def _shared_files(train_set: Any, val_set: Any) -> set[str]:
     return val_files.intersection(itertools.chain.from_iterable(map(_gt_files, parts)))
 
 
-def _gt_files(part: KnownFiles) -> Sequence[str]:
-    return part.view_files or part.gt_files
+def _gt_files(part: Any) -> Sequence[str]:
+    return with_defaults(part, DataSet).gt_files
 
 
-def _folders_of(part: KnownFiles) -> set[str]:
+def _folders_of(part: Any) -> set[str]:
     return set(map(os.path.dirname, _gt_files(part)))
 
 
-def _clip_folders(part: KnownFiles) -> list[str]:
+def _clip_folders(part: Any) -> list[str]:
     """Return the folder of each clip of a set; nothing for a set of single images."""
-    if isinstance(part.clips, ClipSet):
-        return [str(clip.main.folder) for clip in part.clips.clips]
-    return [str(clip.folder) for clip in part.clips or () if isinstance(clip, Clip)] if part.storage else []
+    index = index_of(part)
+    return [str(clip.main.folder) for clip in index.clips] if index else []
 
 
 def _identity(folder: str) -> Hashable:
@@ -143,28 +133,22 @@ def _last_name(name: str) -> str:
 
 def _folders(dataset: Any, names: Container[str] | None = None) -> Iterator[_Frames]:
     """Yield the ground truth of a set by clip, and single images by folder; those with other ``names`` may lack."""
-    for part in map(known_files, parts_of(dataset).values()):
-        for storage, name, clip in _clips(part):
+    for index in indexes_of(dataset).values():
+        for storage, name, clip in _clips(index):
             if names is None or _last_name(name) in names:
                 yield _Frames(storage, replace(clip, name=name))
-        if part.gt_images and part.reader:
-            images = part.gt_images()
-            if names is not None:
-                images = [image for image in images if "/" not in image[0] or image[0].rsplit("/", 2)[-2] in names]
-            yield from _folders_of_images(images, part.reader.storage)
+        images = index.gt_images()
+        if names is not None:
+            images = (image for image in images if "/" not in image[0] or image[0].rsplit("/", 2)[-2] in names)
+        yield from _folders_of_images(images, index.reader.storage)
 
 
-def _clips(part: KnownFiles) -> list[tuple[Storage, str, Clip]]:
-    """Return the clips of a set that have ground truth, with their names; nothing for a set of single images."""
-    clips, storage = part.clips, part.storage
-    if isinstance(clips, ClipSet):
-        return [(clips.storage, clip.name, clip.gt) for clip in clips.clips if clip.gt is not None]
-    if clips is not None and storage:  # a set for prediction
-        return [(storage, clip.name, clip) for clip in clips if isinstance(clip, Clip)]
-    return []
+def _clips(index: Index) -> list[tuple[Storage, str, Clip]]:
+    """Return the clips that have ground truth, with their names."""
+    return [(index.reader.storage, clip.name, clip.gt) for clip in index.clips if clip.gt is not None]
 
 
-def _folders_of_images(images: Sequence[tuple[str, str]], storage: Storage) -> Iterator[_Frames]:
+def _folders_of_images(images: Iterable[tuple[str, str]], storage: Storage) -> Iterator[_Frames]:
     files: dict[tuple[str, str], list[str]] = defaultdict(list)
     for key, path in images:
         folder, file = os.path.split(path)
@@ -205,11 +189,10 @@ def _equal_frame(one: _Frames, other: _Frames) -> tuple[str, str] | None:
 def _pictures(dataset: Any) -> list[Source]:
     """Return every image and every clip of a set's ground truth."""
     found: list[Source] = []
-    for part in map(known_files, parts_of(dataset).values()):
-        found += _clips(part)
-        if part.gt_images and part.reader:
-            storage = part.reader.storage
-            found += [(storage, name, path) for name, path in part.gt_images()]
+    for index in indexes_of(dataset).values():
+        storage = index.reader.storage
+        found += _clips(index)
+        found += [(storage, name, path) for name, path in index.gt_images()]
     return found
 
 
@@ -235,12 +218,15 @@ def _copied(train: list[Source], val: Sequence[_Picture], frame: str) -> tuple[_
         train = [each for each in train if isinstance(each[2], str) or os.path.dirname(each[2].folder) != beside]
     if not val or not train:
         return None
-    wanted = {word for picture in val for word in _words(picture.name)} - _VIEWS - _ENDINGS
+    from vsr.data.files.stereo_layouts import VIEW_WORDS
+
+    # Views and endings do not distinguish pictures.
+    wanted = {word for picture in val for word in _words(picture.name)} - VIEW_WORDS - _ENDINGS
     similar = [source for source in train if not wanted.isdisjoint(_words(source[1]))]
     count = len(train) if len(train) <= LOOKED_AT else min(OF_LARGE_SET, LOOKED_AT)
-    first = _spread(similar, count) if len(train) > min(OPENED, count) else []  # those with similar names
-    chosen = [_picture(source, frame) for source in (*first, *_spread(train, count))]
-    opened = _spread(chosen[: len(first)], OPENED) + _spread(chosen[len(first) :], OPENED)
+    first = spread(similar, count) if len(train) > min(OPENED, count) else []  # those with similar names
+    chosen = [_picture(source, frame) for source in (*first, *spread(train, count))]
+    opened = [*spread(chosen[: len(first)], OPENED), *spread(chosen[len(first) :], OPENED)]
     each_once = list({picture.path: picture for picture in opened}.values())
     pairs = itertools.chain(_of_equal_bytes(chosen, val), _of_equal_pixels(each_once, val))
     return next((pair for pair in pairs if _same_clip(*pair)), None)
@@ -328,8 +314,3 @@ def _same_clip(one: _Picture, other: _Picture) -> bool:
     if one.clip.clip.folder.parent == other.clip.clip.folder.parent:
         return False
     return _equal_frame(one.clip, other.clip) is not None
-
-
-def _spread(pictures: list[Item], count: int) -> list[Item]:
-    """Return up to ``count`` pictures, evenly spaced."""
-    return pictures[:: max(1, -(-len(pictures) // count))] if count > 0 else []

@@ -12,11 +12,9 @@ from vsr.config.sections.datasets import validation_keys
 from vsr.config.traits import keys_that_decide
 from vsr.data.build import dataset_of
 from vsr.data.files.folders import note_change
-from vsr.data.inspect.copies import copied_photo
+from vsr.data.files.index import indexes_of
 from vsr.data.inspect.overlap import shared_frames
 from vsr.data.inspect.pairing.misnamed import lq_among_truth
-from vsr.data.inspect.pairing.noisy_truth import noisy_truth
-from vsr.data.inspect.pairing.own_lq import OWN_LQ, has_own_lq
 from vsr.data.inspect.pairing.report import check_pairs
 from vsr.processes.transfer import on_rank_0
 from vsr.registry import LOSSES, MODELS, NETWORKS
@@ -53,8 +51,11 @@ def _untrained(options: Options, key: str, sets: Sets) -> None:
         raise ValueError(
             f"datasets.{key}: expected frames that datasets.train does not hold, but they share {shared}. {advice}."
         )
-    if options.datasets[key].allow_val_overlap:
+    has_photos = any(index.pictures for index in indexes_of(sets[key]).values())
+    if options.datasets[key].allow_val_overlap or not has_photos:
         return
+    from vsr.data.inspect.copies import copied_photo
+
     if copied := on_rank_0(lambda: copied_photo(sets["train"], sets[key])):
         found(
             "copied_photos",
@@ -93,7 +94,11 @@ def _held_out(options: Options, key: str, sets: Sets) -> None:
 def _own_lq(options: Options, key: str, sets: Sets) -> None:
     # The user's own network may be an autoencoder, and their model class may degrade the samples.
     is_ours = options.network_g.type in NETWORKS.table and options.model_type in MODELS.table
-    if is_ours and has_own_lq(options, key, sets[key]):
+    if options.scale != 1 or not is_ours:
+        return
+    from vsr.data.inspect.pairing.own_lq import OWN_LQ, has_own_lq
+
+    if has_own_lq(options, key, sets[key]):
         advice = "Let dataroot_lq name the degraded files, or replace it by degradations"
         found("identical_pairs", f"datasets.{key}: {OWN_LQ}. {advice}")
 
@@ -102,10 +107,27 @@ def _pairs(options: Options, key: str, sets: Sets) -> None:
     on_rank_0(lambda: check_pairs(key, sets[key]))
 
 
-def _truth(options: Options, key: str, sets: Sets) -> None:
-    if key == "train":
-        for text in filter(None, (noisy_truth(options, key, sets[key]), lq_among_truth(sets[key]))):
+def _clean_truth(options: Options, key: str, sets: Sets) -> None:
+    if key == "train" and options.scale == 1:
+        from vsr.data.inspect.pairing.noisy_truth import noisy_truth
+
+        if text := noisy_truth(options, key, sets[key]):
             note_change(f"datasets.train: {text}", is_warning=True)
 
 
-OF_THE_DATA: tuple[Check, ...] = (_units, _ldl, _untrained, _unvalidated, _held_out, _own_lq, _pairs, _truth)
+def _only_truth(options: Options, key: str, sets: Sets) -> None:
+    if key == "train" and (text := lq_among_truth(sets[key])):
+        note_change(f"datasets.train: {text}", is_warning=True)
+
+
+OF_THE_DATA: tuple[Check, ...] = (
+    _units,
+    _ldl,
+    _untrained,
+    _unvalidated,
+    _held_out,
+    _own_lq,
+    _pairs,
+    _clean_truth,
+    _only_truth,
+)

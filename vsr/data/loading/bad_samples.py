@@ -15,6 +15,7 @@ import numpy as np
 from vsr.data.plain import Wrapper
 from vsr.data.sample import Item, index_and_draw
 from vsr.media.images import IMAGE_SUFFIXES
+from vsr.utils.text import amount
 
 log = logging.getLogger(__name__)
 
@@ -131,8 +132,8 @@ class BadSamples:
         """Sum up."""
         if self._met:
             log.warning(
-                "datasets.train: %d samples were replaced, for %s (%s)",
-                self._met.total(), _count(len(self._met)), self._report,
+                "datasets.train: %d samples were replaced, for %s in the data (%s)",
+                self._met.total(), amount(len(self._met), "fault"), self._report,
             )  # fmt: skip
 
     def _meet(self, message: str, fault: str) -> None:
@@ -168,7 +169,3 @@ def _lines(report: Path) -> list[str]:
         return report.read_text(encoding="utf-8", errors="replace").splitlines()
     except OSError:
         return []
-
-
-def _count(faults: int) -> str:
-    return f"{faults} fault{'s' * (faults != 1)} in the data"

@@ -1,5 +1,6 @@
 """Determine which samples each training process draws at each step."""
 
+import copy
 import itertools
 from collections.abc import Iterator
 
@@ -75,16 +76,10 @@ class TrainSampler(Sampler[list[tuple[int, int]]]):
 
     def part(self, first: int, count: int) -> "TrainSampler":
         """Return a sampler of ``count`` of these batches, starting with number ``first`` (from 0)."""
-        return TrainSampler(
-            length=self.length,
-            enlarge_ratio=self.epoch_length // self.length,
-            batch_size=self.batch_size,
-            world_size=self.world_size,
-            rank=self.rank,
-            seed=self.seed,
-            start_draw=self.start_draw + first * self.world_size * self.batch_size,
-            num_batches=count,
-        )
+        part = copy.copy(self)
+        part.start_draw += first * self.world_size * self.batch_size
+        part.num_batches = count
+        return part
 
     def __iter__(self) -> Iterator[list[tuple[int, int]]]:
         shuffled_epoch = self.start_draw // self.epoch_length

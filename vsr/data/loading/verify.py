@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Any
 
-from vsr.data.files.clips import ClipSet
+from vsr.data.files.clips import clips_of
 from vsr.data.loading.loader import share_of
 
 SampleOrFrame = tuple[int, int | None]  # the index of a sample, and the position of a frame if it is a whole clip
@@ -14,9 +14,9 @@ def items_of(dataset: Any, rank: int, world_size: int) -> list[SampleOrFrame]:
 
     A whole clip is split into its frames where that reads the same, so that memory does not grow with its length.
     """
-    clips = getattr(dataset, "clips", None)
+    clips = clips_of(dataset)
     share = share_of(len(dataset), rank, world_size)
-    if hasattr(dataset, "frame") and not getattr(dataset, "degradations", None) and isinstance(clips, ClipSet):
+    if hasattr(dataset, "frame") and not getattr(dataset, "degradations", None) and clips is not None:
         return [(index, position) for index in share for position in range(len(clips.clips[index]))]
     return [(index, None) for index in share]
 

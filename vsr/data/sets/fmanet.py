@@ -10,12 +10,11 @@ from torch import Tensor
 
 from vsr.data.augment import Flips, GtSize, Planes, Region, draw_flips
 from vsr.data.channels import as_rgb8
-from vsr.data.files.clip_flows import FLOW_BYTES
 from vsr.data.files.clips import ClipSet, Deinterlace
 from vsr.data.files.extras import ExtraOption
-from vsr.data.files.pairs import ClipPair
+from vsr.data.files.index import ClipPair
 from vsr.data.files.part_names import source_name
-from vsr.data.sample import Sample, prefixed, stacked
+from vsr.data.sample import FLOW_BYTES, Sample, prefixed, stacked
 from vsr.data.sets.reds import PARTITIONS, reds_clips
 from vsr.data.sets.train_clips import TrainClips
 from vsr.data.sets.video import VideoTestDataset
@@ -114,28 +113,28 @@ class FMANetDataset(TrainClips):
         )  # fmt: skip
         self.use_vflip = use_vflip
         self.find_flow = find_flow
-        self.sharp: ClipSet | None = None  # None: the sharp LQ is made from GT
-        self._sharp_by_name: dict[str, ClipPair] = {}
+        self._sharp_by_name: dict[str, ClipPair] = {}  # empty: the sharp LQ is made from GT
         if dataroot_lq_sharp is not None:
             with prefixed("dataroot_lq_sharp, as a separate LQ root"):
-                self.sharp = self._clip_set(
+                self.index.sharp = self._clip_set(
                     dataroot_gt=dataroot_gt, dataroot_lq=dataroot_lq_sharp, scale=scale, gt_downscale=gt_downscale,
                     filename_tmpl=filename_tmpl, meta_info_file=meta_info_file, clips=clips,
                     exclude_clips=exclude_clips, frames=frames, io_backend=io_backend, exact=True,
                     allow_gaps=allow_gaps, deinterlace=deinterlace, root_name_level=root_name_level,
+                    lq_kind="a sharp LQ",
                 )  # fmt: skip
-            self._sharp_by_name = {clip.name: clip for clip in self.sharp.clips}
+            self._sharp_by_name = {clip.name: clip for clip in self.index.sharp.clips}
             if cache_data:
-                self.sharp.preload(with_gt=False)
+                self.index.sharp.preload(with_gt=False)
         if self.flows is not None:
-            self.flows.require(self.clips.clips, num_frame // 2)
+            self.flows.require(self.index.clips, num_frame // 2)
         sample_pixels = num_frame * self._area
-        self.sample_bytes += sample_pixels * self.clips.reader.gt_bytes  # the sharp LQ
+        self.sample_bytes += sample_pixels * self.index.reader.gt_bytes  # the sharp LQ
         if find_flow:
             self.sample_bytes += sample_pixels * FLOW_BYTES
         has_own_selection = any((meta_info_file, clips, exclude_clips))
         if val_partition is not None and not has_own_selection:
-            _log_missing_train_clips(self.clips, val_partition)
+            _log_missing_train_clips(self.index, val_partition)
 
     def _clip_set(self, **arguments: Any) -> ClipSet:
         if self.val_partition is None:
@@ -161,12 +160,12 @@ class FMANetDataset(TrainClips):
 
     def _read_sharp(self, clip: ClipPair, position: int, region: Region) -> Planes:
         """Return a region of a sharp LQ frame."""
-        if self.sharp is not None:
+        if self.index.sharp is not None:
             sharp_clip = self._sharp_by_name[clip.name]
-            return self.sharp.reader.lq(sharp_clip.pair(position), region)
+            return self.index.sharp.reader.lq(sharp_clip.pair(position), region)
         pair, region = clip.pair(position).in_whole(region)
         gt_only = pair._replace(lq=None)  # without an LQ file, the reader downscales GT
-        return self.clips.reader.lq(gt_only, region)
+        return self.index.reader.lq(gt_only, region)
 
 
 @DATASETS.register
@@ -234,11 +233,11 @@ class FMANetTestDataset(VideoTestDataset):
             raise ValueError(f"gt_frames: expected 'centre' or 'all', got {gt_frames!r}.")
         has_own_selection = any((meta_info_file, clips, exclude_clips))
         if val_partition is not None and not has_own_selection:
-            _log_missing_val_clips(self.clips, val_partition)
+            _log_missing_val_clips(self.index, val_partition)
         self.all_gt = gt_frames == "all"
         skipped = 0 if self._has_ends else num_frame // 2  # frames at each end of a clip
         self._centres: list[tuple[ClipPair, int]] = []  # of each sample: the clip, and the position in it
-        for clip in self.clips.clips:
+        for clip in self.index.clips:
             self._centres += [(clip, centre) for centre in range(skipped, len(clip) - skipped)]
         if self.all_gt:
             self.sample_bytes += (num_frame - 1) * self._gt_bytes

@@ -9,8 +9,7 @@ from torch import Tensor
 from torch.utils.data import Dataset
 
 from vsr.config.schema import DatasetPart
-from vsr.data.checks import RESERVED
-from vsr.data.files.clips import check_seed
+from vsr.data.checks import RESERVED, check_seed
 from vsr.data.loading.sampler import TrainSampler
 from vsr.data.sample import Item, Sample, index_and_draw, prefixed
 from vsr.interfaces import DataSet, with_defaults

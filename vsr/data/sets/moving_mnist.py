@@ -15,7 +15,10 @@ import numpy.typing as npt
 import torch
 from torch.utils.data import Dataset
 
-from vsr.data.files.clips import check_seed
+from vsr.data.checks import check_at_least, check_seed
+from vsr.data.files.images import DiskStorage
+from vsr.data.files.index import Index
+from vsr.data.files.pairs import PairReader
 from vsr.data.files.roots import existing
 from vsr.data.sample import Item, Sample, index_and_draw
 from vsr.data.sets.prediction_lists import PARTITIONS
@@ -80,10 +83,7 @@ class MovingMNISTDataset(Dataset[Sample]):
         seed: int = 0,
     ) -> None:
         require_known("partition", PARTITIONS, partition)
-        given = {"input_size": input_size, "frames_ahead": frames_ahead, "num_sequence": num_sequence, "W": W, "H": H}
-        for name, value in given.items():
-            if value < 1:
-                raise ValueError(f"{name}: expected 1 or more, got {value}.")
+        check_at_least(1, input_size=input_size, frames_ahead=frames_ahead, num_sequence=num_sequence, W=W, H=H)
         self.partition, self.is_train = partition, partition == "train"
         self.seed = check_seed(seed) if self.is_train else 0
         self.input_size, self.frames_ahead = input_size, frames_ahead
@@ -105,6 +105,7 @@ class MovingMNISTDataset(Dataset[Sample]):
             self._digits = self._of_partition(read_digits(self._file))
             digits = {"train": "training digits", "val": "held-out training digits", "test": "test digits"}[partition]
             self.protocol_note = f"on {num_sequence} sequences made from the {digits}, not the fixed test file"
+        self.index = Index(PairReader(storage=DiskStorage(), scale=1), others={self._file.name: str(self._file)})
         if not self.is_train:
             log.info("Moving MNIST, partition %s: measured %s", partition, self.protocol_note)
 
@@ -114,9 +115,6 @@ class MovingMNISTDataset(Dataset[Sample]):
     @property
     def keys(self) -> list[str]:
         return [_key(index) for index in range(len(self))]
-
-    def stored_files(self) -> dict[str, str]:
-        return {self._file.name: str(self._file)}
 
     def __getitem__(self, item: Item) -> Sample:
         index, draw = index_and_draw(item, is_train=self.is_train)

@@ -1,37 +1,33 @@
 """Pairs of single images, for super-resolution, deblurring and denoising."""
 
-import math
-import os
 from collections.abc import Mapping, Sequence
-from pathlib import Path
 from typing import Any, Literal, NamedTuple
 
 import cv2
 import numpy as np
 from torch import Tensor
-from torch.utils.data import Dataset
 
 from vsr.data.augment import Flips, GtSize, Planes, Region, crop_fits, crop_size, draw_flips, draw_region
 from vsr.data.channels import in_groups
-from vsr.data.degradations.pipeline import Degradations, Degraded, build_degradations, drawn_maps
+from vsr.data.checks import check_roots, check_seed
+from vsr.data.degradations.pipeline import Degradations, Degraded
 from vsr.data.degradations.spread import spread_draws
-from vsr.data.files.clips import check_roots, check_seed
-from vsr.data.files.extra_roots import ExtraRoot
+from vsr.data.files.extra_files import ExtraRoot
 from vsr.data.files.extras import ExtraOption, Extras
-from vsr.data.files.image_pairs import PairNames, find_pairs
-from vsr.data.files.images import RootPair, pair_roots
+from vsr.data.files.image_pairs import index_of_pairs
+from vsr.data.files.images import pair_roots
 from vsr.data.files.names import check_template
 from vsr.data.files.pairs import Pair, PairReader
 from vsr.data.files.picture_files import FLOAT_BYTES
 from vsr.data.files.reading import require_rgb
-from vsr.data.files.roots import Clip, existing, stem
+from vsr.data.files.roots import Clip, stem
 from vsr.data.files.video_images import open_image_storage
 from vsr.data.grey import studio_luma
 from vsr.data.sample import Item, Sample, image_tensor, index_and_draw, naming, with_entries
+from vsr.data.sets.base import CHECKED_AT_START, IndexedSet, build_degradations, lq_root
 from vsr.registry import DATASETS
+from vsr.utils.disk_space import spread
 from vsr.utils.resize import imresize
-
-CHECKED_AT_START = 1000  # evenly spaced images whose sizes are compared before the first step
 
 
 class _Images(NamedTuple):
@@ -47,12 +43,12 @@ class _Images(NamedTuple):
 
     @staticmethod
     def of_degraded(degraded: Degraded, gt: Planes) -> "_Images":
-        maps = {name: of_frames[0] for name, of_frames in drawn_maps([degraded]).items()}
+        maps = {name: of_frames[0] for name, of_frames in Degradations.drawn_maps([degraded]).items()}
         return _Images(degraded.lq, gt, maps)
 
 
 @DATASETS.register
-class PairedImageDataset(Dataset[Sample]):
+class PairedImageDataset(IndexedSet):
     """Pairs of GT and LQ images. The images may be at any depth below the two dataroots, and are paired by name.
 
     A root that has videos and no images gives their frames, as ``video/00000000.png`` and so on.
@@ -128,9 +124,8 @@ class PairedImageDataset(Dataset[Sample]):
         if dataroot_gt is not None and dataroot_lq is not None and _sharpens_only(degradations):
             self._sharpening = Degradations(degradations, scale=scale)
             degradations = ()
-        self.degradations, dataroot_lq = build_degradations(
-            degradations, scale=scale, dataroot_gt=dataroot_gt, dataroot_lq=dataroot_lq
-        )
+        dataroot_lq = lq_root(degradations, scale, dataroot_gt, dataroot_lq)
+        self.degradations = build_degradations(degradations, scale)
         if self.degradations and self.degradations.neighbours:
             raise ValueError(
                 "degradations: expected degradations of single images, got FrameAverage. Use a set of clips."
@@ -149,36 +144,26 @@ class PairedImageDataset(Dataset[Sample]):
         self._makes_lq = dataroot_lq is None or self.degradations is not None
         self.has_gt = dataroot_gt is not None
 
-        self._roots = pair_roots(dataroot_gt, dataroot_lq)
-        self._folders = [_folders(roots) for roots in self._roots]
-        self._names = find_pairs(
-            self._roots, storage, check_template(filename_tmpl), meta_info_file, is_train=self.is_train
-        )
-        self._pairs: list[Pair] | None = None  # with cache_data; otherwise each sample reads the headers of its files
+        roots = pair_roots(dataroot_gt, dataroot_lq)
+        template = check_template(filename_tmpl)
+        self.index = index_of_pairs(roots, self.reader, template, meta_info_file, is_train=self.is_train)
         sizes = self._check_sizes()
         self._seed_names: dict[str, str] = {}  # by key: the name that seeds the degradations of a test image
         if spread_degradations:
             self._seed_names = spread_draws(self.degradations, self.keys, is_train=self.is_train)
         if cache_data:
-            self._pairs = [self._pair(index) for index in range(len(self))]
-            self.reader.preload([(pair, self.has_gt) for pair in self._pairs], where=f"{len(self)} images")
+            self.index.preload(with_gt=self.has_gt)
         drawn = self.degradations.extra_names if self.degradations else []
-        self.extras = Extras(
-            extra, self._extra_files, self._pair, self.reader,
-            roots=len(self._roots), drawn=drawn, cache_data=cache_data,
-        )  # fmt: skip
+        self.extras = Extras(extra, self._extra_files, self.index, roots=len(roots), drawn=drawn, cache_data=cache_data)
         if enlarge_small:
             self.extras.refuse_flows("enlarge_small", "false", "their vectors would not fit the enlarged image")
         self.sample_sizes = {self.crop or size: name for size, name in sizes.items()}
         area = max(height * width for height, width in self.sample_sizes)
         self.sample_bytes = area * self._bytes_per_lq_pixel()
 
-    def __len__(self) -> int:
-        return len(self._names)
-
     def __getitem__(self, item: Item) -> Sample:
         index, draw = index_and_draw(item, is_train=self.is_train)
-        with naming(self._key(index)):
+        with naming(self.index.key(index)):
             if self.is_train:
                 return self._random_crop(index, draw)
             return self._whole(index)
@@ -187,7 +172,7 @@ class PairedImageDataset(Dataset[Sample]):
 
     def _random_crop(self, index: int, draw: int) -> Sample:
         """Return a training sample."""
-        pair = self._pair(index)
+        pair = self.index.pair(index)
         self._check_crop(pair)
         crop = self.crop or pair.size
         size = max(pair.size[0], crop[0]), max(pair.size[1], crop[1])  # larger than the pair's with enlarge_small
@@ -205,9 +190,9 @@ class PairedImageDataset(Dataset[Sample]):
 
     def _whole(self, index: int) -> Sample:
         """Return a test sample."""
-        pair = self._pair(index)
+        pair = self.index.pair(index)
         if self.degradations:
-            key = self._key(index)
+            key = self.index.key(index)
             seed_name = self._seed_names.get(key, "")
             [degraded] = self.degradations.degrade_whole(self.reader.gt, [[pair]], pair.size, seed_name, [key])
             gt = self.degradations.ground_truth(self.reader.gt(pair))
@@ -232,7 +217,7 @@ class PairedImageDataset(Dataset[Sample]):
 
     def _sample(self, index: int, images: _Images, flips: Flips, extras: Mapping[str, Tensor]) -> Sample:
         """Flip the images, and turn them into the tensors of a sample."""
-        sample = Sample(lq=self._tensor(flips.apply(images.lq)), key=self._key(index))
+        sample = Sample(lq=self._tensor(flips.apply(images.lq)), key=self.index.key(index))
         if images.gt is not None:
             sample["gt"] = self._tensor(flips.apply(images.gt))
         return with_entries(sample, images.maps, extras)
@@ -245,7 +230,7 @@ class PairedImageDataset(Dataset[Sample]):
         self, index: int, size: tuple[int, int], region: Region, flips: Flips, rng: np.random.Generator
     ) -> Sample:
         """Return a crop of an image that is enlarged to the LQ size ``size`` first."""
-        pair = self._pair(index)
+        pair = self.index.pair(index)
         enlarge = _stretched if self._makes_lq else _mirrored
 
         def enlarged(planes: Planes, factor: int) -> Planes:
@@ -281,60 +266,10 @@ class PairedImageDataset(Dataset[Sample]):
 
     # --- the files, and their checks -------------------------------------------------------------
 
-    def _pair(self, index: int, position: int = 0) -> Pair:
-        """Return the files of a sample; it has only one ``position``, unlike a clip."""
-        if self._pairs is not None:
-            return self._pairs[index]
-        return self.reader.pair(*self._paths(self._names[index]))
-
-    def _paths(self, names: PairNames) -> tuple[str | None, str | None]:
-        """Return the paths of GT and LQ; None for a side that has no file."""
-        gt_folder, lq_folder = self._folders[names.root]
-        gt = os.path.join(gt_folder, names.gt) if gt_folder and names.gt else None
-        lq = os.path.join(lq_folder, names.lq) if lq_folder and names.lq else None
-        return gt, lq
-
-    def _key(self, index: int) -> str:
-        names = self._names[index]
-        return self._roots[names.root].name(stem(names.named_after))
-
     @property
     def keys(self) -> list[str]:
         """The key of every sample: the image's relative path, without suffix."""
-        return [self._key(index) for index in range(len(self))]
-
-    @property
-    def gt_files(self) -> list[str]:
-        """The GT file of every sample, or its LQ file without GT."""
-        roots = [os.path.realpath(gt or lq or "") for gt, lq in self._folders]  # another set may use a link
-        return [os.path.join(roots[names.root], names.gt or names.lq) for names in self._names]
-
-    def gt_images(self) -> list[tuple[str, str]]:
-        """Return each sample's key and its GT file, with the path used by the storage; empty without GT."""
-        if not self.has_gt:
-            return []
-        folders = [str(gt) for gt, _ in self._folders]
-        return [(self._key(i), os.path.join(folders[names.root], names.gt)) for i, names in enumerate(self._names)]
-
-    def stored_files(self) -> dict[str, str]:
-        """Return every file of the set, with the path used by the storage, by a relative name; does not open them."""
-        files = {}
-        for names in self._names:
-            roots = self._roots[names.root]
-            gt, lq = self._paths(names)
-            if gt is not None:
-                files[f"gt/{roots.name(names.gt)}"] = gt
-            if lq is not None:
-                files[f"lq/{roots.name(names.lq)}"] = lq
-        return files
-
-    def named_pairs(self) -> list[tuple[str, Pair]]:
-        """Return each sample's key and its files."""
-        return [(key, self._pair(index)) for index, key in enumerate(self.keys)]
-
-    def views(self, index: int) -> list[Pair]:
-        """Return the files of a sample."""
-        return [self._pair(index)]
+        return [key for group in self.index.pictures for key in group.keys]
 
     def _bytes_per_lq_pixel(self) -> int:
         """Return the size of a sample in memory, divided by the area of its LQ."""
@@ -348,19 +283,16 @@ class PairedImageDataset(Dataset[Sample]):
     def _extra_files(self, roots: Sequence[ExtraRoot]) -> list[Clip]:
         """Return the file of a further entry for each sample: it has the name of its LQ, or else of its GT."""
         files = []
-        for number, root in enumerate(roots):
-            own = [names for names in self._names if names.root == number]
-            by_lq = [stem(names.lq or names.gt) for names in own]
-            by_gt = [stem(names.gt or names.lq) for names in own]
-            files += [Clip("", root.path, (file,)) for file in root.of_images(by_lq, by_gt)]
+        for root, group in zip(roots, self.index.pictures, strict=True):
+            spellings = [[stem(file) for file in side.files] for side in (group.lq, group.gt) if side]
+            files += [Clip("", root.path, (file,)) for file in root.of_images(*spellings)]
         return files
 
     def _check_sizes(self) -> dict[tuple[int, int], str]:
         """Compare the sizes of up to CHECKED_AT_START pairs; return each LQ size with a file that has it."""
         sizes = {}
-        stride = math.ceil(len(self) / CHECKED_AT_START)
-        for index in range(0, len(self), stride):
-            pair = self._pair(index)
+        for index in spread(range(len(self)), CHECKED_AT_START):
+            pair = self.index.pair(index)
             self._check_crop(pair)
             sizes[pair.size] = pair.name
         return sizes
@@ -386,13 +318,6 @@ def _stretched(planes: Planes, height: int, width: int) -> Planes:
 def _mirrored(planes: Planes, height: int, width: int) -> Planes:
     """Extend planes (c, h, w) at their bottom and right by their mirror image, as NAFNet's data set does."""
     return np.pad(planes, ((0, 0), (0, height - planes.shape[1]), (0, width - planes.shape[2])), "symmetric")
-
-
-def _folders(roots: RootPair) -> tuple[Path | None, Path | None]:
-    """Return the absolute paths of the GT root and the LQ root."""
-    gt = existing(roots.gt, roots.argument("dataroot_gt")) if roots.gt is not None else None
-    lq = existing(roots.lq, roots.argument("dataroot_lq")) if roots.lq is not None else None
-    return gt, lq
 
 
 def _sharpens_only(degradations: Sequence[Mapping[str, Any]]) -> bool:

@@ -3,14 +3,12 @@
 A stereo pair has two ``views``, left and right. Each view is a ``Pair`` of files, GT and LQ.
 """
 
-import os
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 import numpy as np
 import torch
 from torch import Tensor
-from torch.utils.data import Dataset
 
 from vsr.data.augment import (
     RGB,
@@ -23,36 +21,24 @@ from vsr.data.augment import (
     draw_stereo_flips,
     draw_stereo_regions,
 )
-from vsr.data.degradations.pipeline import Degraded, drawn_maps
-from vsr.data.degradations.stereo import build_stereo_degradations
-from vsr.data.files.clips import check_roots, check_seed
+from vsr.data.checks import check_roots, check_seed
+from vsr.data.degradations.pipeline import Degraded
+from vsr.data.degradations.stereo import StereoDegradations
 from vsr.data.files.disparity import find_disparities, read_disparity
-from vsr.data.files.extra_roots import ExtraRoot
-from vsr.data.files.extras import Extra, ExtraOption, Extras
-from vsr.data.files.images import Storage
-from vsr.data.files.listing import even_if_own, without_garbage_collection
-from vsr.data.files.name_lists import read_image_list
-from vsr.data.files.names import log_left_out, pick, same_names
+from vsr.data.files.extra_files import Extra, ExtraRoot
+from vsr.data.files.extras import ExtraOption, Extras
 from vsr.data.files.pairs import Pair, PairReader
 from vsr.data.files.picture_files import FLOAT_BYTES
 from vsr.data.files.reading import require_rgb
-from vsr.data.files.roots import Clip, existing, stem
-from vsr.data.files.stereo_layouts import Views, find_views
-from vsr.data.files.stereo_packing import FramePacking, PackedViews, file_and_side
+from vsr.data.files.roots import Clip, stem
+from vsr.data.files.stereo_packing import FramePacking, PackedViews
+from vsr.data.files.stereo_pairs import index_of_views
 from vsr.data.files.video_images import open_image_storage
 from vsr.data.sample import Item, Sample, index_and_draw, naming, stacked, with_entries
-from vsr.data.sets.paired_image import CHECKED_AT_START
+from vsr.data.sets.base import CHECKED_AT_START, IndexedSet, lq_root
 from vsr.registry import DATASETS
 
 CHECKED_OF_MANY = 250  # pairs whose sizes are compared, of more than CHECKED_AT_START
-VIEWS = {"dataroot_gt": ("hr0", "hr1"), "dataroot_lq": ("lr0", "lr1")}  # left, right
-
-
-class _Root(NamedTuple):
-    """The folder of dataroot_gt or dataroot_lq, and the files of the views below it."""
-
-    folder: str
-    views: Views
 
 
 class _Images(NamedTuple):
@@ -69,12 +55,12 @@ class _Images(NamedTuple):
 
     @staticmethod
     def of_degraded(degraded: Sequence[Degraded], gt: Sequence[Planes]) -> "_Images":
-        maps = {name: of_views.flatten(0, 1) for name, of_views in drawn_maps(degraded).items()}
+        maps = {name: of_views.flatten(0, 1) for name, of_views in StereoDegradations.drawn_maps(degraded).items()}
         return _Images([view.lq for view in degraded], gt, maps)
 
 
 @DATASETS.register
-class PairedStereoImageDataset(Dataset[Sample]):
+class PairedStereoImageDataset(IndexedSet):
     """GT and LQ of stereo pairs, in one folder per pair: ``0001/{hr0,hr1}.png`` and ``0001/{lr0,lr1}.png``.
 
     0 is the left view, 1 the right one. Both roots may be one folder, as of patches: ``000001/{hr0,hr1,lr0,lr1}.png``.
@@ -151,9 +137,8 @@ class PairedStereoImageDataset(Dataset[Sample]):
         degradations: Sequence[Mapping[str, Any]] = (),
         seed: int = 0,
     ) -> None:
-        self.degradations, dataroot_lq = build_stereo_degradations(
-            degradations, scale=scale, dataroot_gt=dataroot_gt, dataroot_lq=dataroot_lq
-        )
+        dataroot_lq = lq_root(degradations, scale, dataroot_gt, dataroot_lq)
+        self.degradations = StereoDegradations(degradations, scale=scale) if degradations else None
         check_roots(dataroot_gt, dataroot_lq, scale)
         require_rgb("type", "set of stereo pairs", "Restore each view by itself, with PairedImageDataset")
         if use_rot:
@@ -165,7 +150,7 @@ class PairedStereoImageDataset(Dataset[Sample]):
             raise ValueError(f"random_offset: expected a number of LQ pixels >= 0, got {random_offset}.")
         self.crop = _crop(scale, gt_size, gt_size_h, gt_size_w)  # (height, width) in LQ pixels
         self.is_train = self.crop is not None or gt_size == "whole"
-        storage: Storage = open_image_storage(io_backend)
+        storage = open_image_storage(io_backend)
         if frame_packing is not None:
             storage = PackedViews(storage, frame_packing)
         self.reader = PairReader(storage=storage, scale=scale, exact=self.is_train)
@@ -175,12 +160,10 @@ class PairedStereoImageDataset(Dataset[Sample]):
         self.flips = {"use_hflip": use_hflip, "use_vflip": use_vflip, "flip_RGB": flip_RGB}  # which are allowed
         self.has_gt = dataroot_gt is not None
 
-        def find_keys() -> list[str]:
-            self._roots = self._find({"dataroot_gt": dataroot_gt, "dataroot_lq": dataroot_lq}, frame_packing)
-            return self._chosen_keys(meta_info_file)
-
-        self.keys = even_if_own(find_keys, by_name=meta_info_file is not None)
-        self._known_views: list[tuple[Pair, Pair]] | None = None  # with cache_data; else each sample reads headers
+        self.index = index_of_views(
+            dataroot_gt, dataroot_lq, self.reader, meta_info_file, is_degraded=bool(degradations)
+        )
+        self.keys = self.index.pictures[0].keys
         self._disparities: dict[str, str] = {}
         if dataroot_disparity is not None:
             if self.is_train or dataroot_gt is None:
@@ -191,18 +174,13 @@ class PairedStereoImageDataset(Dataset[Sample]):
             self._disparities = find_disparities(dataroot_disparity, self.keys)
         self.sample_sizes = self._check_sizes()
         if cache_data:
-            self._known_views = [self.views(index) for index in range(len(self))]
-            all_views = [(view, self.has_gt) for views in self._known_views for view in views]
-            self.reader.preload(all_views, where=f"{len(self)} stereo pairs")
+            self.index.preload(with_gt=self.has_gt)
         drawn = self.degradations.extra_names if self.degradations else []
-        self.extras = Extras(extra, self._extra_files, self._view, self.reader, drawn=drawn, cache_data=cache_data)
+        self.extras = Extras(extra, self._extra_files, self.index, drawn=drawn, cache_data=cache_data)
         if self.is_train and random_offset:
             self.extras.refuse_flows("random_offset", "0", "shifting one view would change a flow between the views")
         area = max(height * width for height, width in self.sample_sizes)
         self.sample_bytes = area * self._bytes_per_lq_pixel()
-
-    def __len__(self) -> int:
-        return len(self.keys)
 
     def __getitem__(self, item: Item) -> Sample:
         index, draw = index_and_draw(item, is_train=self.is_train)
@@ -215,7 +193,7 @@ class PairedStereoImageDataset(Dataset[Sample]):
 
     def _random_crop(self, index: int, draw: int) -> Sample:
         """Return a training sample."""
-        views = self.views(index)
+        views = self.index.pairs(index)
         left, _ = views
         self._check_crop(left)
         rng = np.random.default_rng((self.seed, draw, index))
@@ -231,7 +209,7 @@ class PairedStereoImageDataset(Dataset[Sample]):
 
     def _whole(self, index: int) -> Sample:
         """Return a test sample."""
-        views = self.views(index)
+        views = self.index.pairs(index)
         left, _ = views
         no_regions = (None, None)
         no_flips = StereoFlips()
@@ -272,82 +250,10 @@ class PairedStereoImageDataset(Dataset[Sample]):
 
     # --- the files, and their checks -------------------------------------------------------------
 
-    def views(self, index: int) -> tuple[Pair, Pair]:
-        """Return the left and the right view; raise ValueError if their sizes differ."""
-        if self._known_views is not None:
-            return self._known_views[index]
-        left_gt, right_gt = self._paths("dataroot_gt", self.keys[index])
-        left_lq, right_lq = self._paths("dataroot_lq", self.keys[index])
-        left = self.reader.pair(left_gt, left_lq)
-        right = self.reader.pair(right_gt, right_lq)
-        if left.size != right.size:
-            sizes = " and ".join(f"{height}x{width}" for height, width in (left.size, right.size))
-            raise ValueError(
-                f"{left.name} and {os.path.basename(right.name)}: expected two views of one size, "
-                f"got {sizes} (LQ). Make the pair again."
-            )
-        return left, right
-
-    def _paths(self, argument: str, key: str) -> tuple[str | None, str | None]:
-        """Return the left and the right file of a pair below dataroot_gt or dataroot_lq; None without that root."""
-        if argument not in self._roots:
-            return None, None
-        folder, views = self._roots[argument]
-        left, right = views.of(key)
-        return os.path.join(folder, left), os.path.join(folder, right)
-
-    @property
-    def _main_root(self) -> _Root:
-        """The root whose files name the pairs: that of GT if there is one."""
-        return self._roots["dataroot_gt" if self.has_gt else "dataroot_lq"]
-
     @property
     def has_disparity(self) -> bool:
         """Whether samples have the true ``disparity``."""
         return bool(self._disparities)
-
-    @property
-    def gt_files(self) -> list[str]:
-        """The left view's GT file of every sample, or its LQ file without GT."""
-        return self.view_files[::2]
-
-    @property
-    def view_files(self) -> list[str]:
-        """The files of both views, like ``gt_files``: left, right, left ..."""
-        root, views = self._main_root
-        folder = os.path.join(os.path.realpath(root), "")  # another set may use a link
-        return [folder + file for key in self.keys for file in views.of(key)]
-
-    def gt_images(self) -> list[tuple[str, str]]:
-        """Return each GT view by its pair and name, with the path used by the storage; empty without GT."""
-        if not self.has_gt:
-            return []
-        root, views = self._roots["dataroot_gt"]
-        folder = os.path.join(root, "")
-        return [(f"{key}/{file.rpartition('/')[2]}", folder + file) for key in self.keys for file in views.of(key)]
-
-    def stored_files(self) -> dict[str, str]:
-        """Return every file of the set, with the path used by the storage, by a relative name; does not open them."""
-        found: dict[str, str] = {}
-        for argument, (root, views) in self._roots.items():
-            files = [file for key in self.keys for file in views.of(key)]
-            if _is_packed(files[0]):
-                files = [file_and_side(file)[0] for file in files]
-            kind = argument.removeprefix("dataroot_")
-            folder = os.path.join(root, "")
-            found |= {f"{kind}/{file}": folder + file for file in files}
-        return found
-
-    def named_pairs(self) -> list[tuple[str, Pair]]:
-        """Return each view's name and its files."""
-        named = []
-        for index, key in enumerate(self.keys):
-            left, right = self.views(index)
-            named += [(f"{key}/left", left), (f"{key}/right", right)]
-        return named
-
-    def _view(self, index: int, side: int) -> Pair:
-        return self.views(index)[side]
 
     def _extra_files(self, roots: Sequence[ExtraRoot]) -> list[Clip]:
         """Return the files of a further entry for each pair: one for each view, or one for both."""
@@ -355,49 +261,10 @@ class PairedStereoImageDataset(Dataset[Sample]):
         if root.has(self.keys[0]):
             return [Clip("", root.path, (file,)) for file in root.of_images(self.keys)]
         spellings = [[f"{key}/{root.name}{side}" for key in self.keys for side in (0, 1)]]
-        for _, views in reversed(self._roots.values()):  # LQ first
-            spellings.append([stem(file) for key in self.keys for file in views.of(key)])
+        [group] = self.index.pictures
+        spellings += [[stem(file) for file in side.files] for side in (group.lq, group.gt) if side]
         files = root.of_images(*spellings)
         return [Clip("", root.path, views) for views in zip(files[::2], files[1::2], strict=True)]
-
-    @without_garbage_collection()
-    def _find(self, roots: Mapping[str, str | None], packing: FramePacking | None) -> dict[str, _Root]:
-        """Find the views below each root that is set; ``roots`` and the result are by the name of the option."""
-        found: dict[str, _Root] = {}
-        images: dict[str, list[str]] = {}  # by folder, to list it once: patches have the same root for GT and LQ
-        for argument, root in roots.items():
-            if root is None:
-                continue
-            folder = str(existing(root, argument))
-            if folder not in images:
-                images[folder] = self.reader.storage.images(root, argument)
-            official = VIEWS["dataroot_gt" if self.degradations else argument]  # at scale 1 GT stands in for LQ
-            views = find_views(images[folder], official, argument, root, packed=packing is not None)
-            gt_keys = found["dataroot_gt"].views.keys if "dataroot_gt" in found else []
-            found[argument] = _Root(folder, views.spelled_as(gt_keys))
-        examples = [views.of(views.keys[0]) for _, views in found.values()]
-        if packing is not None and not any(_is_packed(left) for left, _ in examples):
-            raise ValueError(
-                f"frame_packing: expected pictures that hold both views, got a file for each view, such as "
-                f"{' and '.join(examples[0])}. Remove it."
-            )
-        return found
-
-    @without_garbage_collection()
-    def _chosen_keys(self, meta_info_file: str | None) -> list[str]:
-        """Return the names of the pairs to use; raise ValueError unless GT and LQ both have them."""
-        keys = self._main_root.views.keys
-        if meta_info_file is not None:
-            known = dict.fromkeys(keys)
-            keys = pick(read_image_list(meta_info_file, known), known, f"meta_info_file {meta_info_file}")
-            log_left_out(f"meta_info_file {meta_info_file}", known, keys, "pairs")
-        if self.has_gt and "dataroot_lq" in self._roots:
-            lq_keys = self._roots["dataroot_lq"].views.keys
-            if meta_info_file is not None:  # then LQ may have more pairs
-                chosen = set(keys)
-                lq_keys = [key for key in lq_keys if key in chosen]
-            same_names(keys, lq_keys, "pairs", "Complete the folders, or select by meta_info_file.")
-        return keys
 
     def _bytes_per_lq_pixel(self) -> int:
         """Return the size of a sample in memory, divided by the area of one of its LQ views."""
@@ -413,7 +280,7 @@ class PairedStereoImageDataset(Dataset[Sample]):
         widest = 0
         stride = 1 if len(self) <= CHECKED_AT_START else len(self) // CHECKED_OF_MANY
         for index in range(0, len(self), stride):
-            left, _ = self.views(index)
+            left, _ = self.index.pairs(index)
             self._check_crop(left)
             widest = max(widest, left.size[1])
             if self._disparities:
@@ -435,12 +302,6 @@ class PairedStereoImageDataset(Dataset[Sample]):
                 f"{view.name}: expected views of {wanted} (gt_size_h x gt_size_w) or more, got {got}. "
                 "Exclude the pair (meta_info_file), or lower the crop."
             )
-
-
-def _is_packed(file: str) -> bool:
-    """Return whether the name of a view refers to one half of a picture."""
-    _, side = file_and_side(file)
-    return side is not None
 
 
 def _joined(views: Sequence[Planes], flips: StereoFlips) -> Tensor:

@@ -12,17 +12,17 @@ import numpy as np
 import numpy.typing as npt
 import torch
 from torch import Tensor
-from torch.utils.data import Dataset
 
 from vsr.data.augment import Flips, Flow, Planes, Region, draw_flips, draw_region
 from vsr.data.channels import OPENCV_CHANNELS, in_groups
-from vsr.data.checks import check_prob, check_range
-from vsr.data.degradations.pipeline import Degradations, drawn_maps, named_generator
+from vsr.data.checks import check_at_least, check_prob, check_range
+from vsr.data.degradations.pipeline import Degradations, named_generator
 from vsr.data.degradations.spread import spread_draws
-from vsr.data.files.clip_flows import FLOW_BYTES
-from vsr.data.files.extras import DRAWN_BYTES, Extra, ExtraOption, check_one_source
+from vsr.data.files.extra_files import Extra
+from vsr.data.files.extras import DRAWN_BYTES, ExtraOption, check_one_source
 from vsr.data.files.pairs import Pair
-from vsr.data.sample import Item, Sample, index_and_draw, naming, stacked, with_entries
+from vsr.data.sample import FLOW_BYTES, Item, Sample, index_and_draw, naming, stacked, with_entries
+from vsr.data.sets.base import IndexedSet
 from vsr.data.sets.paired_image import PairedImageDataset
 from vsr.data.sets.train_clips import check_window
 from vsr.registry import DATASETS
@@ -155,7 +155,7 @@ class Photos(PairedImageDataset):
         return self.reader.gt(pair, region)
 
 
-class MadeOfPhotos(Dataset[Sample]):
+class MadeOfPhotos(IndexedSet):
     """A data set that renders its samples from photos; ``of_photos`` are further arguments of ``Photos``."""
 
     def __init__(
@@ -168,19 +168,8 @@ class MadeOfPhotos(Dataset[Sample]):
         if self.photos.crop is None:
             raise ValueError("gt_size: expected a side or [height, width] for views of photos, got whole. Set a size.")
         self.scale, self.crop, self.seed = scale, self.photos.crop, seed
-        self.reader, self.stored_files = self.photos.reader, self.photos.stored_files
-        self._named = self.photos.named_pairs()
-
-    def __len__(self) -> int:
-        return len(self.photos)
-
-    @property
-    def gt_files(self) -> list[str]:
-        return self.photos.gt_files
-
-    def named_pairs(self) -> list[tuple[str, Pair]]:
-        """Return each photo's key and its file."""
-        return self._named
+        self.index, self.reader = self.photos.index, self.photos.reader
+        self._named = list(zip(self.photos.keys, self.index.all_pairs(), strict=True))
 
 
 @DATASETS.register
@@ -248,8 +237,7 @@ class PhotoClipDataset(MadeOfPhotos):
     ) -> None:
         if self.window:
             check_window(num_frame)
-        if num_frame < 1:
-            raise ValueError(f"num_frame: expected 1 or more, got {num_frame}.")
+        check_at_least(1, num_frame=num_frame)
         self.speeds = check_range("speed_range", speed_range, above=0, most=256)
         self.layers = check_range("layer_range", layer_range, least=0, most=16)
         self.factors = check_range("downscale_range", downscale_range, least=1)
@@ -258,6 +246,7 @@ class PhotoClipDataset(MadeOfPhotos):
             dataroot_gt=dataroot_gt, scale=scale, is_degraded=bool(degradations), seed=seed, gt_size=gt_size,
             extra=extra, meta_info_file=meta_info_file, cache_data=cache_data, io_backend=io_backend,
         )  # fmt: skip
+        self.index.compares_pixels = False  # only a file that both sets use counts as overlap
         self.degradations = Degradations(degradations, scale=scale)
         self._draws: dict[str, str] = {}
         if spread_degradations:
@@ -296,7 +285,7 @@ class PhotoClipDataset(MadeOfPhotos):
         sample = Sample(lq=stacked([frame.lq for frame in degraded]), gt=target, key=key)
         if self.with_flow:
             sample["flow"] = self._flows(scene, shown, region)
-        return with_entries(sample, drawn_maps(degraded), extras)
+        return with_entries(sample, self.degradations.drawn_maps(degraded), extras)
 
     def _flows(self, scene: Scene, times: Sequence[float], region: Region) -> Tensor:
         """Return the flows from a window's centre to each frame, or forward and backward flows of a sequence."""

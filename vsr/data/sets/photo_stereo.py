@@ -10,7 +10,6 @@ import numpy as np
 
 from vsr.data.augment import Planes, Region, draw_flips, draw_region
 from vsr.data.checks import check_prob, check_range
-from vsr.data.degradations.pipeline import drawn_maps
 from vsr.data.degradations.stereo import StereoDegradations
 from vsr.data.files.extras import DRAWN_BYTES
 from vsr.data.files.reading import require_rgb
@@ -170,7 +169,6 @@ class PhotoStereoDataset(MadeOfPhotos):
             )
         self.degradations = StereoDegradations(degradations, scale=scale)
         self.use_hflip, self.use_rot, self.flip_RGB = use_hflip, use_rot, flip_RGB
-        self.gt_images = self.photos.gt_images
         pixel_bytes = self.reader.gt_bytes * (1 + scale**2) + DRAWN_BYTES * len(self.degradations.extra_names)
         self.sample_bytes = 2 * math.prod(self.crop) * pixel_bytes
 
@@ -195,7 +193,9 @@ class PhotoStereoDataset(MadeOfPhotos):
                 views = [view[order] for view in views]
             degraded, gt = self.degradations.degrade_crop(partial(self._part, views), [[0], [1]], lq_size, region, rng)
         sample = Sample(lq=stacked([view.lq for view in degraded]).flatten(0, 1), gt=stacked(gt).flatten(0, 1), key=key)
-        return with_entries(sample, {name: maps.flatten(0, 1) for name, maps in drawn_maps(degraded).items()}, {})
+        return with_entries(
+            sample, {name: maps.flatten(0, 1) for name, maps in self.degradations.drawn_maps(degraded).items()}, {}
+        )
 
     def _part(self, views: Sequence[Planes], side: int, region: Region) -> Planes:
         return region.scaled(self.scale).of(views[side])

@@ -7,47 +7,39 @@ frame to predict.
 import contextlib
 import itertools
 import logging
-import math
 import os
-import sys
 from collections import OrderedDict
 from collections.abc import Mapping, Sequence
-from pathlib import Path
 from typing import Any, ClassVar
 
 import cv2
 import numpy as np
 import torch
-from torch.utils.data import Dataset
 
 from vsr.data.channels import as_rgb8, in_groups
-from vsr.data.checks import check_at_least
-from vsr.data.files.clip_flows import FLOW_BYTES
-from vsr.data.files.clips import Deinterlace, check_seed, used_range
+from vsr.data.checks import check_at_least, check_seed
+from vsr.data.files.clips import Deinterlace
 from vsr.data.files.extras import ExtraOption
 from vsr.data.files.folders import note_change
 from vsr.data.files.images import open_storage
-from vsr.data.files.listing import without_garbage_collection
-from vsr.data.files.names import first_duplicate, gaps, log_left_out
-from vsr.data.files.pairs import Pair, PairReader, require_memory
+from vsr.data.files.index import ClipPair, Index
+from vsr.data.files.pairs import PairReader, require_memory
 from vsr.data.files.reading import current_reading
-from vsr.data.files.roots import Clip, existing, stem
-from vsr.data.files.short_clips import listed, note_early_ends, require_used
-from vsr.data.files.video_cache import frames_of_video, list_frames, reserve_videos
-from vsr.data.sample import Item, Sample, index_and_draw, naming, stacked
+from vsr.data.files.roots import Clip
+from vsr.data.files.short_clips import listed
+from vsr.data.sample import FLOW_BYTES, Item, Sample, index_and_draw, naming, stacked
+from vsr.data.sets.base import IndexedSet
+from vsr.data.sets.prediction_clips import Choice, Layout
 from vsr.data.sets.prediction_inputs import InputFrames
 from vsr.data.sets.prediction_lists import (
     PARTITIONS,
     charades_name,
     humaneva_name,
-    list_name,
-    named_once,
-    read_list,
-    split_by_hash,
 )
 from vsr.media.images import Frame
 from vsr.media.optical_flow import dis_flow
 from vsr.registry import DATASETS
+from vsr.utils.disk_space import spread
 from vsr.utils.parallel_map import map_files
 from vsr.utils.records import names_ahead
 from vsr.utils.text import and_more, require_known
@@ -57,10 +49,9 @@ log = logging.getLogger(__name__)
 INTERVAL, SIDE = 50, 64  # the defaults of frame_interval, and of W and H
 SIZED_CLIPS = 32  # of which the log names the sizes
 RECENT_BYTES = 64 << 20  # size of the cache of resized frames: neighbouring samples share most of theirs
-MANY_VIDEOS = 100  # number of videos above which the log recommends preparing the frames
 
 
-class _NextFrames(Dataset[Sample]):
+class _NextFrames(IndexedSet):
     """Sequences of frames at equal distances, and the frame that follows each.
 
     With S = input_size and d = frame_interval, the sample of a clip's frame t has
@@ -118,7 +109,7 @@ class _NextFrames(Dataset[Sample]):
         ValueError: an argument or the data is not as described, or no clip is long enough.
     """
 
-    folders: ClassVar[tuple[str, ...]]  # possible folders with clips in dataroot; the first existing one is used
+    layout: ClassVar[Layout]
     baseline_frame = -1  # frame of lq that serves as the baseline prediction: no motion
 
     def __init__(
@@ -157,21 +148,19 @@ class _NextFrames(Dataset[Sample]):
         self.random_interval = random_interval and self.is_train
         self.size = W, H  # in OpenCV's order, unlike the sizes of other data sets
         self.with_flow = with_flow
-        self._allow_gaps = allow_gaps
         self._frames = frames
-        self._deinterlace = deinterlace
         frame_count = input_size + frames_ahead  # of a sample
         self._intervals = frame_count - 1  # from the first frame of a sample to its last
 
         self.storage = open_storage(io_backend)
-        self.reader = PairReader(storage=self.storage, scale=1)  # for checks of whole files; samples are resized
-        self.clips = self._long_enough(self._chosen(dataroot, meta_info_file, io_backend))
+        reader = PairReader(storage=self.storage, scale=1)  # for checks of whole files; samples are resized
+        choice = Choice(self.layout, partition, meta_info_file, frames, allow_gaps, deinterlace)
+        self.clips = self._long_enough(choice.clips(dataroot, self.storage))
+        self.index = Index(reader, clips=[ClipPair(clip.name, clip, None, reader) for clip in self.clips])
         self._queries_by_clip = [self._queries(len(clip.files), samples_per_clip) for clip in self.clips]
         self._ends = np.cumsum([len(queries) for queries in self._queries_by_clip])  # the index after each clip
         self._frame_bytes = W * H * self._pixel_bytes()
-        self._inputs = InputFrames(
-            degradations, extra, self.clips, self.own_name, self.reader, (H, W), cache_data=cache_data
-        )
+        self._inputs = InputFrames(degradations, extra, self.index, self.layout.own_name, (H, W), cache_data=cache_data)
         self.extras = self._inputs.extras
 
         self.sample_bytes = frame_count * self._frame_bytes + input_size * W * H * self.extras.bytes_per_lq_pixel
@@ -198,9 +187,9 @@ class _NextFrames(Dataset[Sample]):
         inputs = [query - back * interval for back in reversed(range(self.input_size))]
         targets = [query + ahead * interval for ahead in range(1, self.frames_ahead + 1)]
 
-        key = self._key(clip, targets[0])
+        key = clip.key(targets[0])
         with naming(key):
-            frames = [self._frame(clip.path(position)) for position in inputs + targets]
+            frames = [self._frame(clip.main.path(position)) for position in inputs + targets]
             sequence = stacked([frame.transpose(2, 0, 1) for frame in frames])
             lq, gt = sequence.split((self.input_size, self.frames_ahead))
             sample = Sample(lq=lq, gt=gt.squeeze(0), key=key, interval=interval)  # a single target has no axis of time
@@ -213,18 +202,14 @@ class _NextFrames(Dataset[Sample]):
 
     # --- the steps of a sample -------------------------------------------------------------------
 
-    def _locate(self, index: int) -> tuple[Clip, int]:
+    def _locate(self, index: int) -> tuple[ClipPair, int]:
         """Return the clip and the query of a sample."""
         if not 0 <= index < len(self):
             raise IndexError(f"index: expected 0 to {len(self) - 1}, got {index}.")
         number = int(np.searchsorted(self._ends, index, side="right"))
         queries = self._queries_by_clip[number]
         first_index = int(self._ends[number]) - len(queries)
-        return self.clips[number], queries[index - first_index]
-
-    @staticmethod
-    def _key(clip: Clip, target: int) -> str:
-        return f"{clip.name}/{stem(clip.files[target])}"
+        return self.index.clips[number], queries[index - first_index]
 
     def _frame(self, path: str) -> Frame:
         """Return a resized frame (H, W, c), from memory if it is there."""
@@ -253,137 +238,21 @@ class _NextFrames(Dataset[Sample]):
     # --- the files -------------------------------------------------------------------------------
 
     @property
-    def clip_names(self) -> list[str]:
-        return [clip.name for clip in self.clips]
-
-    @property
     def gt_files(self) -> list[str]:
         """The location of each clip, as sets that share a clip share frames; with ``frames``, the frames."""
-        folders = [os.path.realpath(clip.folder) for clip in self.clips]
         if self._frames is None:
-            return folders
-        pairs = zip(folders, self.clips, strict=True)
-        return [os.path.join(folder, file) for folder, clip in pairs for file in clip.files]
+            return [os.path.realpath(clip.folder) for clip in self.clips]
+        return self.index.gt_files()
 
     @property
     def keys(self) -> list[str]:
         """The key of every sample of a test set."""
         keys = []
-        for clip, queries in zip(self.clips, self._queries_by_clip, strict=True):
-            keys += [self._key(clip, query + self.frame_interval) for query in queries]
+        for clip, queries in zip(self.index.clips, self._queries_by_clip, strict=True):
+            keys += [clip.key(query + self.frame_interval) for query in queries]
         return keys
 
-    def named_pairs(self) -> list[tuple[str, Pair]]:
-        """Return the key and the file of every frame of the clips, as ground truth."""
-        sizes = [self.storage.size(clip.path(0)) for clip in self.clips]
-        return [
-            (self._key(clip, i), Pair(clip.path(i), None, size))
-            for clip, size in zip(self.clips, sizes, strict=True)
-            for i in range(len(clip.files))
-        ]
-
     # --- selecting clips and frames --------------------------------------------------------------
-
-    @staticmethod
-    def own_name(name: str) -> str:
-        """Return a clip's name in keys and lists, from its relative path."""
-        raise NotImplementedError
-
-    def _unlisted(self, names: Sequence[str], folder: Path) -> list[str]:
-        """Return the clips of the partition if there are no lists at all."""
-        raise NotImplementedError
-
-    @without_garbage_collection()
-    def _chosen(self, dataroot: str, meta_info_file: str | None, io_backend: Mapping[str, Any] | None) -> list[Clip]:
-        """Return the partition's clips in natural order of their names, videos decoded."""
-        root = existing(_as_written(dataroot), "dataroot")
-        clips_root = self._clips_root(root, io_backend)
-        found = self.storage.clips(str(clips_root), "dataroot")
-        paths = named_once(found, self.own_name, root=clips_root)  # below clips_root, by the name of the clip
-        lists_folder = root
-        if clips_root == root and root.name.removesuffix(".lmdb") in self.folders:
-            lists_folder = root.parent  # dataroot is the folder of clips itself, so the lists are beside it
-        names = set(self._names(list(paths), lists_folder, meta_info_file, clips_root))
-        chosen = {name: found[path] for name, path in paths.items() if name in names}
-        log_left_out(f"partition {self.partition}", paths, chosen, "clips")
-        if not chosen:
-            raise ValueError(
-                f"partition: expected clips of '{self.partition}' in '{clips_root}', got none of its {len(found)}. "
-                f"Name them in {list_name(self.partition)} or meta_info_file."
-            )
-        videos = [clip.folder for clip in chosen.values() if clip.is_video]
-        if len(videos) > MANY_VIDEOS:
-            log.info(
-                "dataroot: %d videos are decoded at full size into the cache. Faster: `vsr data prepare charades` and "
-                "`vsr data prepare humaneva` extract their frames once, as JPEG, in several processes", len(videos),
-            )  # fmt: skip
-        lengths = {name: len(clip.files) for name, clip in chosen.items() if not clip.is_video}
-        require_used(lengths, {}, self._frames, omit=f"remove them from {list_name(self.partition)} or meta_info_file")
-        if self._frames:
-            note_early_ends([name for name, length in lengths.items() if length <= self._frames[-1]], self._frames)
-        reserve_videos(videos, whole=self._frames is None, deinterlace=self._deinterlace)
-        return [self._opened(name, clip) for name, clip in chosen.items()]
-
-    def _clips_root(self, root: Path, io_backend: Mapping[str, Any] | None) -> Path:
-        """Return the first of ``folders`` that exists in dataroot, or else dataroot itself."""
-        names = list(self.folders)
-        if io_backend and io_backend.get("type") == "lmdb":
-            names = [f"{folder}.lmdb" for folder in self.folders] + names
-        for name in names:
-            if (root / name).exists():
-                return root / name
-        return root
-
-    def _names(self, known: list[str], lists_folder: Path, meta_info_file: str | None, clips_root: Path) -> list[str]:
-        """Return those of the ``known`` names that belong to the partition."""
-        if meta_info_file is not None:
-            file = existing(meta_info_file, "meta_info_file")
-            if not file.is_file():
-                raise ValueError(f"meta_info_file: expected a csv file, got the folder '{meta_info_file}'.")
-        else:
-            file = lists_folder / list_name(self.partition)
-            lists = [name for name in map(list_name, PARTITIONS) if (lists_folder / name).is_file()]
-            if not lists:
-                return self._unlisted(known, lists_folder)
-            if file.name not in lists:
-                raise FileNotFoundError(
-                    f"partition: expected {file.name} beside {lists[0]} in '{lists_folder}', got none. "
-                    "Add it, or set meta_info_file."
-                )
-        return read_list(file, dict.fromkeys(known), self.own_name, root=clips_root)
-
-    def _opened(self, name: str, clip: Clip) -> Clip:
-        """Return a clip with the files of the frames that the set uses."""
-        if clip.is_video:
-            folder, files = self._decoded(name, clip.folder)
-        else:
-            folder, files = clip.folder, self._used_images(name, clip)
-        shared = tuple(map(sys.intern, files))  # ten thousand clips share names such as 0000000.jpg
-        return Clip(name, folder, shared, numbered=clip.numbered)
-
-    def _decoded(self, name: str, video: Path) -> tuple[Path, tuple[str, ...]]:
-        """Decode the used frames of a video into the cache; return their folder and their files."""
-        if self._frames is None:
-            return frames_of_video(video, deinterlace=self._deinterlace)
-        folder, files = list_frames(video, deinterlace=self._deinterlace)
-        used = used_range(name, len(files), None, self._frames)
-        frames_of_video(video, used.start, used.stop - 1, deinterlace=self._deinterlace)
-        return folder, files[used]
-
-    def _used_images(self, name: str, clip: Clip) -> tuple[str, ...]:
-        """Return the files of the used frames of a folder; raise ValueError if one is there twice, or missing."""
-        if twice := first_duplicate(clip.files):
-            raise ValueError(f"{clip.folder}: expected one image for each name, got {twice}. Remove one of them.")
-        files = clip.files[used_range(name, len(clip.files), None, self._frames)]
-        missing = [] if self._allow_gaps else gaps(files)
-        if missing:
-            before, after, lost = missing[0]
-            raise ValueError(
-                f"{clip.folder}: expected frames without a gap, since intervals are counted in frames, but {after} "
-                f"follows {before}: {lost} missing; {len(missing)} gaps in total. Complete the clip, take it off the "
-                "lists, or set allow_gaps: true."
-            )
-        return files
 
     def _long_enough(self, clips: list[Clip]) -> list[Clip]:
         """Return the clips that have enough frames for a sample; raise ValueError if none has."""
@@ -434,8 +303,7 @@ class _NextFrames(Dataset[Sample]):
     def _report_changes(self) -> None:
         """Log the resizing and the skipped frames. The defaults suit only the published sets."""
         stored_sizes = set()
-        stride = math.ceil(len(self.clips) / SIZED_CLIPS)
-        for clip in self.clips[::stride]:
+        for clip in spread(self.clips, SIZED_CLIPS):
             with contextlib.suppress(ValueError, OSError):  # reported when the frame is read
                 height, width = self.storage.size(clip.path(0))
                 stored_sizes.add((width, height))
@@ -481,14 +349,7 @@ class CharadesDataset(_NextFrames):
     is the same on every machine, whatever other clips there are.
     """
 
-    folders = ("Charades_v1_480_img", "Charades_v1_480", "Charades_v1_rgb")
-
-    @staticmethod
-    def own_name(name: str) -> str:
-        return charades_name(name)
-
-    def _unlisted(self, names: Sequence[str], folder: Path) -> list[str]:
-        return split_by_hash(names)[self.partition]
+    layout = Layout(("Charades_v1_480_img", "Charades_v1_480", "Charades_v1_rgb"), charades_name, "by hash")
 
 
 @DATASETS.register
@@ -500,17 +361,7 @@ class HumanEvaDataset(_NextFrames):
     S1_Box_1_(C1), S1/Box_1_(C1) or with .avi.
     """
 
-    folders = ("image", "video")
-
-    @staticmethod
-    def own_name(name: str) -> str:
-        return humaneva_name(name)
-
-    def _unlisted(self, names: Sequence[str], folder: Path) -> list[str]:
-        raise FileNotFoundError(
-            f"partition: expected {list_name(self.partition)} in '{folder}', got none. Let "
-            "`vsr data prepare humaneva` write the lists, or name one in meta_info_file."
-        )
+    layout = Layout(("image", "video"), humaneva_name, "refused")
 
 
 @DATASETS.register
@@ -522,14 +373,7 @@ class NextFrameDataset(_NextFrames):
     partitions have roots, meta_info_files or ``frames`` of their own.
     """
 
-    folders = ()
-
-    @staticmethod
-    def own_name(name: str) -> str:
-        return charades_name(name)
-
-    def _unlisted(self, names: Sequence[str], folder: Path) -> list[str]:
-        return list(names)
+    layout = Layout((), charades_name, "all")
 
 
 def _flows_to_next(frames: Sequence[Frame]) -> torch.Tensor:
@@ -537,12 +381,3 @@ def _flows_to_next(frames: Sequence[Frame]) -> torch.Tensor:
     pictures = [as_rgb8(frame) for frame in frames]
     flows = [dis_flow(picture, following) for picture, following in itertools.pairwise(pictures)]
     return torch.from_numpy(np.stack(flows))
-
-
-def _as_written(root: str) -> str:
-    """Return the root, or the only folder beside it whose name differs only in upper and lower case."""
-    path = Path(os.path.expanduser(root))
-    if path.exists() or not path.parent.is_dir():
-        return root
-    alike = [other for other in path.parent.iterdir() if other.name.lower() == path.name.lower()]
-    return str(alike[0]) if len(alike) == 1 else root

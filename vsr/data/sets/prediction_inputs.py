@@ -10,10 +10,10 @@ from torch import Tensor
 
 from vsr.data.augment import Planes, Region
 from vsr.data.channels import in_groups
-from vsr.data.degradations.pipeline import Degradations, drawn_maps
-from vsr.data.files.extra_roots import ExtraRoot
+from vsr.data.degradations.pipeline import Degradations
+from vsr.data.files.extra_files import ExtraRoot
 from vsr.data.files.extras import ExtraOption, Extras
-from vsr.data.files.pairs import ClipPair, Pair, PairReader
+from vsr.data.files.index import ClipPair, Index
 from vsr.data.files.roots import Clip
 from vsr.data.sample import Sample, stacked, with_entries
 
@@ -23,9 +23,8 @@ class InputFrames:
 
     Args:
         degradations, extra, cache_data: The options of the data set.
-        clips: The clips of the set.
+        index: The index of the set.
         own_name: Returns the name of a clip, given its path below a root.
-        reader: Reads their files.
         size: (height, width) to which the frames are resized.
 
     Attributes:
@@ -36,9 +35,8 @@ class InputFrames:
         self,
         degradations: Sequence[Mapping[str, Any]],
         extra: ExtraOption | None,
-        clips: Sequence[Clip],
+        index: Index,
         own_name: Callable[[str], str],
-        reader: PairReader,
         size: tuple[int, int],
         *,
         cache_data: bool,
@@ -48,13 +46,14 @@ class InputFrames:
         if self.degradations and self.degradations.neighbours:
             raise ValueError("degradations: expected no FrameAverage, which would show later frames. Remove it.")
         drawn = self.degradations.extra_names if self.degradations else []
-        sized = clips if extra else ()  # reading the headers of ten thousand clips takes time
-        self._clips = [ClipPair(clip.name, clip, None, reader.storage.size(clip.path(0))) for clip in sized]
-        self._indices = {clip.name: index for index, clip in enumerate(self._clips)}
-        self.extras = Extras(extra, self._find, self._pair, reader, drawn=drawn, cache_data=cache_data)
+        self._clips = index.clips if extra else []
+        self._indices = {clip.name: number for number, clip in enumerate(self._clips)}
+        self.extras = Extras(extra, self._find, index, drawn=drawn, cache_data=cache_data)
         self.extras.refuse_flows("type", "a data set of clips", "prediction skips and resizes frames. Set with_flow")
 
-    def complete(self, sample: Sample, clip: Clip, positions: Sequence[int], rng: np.random.Generator | None) -> Sample:
+    def complete(
+        self, sample: Sample, clip: ClipPair, positions: Sequence[int], rng: np.random.Generator | None
+    ) -> Sample:
         """Return a sample with degraded input frames and their further entries.
 
         Args:
@@ -72,14 +71,14 @@ class InputFrames:
 
         sources = [[position] for position in positions]
         if rng is None:
-            keys = [f"{clip.name}/{clip.files[position]}" for position in positions]
+            keys = [f"{clip.name}/{clip.main.files[position]}" for position in positions]
             degraded = self.degradations.degrade_whole(read, sources, self.size, clip.name, keys)
         else:
             degraded, _ = self.degradations.degrade_crop(read, sources, self.size, Region(0, 0, *self.size), rng)
         lq = stacked([frame.lq for frame in degraded])
         targets = sample["gt"].reshape(-1, *sample["gt"].shape[-3:]).numpy()
         gt = stacked([self.degradations.ground_truth(target) for target in targets]).squeeze(0)
-        return with_entries(sample, {"lq": lq, "gt": gt}, drawn_maps(degraded), entries)
+        return with_entries(sample, {"lq": lq, "gt": gt}, self.degradations.drawn_maps(degraded), entries)
 
     def _entries(self, index: int, positions: Sequence[int]) -> dict[str, Tensor]:
         """Return the further entries of frames; maps are resized like the frames."""
@@ -92,9 +91,6 @@ class InputFrames:
             maps = (np.ascontiguousarray(extra.read(index, position).transpose(1, 2, 0)) for position in positions)
             entries[extra.name] = extra.stack([in_groups(resize, each).transpose(2, 0, 1) for each in maps])
         return entries
-
-    def _pair(self, index: int, position: int) -> Pair:
-        return self._clips[index].pair(position)
 
     def _find(self, roots: Sequence[ExtraRoot]) -> list[Clip]:
         [root] = roots

@@ -11,9 +11,9 @@ from pathlib import Path
 from typing import TypeAlias
 
 from vsr.data.files.csv_lists import Row, read_rows
-from vsr.data.files.name_lists import clips_in_lines, match_names
+from vsr.data.files.name_lists import clips_in_lines
 from vsr.data.files.part_names import whole_name
-from vsr.data.files.spelling import check_listable
+from vsr.data.files.spelling import check_listable, match_names
 from vsr.media.images import natural_key
 from vsr.utils.csv_names import to_cell
 from vsr.utils.files import atomic_write, read_text

@@ -5,30 +5,29 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Literal
 
-from torch.utils.data import Dataset
-
 from vsr.data.files.clips import Deinterlace
-from vsr.data.files.extra_roots import ExtraRoot
+from vsr.data.files.extra_files import ExtraRoot
 from vsr.data.files.extras import ExtraOption, Extras
 from vsr.data.files.folders import Skipped, kind_of, unpack_hint, walk
 from vsr.data.files.images import DiskStorage, open_storage
+from vsr.data.files.index import Index, Pictures, Side
 from vsr.data.files.listing import even_if_own
 from vsr.data.files.name_lists import check_suffixes_listed, read_image_list
 from vsr.data.files.names import first_duplicate, log_left_out, pick
-from vsr.data.files.pairs import Pair, PairReader
+from vsr.data.files.pairs import PairReader
 from vsr.data.files.reading import require_rgb
 from vsr.data.files.roots import Clip, existing, in_order, stem
 from vsr.data.files.video_cache import frames_of_video, reserve_videos
 from vsr.data.grey import studio_luma
-from vsr.data.sample import Sample, naming, stacked, with_entries
+from vsr.data.sample import Sample, image_tensor, naming, with_entries
+from vsr.data.sets.base import CHECKED_AT_START, IndexedSet
 from vsr.media.images import IMAGE_SUFFIXES, VIDEO_SUFFIXES
 from vsr.registry import DATASETS
-
-CHECKED_AT_START = 1000  # evenly spaced images whose headers are read before the first is restored
+from vsr.utils.disk_space import spread
 
 
 @DATASETS.register
-class SingleImageDataset(Dataset[Sample]):
+class SingleImageDataset(IndexedSet):
     """Test set of LQ images without GT. A test restores and saves the images, and computes no metric that needs GT.
 
     Args:
@@ -80,45 +79,32 @@ class SingleImageDataset(Dataset[Sample]):
             check_suffixes_listed(meta_info_file, names, files)
             return files, names
 
-        self._files, self._names = even_if_own(find, by_name=meta_info_file is not None)
-        if twice := first_duplicate(self._names):
+        files, names = even_if_own(find, by_name=meta_info_file is not None)
+        if twice := first_duplicate(names):
             raise ValueError(
                 f"dataroot_lq {dataroot_lq}: expected one image for each name, got {twice}. Rename one of them."
             )
-        sizes = [self._pair(index).size for index in range(0, len(self), -(-len(self) // CHECKED_AT_START))]
-        self.extras = Extras(extra, self._extra_files, self._pair, self.reader)
+        self.keys = [stem(name) for name in names]
+        self._paths = [files[name] for name in names]  # the frames of videos lie in the cache, not below the root
+        self.index = Index(self.reader, pictures=[Pictures("", self.keys, None, Side("", self._paths))])
+        sizes = [self.index.pair(index).size for index in spread(range(len(self)), CHECKED_AT_START)]
+        self.extras = Extras(extra, self._extra_files, self.index)
         pixel_bytes = (4 if color else self.reader.lq_bytes) + self.extras.bytes_per_lq_pixel
         self.sample_bytes = pixel_bytes * max(height * width for height, width in sizes)
-
-    def __len__(self) -> int:
-        return len(self._names)
-
-    @property
-    def keys(self) -> list[str]:
-        """The key of every item: the image's relative path, without suffix."""
-        return [stem(name) for name in self._names]
 
     @property
     def gt_files(self) -> list[str]:
         """The file of every item; there is no ground truth."""
-        return [os.path.realpath(self._files[name]) for name in self._names]
-
-    def named_pairs(self) -> list[tuple[str, Pair]]:
-        """Return each item's key and its file."""
-        return [(stem(name), self.reader.pair(None, self._files[name])) for name in self._names]
+        return [os.path.realpath(path) for path in self._paths]
 
     def __getitem__(self, index: int) -> Sample:
         if not isinstance(index, int):
             raise TypeError(f"item: expected a number, got {index!r}")
-        name = self._names[index]
-        with naming(stem(name)):
-            lq = stacked([self.reader.lq(self._pair(index))])[0]
-            sample = Sample(lq=studio_luma(lq) if self.color else lq, key=stem(name))
+        key = self.keys[index]
+        with naming(key):
+            lq = image_tensor(self.reader.lq(self.index.pair(index)))
+            sample = Sample(lq=studio_luma(lq) if self.color else lq, key=key)
             return with_entries(sample, self.extras.of_image(index))
-
-    def _pair(self, index: int, position: int = 0) -> Pair:
-        """Return the file of an item; it has only one ``position``, unlike a clip."""
-        return self.reader.pair(None, self._files[self._names[index]])
 
     def _extra_files(self, roots: Sequence[ExtraRoot]) -> list[Clip]:
         [root] = roots

@@ -6,22 +6,25 @@ centre of a window, or the first frame of a sequence.
 
 import itertools
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 from torch import Tensor
-from torch.utils.data import Dataset
 
 from vsr.data.augment import Flips, GtSize, Planes, Region, crop_fits, crop_size, draw_flips, draw_region
-from vsr.data.degradations.pipeline import Degradations, build_degradations, drawn_maps, neighbours_of
-from vsr.data.files.clip_flows import FLOW_BYTES, ClipFlows
-from vsr.data.files.clips import ClipSet, Deinterlace, check_seed
+from vsr.data.checks import check_at_least, check_seed
+from vsr.data.files.clips import ClipSet, Deinterlace
 from vsr.data.files.extras import ClipExtras, ExtraOption
-from vsr.data.files.pairs import ClipPair, Pair
-from vsr.data.sample import Item, Sample, index_and_draw, naming, stacked, with_entries
+from vsr.data.files.index import ClipPair
+from vsr.data.files.pairs import Pair
+from vsr.data.sample import FLOW_BYTES, Item, Sample, index_and_draw, naming, stacked, with_entries
+from vsr.data.sets.base import IndexedSet, build_degradations, lq_root, open_flows
+
+if TYPE_CHECKING:
+    from vsr.data.degradations.pipeline import Degradations
 
 
-class TrainClips(Dataset[Sample]):
+class TrainClips(IndexedSet):
     """Sequences of frames at random positions, intervals, crops and flips.
 
     A sample is ``dataset[index, draw]``: index is the number of a frame within the set, the centre or
@@ -78,6 +81,7 @@ class TrainClips(Dataset[Sample]):
         ValueError: an argument or the data is not as described.
     """
 
+    index: ClipSet
     is_train = True
     window: bool  # True: the anchor is the centre, and only it has GT; False: it is the first frame, and all have GT
     all_gt = False  # whether all frames of a window have GT, not only the centre
@@ -116,8 +120,7 @@ class TrainClips(Dataset[Sample]):
     ) -> None:
         if self.window and not self.even_windows:
             check_window(num_frame)
-        if num_frame < 1:
-            raise ValueError(f"num_frame: expected 1 or more, got {num_frame}.")
+        check_at_least(1, num_frame=num_frame)
         if not interval_list or min(interval_list) < 1:
             raise ValueError(f"interval_list: expected numbers of 1 or more, got {interval_list}.")
         self.has_gt = dataroot_gt is not None
@@ -130,40 +133,35 @@ class TrainClips(Dataset[Sample]):
         self.random_reverse = random_reverse
         self.use_hflip = use_hflip
         self.use_rot = use_rot
-        self.degradations, dataroot_lq = build_degradations(
-            degradations, scale=scale, dataroot_gt=dataroot_gt, dataroot_lq=dataroot_lq
-        )
+        dataroot_lq = lq_root(degradations, scale, dataroot_gt, dataroot_lq)
+        self.degradations = build_degradations(degradations, scale)
         self._check_degradations()
 
-        self.clips = self._clip_set(
+        self.index = self.clips = self._clip_set(
             dataroot_gt=dataroot_gt, dataroot_lq=dataroot_lq, scale=scale, gt_downscale=gt_downscale,
             filename_tmpl=filename_tmpl, meta_info_file=meta_info_file, clips=clips, exclude_clips=exclude_clips,
             frames=frames, io_backend=io_backend, exact=True, allow_gaps=allow_gaps, deinterlace=deinterlace,
             for_crops=True, root_name_level=root_name_level,
         )  # fmt: skip
-        fewest_frames, reason = self.frames_needed({"num_frame": num_frame, "interval_list": interval_list})
-        self.clips.drop_shots(fewest_frames, self.crop)
-        self.clips.require(fewest_frames, reason)
+        longest_span = (num_frame - 1) * max(interval_list)
+        self.index.require(longest_span + 1, f"num_frame {num_frame} with interval_list {interval_list}", self.crop)
         self.sample_sizes: dict[tuple[int, int], str] = {}  # each LQ size of samples, with a clip that gives it
-        for clip in self.clips.sized_clips:
+        for clip in self.index.sized_clips:
             self._check_size(clip)
             self.sample_sizes[self.crop or clip.size] = clip.name
 
         self._drawn_names = self.degradations.extra_names if self.degradations else []
-        self.extras = ClipExtras(extra, self.clips, drawn=self._drawn_names, cache_data=cache_data)
+        self.extras = ClipExtras(extra, self.index, drawn=self._drawn_names, cache_data=cache_data)
         if random_reverse:
             self.extras.require_order("random_reverse", "false")
         if max(interval_list) > 1:
             self.extras.require_order("interval_list", "[1]")
-        self.flows = ClipFlows(dataroot_flow, self.clips) if dataroot_flow is not None else None
+        self.flows = open_flows(dataroot_flow, self.index)
 
         self._area = max(height * width for height, width in self.sample_sizes)  # of an LQ frame of a sample
         self.sample_bytes = self._area * self._bytes_per_lq_pixel()
         if cache_data:
-            self.clips.preload(with_gt=self.has_gt)
-
-    def __len__(self) -> int:
-        return len(self.clips)
+            self.index.preload(with_gt=self.has_gt)
 
     def __getitem__(self, item: Item) -> Sample:
         index, draw = index_and_draw(item)
@@ -189,10 +187,10 @@ class TrainClips(Dataset[Sample]):
             maps: dict[str, Tensor] = {}  # of the values that degradations with the option extra have drawn
             if self.degradations:
                 sources = affecting_frames(self.degradations, clip, positions)
-                degraded, gt = self.degradations.degrade_crop(self.clips.reader.gt, sources, clip.size, region, rng)
+                degraded, gt = self.degradations.degrade_crop(self.index.reader.gt, sources, clip.size, region, rng)
                 lq = [frame.lq for frame in degraded]
                 gt = list(itertools.compress(gt, with_gt))
-                maps = drawn_maps(degraded)
+                maps = self.degradations.drawn_maps(degraded)
             else:
                 lq, gt = self._read(clip, positions, with_gt, region)
 
@@ -208,7 +206,7 @@ class TrainClips(Dataset[Sample]):
 
     def _sequence(self, index: int, rng: np.random.Generator) -> tuple[ClipPair, list[int], int]:
         """Return the clip of a sample, the positions of its frames, and its anchor."""
-        clip, anchor = self.clips.locate(index)
+        clip, anchor = self.index.locate(index)
         choice = int(rng.integers(len(self.interval_list)))
         positions, anchor = self._positions(rng, len(clip), anchor, self.interval_list[choice])
         return clip, positions, anchor
@@ -237,9 +235,9 @@ class TrainClips(Dataset[Sample]):
         # Frame by frame, because LQ may be made from the GT frame, which the reader then still has.
         for position, needs_gt in zip(positions, with_gt, strict=True):
             pair = clip.pair(position)
-            lq.append(self.clips.reader.lq(pair, region))
+            lq.append(self.index.reader.lq(pair, region))
             if needs_gt:
-                gt.append(self.clips.reader.gt(pair, region))
+                gt.append(self.index.reader.gt(pair, region))
         return lq, gt
 
     def _complete(
@@ -259,23 +257,6 @@ class TrainClips(Dataset[Sample]):
     def _clip_set(self, **arguments: Any) -> ClipSet:
         """Find the clips; data sets with a special naming override this."""
         return ClipSet(**arguments)
-
-    @property
-    def clip_names(self) -> list[str]:
-        return [clip.name for clip in self.clips.clips]
-
-    @property
-    def gt_files(self) -> list[str]:
-        """The GT file of every frame."""
-        return self.clips.files()
-
-    @staticmethod
-    def frames_needed(arguments: Mapping[str, Any]) -> tuple[int, str]:
-        """Return how many frames a clip must have with these arguments, and which of them require it."""
-        num_frame = arguments["num_frame"]
-        intervals = arguments.get("interval_list", [1])
-        longest_span = (num_frame - 1) * max(intervals)
-        return longest_span + 1, f"num_frame {num_frame} with interval_list {intervals}"
 
     def _check_degradations(self) -> None:
         """Raise ValueError if samples may be transposed, although a degradation works on the lines of a frame."""
@@ -298,7 +279,7 @@ class TrainClips(Dataset[Sample]):
 
     def _bytes_per_lq_pixel(self) -> int:
         """Return the size of a sample in memory, divided by the area of one of its LQ frames."""
-        reader = self.clips.reader
+        reader = self.index.reader
         lq_bytes = self.num_frame * (reader.lq_bytes + self.extras.bytes_per_lq_pixel)
         gt_count = 1 if self.window and not self.all_gt else self.num_frame
         gt_bytes = gt_count * reader.gt_bytes * self.scale**2
@@ -308,11 +289,11 @@ class TrainClips(Dataset[Sample]):
         return lq_bytes + gt_bytes + flow_count * FLOW_BYTES
 
 
-def affecting_frames(degradations: Degradations, clip: ClipPair, positions: Sequence[int]) -> list[list[Pair]]:
+def affecting_frames(degradations: "Degradations", clip: ClipPair, positions: Sequence[int]) -> list[list[Pair]]:
     """Return for each position the frames that affect its LQ: itself, and its neighbours in a motion blur."""
     frames = []
     for position in positions:
-        neighbours = neighbours_of(position, len(clip), degradations.neighbours)
+        neighbours = degradations.neighbours_of(position, len(clip))
         frames.append([clip.pair(neighbour) for neighbour in neighbours])
     return frames
 

@@ -2,23 +2,24 @@
 
 import math
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from torch import Tensor
-from torch.utils.data import Dataset
 
 from vsr.data.augment import Planes
-from vsr.data.degradations.pipeline import Degradations, build_degradations, drawn_maps
-from vsr.data.degradations.spread import spread_draws
-from vsr.data.files.clip_flows import FLOW_BYTES, ClipFlows
 from vsr.data.files.clips import ClipSet, Deinterlace
 from vsr.data.files.extras import ClipExtras, ExtraOption
 from vsr.data.files.images import Roots
-from vsr.data.files.pairs import ClipPair, Pair
-from vsr.data.sample import Sample, image_tensor, naming, stacked, with_entries
+from vsr.data.files.index import ClipPair
+from vsr.data.files.pairs import Pair
+from vsr.data.sample import FLOW_BYTES, Sample, image_tensor, naming, stacked, with_entries
+from vsr.data.sets.base import IndexedSet, build_degradations, lq_root, open_flows
 from vsr.data.sets.train_clips import TrainClips, affecting_frames, check_window
 from vsr.registry import DATASETS
 from vsr.utils.frame_indices import generate_frame_indices, shortest_clip
+
+if TYPE_CHECKING:
+    from vsr.data.degradations.pipeline import Degradations
 
 
 @DATASETS.register
@@ -39,26 +40,31 @@ class VideoRecurrentTrainDataset(TrainClips):
     window = False
 
 
-class TestClips(Dataset[Sample]):
+class TestClips(IndexedSet):
     """Common base of test sets for windows and for clips."""
 
+    index: ClipSet
     is_train = False
 
     def __init__(
         self,
         clips: ClipSet,
-        degradations: Degradations | None,
+        degradations: "Degradations | None",
         extra: ExtraOption | None = None,
         *,
         cache_data: bool,
         dataroot_flow: Roots | None = None,
         spread: bool = False,
     ) -> None:
-        self.clips = clips
+        self.index = self.clips = clips
         self.degradations = degradations
         # A name seeds the degradations of a clip: its own, or the one that spread_degradations gives it.
-        self._seed_names = spread_draws(degradations, self.clip_names) if spread else {}
-        self.flows = ClipFlows(dataroot_flow, clips) if dataroot_flow is not None else None
+        self._seed_names = {}
+        if spread:
+            from vsr.data.degradations.spread import spread_draws
+
+            self._seed_names = spread_draws(degradations, self.clip_names)
+        self.flows = open_flows(dataroot_flow, clips)
         self.has_gt = clips.clips[0].gt is not None
         drawn = degradations.extra_names if degradations else []
         self.extras = ClipExtras(extra, clips, drawn=drawn, cache_data=cache_data)
@@ -72,18 +78,9 @@ class TestClips(Dataset[Sample]):
         if cache_data:
             clips.preload(with_gt=self.has_gt)
 
-    @property
-    def clip_names(self) -> list[str]:
-        return [clip.name for clip in self.clips.clips]
-
-    @property
-    def gt_files(self) -> list[str]:
-        """The GT file of every frame, or its LQ file without GT."""
-        return self.clips.files()
-
     def _inputs(self, clip: ClipPair, positions: Sequence[int], key: str) -> Sample:
         """Return a sample with the LQ and the further entries of these frames."""
-        reader = self.clips.reader
+        reader = self.index.reader
         maps: dict[str, Tensor] = {}  # of the values that degradations with the option extra have drawn
         if self.degradations:
             sources = affecting_frames(self.degradations, clip, positions)
@@ -91,7 +88,7 @@ class TestClips(Dataset[Sample]):
             seed_name = self._seed_names.get(clip.name, clip.name)
             degraded = self.degradations.degrade_whole(reader.gt, sources, clip.size, seed_name, keys)
             lq = [frame.lq for frame in degraded]
-            maps = drawn_maps(degraded)
+            maps = self.degradations.drawn_maps(degraded)
         else:
             lq = [reader.lq(clip.pair(position)) for position in positions]
         sample = Sample(lq=stacked(lq), key=key)
@@ -106,7 +103,7 @@ class TestClips(Dataset[Sample]):
 
     def _gt(self, pair: Pair) -> Planes:
         """Return the GT of a frame, sharpened if a degradation does so."""
-        gt = self.clips.reader.gt(pair)
+        gt = self.index.reader.gt(pair)
         return self.degradations.ground_truth(gt) if self.degradations else gt
 
 
@@ -163,19 +160,17 @@ class VideoTestDataset(TestClips):
         root_name_level: int = 0,
     ) -> None:
         check_window(num_frame)
-        fewest_frames, reason = self.frames_needed({"num_frame": num_frame, "padding": padding})
+        fewest_frames = shortest_clip(num_frame, padding)
         keep = num_frame + 1  # frames that stay in memory, because the next window shares most of them
-        pipeline, dataroot_lq = build_degradations(
-            degradations, scale=scale, dataroot_gt=dataroot_gt, dataroot_lq=dataroot_lq, keep=keep
-        )
+        dataroot_lq = lq_root(degradations, scale, dataroot_gt, dataroot_lq)
+        pipeline = build_degradations(degradations, scale, keep=keep)
         found = self._clip_set(
             dataroot_gt=dataroot_gt, dataroot_lq=dataroot_lq, scale=scale, gt_downscale=gt_downscale,
             filename_tmpl=filename_tmpl, meta_info_file=meta_info_file, clips=clips, exclude_clips=exclude_clips,
             frames=frames, io_backend=io_backend, exact=False, keep=keep, allow_gaps=allow_gaps,
             deinterlace=deinterlace, root_name_level=root_name_level,
         )  # fmt: skip
-        found.drop_shots(fewest_frames)
-        found.require(fewest_frames, reason)
+        found.require(fewest_frames, f"num_frame {num_frame} with padding {padding}")
         super().__init__(
             found, pipeline, extra, cache_data=cache_data, dataroot_flow=dataroot_flow, spread=spread_degradations
         )
@@ -184,9 +179,6 @@ class VideoTestDataset(TestClips):
         if self.flows is not None and num_frame > 1:
             self.flows.require(found.clips, num_frame // 2, ends=self._has_ends)
         self.sample_bytes = num_frame * (self._lq_bytes + self._flow_bytes) + self._gt_bytes
-
-    def __len__(self) -> int:
-        return len(self.clips)
 
     def __getitem__(self, index: int) -> Sample:
         clip, centre = self._locate(index)
@@ -200,7 +192,7 @@ class VideoTestDataset(TestClips):
 
     def _locate(self, index: int) -> tuple[ClipPair, int]:
         """Return the clip of a sample, and the position of its centre frame."""
-        return self.clips.locate(index)
+        return self.index.locate(index)
 
     def _window_gt(self, clip: ClipPair, centre: int, window: Sequence[int]) -> Tensor:
         """Return the GT of a window: that of its centre frame, (c, s*h, s*w)."""
@@ -213,14 +205,7 @@ class VideoTestDataset(TestClips):
     @property
     def keys(self) -> list[str]:
         """The key of every sample."""
-        return [clip.key(position) for clip in self.clips.clips for position in range(len(clip))]
-
-    @staticmethod
-    def frames_needed(arguments: Mapping[str, Any]) -> tuple[int, str]:
-        """Return the number of frames that a clip must have, and the arguments that ask for them."""
-        num_frame = arguments["num_frame"]
-        padding = arguments.get("padding", "reflection_circle")
-        return shortest_clip(num_frame, padding), f"num_frame {num_frame} with padding {padding}"
+        return [clip.key(position) for clip in self.index.clips for position in range(len(clip))]
 
 
 @DATASETS.register
@@ -265,17 +250,15 @@ class VideoRecurrentTestDataset(TestClips):
     ) -> None:
         if num_frame != -1 and num_frame < 1:
             raise ValueError(f"num_frame: expected 1 or more, or -1 for all, got {num_frame}.")
-        made, dataroot_lq = build_degradations(
-            degradations, scale=scale, dataroot_gt=dataroot_gt, dataroot_lq=dataroot_lq
-        )
+        dataroot_lq = lq_root(degradations, scale, dataroot_gt, dataroot_lq)
+        made = build_degradations(degradations, scale)
         found = ClipSet(
             dataroot_gt=dataroot_gt, dataroot_lq=dataroot_lq, scale=scale, gt_downscale=gt_downscale,
             filename_tmpl=filename_tmpl, meta_info_file=meta_info_file, clips=clips, exclude_clips=exclude_clips,
             frames=frames, io_backend=io_backend, exact=False, allow_gaps=allow_gaps,
             most=num_frame if num_frame > 0 else None, deinterlace=deinterlace, root_name_level=root_name_level,
         )  # fmt: skip
-        found.drop_shots(num_frame)
-        found.require(*self.frames_needed({"num_frame": num_frame}))
+        found.require(num_frame, f"num_frame {num_frame}")
         super().__init__(
             found, made, extra, cache_data=cache_data, dataroot_flow=dataroot_flow, spread=spread_degradations
         )
@@ -284,13 +267,8 @@ class VideoRecurrentTestDataset(TestClips):
         longest = max(found.lengths)
         self.sample_bytes = longest * (self._lq_bytes + self._gt_bytes + 2 * self._flow_bytes)
 
-    @staticmethod
-    def frames_needed(arguments: Mapping[str, Any]) -> tuple[int, str]:
-        """Return the number of frames that a clip must have, and the arguments that ask for them."""
-        return arguments["num_frame"], f"num_frame {arguments['num_frame']}"
-
     def __len__(self) -> int:
-        return len(self.clips.clips)
+        return len(self.index.clips)
 
     @property
     def keys(self) -> list[str]:
@@ -298,7 +276,7 @@ class VideoRecurrentTestDataset(TestClips):
         return self.clip_names
 
     def __getitem__(self, index: int) -> Sample:
-        clip = self.clips.clips[index]
+        clip = self.index.clips[index]
         with naming(clip.name):
             sample = self._frames(clip, range(len(clip)))
             if self.flows is not None:
@@ -310,7 +288,7 @@ class VideoRecurrentTestDataset(TestClips):
 
         Its ``flow`` is (2, 1, 2, h, w): that between the frame before and this one, zero for the first.
         """
-        clip = self.clips.clips[index]
+        clip = self.index.clips[index]
         with naming(clip.key(position)):
             sample = self._frames(clip, [position])
             if self.flows is not None:
@@ -325,7 +303,7 @@ class VideoRecurrentTestDataset(TestClips):
         else:
             lq = []
             for i in positions:  # frame by frame, because LQ may be made from the GT frame that was just read
-                lq.append(self.clips.reader.lq(clip.pair(i)))
+                lq.append(self.index.reader.lq(clip.pair(i)))
                 if self.has_gt:
                     gt.append(self._gt(clip.pair(i)))
             sample = with_entries(Sample(lq=stacked(lq), key=clip.name), self.extras.of_frames(clip, positions))

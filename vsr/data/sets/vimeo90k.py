@@ -12,18 +12,18 @@ import torch
 
 from vsr.config import findings
 from vsr.data.augment import GtSize
-from vsr.data.degradations.pipeline import build_degradations
-from vsr.data.files.clip_flows import FLOW_BYTES
 from vsr.data.files.clip_selection import Partition
 from vsr.data.files.clips import ClipSet
 from vsr.data.files.extras import ExtraOption
 from vsr.data.files.images import Roots, list_roots, pair_roots
+from vsr.data.files.index import ClipPair
 from vsr.data.files.name_lists import list_lines
-from vsr.data.files.pairs import ClipPair
 from vsr.data.files.part_names import whole_name
+from vsr.data.files.problems import report
 from vsr.data.files.roots import existing
 from vsr.data.files.short_clips import NAMED
-from vsr.data.sample import Item, Sample, naming, stacked, with_entries
+from vsr.data.sample import FLOW_BYTES, Item, Sample, naming, stacked, with_entries
+from vsr.data.sets.base import build_degradations, lq_root
 from vsr.data.sets.train_clips import TrainClips
 from vsr.data.sets.video import TestClips
 from vsr.interfaces.network_io import flow_there_and_back
@@ -47,11 +47,11 @@ class _Vimeo90K(TrainClips):
         return _septuplets(arguments, train=True, single_gt=CENTRE if self.window else None)
 
     def __len__(self) -> int:
-        return len(self.clips.clips)
+        return len(self.index.clips)
 
     def _sequence(self, index: int, rng: np.random.Generator) -> tuple[ClipPair, list[int], int]:
         positions = middle_frames(self.num_frame)
-        return self.clips.clips[index], positions, CENTRE if self.window else positions[0]
+        return self.index.clips[index], positions, CENTRE if self.window else positions[0]
 
 
 @DATASETS.register
@@ -195,13 +195,11 @@ class VideoTestVimeo90KDataset(TestClips):
         io_backend: Mapping[str, Any] | None = None,
         degradations: Sequence[Mapping[str, Any]] = (),
     ) -> None:
-        made, dataroot_lq = build_degradations(
-            degradations, scale=scale, dataroot_gt=dataroot_gt, dataroot_lq=dataroot_lq
-        )
+        dataroot_lq = lq_root(degradations, scale, dataroot_gt, dataroot_lq)
+        made = build_degradations(degradations, scale)
         arguments = {
-            "dataroot_gt": dataroot_gt, "dataroot_lq": dataroot_lq, "scale": scale, "gt_downscale": 1,
-            "filename_tmpl": "{}", "meta_info_file": meta_info_file, "clips": clips, "exclude_clips": exclude_clips,
-            "frames": None, "io_backend": io_backend, "exact": False,
+            "dataroot_gt": dataroot_gt, "dataroot_lq": dataroot_lq, "scale": scale, "meta_info_file": meta_info_file,
+            "clips": clips, "exclude_clips": exclude_clips, "io_backend": io_backend, "exact": False,
         }  # fmt: skip
         self.num_frame = len(middle_frames(num_frame))
         found = _septuplets(arguments, train=False, single_gt=CENTRE)
@@ -209,7 +207,7 @@ class VideoTestVimeo90KDataset(TestClips):
         self.sample_bytes = num_frame * (self._lq_bytes + self._flow_bytes) + self._gt_bytes
 
     def __len__(self) -> int:
-        return len(self.clips.clips)
+        return len(self.index.clips)
 
     @property
     def keys(self) -> list[str]:
@@ -219,10 +217,10 @@ class VideoTestVimeo90KDataset(TestClips):
     @property
     def gt_files(self) -> list[str]:
         """The file of every item."""
-        return [os.path.realpath(clip.main.path(CENTRE)) for clip in self.clips.clips]
+        return [os.path.realpath(clip.main.path(CENTRE)) for clip in self.index.clips]
 
     def __getitem__(self, index: int) -> Sample:
-        clip = self.clips.clips[index]
+        clip = self.index.clips[index]
         key = f"{clip.name}/im{CENTRE + 1}"
         with naming(key):
             sample = self._window(clip, CENTRE, middle_frames(self.num_frame), key)
@@ -259,11 +257,12 @@ def _septuplets(arguments: dict[str, Any], *, train: bool, single_gt: int | None
         general = "VideoTrainDataset" if single_gt is not None else "VideoRecurrentTrainDataset"
         general = general if train else "VideoTestDataset"
         first = found.reader.shown(other[0].main.folder)
-        raise ValueError(
+        error = ValueError(
             f"{first}: expected the {FRAMES} frames of a septuplet in each clip, got other numbers in "
             f"{len(other)} of {len(found.clips)}: {named}{'; ...' if len(other) > NAMED else ''}. Complete them, "
             f"or use {general} for clips of other lengths."
         )
+        report(error)
     return found
 
 

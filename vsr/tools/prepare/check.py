@@ -3,6 +3,7 @@
 import contextlib
 import functools
 import hashlib
+import logging
 import os
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -14,20 +15,20 @@ import numpy as np
 from vsr.config.findings import refusing
 from vsr.config.schema import Component, DatasetOptions, Options
 from vsr.data.augment import crop_fits, crop_size
-from vsr.data.build import dataset_of
+from vsr.data.build import dataset_of, section_of
 from vsr.data.files.array_parts import glimpse
-from vsr.data.files.extras import Extra
+from vsr.data.files.extras import Extras
 from vsr.data.files.folders import noted
-from vsr.data.files.picture_files import Source
-from vsr.data.files.reading import Reading, reading_as
+from vsr.data.files.images import list_roots
+from vsr.data.files.index import Row, parts_of
+from vsr.data.files.problems import collecting
+from vsr.data.files.reading import Reading
 from vsr.data.files.roots import holds_lmdb
-from vsr.data.fingerprint import Image, check_fingerprint, fingerprint, images_of, spread
+from vsr.data.fingerprint import check_fingerprint, fingerprint, images_of, spread
 from vsr.data.inspect.pairing.report import compare_pairs, compare_rows, describe
 from vsr.data.inspect.refusals import OF_THE_DATA
-from vsr.data.known_files import known_files, parts_of
-from vsr.media.arrays import ArrayRules
 from vsr.media.images import Frame
-from vsr.tools.prepare.check_names import roots_of, search, sections_of_parts
+from vsr.processes import logs
 from vsr.tools.prepare.check_values import Values, describe_values, values_of, within_budget
 from vsr.utils.parallel_map import map_files
 from vsr.utils.progress import Progress
@@ -116,15 +117,15 @@ def _check_set(key: str, section: DatasetOptions, options: Options, *, full: boo
         component = Component(type=section.dataset.type, args={**arguments, "cache_data": False})
         section = replace(section, dataset=component)
     dataset, images = None, None
-    with _reporting(result), reading_as(options.color, options.arrays):
+    with _reporting(result):
         try:
             dataset = dataset_of(options, key, section)
             images = images_of(dataset)
         except TypeError as error:
             result.notes.append(f"{error} The set could be built; its images were not checked.")
     if not result.ok:
-        with _reporting(result), reading_as(options.color, options.arrays):
-            images = search(section, options.scale, train=key == "train", tell=result.problem)
+        with _reporting(result):
+            images = _faulty_images(section, result, options)
     if images:
         _check_images(images, section, result, options, full=full)
     if dataset is not None and result.ok:
@@ -137,25 +138,46 @@ def _check_set(key: str, section: DatasetOptions, options: Options, *, full: boo
     return result, dataset
 
 
+def _faulty_images(section: DatasetOptions, result: SetCheck, options: Options) -> list[Row]:
+    """Build a set again that has failed: add all problems of its index, and return the rows that it has left."""
+    images = []
+    for name, part in _parts(section).items():
+        # An error that stops it even now is the known one, or one of any kind that follows from the lost files.
+        with collecting() as found, logs.muted(logging.WARNING), contextlib.suppress(Exception):
+            dataset_of(options, result.key, part)
+        for problem in dict.fromkeys(found.problems):
+            result.problem(problem)
+        for index in found.indexes[:1]:  # a second one is that of the sharp LQ
+            if any(clip.main.numbered for clip in index.clips):  # each frame of a video would repeat its problem
+                continue
+            images += [row._replace(key=f"{name}/{row.key}") if name else row for row in index.rows() if row.files]
+    return images
+
+
+def _parts(section: DatasetOptions) -> dict[str, DatasetOptions]:
+    """Return the sections of a mix's parts by name, as ``parts_of`` returns the data sets."""
+    parts = section.dataset.args.get("datasets")
+    if not isinstance(parts, list):
+        return {"": section}
+    found = {}
+    for number, part in enumerate(parts):
+        alone = section_of({key: value for key, value in part.items() if key != "weight"})
+        found[str(part.get("name") or number)] = alone
+    return found
+
+
 def _check_extras(dataset: Any, result: SetCheck, *, full: bool) -> None:
     """Read a sample of the files of the option ``extra``, or all."""
     for part in parts_of(dataset).values():
-        for extra in known_files(part).extras or ():
+        extras = getattr(part, "extras", None)
+        for extra in extras if isinstance(extras, Extras) else ():
             places = [(item, position) for item, clip in enumerate(extra.files) for position in range(len(clip.files))]
             chosen = places if full else list(spread(places, DECODED))
             what = f"datasets.{result.key}: reading extra.{extra.name}"
-            for error in _in_threads(functools.partial(_read_extra, extra), chosen, what):
-                if error is not None:
-                    result.problem(error)
+            for answer in _in_threads(lambda place: _or_error(extra.read, *place), chosen, what):  # noqa: B023
+                if isinstance(answer, str):
+                    result.problem(answer)
             result.notes.append(f"extra.{extra.name}: read {len(chosen)} of {len(places)} files")
-
-
-def _read_extra(extra: Extra, place: tuple[int, int]) -> Exception | None:
-    try:
-        extra.read(*place)
-    except (ValueError, OSError) as error:
-        return error
-    return None
 
 
 def _note_pairs(dataset: Any, result: SetCheck, options: Options, *, full: bool) -> None:
@@ -178,8 +200,11 @@ def _note_pairs(dataset: Any, result: SetCheck, options: Options, *, full: bool)
 
 def _storage(section: DatasetOptions) -> str:
     """Return the storage of the roots: disk, lmdb or both."""
-    sections = sections_of_parts(section).values() or [section]
-    roots = [root for part in sections for roots in roots_of(part.dataset.args).values() for root in roots]
+    roots: list[str] = []
+    for part in _parts(section).values():
+        for name, given in part.dataset.args.items():
+            if name.startswith("dataroot") and given and name not in ("dataroot_flow", "dataroot_disparity"):
+                roots += list_roots(given)
     kinds = {holds_lmdb(os.path.expanduser(root)) for root in roots}
     if len(kinds) > 1:
         return "both"
@@ -190,7 +215,7 @@ def _storage(section: DatasetOptions) -> str:
 
 
 def _check_images(
-    images: Sequence[Image], section: DatasetOptions, result: SetCheck, options: Options, *, full: bool
+    images: Sequence[Row], section: DatasetOptions, result: SetCheck, options: Options, *, full: bool
 ) -> None:
     """Read all headers and decode a sample."""
     sizes = _check_sizes(images, section, result, options.scale)
@@ -227,7 +252,7 @@ def _check_images(
 
 
 def _check_values(
-    images: Sequence[Image], chosen: Sequence[Image], looks: Sequence["_Look"], reading: Reading, result: SetCheck
+    images: Sequence[Row], chosen: Sequence[Row], looks: Sequence["_Look"], reading: Reading, result: SetCheck
 ) -> None:
     """Describe the values of the arrays. One wrong value stops a run, so more than the ``chosen`` ones are read."""
     decoded = {image.key for image in chosen}
@@ -243,7 +268,8 @@ def _check_values(
         )
         sources = (storage.source(path) for storage, path in files if storage.is_array(path) or reading.keeps_bands)
         to_read, is_complete = within_budget(sources, rules)
-        for values in _in_threads(functools.partial(_values, rules), to_read, f"datasets.{result.key}: values"):
+        read = functools.partial(_or_error, values_of, rules=rules)
+        for values in _in_threads(read, to_read, f"datasets.{result.key}: values"):
             if isinstance(values, Values):
                 found.append(values)
             if fault := values.fault if isinstance(values, Values) else values:
@@ -253,19 +279,12 @@ def _check_values(
             result.notes.append(f"{side}: the values of the other images were not checked; --full reads all files")
 
 
-def _values(rules: ArrayRules, source: Source) -> Values | str:
-    try:
-        return values_of(source, rules)
-    except (ValueError, OSError) as error:
-        return str(error)
-
-
-def _side(image: Image, path: str) -> str:
-    return "GT" if path == image.pair.gt else "LQ"
+def _side(image: Row, path: str) -> str:
+    return "GT" if path == image.gt else "LQ"
 
 
 def _check_sizes(
-    images: Sequence[Image], section: DatasetOptions, result: SetCheck, scale: int
+    images: Sequence[Row], section: DatasetOptions, result: SetCheck, scale: int
 ) -> dict[str, tuple[int, int]]:
     """Compare the sizes in the headers; return them by file, without files that cannot be read."""
     result.images = len(images)
@@ -283,23 +302,25 @@ def _check_sizes(
             if isinstance(answer, str):
                 result.problem(answer)
         gt, lq, sharp = answers
-        for path, answer, counter in zip((*image.pair[:2], image.sharp), answers, found, strict=True):
+        for path, answer, counter in zip(image.paths, answers, found, strict=True):
             if path is not None and isinstance(answer, tuple):
                 sizes[path] = answer
                 counter[_by(answer)] += 1
         if isinstance(gt, str) or isinstance(lq, str) or (gt is None and lq is None):
             continue
         try:
-            size = image.reader.fitted(*image.pair[:2], gt, lq).size
+            size = image.reader.fitted(image.gt, image.lq, gt, lq).size
             if isinstance(sharp, tuple) and sharp != size:
-                result.problem(f"{image.sharp}: expected LQ of {_by(size)}, like the blurred frame, got {_by(sharp)}.")
+                result.problem(
+                    f"{image.files[-1]}: expected LQ of {_by(size)}, like the blurred frame, got {_by(sharp)}."
+                )
             if image.in_clip:
                 by_clip[os.path.dirname(image.key)][_by(size)].append(os.path.basename(image.key))
         except ValueError as error:
             result.problem(error)
         downscale = image.reader.gt_downscale
         if gt and not crop_fits((gt[0] // downscale, gt[1] // downscale), crop):
-            small.append(f"{image.reader.shown(image.pair.gt)} ({_by(gt)})")
+            small.append(f"{image.reader.shown(image.gt)} ({_by(gt)})")
     if small:
         result.problem(f"{len(small)} images are smaller than gt_size {gt_size}: {some(small)}")
     result.gt, result.lq = map(_size_text, found[:2])
@@ -333,21 +354,20 @@ class _Look:
     faults: list[str] = field(default_factory=list)
 
 
-def _headers(image: Image) -> tuple[tuple[int, int] | str | None, ...]:
+def _headers(image: Row) -> tuple[tuple[int, int] | str | None, ...]:
     """Return the sizes of GT, LQ and sharp LQ: None if there is no file, a message if it cannot be read."""
-
-    def size(path: str | None) -> tuple[int, int] | str | None:
-        if path is None:
-            return None
-        try:
-            return image.storage_of(path).size(path)
-        except (ValueError, OSError) as error:
-            return str(error)
-
-    return tuple(map(size, (*image.pair[:2], image.sharp)))
+    return tuple(path and _or_error(image.storage_of(path).size, path) for path in image.paths)
 
 
-def _look(reading: Reading, image: Image) -> _Look:
+def _or_error(read: Callable[..., Any], *arguments: Any, **named: Any) -> Any:
+    """Return what a function reads, or the message of its error."""
+    try:
+        return read(*arguments, **named)
+    except (ValueError, OSError) as error:
+        return str(error)
+
+
+def _look(reading: Reading, image: Row) -> _Look:
     frames: list[Frame] = []
     look = _Look()
     for path in image.files:

@@ -1,5 +1,6 @@
 """Measure how fast this machine reads training samples from different kinds of storage."""
 
+import contextlib
 import os
 import shlex
 import time
@@ -14,11 +15,11 @@ import torch
 
 from vsr.config.schema import Component, DatasetOptions, Options
 from vsr.data.build import dataset_of
-from vsr.data.files.clips import ClipSet
+from vsr.data.files.clips import clips_of
 from vsr.data.files.images import list_roots
-from vsr.data.files.pairs import Pair
+from vsr.data.files.index import Row
 from vsr.data.files.roots import stem
-from vsr.data.known_files import known_files
+from vsr.data.fingerprint import images_of
 from vsr.data.loading.worker_count import worker_count
 from vsr.media.images import write_image
 from vsr.tools.prepare.lmdb_writer import Recipe, make_lmdb
@@ -78,15 +79,16 @@ def compare(options: Options, folder: Path, *, images: int = 60, seconds: float 
     arguments = section.dataset.args
     build = _builder(section, options)
     whole = build(arguments)
-    files = known_files(whole)
-    clips = files.clips if isinstance(files.clips, ClipSet) else None
-    source = clips or files
-    if source.named_pairs is None or source.reader is None or "dataroot_gt" not in arguments:
+    clips = clips_of(whole)
+    rows: list[Row] = []
+    with contextlib.suppress(TypeError):  # it does not list its images
+        rows = images_of(whole) if "dataroot_gt" in arguments else []
+    if not rows:
         raise ValueError(
             f"datasets.train.type: expected a data set of GT and LQ images in two roots, got {section.dataset.type}."
         )
-    pairs = source.named_pairs()
-    if options.color == "bands" or source.reader.storage.is_array(pairs[0][1].name):
+    storage = rows[0].reader.storage
+    if options.color == "bands" or storage.is_array(rows[0].files[0]):
         raise ValueError(
             "datasets.train: expected RGB or grey pictures, got arrays or color: bands, for which there is no LMDB to "
             "compare with. Crops are read fastest from .npy files, or with cache_data: true."
@@ -94,8 +96,8 @@ def compare(options: Options, folder: Path, *, images: int = 60, seconds: float 
     span = int(arguments.get("num_frame", 1)) * max(arguments.get("interval_list") or [1])
     if clips and len(whole) == len(clips.lengths):  # items are whole clips
         span = max(clips.lengths)
-    part = _part(pairs, images, span)
-    has_lq = _copy_part(part, source.reader.storage, folder, clips.depth if clips else None)
+    part = _part(rows, images, span)
+    has_lq = _copy_part(part, storage, folder, clips.depth if clips else None)
     kept = {key: value for key, value in arguments.items() if key not in (*_CHOICE, "cache_data", "io_backend")}
     kept |= {"val_partition": None} if "val_partition" in arguments else {}  # do not exclude copied clips
 
@@ -114,8 +116,8 @@ def compare(options: Options, folder: Path, *, images: int = 60, seconds: float 
         sets[name] = build(kept | made | {"io_backend": {"type": "lmdb"}})
         sizes[name] = _bytes([root for root in made.values() if root])
     fastest = _timed(sets, seconds)
-    speeds = [Speed(name, fastest[name], sizes[name] * len(pairs) // len(part)) for name in sets]
-    return Comparison(speeds, len(pairs), len(part), section)
+    speeds = [Speed(name, fastest[name], sizes[name] * len(rows) // len(part)) for name in sets]
+    return Comparison(speeds, len(rows), len(part), section)
 
 
 def advice(found: Comparison, *, free_memory: int, cores: int) -> list[str]:
@@ -166,33 +168,33 @@ def _builder(section: DatasetOptions, options: Options) -> Callable[[Mapping[str
     return build
 
 
-def _part(pairs: list[tuple[str, Pair]], count: int, needed: int) -> list[tuple[str, Pair]]:
+def _part(rows: list[Row], count: int, needed: int) -> list[Row]:
     """Return evenly spaced clips with at least ``count`` images in total, each with at least ``needed``."""
-    clips: dict[str, list[tuple[str, Pair]]] = {}
-    for key, pair in pairs:
-        clips.setdefault(os.path.dirname(key), []).append((key, pair))
+    clips: dict[str, list[Row]] = {}
+    for row in rows:
+        clips.setdefault(os.path.dirname(row.key), []).append(row)
     longest = max(count, needed)
     if len(clips) == 1:
-        return pairs[:longest]
-    part: list[tuple[str, Pair]] = []
-    for name in list(clips)[:: max(1, len(pairs) // count)]:
+        return rows[:longest]
+    part: list[Row] = []
+    for name in list(clips)[:: max(1, len(rows) // count)]:
         if len(part) < count:
             part += clips[name][:longest]
     return part
 
 
-def _copy_part(part: list[tuple[str, Pair]], storage: Any, folder: Path, depth: int | None) -> bool:
+def _copy_part(part: list[Row], storage: Any, folder: Path, depth: int | None) -> bool:
     """Write the images' files, or links to them, to the folders gt and lq; return whether there are LQ files.
 
     Clips that are identified by their last ``depth`` folders, and come from several roots, get the root's name in
     these.
     """
-    has_lq = all(pair.lq is not None for _, pair in part)
-    for key, pair in part:
-        for root, path in (("gt", pair.gt), ("lq", pair.lq if has_lq else None)):
+    has_lq = all(row.lq is not None for row in part)
+    for row in part:
+        for root, path in (("gt", row.gt), ("lq", row.lq if has_lq else None)):
             if path is None:
                 continue
-            above = os.path.dirname(key).split("/")
+            above = os.path.dirname(row.key).split("/")
             first = 1 if depth is None else len(above) - depth + 1
             target = folder / root / "_".join(above[:first]) / "/".join(above[first:]) / os.path.basename(path)
             target.parent.mkdir(parents=True, exist_ok=True)

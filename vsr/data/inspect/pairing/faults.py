@@ -24,6 +24,7 @@ from vsr.data.inspect.pairing.geometry import (
     warp,
     within,
 )
+from vsr.data.inspect.pairing.report import FIRST_PIXEL, SUBPIXEL, Fault
 from vsr.media.images import Array, Frame
 from vsr.media.optical_flow import dis_flow
 
@@ -35,18 +36,9 @@ WHOLE = 0.85  # LQ pixels from which a displacement is a whole pixel, as far as 
 UNLIKE = 0.8  # ``mismatch`` of their details above which two pictures have none in common
 LEVELS = 4  # mean difference of colour that counts if it has no known cause
 REMOVES = 0.6  # share of the mismatch that may be left after a fault is undone
-FIRST_PIXEL = "first pixel"  # a kind of LQ, which is a fault only for weights that were trained on another
-SUBPIXEL = "subpixel"  # a displacement that two cameras leave, however well they are aligned
 _SAME, _COARSE = np.eye(3), (16, 16)
 
 Frames = Callable[[int], Frame | None]
-
-
-class Fault(NamedTuple):
-    """A kind of fault (see ``report.FAULTS``), and the numbers that describe it."""
-
-    kind: str
-    values: tuple[float, ...] = ()
 
 
 def find_faults(lq_at: Frames, gt_at: Frames, other_view: Frame | None = None, *, reach: int = 1) -> list[Fault] | None:

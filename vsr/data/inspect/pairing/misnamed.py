@@ -6,9 +6,9 @@ from itertools import islice
 from pathlib import PurePath
 from typing import Any
 
-from vsr.data.files.clips import ClipSet
+from vsr.data.files.index import index_of, parts_of
 from vsr.data.inspect.pairing.roles import GT, LQ, pairs_among, role_of
-from vsr.data.known_files import known_files, parts_of
+from vsr.interfaces import EvaluationSet, with_defaults
 
 log = logging.getLogger(__name__)
 
@@ -17,13 +17,15 @@ LOOKED_AT = 1000  # names of files, among which pairs are searched
 
 def lq_among_truth(dataset: Any) -> str:
     """Return ``_lq_among`` for the GT of a data set."""
-    for known in map(known_files, parts_of(dataset).values()):
-        if isinstance(known.clips, ClipSet):
-            folders = [clip.source or clip.name for clip in known.clips.clips]
-            files = (f"{clip.name}/{file}" for clip in known.clips.clips for file in clip.main.files)
+    for part in parts_of(dataset).values():
+        index = index_of(part)
+        if index and index.clips:
+            folders = [clip.source or clip.name for clip in index.clips]
+            files = (f"{clip.name}/{file}" for clip in index.clips for file in clip.main.files)
         else:
-            folders = [key.rpartition("/")[0] for key in known.keys]
-            files = (f"{key}.png" for key in known.keys)
+            keys = with_defaults(part, EvaluationSet, keys=()).keys
+            folders = [key.rpartition("/")[0] for key in keys]
+            files = (f"{key}.png" for key in keys)
         if text := _lq_among(folders, files):
             return text
     return ""

@@ -12,7 +12,8 @@ from vsr.config import Options
 from vsr.config.dump import to_data
 from vsr.data.channels import in_groups
 from vsr.data.files.array_parts import glimpse
-from vsr.data.fingerprint import Image, some_images
+from vsr.data.files.index import Row
+from vsr.data.fingerprint import some_images
 from vsr.media.images import Frame
 from vsr.utils.levels import in_unit_range
 
@@ -53,16 +54,16 @@ def noise_warning(pictures: Iterable[Frame]) -> str:
 
 
 def noisy_truth(options: Options, key: str, dataset: Any) -> str:
-    """Return ``noise_warning`` for a data set that adds noise to its GT at scale 1; '' for other sets."""
-    if options.scale != 1 or not _has_noise(to_data(options.datasets[key])):
+    """Return ``noise_warning`` for a data set at scale 1 that adds noise to its GT; '' for other sets."""
+    if not _has_noise(to_data(options.datasets[key])):
         return ""
     with contextlib.suppress(TypeError, ValueError, OSError):  # it lists no files; damaged ones are reported elsewhere
-        return noise_warning(_truth(image) for image in some_images(dataset, SAMPLED) if image.pair.gt)
+        return noise_warning(_truth(image) for image in some_images(dataset, SAMPLED) if image.gt)
     return ""
 
 
-def _truth(image: Image) -> Frame:
-    storage, path = image.reader.storage, str(image.pair.gt)
+def _truth(image: Row) -> Frame:
+    storage, path = image.reader.storage, str(image.gt)
     video = storage.video_of(path)
     return video.reduced(path) if video else reduced(glimpse(storage, path), image.reader.gt_downscale)
 

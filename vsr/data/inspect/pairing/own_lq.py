@@ -9,9 +9,8 @@ import numpy as np
 
 from vsr.config import Options
 from vsr.data.files.array_parts import glimpse
-from vsr.data.files.clips import ClipSet
-from vsr.data.fingerprint import Image, some_images
-from vsr.data.known_files import known_files, parts_of
+from vsr.data.files.index import Row, index_of, parts_of
+from vsr.data.fingerprint import some_images
 from vsr.registry import DATASETS
 
 COMPARED = 4  # pairs of a set
@@ -28,19 +27,18 @@ def same_file(one: str, other: str) -> bool:
 
 
 def has_own_lq(options: Options, key: str, dataset: Any) -> bool:
-    """Return whether a part of a data set has its GT as LQ."""
+    """Return whether a part of a data set at scale 1 has its GT as LQ."""
     section = options.datasets[key]
     degrades_batches = key == "train" and options.train is not None and bool(options.training.batch_augment)
     may_degrade_itself = section.dataset.type not in DATASETS.table
-    if options.scale != 1 or section.degradations or degrades_batches or may_degrade_itself:
+    if section.degradations or degrades_batches or may_degrade_itself:
         return False
     return any(map(_has_own_lq, parts_of(dataset).values()))
 
 
 def _has_own_lq(part: Any) -> bool:
-    files = known_files(part)
-    lists_pairs = isinstance(files.clips, ClipSet) or (files.reader and files.views)
-    if not lists_pairs or getattr(part, "degradations", None):
+    index = index_of(part)
+    if not (index and index.has_pairs) or getattr(part, "degradations", None):
         return False
     try:
         return all(map(_is_one_picture, some_images(part, COMPARED)))
@@ -48,9 +46,9 @@ def _has_own_lq(part: Any) -> bool:
         return False
 
 
-def _is_one_picture(image: Image) -> bool:
+def _is_one_picture(image: Row) -> bool:
     """Return whether LQ has the pixels of GT, in whatever format each is stored."""
-    gt, lq = image.pair[:2]
+    gt, lq = image.gt, image.lq
     if not gt or not lq:
         return False
     return same_file(gt, lq) or np.array_equal(glimpse(image.reader.storage, gt), glimpse(image.reader.lq_storage, lq))

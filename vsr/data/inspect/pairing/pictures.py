@@ -1,6 +1,8 @@
-"""Read the files of pairs as the RGB pictures of 8 or 16 bits that the comparison expects."""
+"""Read the files of pairs as the RGB pictures of 8 or 16 bits that the comparison expects, and compare them."""
 
 import math
+from collections.abc import Callable, Sequence
+from functools import partial
 
 import numpy as np
 
@@ -8,7 +10,48 @@ from vsr.data.augment import Region
 from vsr.data.files.array_parts import middle
 from vsr.data.files.images import Storage
 from vsr.data.files.pairs import Pair, PairReader
+from vsr.data.inspect.pairing.faults import find_faults
+from vsr.data.inspect.pairing.report import OF_ANY_BANDS, Fault
+from vsr.data.inspect.pairing.rows import row_faults
 from vsr.media.images import Frame
+
+
+def pair_faults(
+    reader: PairReader, views: Callable[[int], Sequence[Pair]], index: int, length: int, reach: int, pixels: float
+) -> list[Fault] | None:
+    """Compare LQ with GT in the item ``index`` of ``length``, given the ``views`` of each; see ``find_faults``."""
+    pair, *right = views(index)
+    factor = reader.scale * reader.gt_downscale
+    if pair.gt is None or pair.lq in (None, pair.gt):
+        return None
+    pictures = PairPictures(reader, pair)
+    if pictures.area * (factor**2 + 1 + 2 * reach) > pixels:
+        return None
+
+    def read(side: Callable[[Pair], Frame], offset: int) -> Frame | None:
+        other = views(index + offset)[0] if 0 <= index + offset < length else None
+        return None if other is None or other.size != pair.size else side(other)
+
+    other_view = pictures.lq(right[0]) if right else None
+    faults = find_faults(partial(read, pictures.lq), partial(read, pictures.gt), other_view, reach=reach)
+    if faults is None or not reader.storage.keeps_bands:
+        return faults
+    if len(pictures.bands) > 1 and any(fault.kind == "unrelated" for fault in faults):
+        return None  # other bands, such as radar for a photo, need not look alike
+    return [fault for fault in faults if fault.kind in OF_ANY_BANDS]
+
+
+def view_faults(reader: PairReader, left: Pair, right: Pair, pixels: float) -> list[Fault] | None:
+    """Compare the views in LQ, which the network gets; in GT if LQ has no files, or too few details."""
+    pictures = PairPictures(reader, left)
+    for file, read, factor in ((left.lq, pictures.lq, 1), (left.gt, pictures.gt, reader.scale)):
+        if file is None or 2 * pictures.area * factor**2 > pixels:
+            continue
+        views = read(left), read(right)
+        faults = row_faults(*views, lq_height=len(views[0]) // factor, scale=reader.scale)
+        if faults is not None:
+            return faults
+    return None
 
 
 class PairPictures:

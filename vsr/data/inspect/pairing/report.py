@@ -4,20 +4,13 @@ import itertools
 import logging
 import time
 from collections import Counter, defaultdict
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from functools import partial
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 import numpy as np
 
 from vsr.config import findings
-from vsr.data.files.clips import ClipSet
-from vsr.data.files.pairs import Pair, PairReader
-from vsr.data.inspect.pairing.faults import FIRST_PIXEL, SUBPIXEL, Fault, find_faults
-from vsr.data.inspect.pairing.pictures import PairPictures
-from vsr.data.inspect.pairing.rows import row_faults
-from vsr.data.known_files import known_files, parts_of
-from vsr.media.images import Frame
+from vsr.data.files.index import indexes_of, parts_of
 from vsr.utils.text import some
 
 log = logging.getLogger(__name__)
@@ -26,6 +19,8 @@ AT_START, AT_START_MOST = 3, 12  # pairs of a set that a run compares, and if on
 SECONDS = 0.3  # of processor time, after which a run compares no further pair of a set without faults
 HALF_PIXEL = 0.45  # LQ pixels; two cameras displace some pairs so far, a wrong crop displaces all
 PIXELS = 16e6  # that a run decodes for one pair, at most
+FIRST_PIXEL = "first pixel"  # a kind of LQ, which is a fault only for weights that were trained on another
+SUBPIXEL = "subpixel"  # a displacement that two cameras leave, however well they are aligned
 _ALIGN = "Make true pairs with: vsr data align LQ GT OUT"
 _EXTRACT = "Extract the frames again with the right {}, or use: vsr data align LQ GT OUT"
 _EXCHANGE = "Exchange dataroot_gt and dataroot_lq, unless this is intended."
@@ -77,6 +72,13 @@ HARMLESS = ("colour", SUBPIXEL, FIRST_PIXEL)
 OF_ANY_BANDS = ("time", "shift", FIRST_PIXEL, SUBPIXEL, "scale", "rotation", "views", "crossed", "unrelated")
 
 
+class Fault(NamedTuple):
+    """A kind of fault (see ``FAULTS``), and the numbers that describe it."""
+
+    kind: str
+    values: tuple[float, ...] = ()
+
+
 class Compared(NamedTuple):
     """The faults of a pair that could be judged; ``clip`` is its clip or its part of a mix, or ''."""
 
@@ -95,86 +97,51 @@ def compare_pairs(dataset: Any, count: int | None, *, reach: int = 1, pixels: fl
         reach: See ``find_faults``.
         pixels: Skip pairs for which more pixels would have to be decoded.
     """
-    for name, part in parts_of(dataset).items():
-        files = known_files(part)
-        for index in _spread(len(files.clips if isinstance(files.clips, ClipSet) else part), count):
+    for name, index in indexes_of(dataset).items():
+        if not index.has_pairs:
+            continue
+        from vsr.data.inspect.pairing.pictures import pair_faults
+
+        for item in _scattered(len(index), count):
             try:
-                if isinstance(files.clips, ClipSet):
-                    clip, at = files.clips.locate(index)
+                if index.clips:
+                    clip, at = index.locate(item)
                     at = len(clip) // 2 if clip.main.files[0] == clip.main.files[-1] else at  # GT of the centre only
-                    faults = _faults(files.clips.reader, lambda i: [clip.pair(i)], at, len(clip), reach, pixels)  # noqa: B023
+                    faults = pair_faults(index.reader, lambda i: [clip.pair(i)], at, len(clip), reach, pixels)  # noqa: B023
                     group = name + clip.name
                     key = clip.key(at)
-                elif files.views and files.reader:
-                    faults = _faults(files.reader, files.views, index, len(part), reach, pixels)
-                    group = name
-                    key = str(files.views(index)[0].lq)
                 else:
-                    break
+                    faults = pair_faults(index.reader, index.pairs, item, len(index), reach, pixels)
+                    group = name
+                    key = str(index.pair(item).lq)
                 if faults is not None:
                     yield Compared(group, key, faults)
             except (ValueError, OSError) as error:
-                log.debug("pair %d was not compared: %s", index, error)
+                log.debug("pair %d was not compared: %s", item, error)
 
 
 def compare_rows(dataset: Any, count: int | None, *, pixels: float = np.inf) -> Iterator[Compared]:
     """Yield whether the rows of the two views correspond, for stereo pairs that are chosen as in ``compare_pairs``."""
-    for name, part in parts_of(dataset).items():
-        files = known_files(part)
-        if files.view_files is None or files.views is None or files.reader is None:
+    for name, index in indexes_of(dataset).items():
+        if index.views == 1:
             continue
-        for index in _spread(len(part), count):
+        from vsr.data.inspect.pairing.pictures import view_faults
+
+        for item in _scattered(len(index), count):
             try:
-                left, right = files.views(index)
-                faults = _row_faults(files.reader, left, right, pixels)
+                left, right = index.pairs(item)
+                faults = view_faults(index.reader, left, right, pixels)
                 if faults is not None:
-                    yield Compared(name, files.keys[index], faults)
+                    yield Compared(name, index.key(item), faults)
             except (ValueError, OSError) as error:
-                log.debug("the views of pair %d were not compared: %s", index, error)
+                log.debug("the views of pair %d were not compared: %s", item, error)
 
 
-def _row_faults(reader: PairReader, left: Pair, right: Pair, pixels: float) -> list[Fault] | None:
-    """Compare the views in LQ, which the network gets; in GT if LQ has no files, or too few details."""
-    pictures = PairPictures(reader, left)
-    for file, read, factor in ((left.lq, pictures.lq, 1), (left.gt, pictures.gt, reader.scale)):
-        if file is None or 2 * pictures.area * factor**2 > pixels:
-            continue
-        views = read(left), read(right)
-        faults = row_faults(*views, lq_height=len(views[0]) // factor, scale=reader.scale)
-        if faults is not None:
-            return faults
-    return None
-
-
-def _spread(length: int, count: int | None) -> Sequence[int]:
+def _scattered(length: int, count: int | None) -> Sequence[int]:
     """Return ``count`` indices, in an order of which every beginning is spread over the whole length."""
     if count is None or count >= length:
         return range(length)
     return list(dict.fromkeys(int((0.5 + 0.618034 * number) % 1 * length) for number in range(count)))
-
-
-def _faults(
-    reader: PairReader, views: Callable[[int], Sequence[Pair]], index: int, length: int, reach: int, pixels: float
-) -> list[Fault] | None:
-    pair, *right = views(index)
-    factor = reader.scale * reader.gt_downscale
-    if pair.gt is None or pair.lq in (None, pair.gt):
-        return None
-    pictures = PairPictures(reader, pair)
-    if pictures.area * (factor**2 + 1 + 2 * reach) > pixels:
-        return None
-
-    def read(side: Callable[[Pair], Frame], offset: int) -> Frame | None:
-        other = views(index + offset)[0] if 0 <= index + offset < length else None
-        return None if other is None or other.size != pair.size else side(other)
-
-    other_view = pictures.lq(right[0]) if right else None
-    faults = find_faults(partial(read, pictures.lq), partial(read, pictures.gt), other_view, reach=reach)
-    if faults is None or not reader.storage.keeps_bands:
-        return faults
-    if len(pictures.bands) > 1 and any(fault.kind == "unrelated" for fault in faults):
-        return None  # other bands, such as radar for a photo, need not look alike
-    return [fault for fault in faults if fault.kind in OF_ANY_BANDS]
 
 
 def describe(compared: Sequence[Compared], accepted: Collection[findings.Finding] = ()) -> tuple[list[str], list[str]]:

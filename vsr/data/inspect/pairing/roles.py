@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from pathlib import PurePath
 from typing import NamedTuple
 
-from vsr.data.files.side_words import GT_WORDS, GT_WORDS_ALONE, LQ_WORDS, LQ_WORDS_ALONE
+from vsr.data.files.affixes import GT_WORDS, GT_WORDS_ALONE, LQ_WORDS, LQ_WORDS_ALONE
 
 GT, LQ = "GT", "LQ"
 TRAIN, VAL, TEST = "train", "val", "test"

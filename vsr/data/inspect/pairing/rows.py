@@ -10,8 +10,8 @@ from typing import NamedTuple
 import cv2
 import numpy as np
 
-from vsr.data.inspect.pairing.faults import Fault
 from vsr.data.inspect.pairing.geometry import grey, levels, within
+from vsr.data.inspect.pairing.report import Fault
 from vsr.media.images import Array, Frame
 
 SIDE = 800  # long side in pixels at which larger views are compared

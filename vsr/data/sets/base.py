@@ -1,0 +1,68 @@
+"""What all data sets of image files share: their index, and the parts that are imported only if an option asks."""
+
+from collections.abc import Mapping, Sequence
+from functools import cached_property
+from typing import TYPE_CHECKING, Any, TypeVar
+
+from torch.utils.data import Dataset
+
+from vsr.data.files.clips import ClipSet
+from vsr.data.files.images import Roots
+from vsr.data.files.index import Index
+from vsr.data.sample import Sample
+
+if TYPE_CHECKING:
+    from vsr.data.degradations.pipeline import Degradations
+    from vsr.data.files.clip_flows import ClipFlows
+
+Root = TypeVar("Root", str | None, str | list[str] | None)
+
+CHECKED_AT_START = 1000  # evenly spaced single images whose headers are read before the first step
+
+
+class IndexedSet(Dataset[Sample]):
+    """Base of the data sets whose files are in an ``index``. By default each item of the index gives one sample."""
+
+    index: Index
+
+    def __len__(self) -> int:
+        return len(self.index)
+
+    @cached_property
+    def clip_names(self) -> list[str]:
+        return [clip.name for clip in self.index.clips]
+
+    @property
+    def gt_files(self) -> list[str]:
+        return self.index.gt_files()
+
+
+def lq_root(degradations: Sequence[Mapping[str, Any]], scale: int, dataroot_gt: Root, dataroot_lq: Root) -> Root:
+    """Return the root to use for LQ; raise ValueError if the roots do not go with the degradations."""
+    if not degradations:
+        return dataroot_lq
+    if dataroot_gt is None or dataroot_lq is not None:
+        advice = "Remove dataroot_lq, or degradations." if dataroot_gt is not None else "Remove degradations."
+        raise ValueError(
+            "degradations: expected a dataroot_gt to make LQ from, and no dataroot_lq, got "
+            f"dataroot_gt {dataroot_gt} and dataroot_lq {dataroot_lq}. {advice}"
+        )
+    # At scale 1 data sets require LQ files: give them those of GT, which have the right size.
+    return dataroot_gt if scale == 1 else None
+
+
+def build_degradations(options: Sequence[Mapping[str, Any]], scale: int, *, keep: int = 1) -> "Degradations | None":
+    """Return the degradations, or None for an empty list."""
+    if not options:
+        return None
+    from vsr.data.degradations.pipeline import Degradations
+
+    return Degradations(options, scale=scale, keep=keep)
+
+
+def open_flows(dataroot_flow: Roots | None, clips: ClipSet) -> "ClipFlows | None":
+    if dataroot_flow is None:
+        return None
+    from vsr.data.files.clip_flows import ClipFlows
+
+    return ClipFlows(dataroot_flow, clips)
