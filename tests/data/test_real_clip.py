@@ -39,7 +39,7 @@ def forms(tmp_path_factory: pytest.TempPathFactory) -> dict[str, dict[str, Any]]
 
 @pytest.mark.slow  # all frames of the video are decoded
 @pytest.mark.parametrize("kind", KINDS)
-@pytest.mark.long_except("VideoTrainDataset")
+@pytest.mark.long
 def test_a_real_clip_gives_the_same_windows_in_every_form(
     forms: dict[str, dict[str, Any]],
     kind: str,

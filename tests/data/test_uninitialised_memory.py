@@ -16,6 +16,7 @@ from vsr.registry import DATASETS, DEGRADATIONS
 
 @pytest.mark.slow
 @pytest.mark.skipif(platform.libc_ver()[0] != "glibc", reason="MALLOC_PERTURB_ is glibc's")
+@pytest.mark.long
 def test_all_data_sets_and_degradations_give_the_same_samples_whatever_fills_new_memory(tmp_path):
     command = [sys.executable, str(ROOT / "tests/support/sample_digests.py"), str(tmp_path)]
     first, second = (

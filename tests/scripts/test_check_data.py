@@ -1,12 +1,13 @@
 import json
 import subprocess
-import sys
+from collections.abc import Callable
 from pathlib import Path
+from typing import Any
 
 import numpy as np
 import pytest
-from killing import run_script
 
+from vsr.cli.main import main
 from vsr.media.images import write_image
 
 OPTIONS = """
@@ -32,12 +33,15 @@ def option_file(tmp_path: Path) -> Path:
     return tmp_path / "check.yml"
 
 
-def run(*arguments: str) -> subprocess.CompletedProcess[str]:
-    return run_script([sys.executable, "-m", "vsr", "data", "check", *arguments])
+@pytest.fixture
+def run(capsys: pytest.CaptureFixture[str]) -> Callable[..., subprocess.CompletedProcess[str]]:
+    def check(*arguments: str) -> subprocess.CompletedProcess[str]:
+        return subprocess.CompletedProcess(arguments, main(["data", "check", *arguments]), *capsys.readouterr())
+
+    return check
 
 
-@pytest.mark.slow
-def test_a_table_the_fingerprint_and_all_problems_are_printed(option_file: Path) -> None:
+def test_a_table_the_fingerprint_and_all_problems_are_printed(option_file: Path, run: Any) -> None:
     good = run("-opt", str(option_file))
     assert good.returncode == 0, good.stderr
     lines = good.stdout.splitlines()
@@ -58,7 +62,7 @@ def test_a_table_the_fingerprint_and_all_problems_are_printed(option_file: Path)
     assert (result["key"], result["ok"], len(result["problems"])) == ("val", False, 26)
 
 
-def test_a_mistake_in_the_option_file_is_one_message(option_file: Path) -> None:
+def test_a_mistake_in_the_option_file_is_one_message(option_file: Path, run: Any) -> None:
     for arguments in (["-opt", str(option_file), "--set", "scale=x"], ["-opt", "none.yml"]):
         found = run(*arguments)
         assert found.returncode == 1

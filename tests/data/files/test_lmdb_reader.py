@@ -364,6 +364,7 @@ def read_in_child(storage: LmdbStorage, paths: list[str], connection: Any) -> No
         pytest.param(edvr_2019, "spawn", marks=pytest.mark.slow),
     ],
 )
+@pytest.mark.long_cases("*-spawn")
 def test_workers_read_what_the_main_process_has_open(tmp_path: Path, make: Any, method: str) -> None:
     frames = images()
     root, storage = make(tmp_path / "gt.lmdb", frames), LmdbStorage()

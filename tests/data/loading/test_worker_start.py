@@ -103,6 +103,7 @@ SLOW = [pytest.param(method, marks=pytest.mark.slow) for method in ("forkserver"
 
 
 @pytest.mark.parametrize("method", ["copied", "fork", *SLOW])
+@pytest.mark.long_except("copied", "fork")
 def test_every_data_set_gives_the_same_samples_however_its_workers_start(
     method: str, registered: dict[str, Any]
 ) -> None:
@@ -222,6 +223,7 @@ class Slow(Dataset[int]):
 
 @pytest.mark.skipif(sys.platform != "linux", reason="needs /proc")
 @pytest.mark.parametrize("method", SLOW)
+@pytest.mark.long_except("forkserver")
 def test_workers_that_are_not_forked_end_with_a_killed_run(method: str, tmp_path: Path) -> None:
     note = tmp_path / "workers"
 
@@ -263,6 +265,7 @@ def signalled_at_start(run: int) -> Signalled:
 
 @pytest.mark.skipif(sys.platform == "win32", reason="needs signals")
 @pytest.mark.parametrize("method", SLOW)
+@pytest.mark.long_except("spawn")
 def test_a_worker_survives_signals_while_it_starts(method: str) -> None:
     if forkserver._forkserver._forkserver_pid:  # the server of an earlier test may block other signals
         os.kill(forkserver._forkserver._forkserver_pid, signal.SIGKILL)

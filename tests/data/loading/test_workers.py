@@ -97,6 +97,7 @@ def _quick(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.mark.parametrize(
     ("training", "method"), [(True, "fork"), (False, "fork"), pytest.param(True, "forkserver", marks=pytest.mark.slow)]
 )
+@pytest.mark.long_except("True-fork-*", "False-fork-raises", "*-SIGKILL")
 def test_the_error_names_the_sample_and_no_process_is_left(trouble: str, training: bool, method: Any) -> None:
     section = DatasetOptions(dataset=Component(type="x"), num_worker_per_gpu=2, worker_start_method=method)
     list(build_val_loader([0, 1], section, rank=0, world_size=1, pin_memory=False))  # a fork server starts, and stays

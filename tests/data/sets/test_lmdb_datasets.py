@@ -72,6 +72,7 @@ def samples(roots: Path, kind: str, arguments: dict[str, Any], suffix: str, **mo
 
 @pytest.mark.parametrize("encoding", ENCODINGS)
 @pytest.mark.parametrize("case", CASES)
+@pytest.mark.long_except("*-tiles", "window-*", "image crops-*", "test *", "images-*")
 def test_samples_are_those_of_files(roots: Path, case: str, encoding: str) -> None:
     kind, arguments = CASES[case]
     names, expected = samples(roots, kind, arguments, "")
@@ -161,6 +162,7 @@ def trained(roots: Path, tmp_path: Path, suffix: str, backend: str) -> list[torc
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_training_from_each_encoding_ends_in_the_same_weights(roots: Path, tmp_path: Path) -> None:
     expected = trained(roots, tmp_path, "", "disk")
     for encoding in ENCODINGS:

@@ -112,6 +112,7 @@ def test_bad_arguments_are_named(photos, arguments, message):
         ("PhotoClipRecurrentDataset", "{type: NanoVSR, num_feat: 4, num_blocks: 1}"),
     ],
 )
+@pytest.mark.long_except("PhotoClipDataset-*")
 def test_video_networks_train_and_validate_on_photos(photos, tmp_path, monkeypatch, kind, network):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "val").mkdir()

@@ -433,6 +433,7 @@ def bunny(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_a_real_video_gives_the_same_samples_from_every_container(
     tmp_path: Path, bunny: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

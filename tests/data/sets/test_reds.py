@@ -283,6 +283,7 @@ def options_of(reds: Path, val: str, *more: str) -> Any:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_a_run_trains_resumes_and_gives_what_an_unbroken_one_gives(reds: Path, flows: str) -> None:
     train(options_of(reds, "'000'", "name=one", f"datasets.train.dataroot_flow={flows}"))
     train(options_of(reds, "'000'", "name=two", "train.total_iter=1"))

@@ -103,6 +103,7 @@ def test_windows_are_those_of_the_official_data_set(write_clip: Any) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("interval", [1, 2])
+@pytest.mark.long_except("2")
 def test_a_window_that_does_not_fit_is_moved_anywhere_in_its_clip(write_clip: Any, interval: int) -> None:
     root = write_clip("gt", "000", count=9, size=(8, 8))
     dataset = VideoTrainDataset(dataroot_gt=str(root), scale=2, num_frame=3, gt_size=4, interval_list=[interval])

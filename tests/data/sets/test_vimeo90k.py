@@ -226,6 +226,7 @@ EDVR = "{type: EDVR, num_frame: 7, num_feat: 8, deformable_groups: 2, num_extrac
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_a_run_trains_validates_resumes_and_tests(vimeo: Path) -> None:
     for path in (vimeo / "vimeo_septuplet/sequences" / CLIPS[3]).iterdir():  # no frame of training
         write_image(path, read_image(path)[:, ::-1])

@@ -38,10 +38,12 @@ def problems(request, tmp_path, monkeypatch):
     return check
 
 
+@pytest.mark.long_except("Video*")
 def test_good_data_have_no_problem(problems):
     assert problems() == []
 
 
+@pytest.mark.long_except("Video*")
 def test_a_damaged_mask_is_named(problems):
     Path("masks/a/01_mask.png").write_bytes(b"no image")
     (problem,) = problems()
