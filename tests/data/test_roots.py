@@ -161,6 +161,7 @@ def test_any_root_may_be_an_lmdb_and_samples_stay_the_same(folder: Path, kind: s
 def test_files_where_an_lmdb_was_expected_are_reported_and_a_broken_one_is_refused(
     folder: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
+    caplog.set_level("INFO", "vsr")
     roots = {name: paths[0] for name, paths in given(folder, "reds").items()}
     build("VideoTrainDataset", **roots, io_backend={"type": "lmdb"})
     assert (
