@@ -102,9 +102,9 @@ class Report:
     def frame_writer(self, test_set: LoadedSet) -> OnFrame | None:
         """Return the function that saves the restored frames of a set; None: they are not saved."""
         options = self._model.options
-        return (
-            frame_writer(_pictures_of(test_set, self._root), options.val.suffix, test_set) if _saves(options) else None
-        )
+        if not _saves(options):
+            return None
+        return frame_writer(_pictures_of(test_set, self._root), options.val.suffix, test_set)
 
     def output_writer(self, name: str) -> OnFrame:
         """Return the function that saves further pictures into the folder of this name."""

@@ -60,7 +60,7 @@ def train(
     began = began or time.monotonic()
     with open_run(options, fresh=fresh, keep=keep) as (options, folder, device):
         launch = Launch(device=device, keep=keep, began=began, earlier_stage=earlier_stage, callback=callback)
-        if (step := step_without_state(options, folder)) is not None:
+        if (step := step_without_state(options, folder)) is not None:  # it is finished, and can only be measured
             from vsr.engine.validating.from_weights import validate_from_weights
 
             validate_from_weights(options, folder, launch, step)
