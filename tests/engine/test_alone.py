@@ -157,6 +157,7 @@ def test_a_resumed_run_that_compares_has_the_same_weights_and_prints_the_differe
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_two_processes_measure_what_one_does(tiny, tmp_path):
     settings = [ALONE, "val.crop_frames=1", "train.total_iter=1", "val.val_at=[0]"]
     train(options_of(tiny, *settings, name="one"))

@@ -107,7 +107,7 @@ TASKS = {  # files, bands of LQ and GT, the network, the scale, the range, and t
 
 @pytest.mark.slow
 @pytest.mark.parametrize("task", TASKS)
-@pytest.mark.long_cases("EDVR *")
+@pytest.mark.long_except("four channels to three")
 def test_a_run_resumes_tests_and_restores_and_its_psnr_is_that_of_the_saved_files(task):
     names, lq_bands, gt_bands, network, scale, (low, high), dtype = TASKS[task]
     write_pairs(names, lq_bands, gt_bands, scale=scale, low=low, high=high, dtype=dtype)

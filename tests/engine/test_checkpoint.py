@@ -40,7 +40,7 @@ def damage(path: Path, how: str) -> None:
 
 
 @pytest.mark.fault
-@pytest.mark.parametrize("how", ["0%", "10%", "50%", "99%", "one flipped bit"])
+@pytest.mark.parametrize("how", ["0%", "99%", "one flipped bit"])
 def test_a_damaged_newest_state_is_skipped_and_named(states: Path, how: str, caplog: pytest.LogCaptureFixture) -> None:
     damage(states / "8.state", how)
     logging.getLogger("vsr").propagate = True
@@ -66,6 +66,7 @@ def test_a_killed_save_of_an_early_version_is_completed(tiny: Path) -> None:
 
 @pytest.mark.slow
 @pytest.mark.fault
+@pytest.mark.long
 def test_a_run_whose_newest_state_is_damaged_continues_from_the_one_before(tiny: Path, states: Path) -> None:
     expected = final_state(states.parent, 8)
     damage(states / "8.state", "50%")

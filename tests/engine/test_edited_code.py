@@ -73,6 +73,7 @@ def mutate(chance):
 
 
 @pytest.mark.parametrize("seed", range(4))
+@pytest.mark.long_except("0")
 def test_random_edits_are_never_the_same_run_if_the_weights_differ(lab, seed):
     chance = random.Random(seed)
     assert lab.run("train", "-opt", "x.yml") == 0
@@ -199,6 +200,7 @@ def test_a_run_that_is_stopped_resumed_and_finished_calls_the_users_code_only_to
 
 
 @pytest.mark.parametrize("name", ["helper", "loss", "arrays made again"])
+@pytest.mark.long_cases("loss")
 def test_a_stopped_run_is_refused_after_an_edit_loses_nothing_and_goes_on_by_the_printed_command(stopped, name):
     before = files_in(RUN)
     change, words = HARMFUL[name]
@@ -298,6 +300,7 @@ def test_old_weights_are_refused_to_an_edited_network_and_the_true_results_stay(
     assert "edited: not the results of the run" in one_run.text
 
 
+@pytest.mark.long
 def test_a_finished_run_that_is_kept_for_other_options_stays_as_it_was_trained(lab):
     assert lab.run("train", "-opt", "x.yml") == 0
     edit("x.yml", "{type: OwnNet}", "{type: OwnNet, width: 6}")

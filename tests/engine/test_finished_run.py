@@ -48,6 +48,8 @@ def test_a_run_without_its_states_is_protected_too(tiny):
         vsr.train(tiny, SHORT | {"network_g.dropout": 0.0, "val.metrics.psnr.crop_border": 2})
 
 
+@pytest.mark.slow
+@pytest.mark.long
 def test_a_run_that_stopped_early_is_finished_until_its_rule_is_relaxed(tiny):
     assert vsr.train(tiny, IMPATIENT).history[-1]["step"] == 2
     with pytest.raises(ValueError, match=r"network_g\.dropout"):

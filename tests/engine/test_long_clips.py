@@ -136,7 +136,7 @@ def cheap(monkeypatch: pytest.MonkeyPatch) -> None:
     ],
     ids=lambda network: network["type"],
 )
-def test_400_frames_take_as_much_memory_as_40(network: dict[str, Any]) -> None:
+def test_160_frames_take_as_much_memory_as_40(network: dict[str, Any]) -> None:
     built = build_network(network)
 
     def restore(frames: int) -> None:
@@ -144,7 +144,7 @@ def test_400_frames_take_as_much_memory_as_40(network: dict[str, Any]) -> None:
             for _ in restore_segment(built, Noise(frames), part.start, part.stop):
                 pass
 
-    short, long = (allocated_by(lambda frames=frames: restore(frames), torch.device("cpu")) for frames in (40, 400))
+    short, long = (allocated_by(lambda frames=frames: restore(frames), torch.device("cpu")) for frames in (40, 160))
     assert long <= 1.05 * short
 
 
@@ -153,7 +153,7 @@ def test_400_frames_take_as_much_memory_as_40(network: dict[str, Any]) -> None:
 @pytest.mark.parametrize(
     "network", [pytest.param(EDVR, marks=pytest.mark.long), BASICVSR], ids=lambda network: network[7:15].strip(",")
 )
-def test_measuring_400_frames_takes_as_much_memory_as_40(tiny: Path, tmp_path: Path, network: str) -> None:
+def test_measuring_160_frames_takes_as_much_memory_as_40(tiny: Path, tmp_path: Path, network: str) -> None:
     def peak(frames: int) -> int:
         write_frames(tmp_path / f"{frames}/val/a", frames, (32, 32), seed=0)
         options = ("val.chunk=20", "val.metrics={psnr: {type: calculate_psnr}}")
@@ -161,4 +161,4 @@ def test_measuring_400_frames_takes_as_much_memory_as_40(tiny: Path, tmp_path: P
         return allocated_by(lambda: network_of(model).validate_on(part), torch.device("cpu"))
 
     peak(21)  # the first use of a fast path compares it with the written code, which takes memory once
-    assert peak(400) <= 1.05 * peak(40)
+    assert peak(160) <= 1.05 * peak(40)

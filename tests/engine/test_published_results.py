@@ -10,6 +10,7 @@ from vsr.config import dump_options, load_options
 from vsr.config.published import PublishedResult, PublishedSet, published
 from vsr.config.published_match import match_recipe
 from vsr.engine.test import test as run_test
+from vsr.reports.costs import Cost
 from vsr.reports.published import format_published, notes_on_bicubic, with_bicubic, with_data, with_shifted_lq
 from vsr.reports.summary import Results
 from vsr.runs.weights.load import build_network
@@ -84,6 +85,8 @@ def test_edvrs_results_on_blurred_frames_are_only_for_basicsrs_padding(track):
     assert (other.results, other.changed) == ((), ["datasets.test.padding"])
 
 
+@pytest.mark.slow
+@pytest.mark.long
 def test_every_recipe_finds_its_own_results():
     for recipe, results in published().results.items():
         options = recipes.load(recipes.RECIPES / f"{recipe}.yml")
@@ -100,6 +103,7 @@ def test_a_bicubic_value_near_the_published_one_agrees():
 
 @pytest.mark.slow
 def test_a_test_prints_the_differences_and_that_other_data_have_another_bicubic_value(tmp_path, caplog, monkeypatch):
+    monkeypatch.setattr("vsr.engine.test_report.cost_to_store", lambda *_: Cost(1))  # counting takes seconds
     write_frames(tmp_path / "gt" / "a", 2, (64, 64), seed=0)
     torch.save({"params": build_network(load_options(VID4).network_g.as_option()).state_dict()}, tmp_path / "mine.pth")
     overrides = [

@@ -66,6 +66,7 @@ def test_a_schedule_equals_a_run_that_is_resumed_with_the_sizes_of_each_phase(
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("every", "before"), [(2, 4), (3, 5), (5, 8)])  # the state: before, at and after a boundary
+@pytest.mark.long_except("3-5")
 def test_resuming_across_a_boundary_is_exact(
     tiny: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, every: int, before: int
 ) -> None:

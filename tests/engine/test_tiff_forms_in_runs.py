@@ -78,7 +78,7 @@ def pixels_of(path):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("kind", DATA)
-@pytest.mark.long_cases("rgb_of_16_bits", "*_with_a_range")
+@pytest.mark.long_except("five_bands")
 def test_every_layout_and_codec_trains_tests_and_restores_like_a_plain_file(kind, capfd):
     bands, dtype, more = DATA[kind]
     rng = np.random.default_rng(0)

@@ -24,7 +24,7 @@ from vsr.models.restoration import RestorationModel
 from vsr.models.video import VideoModel
 from vsr.registry import MODELS
 from vsr.reports.results import Best, format_bests
-from vsr.runs.validations import BestValue, beats
+from vsr.runs.validations import BestValue, beats, read_state
 from vsr.runs.weights.load import build_network
 from vsr.utils.records import Record
 
@@ -103,12 +103,18 @@ SHAPES = [
 
 
 @pytest.mark.parametrize("content", SHAPES)
+def test_a_record_of_best_values_of_another_shape_is_damaged(tmp_path: Path, content: str) -> None:
+    (tmp_path / "validation.json").write_text(content)
+    with pytest.raises(ValueError, match=r"expected stored validation results|Expecting"):
+        read_state(tmp_path)
+
+
 def test_a_damaged_record_of_best_values_is_reported_and_recreated(
-    tiny: Path, tmp_path: Path, content: str, caplog: pytest.LogCaptureFixture
+    tiny: Path, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     file = tmp_path / "experiments" / "tiny" / "validation.json"
     file.parent.mkdir(parents=True)
-    file.write_text(content)
+    file.write_text("[]")
     train(options_of(tiny, *SHORT, "train.total_iter=2"))
     assert "validation.json: ignored, as it could not be read" in caplog.text
     assert remembered(tmp_path)["best"]["step"] == 2

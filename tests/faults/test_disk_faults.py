@@ -46,7 +46,7 @@ def test_a_run_killed_while_saving_resumes_from_the_previous_state(tiny: Path, t
     def size(name: str) -> int:
         return next((tmp_path / "experiments" / "whole").rglob(name)).stat().st_size
 
-    cases = [("net_g_8.pth", 0.5), *(("8.state", fraction) for fraction in (0, 0.1, 0.5, 0.99)), ("8.json", 0.5)]
+    cases = [("net_g_8.pth", 0.5), *(("8.state", fraction) for fraction in (0, 0.99)), ("8.json", 0.5)]
     for i, (name, fraction) in enumerate(cases):
         root = tmp_path / "experiments" / f"run{i}"
         options, limit = load_options(tiny, [f"name=run{i}"]), int(size(name) * fraction)

@@ -157,7 +157,9 @@ def at_save(number: int, within: Callable[[], contextlib.AbstractContextManager[
 @pytest.mark.fault
 @pytest.mark.parametrize("files", range(4))
 def test_an_interrupted_removal_of_an_old_state_is_finished_later(tmp_path: Path, files: int) -> None:
-    folder = SimpleNamespace(models=tmp_path / "models", states=tmp_path / "training_states", resumed_from=[])
+    folder = SimpleNamespace(
+        models=tmp_path / "models", states=tmp_path / "training_states", is_of_basicsr=lambda _: False
+    )
     for pattern in (
         "models/net_g_{}.pth",
         "models/net_d_{}.pth",

@@ -184,6 +184,7 @@ def test_a_terminal_that_is_closed_does_not_end_the_run(tiny: Path, root: Path, 
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_a_run_continues_when_head_closes_its_output(tiny: Path, root: Path) -> None:
     command = f'"{sys.executable}" train.py -opt "{tiny}" 2>&1 | head -1; exit ${{PIPESTATUS[0]}}'
     path = f"{ROOT}:{ROOT / 'tests/support'}"

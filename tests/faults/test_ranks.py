@@ -29,6 +29,7 @@ def root_cause(output: str) -> str:
 
 
 @pytest.mark.parametrize("interval", [0.1, 3], ids=["quick torchrun", "slow torchrun"])
+@pytest.mark.long_cases("quick torchrun")
 def test_a_killed_process_is_named_and_all_others_stop(
     tiny: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, interval: float
 ) -> None:
@@ -156,6 +157,7 @@ VideoTrainDataset.__getitem__ = getitem
 """
 
 
+@pytest.mark.long
 def test_a_hanging_worker_is_named_before_the_other_processes_time_out(
     tiny: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -178,6 +178,7 @@ def test_a_server_that_hangs_blocks_no_process(server: Server, caplog: pytest.Lo
     dropped, unsent = warnings_of(caplog)
     assert "too slow" in dropped
     assert "not sent within 0.1 s" in unsent
+    server.fail = True  # so that the thread ends
     server.hang.set()
     plots._thread.join(10)
 

@@ -176,6 +176,7 @@ class StopHereError(Exception):
 # Right after going back, before a state knows of it; and with one that does.
 @pytest.mark.slow
 @pytest.mark.parametrize("when", [5, 7])
+@pytest.mark.long_cases("7")
 def test_a_run_stopped_after_a_rollback_resumes_exactly(
     tiny: Path, tmp_path: Path, before_step: Any, monkeypatch: pytest.MonkeyPatch, when: int
 ) -> None:

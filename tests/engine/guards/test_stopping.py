@@ -35,11 +35,11 @@ def stop(process: subprocess.Popen[str], number: int, *, whole_group: bool = Fal
     ("number", "whole_group", "world", "status", "method"),
     [
         (signal.SIGTERM, False, 1, 0, "fork"),
-        (signal.SIGUSR1, False, 1, 0, "fork"),
-        (signal.SIGTERM, True, 1, 0, "fork"),  # as schedulers do: the workers get it, too
+        pytest.param(signal.SIGUSR1, False, 1, 0, "fork", marks=pytest.mark.long),
+        pytest.param(signal.SIGTERM, True, 1, 0, "fork", marks=pytest.mark.long),
         (signal.SIGINT, True, 1, 130, "fork"),
         (signal.SIGTERM, False, 2, 1, "fork"),  # torchrun itself makes it a 1
-        (signal.SIGTERM, True, 1, 0, OF_GPUS),
+        (signal.SIGTERM, True, 1, 0, OF_GPUS),  # as schedulers do: the workers get it, too
         pytest.param(signal.SIGUSR1, True, 1, 0, OF_GPUS, marks=pytest.mark.long),
         pytest.param(signal.SIGHUP, True, 1, 0, OF_GPUS, marks=pytest.mark.long),
         pytest.param(signal.SIGINT, True, 1, 130, OF_GPUS, marks=pytest.mark.long),

@@ -106,7 +106,9 @@ def test_a_diverged_run_without_a_psnr_is_compared_on_training_samples(tiny, cap
     [
         "{type: MSRResNet, num_feat: 4, num_block: 1, upscale: 2}",
         "{type: WindowNet, num_frame: 3, width: 8}",
-        pytest.param("{type: BasicVSR, num_feat: 4, num_block: 1, scale: 2}", marks=pytest.mark.slow),
+        pytest.param(
+            "{type: BasicVSR, num_feat: 4, num_block: 1, scale: 2}", marks=[pytest.mark.slow, pytest.mark.long]
+        ),
     ],
 )
 def test_a_diverged_run_on_whole_clips_is_compared_with_any_kind_of_network(tiny, clips, caplog, network):

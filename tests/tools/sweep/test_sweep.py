@@ -133,6 +133,7 @@ def test_wrong_seeds_and_baselines_are_refused(file: Path, lines: str, message: 
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_the_table_of_a_sweep_has_a_row_for_each_variant(
     file: Path, tiny: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
