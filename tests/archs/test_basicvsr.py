@@ -40,6 +40,7 @@ def small(name: str, **arguments: Any) -> Any:
         pytest.param("iconvsr_reds", marks=pytest.mark.slow),
     ],
 )
+@pytest.mark.long_cases("iconvsr_reds")
 def test_keys_in_their_order_and_outputs_are_the_official_ones(model_id: str) -> None:
     check_official(model_id)
 
@@ -222,6 +223,7 @@ def test_the_published_weights_reach_their_figure_on_a_real_video() -> None:
 
 @pytest.mark.parametrize("name", ["BasicVSR", "BasicVSRPlusPlus", "RealViformer", "IART", "MIAVSR"])
 @pytest.mark.slow
+@pytest.mark.long_cases("MIAVSR", "BasicVSRPlusPlus")
 def test_what_a_training_step_computes_twice_changes_no_gradient(name: str) -> None:
     sizes: dict[str, Any] = {"depths": [2], "num_heads": [2], "window_size": [3, 4, 4], "embed_dim": 8}
     arguments = {

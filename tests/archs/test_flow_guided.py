@@ -152,6 +152,7 @@ def test_guided_weights_are_detected(form, tmp_path):
 
 @pytest.mark.parametrize("was_guided", [False, True])
 def test_weights_of_the_other_kind_are_refused_or_warned_of(was_guided, caplog):
+    caplog.set_level("INFO")
     weights = EDVR(**SMALL, flow_guided=was_guided).state_dict()
     other = EDVR(**SMALL, flow_guided=not was_guided)
     text = f"trained with flow_guided: {str(was_guided).lower()}"

@@ -39,6 +39,7 @@ def randomised(network: nn.Module) -> nn.Module:
     [pytest.param(name, marks=[pytest.mark.slow] * (name in LARGE)) for name in model_ids("nafnet")
      if not name.startswith("nafnetsr")],
 )  # fmt: skip
+@pytest.mark.long_cases("nafnet_*_w32-*")  # nafnetlocal_gopro_w32 has the published size in CI
 def test_keys_and_outputs_are_the_official_ones(model_id: str, fused: bool, monkeypatch: pytest.MonkeyPatch) -> None:
     if not fused:
         monkeypatch.setattr(naf_block, "usable", lambda x: False)

@@ -31,6 +31,7 @@ def randomised(network: nn.Module) -> nn.Module:
         for name in [*model_ids("nafssr"), *model_ids("nafnetsr")]
     ],
 )
+@pytest.mark.long_cases("nafssr_B_*")
 def test_keys_and_outputs_are_the_official_ones(model_id: str) -> None:
     network, facts = build(model_id), manifest(model_id)
     assert [list(entry) for entry in state_of(network)] == facts["state_dict"]

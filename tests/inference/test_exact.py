@@ -33,7 +33,7 @@ NETWORKS: list[dict[str, Any]] = [
 
 @pytest.mark.slow
 @pytest.mark.parametrize("options", NETWORKS, ids=lambda options: options["type"])
-@pytest.mark.long_cases("IART", "IconVSR", "MIAVSR")
+@pytest.mark.long_except("BasicVSR", "BasicVSRPlusPlus1", "GatedLKVSR*")
 def test_segments_are_those_of_the_whole_clip_in_any_order_and_again(options: dict[str, Any], tmp_path: Path) -> None:
     torch.manual_seed(0)
     network = build_network(options).eval()

@@ -73,7 +73,7 @@ def test_a_network_of_one_size_becomes_an_onnx_model(name: str, tmp_path: Path) 
 @pytest.mark.parametrize(
     "name", [name for name in EXPORTED if name not in ONE_SIZE - {*NO_DYNAMIC_SIZE} | {*LIKE_ANOTHER}]
 )
-@pytest.mark.long_except("EDVR")
+@pytest.mark.long_except("LKVSR")
 def test_every_network_becomes_an_onnx_model_of_any_size_but_those_listed(name: str, tmp_path: Path) -> None:
     network = randomised(name)
     least = -(-max(32, network.min_size) // 32) * 32
@@ -99,9 +99,7 @@ def test_every_network_becomes_an_onnx_model_of_any_size_but_those_listed(name: 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", [name for name in EXPORTED if name not in LIKE_ANOTHER])
-@pytest.mark.long_cases("BasicVSR", "DUF", "FMANet", "MemoryEDVR", "RealViformer", "SpyNet", "TOFlow", "TSPANv2")
-@pytest.mark.long_cases("RecurrentLKVSR", "GatedLKVSR", "RelayLKVSR", "GuidedNAFSSR")  # refused, as NAFSSR is
-@pytest.mark.long_cases("HAT", "Baseline", "BaselineLocal")  # like SwinIR, NAFNet and NAFNetLocal
+@pytest.mark.long_except("EDVR", "NAFNet", "NAFSSR", "SwinIR", "ConvLSTM")  # NAFSSR is refused
 def test_every_network_becomes_a_program_of_any_batch_but_those_listed(name: str) -> None:
     network = randomised(name)
     arguments = {"size": sides(network, multiples=(5, 3)), "dynamic": ["batch"], **a_form(network)}
@@ -136,6 +134,7 @@ CASES: dict[str, tuple[dict[str, Any], bool]] = {
 
 @pytest.mark.slow
 @pytest.mark.parametrize("case", CASES)
+@pytest.mark.long_except("of uneven settings", "without both")
 def test_a_deformable_convolution_becomes_deform_conv(case: str, tmp_path: Path) -> None:
     settings, masked = CASES[case]
     torch.manual_seed(0)

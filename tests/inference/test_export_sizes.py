@@ -49,6 +49,7 @@ def exported(kind, network, folder, size=(32, 32)):
         ("players", lambda h, w: w > 4000, "width.* <= "),
     ],
 )
+@pytest.mark.long_cases("players-*")
 def test_a_trace_that_holds_only_for_small_frames_is_refused(kind, is_large, condition, tmp_path):
     with pytest.raises(ValueError, match=f"its trace holds only if .*{condition}"):
         exported(kind, Switching(is_large), tmp_path)

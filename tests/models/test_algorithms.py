@@ -99,6 +99,7 @@ def graphs(monkeypatch: pytest.MonkeyPatch) -> Iterator[list[str | None]]:
     ],
     ids=lambda settings: settings["network"],
 )
+@pytest.mark.long_cases("MSRResNet")
 def test_a_step_is_one_graph_that_is_compiled_once(tiny: Path, graphs: list[str], settings: dict[str, str]) -> None:
     row, totals = PLAIN | settings, []
     for layout in ("NCHW", "compiled"):
@@ -127,6 +128,7 @@ def test_losses_that_use_the_step_are_not_compiled_for_each(
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_a_step_of_fma_net_is_one_graph(tmp_path: Path, graphs: list[str]) -> None:
     model = fmanet.build(fmanet.write_options(tmp_path, 1, fmanet.TINY, "train.compile=true"))
     for step in (1, 2):
@@ -135,6 +137,7 @@ def test_a_step_of_fma_net_is_one_graph(tmp_path: Path, graphs: list[str]) -> No
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_a_step_of_frame_prediction_is_one_graph(tmp_path: Path, graphs: list[str]) -> None:
     overrides = ["train.compile=true", "prediction.test_type=opticalflow", "prediction.wsupervised=0.1"]
     overrides += ["network_g.num_out_ch=2", "datasets.train.with_flow=true", "datasets.val=null"]

@@ -96,7 +96,7 @@ def marked(row: Row) -> Any:
 
 
 @pytest.mark.parametrize("row", [marked(row) for row in ROWS])
-@pytest.mark.long_cases("BasicVSRPlusPlus*")
+@pytest.mark.long_cases("BasicVSRPlusPlus*", "EDVR2", "EDVR3")
 def test_every_two_settings_train_together(tiny: Path, row: Row) -> None:
     train_two_steps(tiny, row)
 

@@ -146,6 +146,7 @@ def blurred_blocks(seed: int, count: int) -> dict[str, Tensor]:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_a_small_network_soon_restores_more_than_bicubic_enlargement(tmp_path: Path) -> None:
     """At least 1 dB more after 30 steps of stage 2 from nothing, on windows that it has not seen."""
     network = {**TINY, "scale": 4, "ds_kernel_size": 8}

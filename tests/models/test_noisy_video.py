@@ -190,6 +190,7 @@ def test_a_run_resumes_exactly(file, tmp_path, monkeypatch):
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_two_processes_validate_as_one_does(file, tmp_path):
     status, output = run("train.py", "-opt", str(file), world=2)
     assert status == 0, output
@@ -200,6 +201,7 @@ def test_two_processes_validate_as_one_does(file, tmp_path):
 
 
 @pytest.mark.parametrize("network", [pytest.param(EDVR, marks=pytest.mark.slow), IMAGE], ids=["EDVR", "image"])
+@pytest.mark.long_cases("EDVR")
 def test_other_networks_train_and_validate(file, tmp_path, network):
     train(load_options(file, [network]))
     root = tmp_path / "experiments/run"

@@ -325,6 +325,7 @@ def test_flows_to_the_right_are_red_and_their_length_is_brightness() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_two_processes_train_with_the_memory_s_own_loss_and_measure_what_one_does(option: Path, tmp_path: Path) -> None:
     """Each process has its share of the items, and their losses."""
     given = ["prediction.wsupervised=0.1", "datasets.train.batch_size_per_gpu=1"]

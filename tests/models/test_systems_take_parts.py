@@ -130,6 +130,7 @@ def gradient(folder: Path, name: str, *overrides: str) -> Tensor:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", SYSTEMS)
+@pytest.mark.long_cases("MemoryEDVR", "subtract", "SimVP")
 def test_every_part_changes_the_gradient_or_is_refused_with_a_reason(name: str, tmp_path: Path) -> None:
     plain = gradient(tmp_path, name)
     further = gradient(tmp_path, name, FURTHER)
