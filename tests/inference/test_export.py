@@ -73,7 +73,7 @@ def test_a_network_of_one_size_becomes_an_onnx_model(name: str, tmp_path: Path) 
 @pytest.mark.parametrize(
     "name", [name for name in EXPORTED if name not in ONE_SIZE - {*NO_DYNAMIC_SIZE} | {*LIKE_ANOTHER}]
 )
-@pytest.mark.long_except("LKVSR")
+@pytest.mark.long_except("EDVR")
 def test_every_network_becomes_an_onnx_model_of_any_size_but_those_listed(name: str, tmp_path: Path) -> None:
     network = randomised(name)
     least = -(-max(32, network.min_size) // 32) * 32
