@@ -12,7 +12,7 @@ from torch.nn.attention import SDPBackend, sdpa_kernel
 from torch.utils.flop_counter import FlopCounterMode
 
 import vsr
-from vsr.inference.complexity import complexity, input_channels, input_shapes, usual_size
+from vsr.inference.complexity import complexity, input_shapes, usual_size
 from vsr.ops.deform_conv import ModulatedDeformConv2d
 
 
@@ -185,7 +185,6 @@ def test_what_cannot_be_counted_is_refused() -> None:
     ],
 )
 def test_the_input_has_the_channels_that_the_network_takes(option: dict[str, Any], channels: int) -> None:
-    assert input_channels(vsr.build_network(option)) == channels
     assert complexity(option).inputs[0][1] == channels
 
 

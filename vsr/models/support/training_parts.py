@@ -138,11 +138,7 @@ class TrainingParts(Restorer, Showing):
     @property
     def allows_unused(self) -> bool:
         """Whether parameters may get no gradient. With several processes, DDP has to know that beforehand."""
-        return self.options.find_unused_parameters or (self._allows_idle_layers and dist.world_size() == 1)
-
-    @property
-    def _allows_idle_layers(self) -> bool:
-        return self.options.basicsr is not None
+        return self.options.find_unused_parameters or (self.options.has_foreign_code and dist.world_size() == 1)
 
     @property
     def _train_options(self) -> TrainOptions:
@@ -379,11 +375,11 @@ class TrainingParts(Restorer, Showing):
             buffer.copy_(torch.where(self.skipped > 0, kept, buffer))
 
     def _check_layers(self) -> None:
-        """Refuse layers that nothing trains. A run that has begun with them only gets a warning."""
+        """Refuse layers that nothing trains. Runs that have begun with them, and foreign code, only get a warning."""
         assert self._stray_layers is not None, "_start_phase sets it"
         if self.gradients_checked and not replaces(self, "__init__", "forward", "losses", "train_step"):
             return
-        refuses = not (self._is_resumed or self._allows_idle_layers)
+        refuses = not (self._is_resumed or self.options.has_foreign_code)
         self._stray_layers.check(self, saves_itself=replaces(self, "state_dict"), refuses=refuses)
 
     # ---------------------------------------------------------------- state
