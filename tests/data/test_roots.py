@@ -7,7 +7,7 @@ import numpy as np
 import pytest
 from differences import assert_identical
 
-from vsr.data.files.images import pair_roots
+from vsr.data.files.roots import pair_roots
 from vsr.media.images import write_image
 from vsr.registry import DATASETS
 from vsr.tools.prepare.lmdb_writer import Recipe, make_lmdb

@@ -14,7 +14,7 @@ from pathlib import Path
 import torch
 
 from vsr.data.files.affixes import Affixes, find_affixes
-from vsr.data.files.folders import walk
+from vsr.data.files.folder_search import walk
 from vsr.inference import NetworkDescriptor
 from vsr.interfaces import name_of
 from vsr.interfaces.network_spec import FLOW

@@ -10,7 +10,8 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import NamedTuple, TypeVar
 
-from vsr.data.files.folders import ArraySearch, Skipped, kind_of, noted, walk
+from vsr.data.files.folder_search import ArraySearch, walk
+from vsr.data.files.folders import Skipped, kind_of, noted
 from vsr.data.files.stereo_layouts import pairs_in
 from vsr.interfaces import NetworkSpec
 from vsr.jobs.found import COMPARED, Found, is_array_result, is_clip_name

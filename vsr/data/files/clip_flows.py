@@ -13,10 +13,9 @@ from torch import Tensor
 from vsr.data.augment import Flips, Flow, Region
 from vsr.data.files.clips import ClipSet
 from vsr.data.files.flow import SUFFIX, chained, flow_name, flow_pairs, read_flow
-from vsr.data.files.folders import folders_with
-from vsr.data.files.images import Roots, list_roots
+from vsr.data.files.folder_search import folders_with
 from vsr.data.files.index import ClipPair
-from vsr.data.files.roots import existing
+from vsr.data.files.roots import Roots, existing, list_roots
 from vsr.data.files.spelling import keyed_as
 
 

@@ -7,11 +7,11 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, TypeVar
 
-from vsr.data.files.images import RootPair, Storage
+from vsr.data.files.images import Storage
 from vsr.data.files.names import log_left_out, paired_names, pick, same_names, unpaired
 from vsr.data.files.part_names import nested_name, whole_name
 from vsr.data.files.problems import reported
-from vsr.data.files.roots import Clip, existing, in_order, stem
+from vsr.data.files.roots import Clip, RootPair, existing, in_order, stem
 from vsr.data.files.spelling import keyed_as, spelled_as
 from vsr.utils.text import and_more
 

@@ -13,7 +13,7 @@ from vsr.data.checks import check_roots
 from vsr.data.files.affixes import log_pairs
 from vsr.data.files.clip_selection import FoundClips, Partition, SelectedClip
 from vsr.data.files.folders import note_change
-from vsr.data.files.images import Roots, open_storage, pair_roots
+from vsr.data.files.images import open_storage
 from vsr.data.files.index import ClipPair, Index, Pictures, Side, index_of
 from vsr.data.files.listing import even_if_own, is_quick_start, takes_own_files, without_garbage_collection
 from vsr.data.files.names import (
@@ -28,7 +28,7 @@ from vsr.data.files.names import (
 )
 from vsr.data.files.pairs import Bars, PairReader
 from vsr.data.files.problems import collected, report, reported
-from vsr.data.files.roots import Clip, stem
+from vsr.data.files.roots import Clip, Roots, pair_roots, stem
 from vsr.data.files.scenes import doubtful_times, note_on_rule, scenes_of_clip
 from vsr.data.files.short_clips import note_early_ends, require_frames, require_used, used_range
 from vsr.data.files.spelling import keyed_as

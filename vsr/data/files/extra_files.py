@@ -15,7 +15,8 @@ from torch import Tensor
 
 from vsr.data.augment import Flips, Region
 from vsr.data.files.affixes import Affixes, find_affixes, log_pairs
-from vsr.data.files.folders import Skipped, unpack_hint, walk
+from vsr.data.files.folder_search import walk
+from vsr.data.files.folders import Skipped, unpack_hint
 from vsr.data.files.images import RootStorage
 from vsr.data.files.index import ClipPair, Index
 from vsr.data.files.names import first_duplicate

@@ -10,9 +10,9 @@ from torch import Tensor
 from vsr.data.augment import Flips, Region
 from vsr.data.checks import check_extra_name
 from vsr.data.files.clips import ClipSet
-from vsr.data.files.images import RootStorage, list_roots
+from vsr.data.files.images import RootStorage
 from vsr.data.files.index import ClipPair, Index
-from vsr.data.files.roots import Clip
+from vsr.data.files.roots import Clip, list_roots
 
 if TYPE_CHECKING:
     from vsr.data.files.extra_files import Extra, ExtraRoot

@@ -5,16 +5,16 @@ and lets picture_files.py decode the file.
 """
 
 import copy
-import itertools
 import logging
 import os
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from pathlib import Path
-from typing import Any, NamedTuple, Protocol, TypeAlias, TypeVar
+from typing import Any, Protocol, TypeVar
 
 from vsr.data.augment import Region
-from vsr.data.files.folders import ArraySearch, Skipped, kind_of, search, unpack_hint
+from vsr.data.files.folder_search import ArraySearch, search
+from vsr.data.files.folders import Skipped, kind_of, unpack_hint
 from vsr.data.files.listing import once, without_garbage_collection
 from vsr.data.files.picture_files import PicturesAndArrays, Source, file_and_frame, frame_names
 from vsr.data.files.reading import Reading, current_reading
@@ -29,7 +29,6 @@ from vsr.utils.drives import read_again
 log = logging.getLogger(__name__)
 
 Result = TypeVar("Result")
-Roots: TypeAlias = str | list[str]  # one or several folders or LMDBs of a data set
 
 
 class Storage(Protocol):
@@ -335,90 +334,6 @@ def open_storage(io_backend: Mapping[str, Any] | None) -> RootStorage:
     if option:
         raise ValueError(f"io_backend: expected no key but type, got {', '.join(sorted(option))}. Remove it.")
     return RootStorage(expects_lmdb=kind == "lmdb", reading=current_reading())
-
-
-class RootPair(NamedTuple):
-    """A GT root with its LQ root."""
-
-    gt: str | None
-    lq: str | None
-    label: str  # prefix for the names of its clips or images, such as 'train_sharp'; '' if there is only one pair
-    number: int | None  # its position in the options' lists; None if there is only one pair
-
-    def argument(self, name: str) -> str:
-        """Return the option of one of the roots for messages: 'dataroot_gt[1]'."""
-        return name if self.number is None else f"{name}[{self.number}]"
-
-    def name(self, below: str) -> str:
-        """Return the name in the data set for a path relative to the root."""
-        return f"{self.label}/{below}" if self.label else below
-
-    def below(self, name: str) -> str:
-        """Return the path relative to the root for a name in the data set, or in a list without labels."""
-        return name.removeprefix(f"{self.label}/") if self.label else name
-
-
-def pair_roots(dataroot_gt: Roots | None, dataroot_lq: Roots | None, name_level: int = 0) -> list[RootPair]:
-    """Pair the roots of GT with those of LQ.
-
-    One GT root may go with several of LQ. Labels are the folder names of the GT roots (of the LQ roots if there is no
-    GT, or pairs share it) if they are distinct, else their numbers. With ``name_level`` they are the names of the
-    folders that many levels above, also for a single pair.
-    """
-    if name_level < 0:
-        raise ValueError(f"root_name_level: expected 0 or more, got {name_level}.")
-    gt = list_roots(dataroot_gt) if dataroot_gt is not None else []
-    lq = list_roots(dataroot_lq) if dataroot_lq is not None else []
-    if len(gt) == 1 and len(lq) > 1:
-        gt = [gt[0]] * len(lq)
-    if gt and lq and len(gt) != len(lq):
-        raise ValueError(
-            f"dataroot_lq: expected one root for each of dataroot_gt, got {len(lq)} for {len(gt)}. List them in pairs."
-        )
-    pairs = list(itertools.zip_longest(gt, lq))  # with None for a side that has no roots
-    if len(pairs) == 1:
-        [(gt_root, lq_root)] = pairs
-        label = _names_above([absolute(gt_root or lq_root)], name_level)[0] if name_level else ""
-        return [RootPair(gt_root, lq_root, label, None)]
-    labels = _labels(gt, lq, name_level)
-    return [RootPair(gt_root, lq_root, labels[number], number) for number, (gt_root, lq_root) in enumerate(pairs)]
-
-
-def _labels(gt: Sequence[str], lq: Sequence[str], name_level: int) -> list[str]:
-    """Return the label of each of several pairs of roots; raise ValueError if neither side has distinct roots."""
-    count = max(len(gt), len(lq))
-    folders = [existing(root, f"dataroot_gt[{number}]") for number, root in enumerate(gt)]
-    if len(set(folders)) < count:
-        folders = [existing(root, f"dataroot_lq[{number}]") for number, root in enumerate(lq)]
-    if len(set(folders)) < count:
-        name = "dataroot_gt" if gt else "dataroot_lq"
-        raise ValueError(f"{name}: expected each root once, got {', '.join(gt or lq)}. To sample one more often, "
-                         "mix data sets by weight: type MixedDataset.")  # fmt: skip
-    names = [folder.stem if folder.is_file() else folder.name.removesuffix(".lmdb") for folder in folders]
-    if name_level:
-        names = _names_above(folders, name_level)
-    if len(set(names)) < count:
-        return [str(number) for number in range(count)]
-    return names
-
-
-def _names_above(roots: Sequence[Path], level: int) -> list[str]:
-    """Return the name of the folder ``level`` above each root; if some are equal, with those above: day1_walk."""
-    above = [root.parts[1:-level] for root in roots]
-    if not all(above):
-        raise ValueError(f"root_name_level: expected a folder {level} levels above {roots[0]}, got none. Lower it.")
-    for length in range(1, max(map(len, above)) + 1):
-        names = ["_".join(parts[-length:]) for parts in above]
-        if len(set(names)) == len(roots):
-            break
-    return names
-
-
-def list_roots(roots: Roots) -> Sequence[str]:
-    """Return roots as a list; raise ValueError if it is empty."""
-    if not roots:
-        raise ValueError("dataroot: expected at least one folder, got none.")
-    return [roots] if isinstance(roots, str | os.PathLike) else roots
 
 
 def _folder_or_file(root: str, argument: str) -> Path:

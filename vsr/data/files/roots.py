@@ -1,10 +1,12 @@
-"""Paths of data sets: find a root, and name and order its clips and images."""
+"""Paths of data sets: find a root, pair those of GT and LQ, and name and order their clips and images."""
 
 import difflib
+import itertools
 import os
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
+from typing import NamedTuple, TypeAlias
 
 from vsr.media.images import natural_key
 from vsr.utils.pasted import pasted_hint
@@ -108,3 +110,90 @@ def in_order(names: list[str]) -> tuple[str, ...]:
     if len(patterns) == len(first) * len(names) and patterns == first * len(names):
         return tuple(sorted(names))
     return tuple(sorted(names, key=natural_key))
+
+
+Roots: TypeAlias = str | list[str]  # one or several folders or LMDBs of a data set
+
+
+class RootPair(NamedTuple):
+    """A GT root with its LQ root."""
+
+    gt: str | None
+    lq: str | None
+    label: str  # prefix for the names of its clips or images, such as 'train_sharp'; '' if there is only one pair
+    number: int | None  # its position in the options' lists; None if there is only one pair
+
+    def argument(self, name: str) -> str:
+        """Return the option of one of the roots for messages: 'dataroot_gt[1]'."""
+        return name if self.number is None else f"{name}[{self.number}]"
+
+    def name(self, below: str) -> str:
+        """Return the name in the data set for a path relative to the root."""
+        return f"{self.label}/{below}" if self.label else below
+
+    def below(self, name: str) -> str:
+        """Return the path relative to the root for a name in the data set, or in a list without labels."""
+        return name.removeprefix(f"{self.label}/") if self.label else name
+
+
+def pair_roots(dataroot_gt: Roots | None, dataroot_lq: Roots | None, name_level: int = 0) -> list[RootPair]:
+    """Pair the roots of GT with those of LQ.
+
+    One GT root may go with several of LQ. Labels are the folder names of the GT roots (of the LQ roots if there is no
+    GT, or pairs share it) if they are distinct, else their numbers. With ``name_level`` they are the names of the
+    folders that many levels above, also for a single pair.
+    """
+    if name_level < 0:
+        raise ValueError(f"root_name_level: expected 0 or more, got {name_level}.")
+    gt = list_roots(dataroot_gt) if dataroot_gt is not None else []
+    lq = list_roots(dataroot_lq) if dataroot_lq is not None else []
+    if len(gt) == 1 and len(lq) > 1:
+        gt = [gt[0]] * len(lq)
+    if gt and lq and len(gt) != len(lq):
+        raise ValueError(
+            f"dataroot_lq: expected one root for each of dataroot_gt, got {len(lq)} for {len(gt)}. List them in pairs."
+        )
+    pairs = list(itertools.zip_longest(gt, lq))  # with None for a side that has no roots
+    if len(pairs) == 1:
+        [(gt_root, lq_root)] = pairs
+        label = _names_above([absolute(gt_root or lq_root)], name_level)[0] if name_level else ""
+        return [RootPair(gt_root, lq_root, label, None)]
+    labels = _labels(gt, lq, name_level)
+    return [RootPair(gt_root, lq_root, labels[number], number) for number, (gt_root, lq_root) in enumerate(pairs)]
+
+
+def _labels(gt: Sequence[str], lq: Sequence[str], name_level: int) -> list[str]:
+    """Return the label of each of several pairs of roots; raise ValueError if neither side has distinct roots."""
+    count = max(len(gt), len(lq))
+    folders = [existing(root, f"dataroot_gt[{number}]") for number, root in enumerate(gt)]
+    if len(set(folders)) < count:
+        folders = [existing(root, f"dataroot_lq[{number}]") for number, root in enumerate(lq)]
+    if len(set(folders)) < count:
+        name = "dataroot_gt" if gt else "dataroot_lq"
+        raise ValueError(f"{name}: expected each root once, got {', '.join(gt or lq)}. To sample one more often, "
+                         "mix data sets by weight: type MixedDataset.")  # fmt: skip
+    names = [folder.stem if folder.is_file() else folder.name.removesuffix(".lmdb") for folder in folders]
+    if name_level:
+        names = _names_above(folders, name_level)
+    if len(set(names)) < count:
+        return [str(number) for number in range(count)]
+    return names
+
+
+def _names_above(roots: Sequence[Path], level: int) -> list[str]:
+    """Return the name of the folder ``level`` above each root; if some are equal, with those above: day1_walk."""
+    above = [root.parts[1:-level] for root in roots]
+    if not all(above):
+        raise ValueError(f"root_name_level: expected a folder {level} levels above {roots[0]}, got none. Lower it.")
+    for length in range(1, max(map(len, above)) + 1):
+        names = ["_".join(parts[-length:]) for parts in above]
+        if len(set(names)) == len(roots):
+            break
+    return names
+
+
+def list_roots(roots: Roots) -> Sequence[str]:
+    """Return roots as a list; raise ValueError if it is empty."""
+    if not roots:
+        raise ValueError("dataroot: expected at least one folder, got none.")
+    return [roots] if isinstance(roots, str | os.PathLike) else roots

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from torch.utils.data import Dataset
 
 from vsr.data.files.clips import ClipSet
-from vsr.data.files.images import Roots
 from vsr.data.files.index import Index
+from vsr.data.files.roots import Roots
 from vsr.data.sample import Sample
 
 if TYPE_CHECKING:

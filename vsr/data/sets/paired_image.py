@@ -15,12 +15,11 @@ from vsr.data.degradations.spread import spread_draws
 from vsr.data.files.extra_files import ExtraRoot
 from vsr.data.files.extras import ExtraOption, Extras
 from vsr.data.files.image_pairs import index_of_pairs
-from vsr.data.files.images import pair_roots
 from vsr.data.files.names import check_template
 from vsr.data.files.pairs import Pair, PairReader
 from vsr.data.files.picture_files import FLOAT_BYTES
 from vsr.data.files.reading import require_rgb
-from vsr.data.files.roots import Clip, stem
+from vsr.data.files.roots import Clip, pair_roots, stem
 from vsr.data.files.video_images import open_image_storage
 from vsr.data.grey import studio_luma
 from vsr.data.sample import Item, Sample, image_tensor, index_and_draw, naming, with_entries

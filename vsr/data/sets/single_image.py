@@ -8,7 +8,8 @@ from typing import Any, Literal
 from vsr.data.files.clips import Deinterlace
 from vsr.data.files.extra_files import ExtraRoot
 from vsr.data.files.extras import ExtraOption, Extras
-from vsr.data.files.folders import Skipped, kind_of, unpack_hint, walk
+from vsr.data.files.folder_search import walk
+from vsr.data.files.folders import Skipped, kind_of, unpack_hint
 from vsr.data.files.images import DiskStorage, open_storage
 from vsr.data.files.index import Index, Pictures, Side
 from vsr.data.files.listing import even_if_own

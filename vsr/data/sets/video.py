@@ -9,9 +9,9 @@ from torch import Tensor
 from vsr.data.augment import Planes
 from vsr.data.files.clips import ClipSet, Deinterlace
 from vsr.data.files.extras import ClipExtras, ExtraOption
-from vsr.data.files.images import Roots
 from vsr.data.files.index import ClipPair
 from vsr.data.files.pairs import Pair
+from vsr.data.files.roots import Roots
 from vsr.data.sample import FLOW_BYTES, Sample, image_tensor, naming, stacked, with_entries
 from vsr.data.sets.base import IndexedSet, build_degradations, lq_root, open_flows
 from vsr.data.sets.train_clips import TrainClips, affecting_frames, check_window

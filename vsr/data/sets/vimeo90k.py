@@ -15,12 +15,11 @@ from vsr.data.augment import GtSize
 from vsr.data.files.clip_selection import Partition
 from vsr.data.files.clips import ClipSet
 from vsr.data.files.extras import ExtraOption
-from vsr.data.files.images import Roots, list_roots, pair_roots
 from vsr.data.files.index import ClipPair
 from vsr.data.files.name_lists import list_lines
 from vsr.data.files.part_names import whole_name
 from vsr.data.files.problems import report
-from vsr.data.files.roots import existing
+from vsr.data.files.roots import Roots, existing, list_roots, pair_roots
 from vsr.data.files.short_clips import NAMED
 from vsr.data.sample import FLOW_BYTES, Item, Sample, naming, stacked, with_entries
 from vsr.data.sets.base import build_degradations, lq_root

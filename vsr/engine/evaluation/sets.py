@@ -12,7 +12,7 @@ from vsr import interfaces
 from vsr.config import DatasetOptions, Options
 from vsr.config.sections.datasets import validation_keys
 from vsr.data.build import dataset_of
-from vsr.data.files.clips import ClipSet
+from vsr.data.files.clips import clips_of
 from vsr.data.files.picture_files import Source
 from vsr.data.fingerprint import fingerprint
 from vsr.data.grey import GreyDataset
@@ -130,7 +130,7 @@ class LoadedSet:
 
     def _samples(self, dataset: Any, model: RestorationModel) -> Iterator[Any]:
         """Yield each sample; of clips each frame, which is quicker, unless the model may need them whole."""
-        has_frames = hasattr(dataset, "frame") and isinstance(getattr(dataset, "clips", None), ClipSet)
+        has_frames = hasattr(dataset, "frame") and clips_of(dataset) is not None
         if has_frames and not self.section.degradations and not replaces(model, "arranged"):
             dataset = ClipFrames(dataset, range(len(dataset)))
         for index in range(len(dataset)):
@@ -168,9 +168,9 @@ class LoadedSet:
     def measured_part(self) -> str:
         """Describe which part of the frames of its clips is measured; '': all."""
         arguments = self.section.dataset.args
-        clips = getattr(self.dataset, "clips", None)
+        clips = clips_of(self.dataset)
         limits = [f"frames: {arguments['frames']}"] if arguments.get("frames") else []
-        if not isinstance(clips, ClipSet):
+        if clips is None:
             return f"only a part of each clip, by {limits[0]}" if limits else ""
         used = len(clips) - len(self.left_out)
         if used >= clips.stored_frames:
@@ -184,8 +184,8 @@ class LoadedSet:
 
     def after_gaps(self) -> Collection[str]:
         """Return the keys of the frames whose predecessors are missing."""
-        clips = getattr(self.dataset, "clips", None)
-        return clips.after_gaps() if isinstance(clips, ClipSet) else ()
+        clips = clips_of(self.dataset)
+        return clips.after_gaps() if clips is not None else ()
 
     def _cropped_frames(self, count: int) -> frozenset[str]:
         """Return the keys of the first and last ``count`` frames of each clip; raise ValueError if that leaves none."""
@@ -203,8 +203,8 @@ class LoadedSet:
 
     def _frames_by_clip(self) -> dict[str, list[str]]:
         """Return the keys of the frames of each clip, for val.crop_frames."""
-        clips = getattr(self.dataset, "clips", None)
-        if isinstance(clips, ClipSet):
+        clips = clips_of(self.dataset)
+        if clips is not None:
             return {clip.name: [clip.key(index) for index in range(len(clip))] for clip in clips.clips}
 
         with seeded(0):  # a user's data set may draw from the global random numbers

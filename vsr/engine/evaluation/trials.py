@@ -10,7 +10,7 @@ from typing import Any
 from torch.utils.data import default_collate
 
 from vsr.data.file_list import file_list
-from vsr.data.files.clips import ClipSet
+from vsr.data.files.clips import clips_of
 from vsr.data.fingerprint import spread
 from vsr.data.loading.verify import items_of, read_item
 from vsr.data.sample import prefixed
@@ -111,8 +111,8 @@ def _try_batches(eval_set: LoadedSet, model: RestorationModel, batches: Sequence
 def _trial_samples(eval_set: LoadedSet, model: RestorationModel) -> list[Any]:
     """Return the first sample, or two if metrics compare frames. Of clips the shortest, which may be too short."""
     dataset = eval_set.dataset
-    clips = getattr(dataset, "clips", None)
-    if hasattr(dataset, "frame") and isinstance(clips, ClipSet):
+    clips = clips_of(dataset)
+    if hasattr(dataset, "frame") and clips is not None:
         shortest = min(range(len(dataset)), key=clips.lengths.__getitem__)
         if not eval_set.reads_by_frame(model):
             return [dataset[shortest]]

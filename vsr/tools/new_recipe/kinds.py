@@ -8,7 +8,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
 
-from vsr.data.files.folders import noted, walk
+from vsr.data.files.folder_search import walk
+from vsr.data.files.folders import noted
 from vsr.data.files.images import Storage
 from vsr.data.files.part_names import whole_name
 from vsr.data.files.roots import absolute, holds_lmdb, in_order, stem

@@ -15,7 +15,7 @@ from pathlib import Path
 import torch
 
 from vsr.config.rules import plain_name
-from vsr.data.files.images import list_roots
+from vsr.data.files.roots import list_roots
 from vsr.data.files.shots import scanned_line
 from vsr.data.inspect.pairing.noisy_truth import noise_warning
 from vsr.data.inspect.pairing.roles import TEST, TRAIN, VAL

@@ -8,8 +8,7 @@ from itertools import islice
 from pathlib import Path, PurePosixPath
 
 from vsr.data.files.folders import kind_of
-from vsr.data.files.images import Roots
-from vsr.data.files.roots import Clip, absolute, stem
+from vsr.data.files.roots import Clip, Roots, absolute, stem
 from vsr.data.fingerprint import spread
 from vsr.data.inspect.pairing.own_lq import COMPARED, OWN_LQ, same_file
 from vsr.data.inspect.pairing.roles import TEST, TRAIN, VAL, mentions_a_split

@@ -9,7 +9,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from vsr.data.files.folders import noted, walk
+from vsr.data.files.folder_search import walk
+from vsr.data.files.folders import noted
 from vsr.data.files.images import Storage
 from vsr.data.files.roots import absolute, stem
 from vsr.data.fingerprint import spread

@@ -14,7 +14,8 @@ from dataclasses import dataclass, replace
 from pathlib import Path, PurePosixPath
 from typing import Any
 
-from vsr.data.files.folders import SYSTEM_FOLDERS, Skipped, unpack_hint, walk
+from vsr.data.files.folder_search import walk
+from vsr.data.files.folders import SYSTEM_FOLDERS, Skipped, unpack_hint
 from vsr.data.files.roots import absolute, existing, stem
 from vsr.data.files.video_decoding import LOST_FRAMES, open_video
 from vsr.data.sets.prediction_lists import (

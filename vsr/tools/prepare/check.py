@@ -19,11 +19,10 @@ from vsr.data.build import dataset_of, section_of
 from vsr.data.files.array_parts import glimpse
 from vsr.data.files.extras import Extras
 from vsr.data.files.folders import noted
-from vsr.data.files.images import list_roots
 from vsr.data.files.index import Row, parts_of
 from vsr.data.files.problems import collecting
 from vsr.data.files.reading import Reading
-from vsr.data.files.roots import holds_lmdb
+from vsr.data.files.roots import holds_lmdb, list_roots
 from vsr.data.fingerprint import check_fingerprint, fingerprint, images_of, spread
 from vsr.data.inspect.pairing.report import compare_pairs, compare_rows, describe
 from vsr.data.inspect.refusals import OF_THE_DATA

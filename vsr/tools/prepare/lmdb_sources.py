@@ -13,7 +13,8 @@ import cv2
 import numpy as np
 
 from vsr.data.augment import Region
-from vsr.data.files.folders import Skipped, unpack_hint, walk
+from vsr.data.files.folder_search import walk
+from vsr.data.files.folders import Skipped, unpack_hint
 from vsr.data.files.listing import even_if_own
 from vsr.data.files.lmdb_encodings import TILE, encode
 from vsr.data.files.name_lists import read_any_list

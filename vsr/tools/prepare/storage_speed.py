@@ -16,9 +16,8 @@ import torch
 from vsr.config.schema import Component, DatasetOptions, Options
 from vsr.data.build import dataset_of
 from vsr.data.files.clips import clips_of
-from vsr.data.files.images import list_roots
 from vsr.data.files.index import Row
-from vsr.data.files.roots import stem
+from vsr.data.files.roots import list_roots, stem
 from vsr.data.fingerprint import images_of
 from vsr.data.loading.worker_count import worker_count
 from vsr.media.images import write_image

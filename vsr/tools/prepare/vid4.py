@@ -13,7 +13,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
-from vsr.data.files.folders import walk
+from vsr.data.files.folder_search import walk
 from vsr.data.files.roots import absolute, in_order
 from vsr.data.sets.vimeo90k_lr import reduced
 from vsr.media.images import image_size, read_image
