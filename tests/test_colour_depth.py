@@ -22,7 +22,7 @@ from vsr.data.files.video_cache import frames_of_video
 from vsr.data.grey import luma, with_grey_noise
 from vsr.data.sample import collated, stacked, to_float
 from vsr.media.images import read_image
-from vsr.reports.runs import read_run
+from vsr.tools.comparing.runs import read_compared
 from vsr.tools.pages.originals import originals
 from vsr.tools.prepare.lmdb_writer import Recipe, make_lmdb
 
@@ -92,7 +92,7 @@ def test_grey_pictures_train_a_network_of_one_channel_and_are_saved_as_such(tmp_
     weights = tmp_path / "experiments" / "run" / "models" / "net_g_1.pth"
     assert run_test(["-opt", str(path), "--set", network, *own, f"path.pretrain_network_g={weights}"]) == 0
     saved = next((tmp_path / "results" / "run" / "visualization").rglob("val.png"))
-    shown = originals([read_run(tmp_path / "experiments" / "run")], "val", ["val"], (32, 32), tmp_path / "shown")
+    shown = originals([read_compared(tmp_path / "experiments" / "run")], "val", ["val"], (32, 32), tmp_path / "shown")
     assert [source.name for source in shown] == ["input", "ground truth"]
     for picture in (saved, *(source.files["val"][0][1] for source in shown)):
         assert cv2.imread(str(picture), cv2.IMREAD_UNCHANGED).shape == (32, 32)

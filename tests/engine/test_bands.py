@@ -21,7 +21,7 @@ from vsr.engine.test import test as run_test
 from vsr.engine.train import train
 from vsr.interfaces import Network
 from vsr.registry import MODELS, NETWORKS
-from vsr.reports.runs import read_run
+from vsr.tools.comparing.runs import read_compared
 from vsr.tools.pages.pictures import shown_picture
 
 NAFNET = {"type": "NAFNet", "width": 4, "enc_blk_nums": [1], "dec_blk_nums": [1], "middle_blk_num": 0}
@@ -94,7 +94,7 @@ def psnr(restored, gt, peak):
 
 
 def measured(name="run"):
-    return read_run(Path("results", name)).measured["val"]
+    return read_compared(Path("results", name)).measured["val"]
 
 
 CLIPS = [f"clip/{number}.tif" for number in range(3)]
@@ -174,7 +174,7 @@ def test_reports_show_the_chosen_bands_and_saved_arrays_are_measured_again():
     model = MODELS.build({"type": "ImageModel"}, options=options, device=torch.device("cpu"), train=False)
     lq, _, gt = pictures_of(LoadedSet("val", options), model, "a")
     saved = Path("results/run/visualization/val/a.npy")
-    restored = shown_picture(read_run(Path("results/run")), saved)
+    restored = shown_picture(read_compared(Path("results/run")), saved)
     for picture, file in ((lq, "lq/a.npy"), (gt, "gt/a.npy"), (restored, saved)):
         np.testing.assert_allclose(picture, 2.55 * np.load(file)[..., [4, 0, 2]], atol=0.501)
 
@@ -246,7 +246,7 @@ def test_a_discriminator_and_a_teacher_take_six_bands():
     judge = "network_d={type: UNetDiscriminatorSN, num_feat: 2, num_in_ch: 6}"
     teacher = "train.teacher={weights: teacher.pth, losses: [pixel]}"
     train(load_options("run.yml", [*GAN, judge, teacher, "logger.print_freq=1"]))
-    assert {"pixel", "gan", "d_real"} <= read_run(Path("experiments/run")).training.keys()
+    assert {"pixel", "gan", "d_real"} <= read_compared(Path("experiments/run")).training.keys()
 
 
 @pytest.mark.slow

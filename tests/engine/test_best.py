@@ -19,10 +19,10 @@ from vsr.engine.stages import for_test
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
 from vsr.models.restoration import RestorationModel
-from vsr.reports.runs import read_run
 from vsr.runs.checkpoints import checkpoint_digests
 from vsr.runs.origin import weights_digest
 from vsr.runs.weights.load import build_network, read_weights
+from vsr.tools.comparing.runs import read_compared
 from vsr.tools.tables.table import make_table
 from vsr.tools.tables.text import compare_text
 from vsr.utils.records import Record
@@ -72,13 +72,13 @@ def test_after_fine_tuning_the_run_is_tested(tiny: Path, tmp_path: Path, run: Pa
     train(options)
     results = tmp_path / "results" / "tiny"
     assert main(["test", "-opt", str(tuned), "--set", *QUICK]) == 0
-    tested, validated = read_run(results).measured["val"], validations(run)[1, "val"]
+    tested, validated = read_compared(results).measured["val"], validations(run)[1, "val"]
     assert tested.origin
     assert (tested.totals["psnr"], tested.origin.weights) == (validated["psnr"], validated["origin"]["weights"])
     assert main(["test", "-opt", str(tuned), "--set", *QUICK, f"path.pretrain_network_g={start}"]) == 0
     assert main(["test", "-opt", str(results / "options.yml")]) == 0  # repeats that test
-    assert read_run(results).measured["val"].checkpoint == "start.pth"
-    assert make_table([read_run(run)]).rows[0].values == {("val", "psnr"): validated["psnr"]}
+    assert read_compared(results).measured["val"].checkpoint == "start.pth"
+    assert make_table([read_compared(run)]).rows[0].values == {("val", "psnr"): validated["psnr"]}
 
 
 @pytest.mark.parametrize(
@@ -97,8 +97,8 @@ def test_the_best_weights_are_measured_again_when_the_definition_changes(
     assert not left
     assert (memory(run)["best"]["step"], memory(run)["best"]["value"]) == (2, 21.0)
     assert memory(run)["weights"] in checkpoint_digests(run / "models" / "net_g_best.pth")
-    assert read_run(run).best("val", "psnr") == (21.0, 2)
-    assert "psnr on val was measured in another way before step 2" in compare_text([read_run(run)])
+    assert read_compared(run).best("val", "psnr") == (21.0, 2)
+    assert "psnr on val was measured in another way before step 2" in compare_text([read_compared(run)])
 
 
 @pytest.mark.slow
@@ -112,7 +112,11 @@ def test_measuring_again_keeps_better_weights_and_leaves_the_training_as_it_is(
     train(quick(tiny, 3, *worse, "name=whole"))
     whole = run.with_name("whole")
     assert memory(run)["best"] == memory(whole)["best"]
-    assert read_run(run).best("val", "psnr") == read_run(whole).best("val", "psnr") == (memory(run)["best"]["value"], 1)
+    assert (
+        read_compared(run).best("val", "psnr")
+        == read_compared(whole).best("val", "psnr")
+        == (memory(run)["best"]["value"], 1)
+    )
     for name in ("net_g_best.pth", "net_g_3.pth"):
         assert checkpoint_digests(run / "models" / name) == checkpoint_digests(whole / "models" / name)
 
@@ -146,7 +150,11 @@ def test_a_black_frame_does_not_select_the_best_weights(tiny: Path, run: Path, m
     train(quick(tiny, 4))
     assert not left
     assert [entry["psnr"] for entry in validations(run).values()] == [50.0, 31.0, 30.5, 32.0]
-    assert read_run(run).best("val", "psnr") == (memory(run)["best"]["value"], memory(run)["best"]["step"]) == (32.0, 4)
+    assert (
+        read_compared(run).best("val", "psnr")
+        == (memory(run)["best"]["value"], memory(run)["best"]["step"])
+        == (32.0, 4)
+    )
 
 
 def test_a_new_run_does_not_inherit_best_weights(tiny: Path, run: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -185,13 +193,15 @@ def test_results_that_are_outdated_or_changed_are_marked(tiny: Path, run: Path, 
     train(quick(tiny, 1))
     run_test(quick(tiny, 1))
     results = tmp_path / "results" / "tiny"
-    assert compare_text([read_run(results)]).splitlines()[-1] == "psnr: PSNR, RGB, crop 0"
+    assert compare_text([read_compared(results)]).splitlines()[-1] == "psnr: PSNR, RGB, crop 0"
     train(quick(tiny, 3, "datasets.val.name=other"))
-    assert "tiny: outdated, as net_g_best.pth has changed since this test" in make_table([read_run(results)]).caption
-    assert make_table([read_run(run)]).rows[0].values == {("other", "psnr"): validations(run)[3, "other"]["psnr"]}
+    assert (
+        "tiny: outdated, as net_g_best.pth has changed since this test" in make_table([read_compared(results)]).caption
+    )
+    assert make_table([read_compared(run)]).rows[0].values == {("other", "psnr"): validations(run)[3, "other"]["psnr"]}
     with (results / "val.csv").open("a") as file:
         file.write("d/9,d,9,99.0,x\n")
-    assert "tiny: unchecked" in compare_text([read_run(results)])
+    assert "tiny: unchecked" in compare_text([read_compared(results)])
 
 
 def test_frames_with_the_longest_names_are_saved_with_a_suffix(tmp_path: Path) -> None:

@@ -16,7 +16,7 @@ from vsr.config import load_options
 from vsr.config.findings import RefusalError
 from vsr.engine.planning.kept_options import kept_values, with_kept
 from vsr.media.images import read_image
-from vsr.reports.runs import read_run
+from vsr.tools.comparing.runs import read_compared
 from vsr.tools.comparing.same_training import training_obstacles
 from vsr.tools.sweep import sweep
 from vsr.tools.sweep.checking import check_runs
@@ -186,7 +186,9 @@ def test_the_average_follows_the_length_of_the_run():
 def test_runs_with_other_averages_are_not_compared_and_a_sweep_keeps_that_of_0_4_0():
     for name, more in {"a": [], "long": ["accept=[long_average]", "train.fit_batch=false"]}.items():
         vsr.train("a.yml", [f"name={name}", "train.ema_decay=0.999", f"datasets.val={VAL}", PSNR, *more])
-    obstacles = training_obstacles(*(read_run(Path("experiments", name)) for name in ("a", "long")), same_row=False)
+    obstacles = training_obstacles(
+        *(read_compared(Path("experiments", name)) for name in ("a", "long")), same_row=False
+    )
     assert ("the decay of the average", "0.5", "0.999") in obstacles
     options = load_options("a.yml", ["train.ema_decay=0.999"])
     assert with_kept(options, kept_values(options, {"train": {"fit_batch": False}})).accept == ["long_average"]

@@ -10,8 +10,8 @@ import vsr
 from vsr.engine import checkpoint
 from vsr.interfaces import OwnMetric
 from vsr.models import VideoModel
-from vsr.reports.runs import read_runs
 from vsr.runs.folder import by_step, numbered_weights
+from vsr.tools.comparing.runs import read_runs
 
 EVERY_STEP = {"logger.save_checkpoint_freq": 1, "train.total_iter": 5, "datasets.val": None, "val": None}
 

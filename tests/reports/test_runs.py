@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from run_folders import write_run
 
-from vsr.reports.runs import different_options, distinct_names, read_run, read_runs
+from vsr.tools.comparing.runs import different_options, distinct_names, read_compared, read_runs
 from vsr.tools.tables.text import compare_text
 
 
@@ -14,7 +14,7 @@ def test_a_resumed_run_continues_its_curve(tmp_path: Path) -> None:
     root = write_run(tmp_path / "a", [20.0, 22.0, 21.0])
     with (root / "log.jsonl").open("a", encoding="utf-8") as file:  # back at step 20, and cut within a line
         file.write(json.dumps({"step": 20, "val": "Set", "psnr": 25.0}) + '\n{"step": 30, "va')
-    run = read_run(root)
+    run = read_compared(root)
     curve = run.validation["Set", "psnr"]
     assert (curve.steps, curve.values) == ([10, 20], [20.0, 25.0])
     assert run.best("Set", "psnr") == (25.0, 20)

@@ -13,11 +13,11 @@ from vsr.engine.stages import is_finished
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
 from vsr.inference.runner import Runner
-from vsr.reports.runs import read_run, read_runs
 from vsr.runs.differences import differences
 from vsr.runs.folder import run_root
 from vsr.runs.record import DataRecord, Edit, Record, Start, read_record
 from vsr.tools.comparing.checks import sources
+from vsr.tools.comparing.runs import read_compared, read_runs
 from vsr.tools.sweep.sweep import SweepRun
 from vsr.tools.tables.variants import variants_of
 
@@ -88,7 +88,7 @@ def test_an_edit_counts_from_the_first_step_that_is_trained_with_it(tiny, monkey
 
     trained(tiny, "train.ema_decay=0.5", "val.metrics.psnr.crop_border=1", keep=True)  # it only validates
     assert set(found(first, read_record(root)).values()) == {"measurement"}
-    shown = read_run(root)  # by tables and pages
+    shown = read_compared(root)  # by tables and pages
     assert (shown.option("train.ema_decay"), shown.option("val.metrics.psnr.crop_border")) == ("0.9", "1")
     assert (shown.record.source, shown.record.edits) == (first.source, ())
 
@@ -109,7 +109,7 @@ def test_tiles_that_a_lack_of_memory_has_forced_are_recorded(tiny, monkeypatch):
 
     monkeypatch.setattr(Runner, "__init__", short_of_memory)
     tiled = trained(tiny, "name=tiled")
-    assert sources([read_run(tiled)])[0].endswith("tiles of 20 pixels by val.auto_tile")
+    assert sources([read_compared(tiled)])[0].endswith("tiles of 20 pixels by val.auto_tile")
 
 
 @pytest.mark.slow
@@ -118,7 +118,7 @@ def test_stages_sweeps_and_tables_agree_on_whether_a_run_is_finished(tiny):
     options = load_options(tiny, SHORT)
 
     def answers():
-        return {is_finished(options), SweepRun(options, []).finished(), read_run(root).finished}
+        return {is_finished(options), SweepRun(options, []).finished(), read_compared(root).finished}
 
     assert answers() == {True}
     for lost in ("validation.json", "training_states/1.json"):  # killed while validating, or while saving

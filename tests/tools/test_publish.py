@@ -14,8 +14,8 @@ import vsr
 from vsr.cli.main import main
 from vsr.registry import LOSSES
 from vsr.reports.private import FileNames
-from vsr.reports.runs import read_run
 from vsr.runs.weights.find import find_weights
+from vsr.tools.comparing.runs import read_compared
 from vsr.tools.publish import model_card, shared
 
 pytest.importorskip("safetensors")
@@ -111,6 +111,6 @@ def test_the_card_names_every_part_of_a_mixed_training_set(tmp_path: Path) -> No
     parts = [{"type": "REDSDataset", "dataroot_gt": "datasets/REDS"}, {"type": "Vimeo90KDataset", "dataroot_gt": "v"}]
     options = {"network_g": {"type": "EDVR"}, "model_type": "VideoModel"}
     options["datasets"] = {"train": {"type": "MixedDataset", "datasets": parts}}
-    of_weights = {"results": read_run(run), "step": 10, "folder": "run", "names": FileNames()}
-    card = model_card(read_run(run), options, Path("net_g_10.pth"), "mit", report=False, **of_weights)
+    of_weights = {"results": read_compared(run), "step": 10, "folder": "run", "names": FileNames()}
+    card = model_card(read_compared(run), options, Path("net_g_10.pth"), "mit", report=False, **of_weights)
     assert "- MixedDataset\n- REDSDataset, `datasets/REDS`\n- Vimeo90KDataset, `v`\n" in card

@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING
 from vsr.cli.table import renamed
 
 if TYPE_CHECKING:  # imports PyTorch
-    from vsr.reports.runs import Run
+    from vsr.tools.comparing.runs import Run
 
 PAGE, PICTURES = "comparison.html", 8
 
@@ -51,7 +51,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(given: argparse.Namespace) -> int:
     from vsr.processes import logs
-    from vsr.reports.runs import read_runs, without_archived
+    from vsr.tools.comparing.runs import read_runs, without_archived
 
     logs.setup()
     if given.pictures < 0:

@@ -36,7 +36,7 @@ def run(given: argparse.Namespace) -> int:
     from pathlib import Path
 
     from vsr.processes import logs
-    from vsr.reports.runs import read_runs
+    from vsr.tools.comparing.runs import read_runs
     from vsr.tools.hub import check_push, push
     from vsr.tools.publish import publish
 

@@ -168,8 +168,8 @@ def _summarize(file: Path, runs: "Sequence[SweepRun]", page: Path, curves: Path 
     """Compare the runs that count, and print the table of their tests; return the exit status."""
     from vsr.cli.compare import show
     from vsr.cli.main import run_command
-    from vsr.reports.runs import read_runs
     from vsr.tools.comparing.checks import below_baseline
+    from vsr.tools.comparing.runs import read_runs
     from vsr.tools.sweep.sweep import split_counted
 
     counted, others = split_counted(runs)

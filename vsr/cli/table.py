@@ -20,9 +20,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING, TypeVar
 
 if TYPE_CHECKING:  # these import PyTorch
-    from vsr.reports.runs import Run
-    from vsr.runs.membership import Membership
     from vsr.tools.comparing.notes import Note
+    from vsr.tools.comparing.runs import Run
+    from vsr.tools.sweep.membership import Membership
     from vsr.tools.tables.variants import Variant
 
 Named = TypeVar("Named", "Run", "Variant")
@@ -74,7 +74,7 @@ def run(given: argparse.Namespace) -> int:
 
 def _read(names: Sequence[str]) -> "tuple[list[Run], list[Note]]":
     """Read folders, and the runs that count for each sweep file; also return a note on each run that does not."""
-    from vsr.reports.runs import read_runs, without_archived
+    from vsr.tools.comparing.runs import read_runs, without_archived
 
     folders = []
     memberships: dict[Path, Membership | None] = {}  # as the sweep files have them now, which may name another baseline

@@ -27,7 +27,7 @@ from vsr.models.restoration import RestorationModel
 from vsr.models.support.inference_parts import OnFrame
 from vsr.processes import dist, logs
 from vsr.reports.costs import Cost, cost_to_store
-from vsr.reports.measured import write_about
+from vsr.reports.measured import budget_note, write_about
 from vsr.reports.pages.report import common_baseline, write_report
 from vsr.reports.published import (
     format_published,
@@ -40,7 +40,6 @@ from vsr.reports.published import (
 )
 from vsr.reports.results import decimals_of, format_sets, write_csv, write_sets_csv
 from vsr.reports.summary import Results
-from vsr.reports.trainings import budget_note
 from vsr.runs.checkpoints import step_of
 from vsr.runs.folder import root_of
 from vsr.runs.origin import weights_digest

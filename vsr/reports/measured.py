@@ -4,7 +4,7 @@ import csv
 import json
 import math
 from collections.abc import Mapping, Sequence
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, dataclass, field, replace
 from functools import cached_property
 from pathlib import Path
 from typing import Any
@@ -12,7 +12,9 @@ from typing import Any
 from vsr.reports.costs import Cost
 from vsr.reports.results import BESIDE, write_csv
 from vsr.reports.summary import Results
+from vsr.runs.budget import read_budget
 from vsr.runs.origin import Origin, read_origin
+from vsr.runs.record import read_record
 from vsr.utils.csv_names import from_cell
 from vsr.utils.files import atomic_write, read_json, sha256
 from vsr.utils.formats import format_of
@@ -56,6 +58,27 @@ class Measured:
         """The network's total of each metric."""
         names = dict.fromkeys(name for record in self.records for name in record.metrics)
         return {**self.logged, **totals(self.records, names)}
+
+
+def budget_note(root: Path) -> str:
+    """Return how the run in this folder was shortened, stretched or extended; '' if it has its recipe's length."""
+    budget = read_budget(root)
+    if budget is None:
+        return ""
+    record = read_record(root)
+    if record.steps and record.steps > budget.last_step:  # it was last started with less than it had trained
+        train = record.options.get("train") or {}
+        has_budget = train.get("fraction") or train.get("hours")
+        whole = budget.recipe_steps if has_budget else record.steps
+        budget = replace(budget, recipe_steps=whole, steps=record.steps, ended_at=None)
+        budget = replace(budget, fraction=train.get("fraction"), hours=train.get("hours"))
+
+    of_budget = ("train.fraction", "train.hours", "the last step")
+    edits = {edit.step: edit for edit in reversed(record.edits or ()) if edit.text.startswith(of_budget)}
+    changes = [
+        f"continued with another budget after step {edit.step:,} ({edit.text})" for edit in reversed(edits.values())
+    ]
+    return ", and ".join(filter(None, (budget.note(), *changes)))
 
 
 def write_about(

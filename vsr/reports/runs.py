@@ -1,34 +1,22 @@
 """``read_run``: read a run folder or a test folder, wherever it was copied to."""
 
 import logging
-import math
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
 from typing import Any
 
 from vsr.config.dump import flatten
-from vsr.config.own_folder import results_root_of
-from vsr.media.images import natural_key
 from vsr.reports.costs import Cost, read_cost
-from vsr.reports.file_names import is_archived
-from vsr.reports.measured import Measured, finite, read_about, read_measured
-from vsr.reports.results import decimals_of
-from vsr.reports.saved_frames import SUFFIXES
-from vsr.reports.trainings import Training, budget_note, training_of_run, training_of_test, unchanged_run
-from vsr.runs.differences import EDITED_OUTPUT, differences
-from vsr.runs.folder import has_started, is_test, read_log, root_of
-from vsr.runs.membership import Membership, read_membership
+from vsr.reports.measured import Measured, budget_note, read_about, read_measured
+from vsr.runs.folder import is_test, read_log
 from vsr.runs.origin import read_origin
 from vsr.runs.record import Record, read_record
 from vsr.runs.status import Status, status_of
 from vsr.runs.weights.of_run import trades_metric_for_texture
 from vsr.utils.log_names import IN_LOG
-from vsr.utils.names import LOG, PICTURES, VALIDATION, values_name
-from vsr.utils.text import and_more
-
-log = logging.getLogger(__name__)
+from vsr.utils.names import LOG, PICTURES, VALIDATION
 
 NOT_CURVES = ("step", "val", "keys", "samples", "origin", "best_again")
 LOWER = ("lpips", "dists", "niqe", "fid", "tof", "loss", "l1", "mae", "epe")  # lower is better, if a run does not say
@@ -51,11 +39,11 @@ class Curve:
 
 
 @dataclass(frozen=True, kw_only=True)
-class Run:
-    """An experiment.
+class StoredRun:
+    """An experiment, as its folder holds it.
 
     Args:
-        name: Label among the other runs.
+        name: Its label.
         root: The run folder.
         options: All those of its record, as dicts and lists; empty if they are unknown.
         training: Logged values of training steps, by name: losses, 'lr', 'time' (seconds per step) ...
@@ -71,8 +59,6 @@ class Run:
         restored_by: The place of the frames, for a test of another program's frames.
         budget_note: How the length of the training differs from its recipe's; '': it does not.
         record: What the run is, as far as its folder has recorded it.
-        membership: The run's place in a sweep; for a test, that of the run whose weights it has measured.
-        trained_by: The training run that a test stands for.
     """
 
     name: str
@@ -91,8 +77,6 @@ class Run:
     restored_by: str = ""
     budget_note: str = ""
     record: Record = field(default_factory=lambda: Record(options={}))
-    membership: Membership | None = None
-    trained_by: "Run | None" = None
 
     def option(self, key: str) -> str | None:
         """Return the option with this key path as text; None if it is not set."""
@@ -114,43 +98,15 @@ class Run:
         return self.status.last_step
 
     @property
-    def seed(self) -> int:
-        """manual_seed of its options, or of the run that it stands for."""
-        seed = (self.trained_by or self).options.get("manual_seed")
-        return seed if type(seed) is int else 0
-
-    @property
     def is_test(self) -> bool:
         """Whether the folder is that of a test, not of a training run."""
         return is_test(self.root)
 
     @property
-    def is_of_edited_network(self) -> bool:
-        """Whether its newest results are those of a network that computes something else than in the training."""
-        return self.is_test and any(EDITED_OUTPUT in words for words in self.record.overruled)
-
-    @property
     def weights(self) -> Path | None:
         """The checkpoint that a test measured, or that a run started from."""
-        return _weights(self.options)
-
-    @cached_property
-    def trained(self) -> Training:
-        """How the measured weights were trained."""
-        if self.trained_by:
-            return self.trained_by.trained
-        if self.is_test:
-            return training_of_test(self.record, self.weights, self.membership)
-        return training_of_run(self.root, self.record, self.status, self.membership)
-
-    @property
-    def training_hours(self) -> float | None:
-        """The time that the measured weights were trained for, without earlier stages; None: unknown."""
-        if self.trained_by:
-            return self.trained_by.training_hours
-        if root := self.is_test and unchanged_run(self.record, self.weights):
-            return read_run(root).training_hours
-        return self.hours.values[-1] if self.hours.values else None
+        path = (self.options.get("path") or {}).get("pretrain_network_g")
+        return Path(path) if isinstance(path, str) else None
 
     @property
     def finished(self) -> bool:
@@ -227,27 +183,7 @@ class Run:
         return {None: folder} if folder.is_dir() else {}
 
 
-def read_runs(folders: Sequence[str | Path]) -> list[Run]:
-    """Read the folders of several experiments, or those of these names below experiments/; make their names distinct.
-
-    Raises:
-        FileNotFoundError, ValueError: A folder is missing, or contains neither a run nor a test.
-    """
-    roots = [next((p for p in (Path(f), Path("experiments", f)) if p.is_dir()), Path(f)) for f in folders]
-    return [read_run(root, name) for root, name in zip(roots, distinct_names(roots), strict=True)]
-
-
-def without_archived(folders: Sequence[str | Path]) -> list[str | Path]:
-    """Drop the folders that vsr has archived, as a pattern such as experiments/* finds them; keep them if all are."""
-    archived = [folder for folder in folders if is_archived(Path(folder))]
-    if len(archived) == len(folders):
-        return list(folders)
-    if archived:
-        log.info("not counted, as archived: %s. Rename a folder to count it", and_more(list(map(str, archived))))
-    return [folder for folder in folders if folder not in archived]
-
-
-def read_run(root: Path, name: str | None = None) -> Run:
+def read_run(root: Path, name: str | None = None) -> StoredRun:
     """Read the folder of a run (finished, running or copied) or of a test.
 
     Raises:
@@ -290,8 +226,7 @@ def read_run(root: Path, name: str | None = None) -> Run:
             "of them. Name a folder below experiments/ or results/."
         )
     metrics = (options.get("val") or {}).get("metrics") or {}
-    weights = _weights(options)
-    return Run(
+    return StoredRun(
         name=name or root.resolve().name,
         root=root,
         options=options,
@@ -308,13 +243,7 @@ def read_run(root: Path, name: str | None = None) -> Run:
         cost=read_cost(about.get("cost")),
         restored_by=str(about.get("restored_by", "")),
         budget_note=budget_note(root) or str(about.get("budget", "")),
-        membership=read_membership(root_of(weights) if weights and is_test(root) else root),
     )
-
-
-def _weights(options: Mapping[str, Any]) -> Path | None:
-    path = (options.get("path") or {}).get("pretrain_network_g")
-    return Path(path) if isinstance(path, str) else None
 
 
 def _logged(entry: Mapping[str, Any]) -> Measured:
@@ -330,114 +259,6 @@ def _logged(entry: Mapping[str, Any]) -> Measured:
 def _alike(one: Measured, other: Measured, metric: str) -> bool:
     """Return whether two results of a run define a metric alike; all those without an origin do."""
     return (one.origin and one.origin.definition(metric)) == (other.origin and other.origin.definition(metric))
-
-
-def test_folder(run: Run) -> Path | None:
-    """Return the test folder of a training run, or None."""
-    root = run.root.resolve()
-    path = run.options.get("path") or {}
-    stated = path.get("results_root") or "results"
-    name = str(run.options.get("name"))
-    own = results_root_of(root, name, path.get("experiments_root") or "experiments", stated)
-    places = (
-        Path(own, root.name),
-        Path(stated, root.name),  # the run has moved since its test
-        root.parent.parent / "results" / root.name,  # both folders were copied
-        Path(own, name),  # the run was renamed since
-        Path(stated, name),
-    )
-    return next((folder for folder in places if has_started(folder) or any(folder.glob(values_name("*")))), None)
-
-
-def distinct_names(roots: Sequence[Path]) -> list[str]:
-    """Return the folders' names, extended by as many parents as needed to make them distinct."""
-    parts = [root.resolve().parts for root in roots]
-    names = []
-    for own in parts:
-        others = [other for other in parts if other != own]
-        count = next((n for n in range(1, len(own)) if all(other[-n:] != own[-n:] for other in others)), len(own))
-        names.append("/".join(own[-count:]))
-    return [f"{name} ({names[:i].count(name) + 1})" if name in names[:i] else name for i, name in enumerate(names)]
-
-
-def different_options(runs: Sequence[Run]) -> list[tuple[str, list[str]]]:
-    """Return the options that differ between runs: key path and the value of each run; '' if a run lacks the key."""
-    records = [Record(options=run.options) for run in runs if run.options]
-    found = [difference for other in records[1:] for difference in differences(records[0], other)]
-    changed = {difference.key for difference in found if difference.affects != "place"}
-    if all(run.name.endswith(f"seed={run.seed}") for run in runs):
-        changed.discard("manual_seed")
-    # An argument that is newer than a run has the value with which a sweep has accepted it.
-    later = [run.trained.record.kept[0].options if run.trained.record.kept else {} for run in runs]
-    flat = [dict(flatten(more)) | dict(flatten(run.options)) for run, more in zip(runs, later, strict=True)]
-    keys = dict.fromkeys(key for options in flat for key in options)
-    rows = [(key, [options.get(key, "") for options in flat]) for key in keys if overlaps(key, changed)]
-    return [(key, values) for key, values in rows if len(set(values)) > 1]
-
-
-def overlaps(key: str, others: Iterable[str]) -> bool:
-    """Return whether a key path is one of the others, or lies above or below one: a whole section may differ."""
-    return any(f"{key}.".startswith(f"{other}.") or other.startswith(f"{key}.") for other in others)
-
-
-def metrics_of(runs: Sequence[Run]) -> list[tuple[str, str]]:
-    """Return each set and metric that some run was measured with, validation first."""
-    found = dict.fromkeys(pair for run in runs for pair in run.validation)
-    for run in runs:
-        found |= dict.fromkeys((name, metric) for name, part in run.measured.items() for metric in part.totals)
-    known = {metric for run in runs for metric in (*run.definitions, *run.described)}
-    known |= {name for run in runs for _, part in run.validations if part.origin for name in part.origin.definitions}
-    return [pair for pair in found if pair[1] in known or not known]
-
-
-def bests_of(runs: Sequence[Run], set_name: str, metric: str) -> tuple[list[tuple[float, int | None] | None], Any, int]:
-    """Return each run's best value and step (see ``Run.best``), the best of all runs, and the decimals to print."""
-    found = [run.best(set_name, metric) for run in runs]
-    known = [value for value, _ in filter(None, found)]
-    choose = max if higher_is_better(runs, metric) else min
-    best = choose(filter(math.isfinite, known), default=None)
-    return found, best, decimals_of(known)
-
-
-def higher_is_better(runs: Sequence[Run], metric: str) -> bool:
-    """Return whether a higher value of a metric is better, by the first run that states it."""
-    return next((run for run in runs if metric in run.higher), runs[0]).higher_is_better(metric)
-
-
-def worst_frames(runs: Sequence[Run], set_name: str, metric: str) -> list[str]:
-    """Return the keys of a set's measured frames, sorted by the worst value of any run."""
-    values: dict[str, list[float]] = {}
-    for part in (run.measured[set_name] for run in runs if set_name in run.measured):
-        for record in part.records:
-            if (value := finite(record.metrics.get(metric))) is not None:
-                values.setdefault(record.key, []).append(value)
-    higher = higher_is_better(runs, metric)
-    keys = sorted(values, key=natural_key)  # the order of equal values
-    if higher:
-        return sorted(keys, key=lambda key: min(values[key]))
-    return sorted(keys, key=lambda key: -max(values[key]))
-
-
-def definitions_of(runs: Sequence[Run], metrics: Iterable[str]) -> list[str]:
-    """Return the definition of each metric, or all if runs differ; without any, the description from the options."""
-    lines = []
-    for metric in dict.fromkeys(metrics):
-        found = (run.definition(name, metric) for run in runs for name in (*run.course, *run.measured))
-        exact = dict.fromkeys(filter(None, found))
-        definitions = exact or dict.fromkeys(run.described[metric] for run in runs if metric in run.described)
-        lines += [f"{metric}: {text}" for text in definitions]
-    return lines
-
-
-def frames_of(runs: Sequence[Run], set_name: str) -> list[str]:
-    """Return the keys of a set's frames, sorted: the measured frames, or else those with pictures."""
-    keys = {record.key for run in runs for record in run.measured.get(set_name, Measured(records=[])).records}
-    if not keys:
-        for run in runs:
-            folder = next(reversed(run.pictures(set_name).values()), None)
-            files = [file for file in folder.rglob("*") if file.suffix in SUFFIXES] if folder else []
-            keys |= {path.relative_to(str(folder)).with_suffix("").as_posix() for path in files}
-    return sorted(keys, key=natural_key)
 
 
 def _described(option: Any) -> str:

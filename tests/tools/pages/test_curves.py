@@ -9,7 +9,8 @@ from run_folders import write_frames, write_run
 
 from vsr.cli.main import main
 from vsr.media.images import read_image
-from vsr.reports.runs import Curve, read_runs
+from vsr.reports.runs import Curve
+from vsr.tools.comparing.runs import read_runs
 from vsr.tools.pages.curves import Curves
 from vsr.tools.pages.curves_figure import write_curves
 from vsr.tools.tables.variants import Variant, variants_of

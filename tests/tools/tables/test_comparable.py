@@ -16,13 +16,13 @@ from vsr.config import load_options
 from vsr.engine import test as engine_test
 from vsr.engine.train import train
 from vsr.media.images import write_image
-from vsr.reports.runs import read_run, read_runs
 from vsr.runs.budget import Budget, write_budget
 from vsr.runs.folder import run_root
-from vsr.runs.membership import Membership, write_membership
 from vsr.runs.record import NO_WEIGHTS, DataRecord, Edit, Record, Start, write_record
 from vsr.tools.comparing.checks import differences
+from vsr.tools.comparing.runs import read_compared, read_runs
 from vsr.tools.pages import figure
+from vsr.tools.sweep.membership import Membership, write_membership
 from vsr.tools.tables.row_costs import own_size
 from vsr.tools.tables.table import make_table
 from vsr.tools.tables.table_text import PARAMETERS, Row, Table, shown_columns
@@ -125,7 +125,7 @@ def test_two_runs_are_ranked_only_if_they_differ_in_what_the_user_varied(tmp_pat
 def test_the_best_weights_of_one_run_are_not_ranked_against_the_last_of_another(tmp_path):
     tested, other = read_runs([write(tmp_path / name, 30.0) for name in "ab"])
     write_frames(tmp_path / "test", {"x/0": 31.0})
-    test = read_run(tmp_path / "test", "a")
+    test = read_compared(tmp_path / "test", "a")
     best = replace(test.measured["Set"], checkpoint="net_g_best.pth", step=10)
     found = differences([replace(test, measured={"Set": best}, trained_by=tested), other], "Set", "psnr")
     assert found == ["the measured weights (a: the best; b: the last, as it has no test)"]
@@ -245,13 +245,13 @@ def test_parameters_have_enough_digits_to_differ():
 
 def test_a_gan_is_shown_with_the_step_that_it_hands_out(tmp_path):
     root = write_run(tmp_path / "gan", [30.0, 25.0, 26.0], loss="GANLoss")
-    assert read_run(root).best("Set", "psnr") == (26.0, 30)
+    assert read_compared(root).best("Set", "psnr") == (26.0, 30)
 
 
 def test_a_prediction_network_is_counted_at_the_size_of_its_frames(tmp_path):
     changes = {"model_type": "PredictionModel", "datasets.val.W": 32}
-    assert own_size(read_run(write(tmp_path / "a", 30.0, options=changes))) == (64, 32)  # 64 is the default of H
-    assert own_size(read_run(write(tmp_path / "b", 30.0))) is None
+    assert own_size(read_compared(write(tmp_path / "a", 30.0, options=changes))) == (64, 32)  # 64 is the default of H
+    assert own_size(read_compared(write(tmp_path / "b", 30.0))) is None
 
 
 def trained(tiny, *changes, keep=False):
@@ -263,11 +263,11 @@ def trained(tiny, *changes, keep=False):
 @pytest.mark.slow
 def test_the_caption_follows_a_budget_that_was_forced(tiny):
     root = trained(tiny, "train.fraction=0.5")
-    assert read_run(root).budget_note == "shortened to 2 of the recipe's 4 steps (train.fraction: 0.5)"
+    assert read_compared(root).budget_note == "shortened to 2 of the recipe's 4 steps (train.fraction: 0.5)"
     trained(tiny, "train.fraction=0.25", keep=True)
-    assert read_run(root).budget_note == "shortened to 2 of the recipe's 4 steps (train.fraction: 0.5)"
+    assert read_compared(root).budget_note == "shortened to 2 of the recipe's 4 steps (train.fraction: 0.5)"
     trained(tiny, keep=True)
-    assert read_run(root).budget_note.startswith("continued with another budget after step 2 (train.fraction was ")
+    assert read_compared(root).budget_note.startswith("continued with another budget after step 2 (train.fraction was ")
     text = make_table(read_runs([root, trained(tiny, "name=whole")])).text("markdown")
     assert "not comparable" in text
     assert "**" not in text
@@ -287,4 +287,4 @@ def test_real_runs_record_their_first_stage_and_their_tiles(tiny):
         tests.append(f"{options.path.results_root}/{name}")
     table = make_table(read_runs(tests))
     assert "(whole: plain; tiled: val.tile: 8, val.tile_overlap: 2)" in json.dumps(table.caption)
-    assert table.rows[-1].hours == read_run(first.parents[1]).training_hours > 0
+    assert table.rows[-1].hours == read_compared(first.parents[1]).training_hours > 0

@@ -16,7 +16,7 @@ from vsr.cli.main import main
 from vsr.config import load_options
 from vsr.engine import test as engine_test
 from vsr.engine.train import train
-from vsr.reports.runs import read_runs
+from vsr.tools.comparing.runs import read_runs
 from vsr.tools.tables.table import make_table
 from vsr.tools.tables.table_text import MACS, PARAMETERS, SPEED
 

@@ -8,7 +8,6 @@ from pathlib import Path, PureWindowsPath
 from statistics import fmean
 
 from vsr.reports.measured import Measured
-from vsr.reports.runs import Run, bests_of, higher_is_better, read_run, test_folder
 from vsr.runs.checkpoints import checkpoint_digests
 from vsr.runs.conflicts import edits_before_test
 from vsr.runs.folder import best_weights, newest_weights
@@ -16,6 +15,7 @@ from vsr.runs.record import NO_WEIGHTS
 from vsr.runs.weights.of_run import trades_metric_for_texture
 from vsr.tools.comparing.comparable import all_pairs, of_measurement, of_training
 from vsr.tools.comparing.notes import Note, accepted_in_words, aspects, column_title
+from vsr.tools.comparing.runs import Run, bests_of, higher_is_better, read_compared, test_folder
 from vsr.utils.names import BEST_WEIGHTS, MODELS
 from vsr.utils.text import and_more
 
@@ -198,7 +198,7 @@ def results_of(run: Run, weights: Path, digest: str, step: int | None) -> Run:
 def _stored_test(run: Run) -> Run | None:
     """Return the test of a run, if it has results of the network that was trained."""
     folder = test_folder(run)
-    if folder is None or not (test := read_run(folder, run.name)).measured:
+    if folder is None or not (test := read_compared(folder, run.name)).measured:
         return None
     if test.is_of_edited_network:
         log.info("%s: ignored, as the code of the network was edited between the training and this test", test.root)

@@ -8,7 +8,7 @@ import itertools
 from collections.abc import Callable, Sequence
 from functools import partial
 
-from vsr.reports.runs import Run, metrics_of
+from vsr.tools.comparing.runs import Run, metrics_of
 from vsr.tools.comparing.same_measurement import method_obstacles, task_obstacles
 from vsr.tools.comparing.same_training import Obstacle, training_obstacles
 from vsr.utils.text import and_more

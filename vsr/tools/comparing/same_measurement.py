@@ -7,10 +7,10 @@ from typing import Any
 from vsr.config.effects import differences as option_differences
 from vsr.config.traits import trait_at
 from vsr.reports.measured import Measured
-from vsr.reports.runs import Run
 from vsr.runs.differences import differences
 from vsr.runs.origin import Origin
 from vsr.runs.record import Record
+from vsr.tools.comparing.runs import Run
 from vsr.tools.comparing.same_training import Obstacle
 from vsr.utils.names import BEST_WEIGHTS
 

@@ -8,8 +8,9 @@ import numpy as np
 
 from vsr.reports.measured import finite
 from vsr.reports.pages.chart import Band, Chart, Level, Line
-from vsr.reports.runs import Curve, Run, metrics_of
+from vsr.reports.runs import Curve
 from vsr.tools.comparing.comparable import mixed_seeds
+from vsr.tools.comparing.runs import Run, metrics_of
 from vsr.tools.tables.variants import Variant
 
 HOW_TO_READ = "Line: the mean of a variant's seeds. Band: from its lowest to its highest seed. Dashed: a run by itself."

@@ -12,8 +12,8 @@ from matplotlib.lines import Line2D
 from matplotlib.ticker import MaxNLocator
 
 from vsr.reports.pages.chart import Chart
-from vsr.reports.runs import Run, metrics_of
 from vsr.tools.comparing.checks import caveats
+from vsr.tools.comparing.runs import Run, metrics_of
 from vsr.tools.pages.curves import HOW_TO_READ, Curves
 from vsr.tools.pages.figure_files import save_figure
 from vsr.tools.tables.ablation import compare_variants

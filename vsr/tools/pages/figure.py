@@ -16,9 +16,9 @@ from matplotlib.patches import Rectangle
 from vsr.data.augment import Region
 from vsr.media.images import Frame, read_image
 from vsr.reports.results import decimals_of
-from vsr.reports.runs import Run, frames_of, metrics_of, worst_frames
 from vsr.tools.comparing.checks import differences
 from vsr.tools.comparing.comparable import all_pairs, of_measurement
+from vsr.tools.comparing.runs import Run, frames_of, metrics_of, worst_frames
 from vsr.tools.pages.figure_files import figure_files, save_figure
 from vsr.tools.pages.originals import originals
 from vsr.tools.pages.pictures import saved_picture, shown_picture

@@ -15,7 +15,7 @@ from vsr.data.sample import to_float
 from vsr.jobs.side_by_side import enlarge
 from vsr.media.images import write_image
 from vsr.processes import logs
-from vsr.reports.runs import Run
+from vsr.tools.comparing.runs import Run
 from vsr.utils.levels import three_bands, to_levels
 from vsr.utils.names import OPTIONS
 

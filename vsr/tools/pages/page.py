@@ -11,17 +11,10 @@ from vsr.reports.measured import finite
 from vsr.reports.pages.chart import Chart, clip_starts, thinned
 from vsr.reports.pages.report_page import render
 from vsr.reports.results import decimals_of
-from vsr.reports.runs import (
-    Curve,
-    Run,
-    definitions_of,
-    different_options,
-    frames_of,
-    metrics_of,
-    worst_frames,
-)
+from vsr.reports.runs import Curve
 from vsr.runs.origin import digest_of
 from vsr.tools.comparing.checks import caveats, ranked
+from vsr.tools.comparing.runs import Run, definitions_of, different_options, frames_of, metrics_of, worst_frames
 from vsr.tools.pages.curves import HOW_TO_READ, Curves
 from vsr.tools.pages.pictures import SetOfPictures
 from vsr.tools.tables.ablation import compare_variants

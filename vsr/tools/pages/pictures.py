@@ -17,9 +17,9 @@ from vsr.config.schema import ArrayOptions
 from vsr.jobs.comparison import spread
 from vsr.media.images import Frame, image_size, write_image
 from vsr.reports.results import decimals_of
-from vsr.reports.runs import Run, frames_of, metrics_of, worst_frames
 from vsr.reports.saved_frames import read_saved, reading_of_results, saved_file
 from vsr.runs.origin import digest_of
+from vsr.tools.comparing.runs import Run, frames_of, metrics_of, worst_frames
 from vsr.tools.pages.originals import PictureSeries, originals
 from vsr.utils.levels import three_bands
 from vsr.utils.names import PICTURES

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from http import HTTPStatus
 from pathlib import Path
 
-from vsr.reports.runs import read_runs
+from vsr.tools.comparing.runs import read_runs
 from vsr.tools.pages.page import write_page
 from vsr.tools.pages.pictures import SetOfPictures, collect
 from vsr.utils.names import LOG, MEASURED, VALIDATION

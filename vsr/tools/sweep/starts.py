@@ -6,10 +6,10 @@ from vsr.config import OptionError, Options, load_options
 from vsr.config.findings import found, refusing
 from vsr.engine.planning.stage_shapes import without_weights
 from vsr.processes import logs
-from vsr.reports.runs import overlaps
 from vsr.runs.weights.find import find_checkpoint
 from vsr.runs.weights.load import read_weights
 from vsr.runs.weights.noise_output import attempt
+from vsr.tools.comparing.runs import overlaps
 from vsr.tools.sweep.sweep_run import SweepRun
 from vsr.weights.grey import folded_to_grey
 from vsr.weights.mismatch import Mismatch, compare

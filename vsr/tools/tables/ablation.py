@@ -6,10 +6,10 @@ import statistics
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from vsr.reports.runs import Run, higher_is_better, metrics_of
 from vsr.tools.comparing.checks import own_test
 from vsr.tools.comparing.comparable import all_pairs, of_measurement, of_training
 from vsr.tools.comparing.notes import Note, aspects, column_title, joined
+from vsr.tools.comparing.runs import Run, higher_is_better, metrics_of
 from vsr.tools.tables.intervals import CONFIDENCE, Difference, Estimate, Verdict, estimate, paired_difference
 from vsr.tools.tables.variants import Variant
 from vsr.utils.text import and_more

@@ -3,8 +3,8 @@
 import re
 from collections.abc import Iterator, Mapping, Sequence
 
-from vsr.reports.runs import Run
 from vsr.tools.comparing.notes import Note, joined, metric_title, set_title
+from vsr.tools.comparing.runs import Run
 from vsr.tools.tables.ablation import Ablation, Column
 from vsr.tools.tables.intervals import CONFIDENCE
 from vsr.utils.names import BEST_WEIGHTS

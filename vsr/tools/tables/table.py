@@ -12,10 +12,10 @@ from torch.utils.benchmark import Timer
 from vsr.inference.complexity import complexity
 from vsr.ops import accelerate
 from vsr.reports.results import BESIDE
-from vsr.reports.runs import Run, definitions_of, higher_is_better, metrics_of
 from vsr.tools.comparing.checks import caveats, differences, own_test, sources
 from vsr.tools.comparing.comparable import all_pairs, of_task
 from vsr.tools.comparing.notes import Note, joined
+from vsr.tools.comparing.runs import Run, definitions_of, higher_is_better, metrics_of
 from vsr.tools.tables.ablation import Ablation, Column, compare_variants, had_equal_time, have_earlier_stage
 from vsr.tools.tables.caption import measured, origins, sentences, statistics
 from vsr.tools.tables.quoted import read_quoted

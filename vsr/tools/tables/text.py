@@ -4,8 +4,8 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from vsr.reports.results import lay_out
-from vsr.reports.runs import Run, definitions_of, different_options, metrics_of
 from vsr.tools.comparing.checks import caveats, ranked
+from vsr.tools.comparing.runs import Run, definitions_of, different_options, metrics_of
 from vsr.tools.tables.ablation import compare_variants
 from vsr.tools.tables.table_text import ablation_table, shown_columns
 from vsr.tools.tables.variants import Variant, variants_of

@@ -7,9 +7,9 @@ from pathlib import Path
 from typing import Any
 
 from vsr.config.fields import Effect
-from vsr.reports.runs import Run
 from vsr.runs.differences import Part, differences
 from vsr.runs.record import Record
+from vsr.tools.comparing.runs import Run
 from vsr.utils.text import and_more
 
 OF_A_VARIANT: tuple[Effect, ...] = ("rates", "result", "length", "measurement")

@@ -6,9 +6,9 @@ from pathlib import Path
 from vsr.runs.budget import read_budget
 from vsr.runs.differences import differences
 from vsr.runs.folder import is_of_run, root_of
-from vsr.runs.membership import Membership
 from vsr.runs.record import TRAINING, Record, read_record
 from vsr.runs.status import Status, status_of
+from vsr.tools.sweep.membership import Membership
 
 BY_FINISH = "ended by --finish"
 UNFINISHED = "unfinished"
@@ -84,24 +84,3 @@ def unchanged_run(test: Record, weights: Path | None) -> Path | None:
     root = root_of(weights)
     now, then = (replace(record, kept=()) for record in (read_record(root), test.start.run))
     return None if differences(then, now, TRAINING) else root
-
-
-def budget_note(root: Path) -> str:
-    """Return how the run in this folder was shortened, stretched or extended; '' if it has its recipe's length."""
-    budget = read_budget(root)
-    if budget is None:
-        return ""
-    record = read_record(root)
-    if record.steps and record.steps > budget.last_step:  # it was last started with less than it had trained
-        train = record.options.get("train") or {}
-        has_budget = train.get("fraction") or train.get("hours")
-        whole = budget.recipe_steps if has_budget else record.steps
-        budget = replace(budget, recipe_steps=whole, steps=record.steps, ended_at=None)
-        budget = replace(budget, fraction=train.get("fraction"), hours=train.get("hours"))
-
-    of_budget = ("train.fraction", "train.hours", "the last step")
-    edits = {edit.step: edit for edit in reversed(record.edits or ()) if edit.text.startswith(of_budget)}
-    changes = [
-        f"continued with another budget after step {edit.step:,} ({edit.text})" for edit in reversed(edits.values())
-    ]
-    return ", and ".join(filter(None, (budget.note(), *changes)))
