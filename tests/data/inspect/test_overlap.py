@@ -209,3 +209,18 @@ def test_clips_to_predict_are_found_by_their_pixels(root: Path, tmp_path: Path) 
             shutil.copy(tmp_path / f"{partition}_list.csv", tmp_path / "copy.lmdb")
         val = DATASETS.build({**given, **copy, **lists}, scale=1)
         assert ("has the same pixels as" in shared_frames(train, val)) == expected
+
+
+def test_a_copy_of_a_photo_that_clips_are_made_of_is_found(root, tmp_path):
+    clips = train_set(root / "000", "PhotoClipDataset")
+    for name, is_shared in (("000", True), ("001", False)):
+        copy = shutil.copytree(root / name, tmp_path / f"copy_{name}")
+        photos = DATASETS.build({"type": "PairedImageDataset", "dataroot_gt": str(copy)}, scale=4)
+        assert ("has the same pixels as" in shared_frames(clips, photos)) == is_shared
+
+
+def test_a_subclass_may_have_an_index_of_its_own(root):
+    train = train_set(root)
+    train.index = [3, 1, 2]
+    assert train[0]["gt"].shape[-1] == 16
+    assert shared_frames(train, val_set(root))

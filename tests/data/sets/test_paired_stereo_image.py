@@ -57,7 +57,7 @@ def test_a_pair_is_the_left_views_colours_and_then_the_right_ones(patches: Path)
                 np.testing.assert_array_equal(view, read_image(patches / key / f"{kind}{number}.png"))
     assert dataset.sample_bytes == sum(dataset[0][name].numel() for name in ("gt", "lq"))
     assert dataset.gt_files == [str(patches / key / f"hr{side}.png") for key in dataset.keys for side in (0, 1)]
-    assert [row.key for row in dataset.index.rows()][:3] == ["000001/left", "000001/right", "000002/left"]
+    assert [row.key for row in dataset.file_index.rows()][:3] == ["000001/left", "000001/right", "000002/left"]
 
 
 def test_test_sets_have_a_folder_for_each_size(patches: Path, tmp_path: Path) -> None:

@@ -315,7 +315,7 @@ def test_a_clip_with_a_gap_is_refused_unless_that_is_allowed(humaneva: Path) -> 
 
 def test_the_fingerprint_is_that_of_the_whole_frames_on_disk_and_in_an_lmdb(humaneva: Path) -> None:
     dataset = HumanEvaDataset(dataroot=str(humaneva), partition="val", **SMALL)
-    assert [row.key for row in dataset.index.rows()][19:21] == ["S1_Jog_1_(C1)/000019", "S2_Box 1_(C2)/000000"]
+    assert [row.key for row in dataset.file_index.rows()][19:21] == ["S1_Jog_1_(C1)/000019", "S2_Box 1_(C2)/000000"]
     found = fingerprint(dataset)
     assert found is not None
     assert found.startswith("v1-34-16x24-none-")

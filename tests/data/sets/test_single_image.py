@@ -56,7 +56,7 @@ def test_images_are_found_at_any_depth_and_have_no_ground_truth(wild: Path) -> N
         assert sample["key"] == NAMES[index]
         np.testing.assert_array_equal(sample["lq"].permute(1, 2, 0), read_image(file))
     assert dataset.sample_bytes == 3 * 23 * 28  # of the largest
-    assert [(row.key, row.gt, row.pair.size) for row in dataset.index.rows()][1] == ("img2", None, (21, 30))
+    assert [(row.key, row.gt, row.pair.size) for row in dataset.file_index.rows()][1] == ("img2", None, (21, 30))
 
 
 def test_frames_of_videos_are_images(wild: Path) -> None:

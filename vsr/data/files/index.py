@@ -179,12 +179,10 @@ class Index:
     Attributes:
         lengths: The number of items of each group.
         sharp: The index of the same frames with LQ that is not blurred, if the set has it.
-        compares_pixels: Whether the test for overlap looks at the pixels of ``pictures``, and not only at their paths.
     """
 
     of_clips = False  # true even if a faulty set is left with no complete clip
     sharp: "Index | None" = None
-    compares_pixels = True
 
     def __init__(
         self,
@@ -289,7 +287,7 @@ class Index:
 
     def gt_images(self) -> Iterator[tuple[str, str]]:
         """Yield the name and the path of each GT of ``pictures`` to compare by pixels; a view is named 'pair/file'."""
-        for group in self.pictures if self.compares_pixels else ():
+        for group in self.pictures:
             if group.gt is None:
                 continue
             folder, files = group.gt
@@ -307,8 +305,8 @@ class Index:
 
 
 def index_of(dataset: object) -> Index | None:
-    """Return the index of one of vsr's data sets, or of a subclass. A user's own set may have another ``index``."""
-    index = getattr(dataset, "index", None)
+    """Return the index of one of vsr's data sets, or of a subclass; None for a user's own set."""
+    index = getattr(dataset, "file_index", None)
     return index if isinstance(index, Index) else None
 
 

@@ -21,20 +21,20 @@ CHECKED_AT_START = 1000  # evenly spaced single images whose headers are read be
 
 
 class IndexedSet(Dataset[Sample]):
-    """Base of the data sets whose files are in an ``index``. By default each item of the index gives one sample."""
+    """Base of the data sets whose files are in an ``Index``. By default each item of the index gives one sample."""
 
-    index: Index
+    file_index: Index  # not "index": users' subclasses have attributes of that name
 
     def __len__(self) -> int:
-        return len(self.index)
+        return len(self.file_index)
 
     @cached_property
     def clip_names(self) -> list[str]:
-        return [clip.name for clip in self.index.clips]
+        return [clip.name for clip in self.file_index.clips]
 
     @property
     def gt_files(self) -> list[str]:
-        return self.index.gt_files()
+        return self.file_index.gt_files()
 
 
 def lq_root(degradations: Sequence[Mapping[str, Any]], scale: int, dataroot_gt: Root, dataroot_lq: Root) -> Root:

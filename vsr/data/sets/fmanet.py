@@ -116,25 +116,25 @@ class FMANetDataset(TrainClips):
         self._sharp_by_name: dict[str, ClipPair] = {}  # empty: the sharp LQ is made from GT
         if dataroot_lq_sharp is not None:
             with prefixed("dataroot_lq_sharp, as a separate LQ root"):
-                self.index.sharp = self._clip_set(
+                self.file_index.sharp = self._clip_set(
                     dataroot_gt=dataroot_gt, dataroot_lq=dataroot_lq_sharp, scale=scale, gt_downscale=gt_downscale,
                     filename_tmpl=filename_tmpl, meta_info_file=meta_info_file, clips=clips,
                     exclude_clips=exclude_clips, frames=frames, io_backend=io_backend, exact=True,
                     allow_gaps=allow_gaps, deinterlace=deinterlace, root_name_level=root_name_level,
                     lq_kind="a sharp LQ",
                 )  # fmt: skip
-            self._sharp_by_name = {clip.name: clip for clip in self.index.sharp.clips}
+            self._sharp_by_name = {clip.name: clip for clip in self.file_index.sharp.clips}
             if cache_data:
-                self.index.sharp.preload(with_gt=False)
+                self.file_index.sharp.preload(with_gt=False)
         if self.flows is not None:
-            self.flows.require(self.index.clips, num_frame // 2)
+            self.flows.require(self.file_index.clips, num_frame // 2)
         sample_pixels = num_frame * self._area
-        self.sample_bytes += sample_pixels * self.index.reader.gt_bytes  # the sharp LQ
+        self.sample_bytes += sample_pixels * self.file_index.reader.gt_bytes  # the sharp LQ
         if find_flow:
             self.sample_bytes += sample_pixels * FLOW_BYTES
         has_own_selection = any((meta_info_file, clips, exclude_clips))
         if val_partition is not None and not has_own_selection:
-            _log_missing_train_clips(self.index, val_partition)
+            _log_missing_train_clips(self.file_index, val_partition)
 
     def _clip_set(self, **arguments: Any) -> ClipSet:
         if self.val_partition is None:
@@ -160,12 +160,12 @@ class FMANetDataset(TrainClips):
 
     def _read_sharp(self, clip: ClipPair, position: int, region: Region) -> Planes:
         """Return a region of a sharp LQ frame."""
-        if self.index.sharp is not None:
+        if self.file_index.sharp is not None:
             sharp_clip = self._sharp_by_name[clip.name]
-            return self.index.sharp.reader.lq(sharp_clip.pair(position), region)
+            return self.file_index.sharp.reader.lq(sharp_clip.pair(position), region)
         pair, region = clip.pair(position).in_whole(region)
         gt_only = pair._replace(lq=None)  # without an LQ file, the reader downscales GT
-        return self.index.reader.lq(gt_only, region)
+        return self.file_index.reader.lq(gt_only, region)
 
 
 @DATASETS.register
@@ -233,11 +233,11 @@ class FMANetTestDataset(VideoTestDataset):
             raise ValueError(f"gt_frames: expected 'centre' or 'all', got {gt_frames!r}.")
         has_own_selection = any((meta_info_file, clips, exclude_clips))
         if val_partition is not None and not has_own_selection:
-            _log_missing_val_clips(self.index, val_partition)
+            _log_missing_val_clips(self.file_index, val_partition)
         self.all_gt = gt_frames == "all"
         skipped = 0 if self._has_ends else num_frame // 2  # frames at each end of a clip
         self._centres: list[tuple[ClipPair, int]] = []  # of each sample: the clip, and the position in it
-        for clip in self.index.clips:
+        for clip in self.file_index.clips:
             self._centres += [(clip, centre) for centre in range(skipped, len(clip) - skipped)]
         if self.all_gt:
             self.sample_bytes += (num_frame - 1) * self._gt_bytes

@@ -105,7 +105,7 @@ class MovingMNISTDataset(Dataset[Sample]):
             self._digits = self._of_partition(read_digits(self._file))
             digits = {"train": "training digits", "val": "held-out training digits", "test": "test digits"}[partition]
             self.protocol_note = f"on {num_sequence} sequences made from the {digits}, not the fixed test file"
-        self.index = Index(PairReader(storage=DiskStorage(), scale=1), others={self._file.name: str(self._file)})
+        self.file_index = Index(PairReader(storage=DiskStorage(), scale=1), others={self._file.name: str(self._file)})
         if not self.is_train:
             log.info("Moving MNIST, partition %s: measured %s", partition, self.protocol_note)
 

@@ -145,15 +145,17 @@ class PairedImageDataset(IndexedSet):
 
         roots = pair_roots(dataroot_gt, dataroot_lq)
         template = check_template(filename_tmpl)
-        self.index = index_of_pairs(roots, self.reader, template, meta_info_file, is_train=self.is_train)
+        self.file_index = index_of_pairs(roots, self.reader, template, meta_info_file, is_train=self.is_train)
         sizes = self._check_sizes()
         self._seed_names: dict[str, str] = {}  # by key: the name that seeds the degradations of a test image
         if spread_degradations:
             self._seed_names = spread_draws(self.degradations, self.keys, is_train=self.is_train)
         if cache_data:
-            self.index.preload(with_gt=self.has_gt)
+            self.file_index.preload(with_gt=self.has_gt)
         drawn = self.degradations.extra_names if self.degradations else []
-        self.extras = Extras(extra, self._extra_files, self.index, roots=len(roots), drawn=drawn, cache_data=cache_data)
+        self.extras = Extras(
+            extra, self._extra_files, self.file_index, roots=len(roots), drawn=drawn, cache_data=cache_data
+        )
         if enlarge_small:
             self.extras.refuse_flows("enlarge_small", "false", "their vectors would not fit the enlarged image")
         self.sample_sizes = {self.crop or size: name for size, name in sizes.items()}
@@ -162,7 +164,7 @@ class PairedImageDataset(IndexedSet):
 
     def __getitem__(self, item: Item) -> Sample:
         index, draw = index_and_draw(item, is_train=self.is_train)
-        with naming(self.index.key(index)):
+        with naming(self.file_index.key(index)):
             if self.is_train:
                 return self._random_crop(index, draw)
             return self._whole(index)
@@ -171,7 +173,7 @@ class PairedImageDataset(IndexedSet):
 
     def _random_crop(self, index: int, draw: int) -> Sample:
         """Return a training sample."""
-        pair = self.index.pair(index)
+        pair = self.file_index.pair(index)
         self._check_crop(pair)
         crop = self.crop or pair.size
         size = max(pair.size[0], crop[0]), max(pair.size[1], crop[1])  # larger than the pair's with enlarge_small
@@ -189,9 +191,9 @@ class PairedImageDataset(IndexedSet):
 
     def _whole(self, index: int) -> Sample:
         """Return a test sample."""
-        pair = self.index.pair(index)
+        pair = self.file_index.pair(index)
         if self.degradations:
-            key = self.index.key(index)
+            key = self.file_index.key(index)
             seed_name = self._seed_names.get(key, "")
             [degraded] = self.degradations.degrade_whole(self.reader.gt, [[pair]], pair.size, seed_name, [key])
             gt = self.degradations.ground_truth(self.reader.gt(pair))
@@ -216,7 +218,7 @@ class PairedImageDataset(IndexedSet):
 
     def _sample(self, index: int, images: _Images, flips: Flips, extras: Mapping[str, Tensor]) -> Sample:
         """Flip the images, and turn them into the tensors of a sample."""
-        sample = Sample(lq=self._tensor(flips.apply(images.lq)), key=self.index.key(index))
+        sample = Sample(lq=self._tensor(flips.apply(images.lq)), key=self.file_index.key(index))
         if images.gt is not None:
             sample["gt"] = self._tensor(flips.apply(images.gt))
         return with_entries(sample, images.maps, extras)
@@ -229,7 +231,7 @@ class PairedImageDataset(IndexedSet):
         self, index: int, size: tuple[int, int], region: Region, flips: Flips, rng: np.random.Generator
     ) -> Sample:
         """Return a crop of an image that is enlarged to the LQ size ``size`` first."""
-        pair = self.index.pair(index)
+        pair = self.file_index.pair(index)
         enlarge = _stretched if self._makes_lq else _mirrored
 
         def enlarged(planes: Planes, factor: int) -> Planes:
@@ -268,7 +270,7 @@ class PairedImageDataset(IndexedSet):
     @property
     def keys(self) -> list[str]:
         """The key of every sample: the image's relative path, without suffix."""
-        return [key for group in self.index.pictures for key in group.keys]
+        return [key for group in self.file_index.pictures for key in group.keys]
 
     def _bytes_per_lq_pixel(self) -> int:
         """Return the size of a sample in memory, divided by the area of its LQ."""
@@ -282,7 +284,7 @@ class PairedImageDataset(IndexedSet):
     def _extra_files(self, roots: Sequence[ExtraRoot]) -> list[Clip]:
         """Return the file of a further entry for each sample: it has the name of its LQ, or else of its GT."""
         files = []
-        for root, group in zip(roots, self.index.pictures, strict=True):
+        for root, group in zip(roots, self.file_index.pictures, strict=True):
             spellings = [[stem(file) for file in side.files] for side in (group.lq, group.gt) if side]
             files += [Clip("", root.path, (file,)) for file in root.of_images(*spellings)]
         return files
@@ -291,7 +293,7 @@ class PairedImageDataset(IndexedSet):
         """Compare the sizes of up to CHECKED_AT_START pairs; return each LQ size with a file that has it."""
         sizes = {}
         for index in spread(range(len(self)), CHECKED_AT_START):
-            pair = self.index.pair(index)
+            pair = self.file_index.pair(index)
             self._check_crop(pair)
             sizes[pair.size] = pair.name
         return sizes

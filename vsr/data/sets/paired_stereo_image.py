@@ -160,10 +160,10 @@ class PairedStereoImageDataset(IndexedSet):
         self.flips = {"use_hflip": use_hflip, "use_vflip": use_vflip, "flip_RGB": flip_RGB}  # which are allowed
         self.has_gt = dataroot_gt is not None
 
-        self.index = index_of_views(
+        self.file_index = index_of_views(
             dataroot_gt, dataroot_lq, self.reader, meta_info_file, is_degraded=bool(degradations)
         )
-        self.keys = self.index.pictures[0].keys
+        self.keys = self.file_index.pictures[0].keys
         self._disparities: dict[str, str] = {}
         if dataroot_disparity is not None:
             if self.is_train or dataroot_gt is None:
@@ -174,9 +174,9 @@ class PairedStereoImageDataset(IndexedSet):
             self._disparities = find_disparities(dataroot_disparity, self.keys)
         self.sample_sizes = self._check_sizes()
         if cache_data:
-            self.index.preload(with_gt=self.has_gt)
+            self.file_index.preload(with_gt=self.has_gt)
         drawn = self.degradations.extra_names if self.degradations else []
-        self.extras = Extras(extra, self._extra_files, self.index, drawn=drawn, cache_data=cache_data)
+        self.extras = Extras(extra, self._extra_files, self.file_index, drawn=drawn, cache_data=cache_data)
         if self.is_train and random_offset:
             self.extras.refuse_flows("random_offset", "0", "shifting one view would change a flow between the views")
         area = max(height * width for height, width in self.sample_sizes)
@@ -193,7 +193,7 @@ class PairedStereoImageDataset(IndexedSet):
 
     def _random_crop(self, index: int, draw: int) -> Sample:
         """Return a training sample."""
-        views = self.index.pairs(index)
+        views = self.file_index.pairs(index)
         left, _ = views
         self._check_crop(left)
         rng = np.random.default_rng((self.seed, draw, index))
@@ -209,7 +209,7 @@ class PairedStereoImageDataset(IndexedSet):
 
     def _whole(self, index: int) -> Sample:
         """Return a test sample."""
-        views = self.index.pairs(index)
+        views = self.file_index.pairs(index)
         left, _ = views
         no_regions = (None, None)
         no_flips = StereoFlips()
@@ -261,7 +261,7 @@ class PairedStereoImageDataset(IndexedSet):
         if root.has(self.keys[0]):
             return [Clip("", root.path, (file,)) for file in root.of_images(self.keys)]
         spellings = [[f"{key}/{root.name}{side}" for key in self.keys for side in (0, 1)]]
-        [group] = self.index.pictures
+        [group] = self.file_index.pictures
         spellings += [[stem(file) for file in side.files] for side in (group.lq, group.gt) if side]
         files = root.of_images(*spellings)
         return [Clip("", root.path, views) for views in zip(files[::2], files[1::2], strict=True)]
@@ -280,7 +280,7 @@ class PairedStereoImageDataset(IndexedSet):
         widest = 0
         stride = 1 if len(self) <= CHECKED_AT_START else len(self) // CHECKED_OF_MANY
         for index in range(0, len(self), stride):
-            left, _ = self.index.pairs(index)
+            left, _ = self.file_index.pairs(index)
             self._check_crop(left)
             widest = max(widest, left.size[1])
             if self._disparities:

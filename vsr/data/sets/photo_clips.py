@@ -168,8 +168,8 @@ class MadeOfPhotos(IndexedSet):
         if self.photos.crop is None:
             raise ValueError("gt_size: expected a side or [height, width] for views of photos, got whole. Set a size.")
         self.scale, self.crop, self.seed = scale, self.photos.crop, seed
-        self.index, self.reader = self.photos.index, self.photos.reader
-        self._named = list(zip(self.photos.keys, self.index.all_pairs(), strict=True))
+        self.file_index, self.reader = self.photos.file_index, self.photos.reader
+        self._named = list(zip(self.photos.keys, self.file_index.all_pairs(), strict=True))
 
 
 @DATASETS.register
@@ -246,7 +246,6 @@ class PhotoClipDataset(MadeOfPhotos):
             dataroot_gt=dataroot_gt, scale=scale, is_degraded=bool(degradations), seed=seed, gt_size=gt_size,
             extra=extra, meta_info_file=meta_info_file, cache_data=cache_data, io_backend=io_backend,
         )  # fmt: skip
-        self.index.compares_pixels = False  # only a file that both sets use counts as overlap
         self.degradations = Degradations(degradations, scale=scale)
         self._draws: dict[str, str] = {}
         if spread_degradations:

@@ -156,11 +156,13 @@ class _NextFrames(IndexedSet):
         reader = PairReader(storage=self.storage, scale=1)  # for checks of whole files; samples are resized
         choice = Choice(self.layout, partition, meta_info_file, frames, allow_gaps, deinterlace)
         self.clips = self._long_enough(choice.clips(dataroot, self.storage))
-        self.index = Index(reader, clips=[ClipPair(clip.name, clip, None, reader) for clip in self.clips])
+        self.file_index = Index(reader, clips=[ClipPair(clip.name, clip, None, reader) for clip in self.clips])
         self._queries_by_clip = [self._queries(len(clip.files), samples_per_clip) for clip in self.clips]
         self._ends = np.cumsum([len(queries) for queries in self._queries_by_clip])  # the index after each clip
         self._frame_bytes = W * H * self._pixel_bytes()
-        self._inputs = InputFrames(degradations, extra, self.index, self.layout.own_name, (H, W), cache_data=cache_data)
+        self._inputs = InputFrames(
+            degradations, extra, self.file_index, self.layout.own_name, (H, W), cache_data=cache_data
+        )
         self.extras = self._inputs.extras
 
         self.sample_bytes = frame_count * self._frame_bytes + input_size * W * H * self.extras.bytes_per_lq_pixel
@@ -209,7 +211,7 @@ class _NextFrames(IndexedSet):
         number = int(np.searchsorted(self._ends, index, side="right"))
         queries = self._queries_by_clip[number]
         first_index = int(self._ends[number]) - len(queries)
-        return self.index.clips[number], queries[index - first_index]
+        return self.file_index.clips[number], queries[index - first_index]
 
     def _frame(self, path: str) -> Frame:
         """Return a resized frame (H, W, c), from memory if it is there."""
@@ -242,13 +244,13 @@ class _NextFrames(IndexedSet):
         """The location of each clip, as sets that share a clip share frames; with ``frames``, the frames."""
         if self._frames is None:
             return [os.path.realpath(clip.folder) for clip in self.clips]
-        return self.index.gt_files()
+        return self.file_index.gt_files()
 
     @property
     def keys(self) -> list[str]:
         """The key of every sample of a test set."""
         keys = []
-        for clip, queries in zip(self.index.clips, self._queries_by_clip, strict=True):
+        for clip, queries in zip(self.file_index.clips, self._queries_by_clip, strict=True):
             keys += [clip.key(query + self.frame_interval) for query in queries]
         return keys
 

@@ -87,9 +87,9 @@ class SingleImageDataset(IndexedSet):
             )
         self.keys = [stem(name) for name in names]
         self._paths = [files[name] for name in names]  # the frames of videos lie in the cache, not below the root
-        self.index = Index(self.reader, pictures=[Pictures("", self.keys, None, Side("", self._paths))])
-        sizes = [self.index.pair(index).size for index in spread(range(len(self)), CHECKED_AT_START)]
-        self.extras = Extras(extra, self._extra_files, self.index)
+        self.file_index = Index(self.reader, pictures=[Pictures("", self.keys, None, Side("", self._paths))])
+        sizes = [self.file_index.pair(index).size for index in spread(range(len(self)), CHECKED_AT_START)]
+        self.extras = Extras(extra, self._extra_files, self.file_index)
         pixel_bytes = (4 if color else self.reader.lq_bytes) + self.extras.bytes_per_lq_pixel
         self.sample_bytes = pixel_bytes * max(height * width for height, width in sizes)
 
@@ -103,7 +103,7 @@ class SingleImageDataset(IndexedSet):
             raise TypeError(f"item: expected a number, got {index!r}")
         key = self.keys[index]
         with naming(key):
-            lq = image_tensor(self.reader.lq(self.index.pair(index)))
+            lq = image_tensor(self.reader.lq(self.file_index.pair(index)))
             sample = Sample(lq=studio_luma(lq) if self.color else lq, key=key)
             return with_entries(sample, self.extras.of_image(index))
 

@@ -81,7 +81,7 @@ class TrainClips(IndexedSet):
         ValueError: an argument or the data is not as described.
     """
 
-    index: ClipSet
+    file_index: ClipSet
     is_train = True
     window: bool  # True: the anchor is the centre, and only it has GT; False: it is the first frame, and all have GT
     all_gt = False  # whether all frames of a window have GT, not only the centre
@@ -137,31 +137,33 @@ class TrainClips(IndexedSet):
         self.degradations = build_degradations(degradations, scale)
         self._check_degradations()
 
-        self.index = self.clips = self._clip_set(
+        self.file_index = self.clips = self._clip_set(
             dataroot_gt=dataroot_gt, dataroot_lq=dataroot_lq, scale=scale, gt_downscale=gt_downscale,
             filename_tmpl=filename_tmpl, meta_info_file=meta_info_file, clips=clips, exclude_clips=exclude_clips,
             frames=frames, io_backend=io_backend, exact=True, allow_gaps=allow_gaps, deinterlace=deinterlace,
             for_crops=True, root_name_level=root_name_level,
         )  # fmt: skip
         longest_span = (num_frame - 1) * max(interval_list)
-        self.index.require(longest_span + 1, f"num_frame {num_frame} with interval_list {interval_list}", self.crop)
+        self.file_index.require(
+            longest_span + 1, f"num_frame {num_frame} with interval_list {interval_list}", self.crop
+        )
         self.sample_sizes: dict[tuple[int, int], str] = {}  # each LQ size of samples, with a clip that gives it
-        for clip in self.index.sized_clips:
+        for clip in self.file_index.sized_clips:
             self._check_size(clip)
             self.sample_sizes[self.crop or clip.size] = clip.name
 
         self._drawn_names = self.degradations.extra_names if self.degradations else []
-        self.extras = ClipExtras(extra, self.index, drawn=self._drawn_names, cache_data=cache_data)
+        self.extras = ClipExtras(extra, self.file_index, drawn=self._drawn_names, cache_data=cache_data)
         if random_reverse:
             self.extras.require_order("random_reverse", "false")
         if max(interval_list) > 1:
             self.extras.require_order("interval_list", "[1]")
-        self.flows = open_flows(dataroot_flow, self.index)
+        self.flows = open_flows(dataroot_flow, self.file_index)
 
         self._area = max(height * width for height, width in self.sample_sizes)  # of an LQ frame of a sample
         self.sample_bytes = self._area * self._bytes_per_lq_pixel()
         if cache_data:
-            self.index.preload(with_gt=self.has_gt)
+            self.file_index.preload(with_gt=self.has_gt)
 
     def __getitem__(self, item: Item) -> Sample:
         index, draw = index_and_draw(item)
@@ -187,7 +189,9 @@ class TrainClips(IndexedSet):
             maps: dict[str, Tensor] = {}  # of the values that degradations with the option extra have drawn
             if self.degradations:
                 sources = affecting_frames(self.degradations, clip, positions)
-                degraded, gt = self.degradations.degrade_crop(self.index.reader.gt, sources, clip.size, region, rng)
+                degraded, gt = self.degradations.degrade_crop(
+                    self.file_index.reader.gt, sources, clip.size, region, rng
+                )
                 lq = [frame.lq for frame in degraded]
                 gt = list(itertools.compress(gt, with_gt))
                 maps = self.degradations.drawn_maps(degraded)
@@ -206,7 +210,7 @@ class TrainClips(IndexedSet):
 
     def _sequence(self, index: int, rng: np.random.Generator) -> tuple[ClipPair, list[int], int]:
         """Return the clip of a sample, the positions of its frames, and its anchor."""
-        clip, anchor = self.index.locate(index)
+        clip, anchor = self.file_index.locate(index)
         choice = int(rng.integers(len(self.interval_list)))
         positions, anchor = self._positions(rng, len(clip), anchor, self.interval_list[choice])
         return clip, positions, anchor
@@ -235,9 +239,9 @@ class TrainClips(IndexedSet):
         # Frame by frame, because LQ may be made from the GT frame, which the reader then still has.
         for position, needs_gt in zip(positions, with_gt, strict=True):
             pair = clip.pair(position)
-            lq.append(self.index.reader.lq(pair, region))
+            lq.append(self.file_index.reader.lq(pair, region))
             if needs_gt:
-                gt.append(self.index.reader.gt(pair, region))
+                gt.append(self.file_index.reader.gt(pair, region))
         return lq, gt
 
     def _complete(
@@ -279,7 +283,7 @@ class TrainClips(IndexedSet):
 
     def _bytes_per_lq_pixel(self) -> int:
         """Return the size of a sample in memory, divided by the area of one of its LQ frames."""
-        reader = self.index.reader
+        reader = self.file_index.reader
         lq_bytes = self.num_frame * (reader.lq_bytes + self.extras.bytes_per_lq_pixel)
         gt_count = 1 if self.window and not self.all_gt else self.num_frame
         gt_bytes = gt_count * reader.gt_bytes * self.scale**2

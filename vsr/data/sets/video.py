@@ -43,7 +43,7 @@ class VideoRecurrentTrainDataset(TrainClips):
 class TestClips(IndexedSet):
     """Common base of test sets for windows and for clips."""
 
-    index: ClipSet
+    file_index: ClipSet
     is_train = False
 
     def __init__(
@@ -56,7 +56,7 @@ class TestClips(IndexedSet):
         dataroot_flow: Roots | None = None,
         spread: bool = False,
     ) -> None:
-        self.index = self.clips = clips
+        self.file_index = self.clips = clips
         self.degradations = degradations
         # A name seeds the degradations of a clip: its own, or the one that spread_degradations gives it.
         self._seed_names = {}
@@ -80,7 +80,7 @@ class TestClips(IndexedSet):
 
     def _inputs(self, clip: ClipPair, positions: Sequence[int], key: str) -> Sample:
         """Return a sample with the LQ and the further entries of these frames."""
-        reader = self.index.reader
+        reader = self.file_index.reader
         maps: dict[str, Tensor] = {}  # of the values that degradations with the option extra have drawn
         if self.degradations:
             sources = affecting_frames(self.degradations, clip, positions)
@@ -103,7 +103,7 @@ class TestClips(IndexedSet):
 
     def _gt(self, pair: Pair) -> Planes:
         """Return the GT of a frame, sharpened if a degradation does so."""
-        gt = self.index.reader.gt(pair)
+        gt = self.file_index.reader.gt(pair)
         return self.degradations.ground_truth(gt) if self.degradations else gt
 
 
@@ -192,7 +192,7 @@ class VideoTestDataset(TestClips):
 
     def _locate(self, index: int) -> tuple[ClipPair, int]:
         """Return the clip of a sample, and the position of its centre frame."""
-        return self.index.locate(index)
+        return self.file_index.locate(index)
 
     def _window_gt(self, clip: ClipPair, centre: int, window: Sequence[int]) -> Tensor:
         """Return the GT of a window: that of its centre frame, (c, s*h, s*w)."""
@@ -205,7 +205,7 @@ class VideoTestDataset(TestClips):
     @property
     def keys(self) -> list[str]:
         """The key of every sample."""
-        return [clip.key(position) for clip in self.index.clips for position in range(len(clip))]
+        return [clip.key(position) for clip in self.file_index.clips for position in range(len(clip))]
 
 
 @DATASETS.register
@@ -268,7 +268,7 @@ class VideoRecurrentTestDataset(TestClips):
         self.sample_bytes = longest * (self._lq_bytes + self._gt_bytes + 2 * self._flow_bytes)
 
     def __len__(self) -> int:
-        return len(self.index.clips)
+        return len(self.file_index.clips)
 
     @property
     def keys(self) -> list[str]:
@@ -276,7 +276,7 @@ class VideoRecurrentTestDataset(TestClips):
         return self.clip_names
 
     def __getitem__(self, index: int) -> Sample:
-        clip = self.index.clips[index]
+        clip = self.file_index.clips[index]
         with naming(clip.name):
             sample = self._frames(clip, range(len(clip)))
             if self.flows is not None:
@@ -288,7 +288,7 @@ class VideoRecurrentTestDataset(TestClips):
 
         Its ``flow`` is (2, 1, 2, h, w): that between the frame before and this one, zero for the first.
         """
-        clip = self.index.clips[index]
+        clip = self.file_index.clips[index]
         with naming(clip.key(position)):
             sample = self._frames(clip, [position])
             if self.flows is not None:
@@ -303,7 +303,7 @@ class VideoRecurrentTestDataset(TestClips):
         else:
             lq = []
             for i in positions:  # frame by frame, because LQ may be made from the GT frame that was just read
-                lq.append(self.index.reader.lq(clip.pair(i)))
+                lq.append(self.file_index.reader.lq(clip.pair(i)))
                 if self.has_gt:
                     gt.append(self._gt(clip.pair(i)))
             sample = with_entries(Sample(lq=stacked(lq), key=clip.name), self.extras.of_frames(clip, positions))

@@ -46,11 +46,11 @@ class _Vimeo90K(TrainClips):
         return _septuplets(arguments, train=True, single_gt=CENTRE if self.window else None)
 
     def __len__(self) -> int:
-        return len(self.index.clips)
+        return len(self.file_index.clips)
 
     def _sequence(self, index: int, rng: np.random.Generator) -> tuple[ClipPair, list[int], int]:
         positions = middle_frames(self.num_frame)
-        return self.index.clips[index], positions, CENTRE if self.window else positions[0]
+        return self.file_index.clips[index], positions, CENTRE if self.window else positions[0]
 
 
 @DATASETS.register
@@ -206,7 +206,7 @@ class VideoTestVimeo90KDataset(TestClips):
         self.sample_bytes = num_frame * (self._lq_bytes + self._flow_bytes) + self._gt_bytes
 
     def __len__(self) -> int:
-        return len(self.index.clips)
+        return len(self.file_index.clips)
 
     @property
     def keys(self) -> list[str]:
@@ -216,10 +216,10 @@ class VideoTestVimeo90KDataset(TestClips):
     @property
     def gt_files(self) -> list[str]:
         """The file of every item."""
-        return [os.path.realpath(clip.main.path(CENTRE)) for clip in self.index.clips]
+        return [os.path.realpath(clip.main.path(CENTRE)) for clip in self.file_index.clips]
 
     def __getitem__(self, index: int) -> Sample:
-        clip = self.index.clips[index]
+        clip = self.file_index.clips[index]
         key = f"{clip.name}/im{CENTRE + 1}"
         with naming(key):
             sample = self._window(clip, CENTRE, middle_frames(self.num_frame), key)
