@@ -6,7 +6,7 @@ from vsr.inference.extras import Inputs
 from vsr.inference.inputs import frames_first
 from vsr.inference.runaway import RunawayWatch, Warned
 from vsr.inference.settings import Tiling, check_tile
-from vsr.inference.tiles import run_tiles
+from vsr.inference.tiles import Mosaic, Partition
 from vsr.interfaces import spec_of
 
 
@@ -18,7 +18,11 @@ def infer(network, x, *, tile=0, tile_overlap=16, self_ensemble=False, **extras)
 
     @torch.no_grad()
     def run(inputs):
-        return run_tiles(network, inputs.lq, spec, tiling, self_ensemble=self_ensemble, extras=inputs.extras)
+        partition = Partition(inputs.lq.shape[-2:], spec, tiling, self_ensemble)
+        mosaic = Mosaic(partition)
+        for part, own in partition.cut(Inputs.of_batch(inputs.lq, inputs.extras, spec.scale)):
+            mosaic.add(part, network(own.lq, **own.extras))
+        return mosaic.result()
 
     inputs = Inputs.of_batch(x, extras, spec.scale)
     restored = run(inputs)

@@ -179,7 +179,7 @@ class BuiltModel(RestorationModel):
         return has_own or (bool(self.optimizers) and (sets_rates or self.steps_itself))
 
     def _take_optimizers(self) -> None:
-        train = self._train_options
+        train = self.options.training
         name = type(self).__name__
         if self.code.defines("setup_schedulers") and train.scale_iterations:
             raise ValueError(
@@ -219,7 +219,7 @@ class BuiltModel(RestorationModel):
             if not os.path.exists(self._source):
                 return super().load_pretrained(source)  # it raises the error, with advice
             self._build(self.options, self.device, self.trains)
-        freeze = self._train_options.freeze if self.trains else None
+        freeze = self.options.training.freeze if self.trains else None
         if freeze and freeze.pretrained:
             self.freezing.check_loaded(read_weights(source, self.options.path.param_key_g), source)
         return set(self.network_g.state_dict())

@@ -38,7 +38,7 @@ class SteppingModel(PortedModel):
 
     def _prepare_training(self) -> None:
         options = self.options
-        train = self._train_options
+        train = self.options.training
         self._refuse("accumulate", train.accumulate, 1, "It uses one batch per step")
         self._refuse("precision", train.precision, "float32", "Use torch.autocast in it")
         if not self.optimizers:  # a class that leaves them to its base, but does not call that
@@ -162,7 +162,7 @@ class SteppingModel(PortedModel):
 
     def state_dict(self) -> dict[str, Any]:
         state = super().state_dict()
-        if self._train_options.freeze is None:  # classes freeze in a certain step, which a resumed run has passed
+        if self.options.training.freeze is None:  # classes freeze in a certain step, which a resumed run has passed
             parameters = self.network_g.named_parameters()
             state["frozen"] = [name for name, parameter in parameters if not parameter.requires_grad]
         return state

@@ -174,11 +174,6 @@ def input_shapes(network: Any, size: Sequence[int], num_frame: int = CLIP) -> tu
     return (shape, shape) if spec.kind == "flow" else (shape,)
 
 
-def input_channels(network: Any) -> int:
-    """Return the channels of an input: the network's attribute, times two for stereo; else 3 per image."""
-    return spec_of(network).input_channels
-
-
 def peak_memory(network: nn.Module, shapes: Sequence[Sequence[int]]) -> int:
     """Run a network on inputs of these shapes; return its peak memory in bytes.
 

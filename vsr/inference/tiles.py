@@ -12,9 +12,9 @@ from torch import Tensor
 
 from vsr.inference.extras import Inputs
 from vsr.inference.inputs import upload
-from vsr.inference.settings import AnyNetwork, Tiling
+from vsr.inference.settings import Tiling
 from vsr.interfaces import NetworkSpec, outputs_of
-from vsr.interfaces.network_io import Extras, flows_among, turn_vectors
+from vsr.interfaces.network_io import flows_among, turn_vectors
 
 # This share of the overlap is discarded at each tile's edge, because the network saw padding instead of neighbours
 # there; over the rest the tiles are blended.
@@ -312,23 +312,6 @@ class Mosaic:
             f"output '{self._output}': expected a picture whose pixels line up with those of the input, {height}x"
             f"{width}, got {tuple(result.shape)}. For one of 1/n of the size, give the network size_multiple = n."
         )
-
-
-def run_tiles(
-    network: AnyNetwork,
-    x: Tensor,
-    spec: NetworkSpec,
-    tiling: Tiling,
-    *,
-    self_ensemble: bool = False,
-    extras: Extras | None = None,
-) -> Tensor:
-    """Call a network on each part of a batch of any size, with extra inputs that are batched like it."""
-    partition = Partition(x.shape[-2:], spec, tiling, self_ensemble)
-    mosaic = Mosaic(partition)
-    for part, inputs in partition.cut(Inputs.of_batch(x, extras or {}, spec.scale)):
-        mosaic.add(part, network(inputs.lq, **inputs.extras))
-    return mosaic.result()
 
 
 def select_output(returned: Any, name: str) -> Tensor:

@@ -9,7 +9,6 @@ from torch import nn
 from vsr.archs.local import LocalAvgPool2d, localize
 from vsr.config import Options
 from vsr.config.dump import to_data
-from vsr.inference.complexity import input_channels
 from vsr.interfaces import spec_of
 from vsr.runs.folder import read_options
 
@@ -40,7 +39,7 @@ def set_pooling(networks: Mapping[str, nn.Module], pooling: str, crops: Mapping[
             spec = spec_of(network)
             height, width = map(spec.valid_side, crops[name])
             frames = () if spec.temporal == "image" else (spec.num_frame or 2,)
-            localize(network, (1, *frames, input_channels(network), height, width))
+            localize(network, (1, *frames, spec.input_channels, height, width))
             log.info("%s: pools locally, over 1.5 times a training crop of %dx%d", name, width, height)
 
 

@@ -9,7 +9,6 @@ from torch import nn
 from vsr.interfaces import spec_of
 from vsr.registry import NETWORKS, Option
 from vsr.weights.input_kind import state_temporal
-from vsr.weights.named import download, is_download
 from vsr.weights.trained_with import PARTS_FROM
 
 
@@ -30,9 +29,11 @@ def build_network(option: Option) -> nn.Module:
 
 def _with_downloads(option: Mapping[str, Any]) -> dict[str, Any]:
     """Return the option with files instead of the published names and addresses of its pretrained parts."""
-    if torch.get_default_device().type == "meta":  # nothing is loaded
-        return dict(option)
     named = {key: option[key] for key in PARTS_FROM if isinstance(option.get(key), str)}
+    if not named or torch.get_default_device().type == "meta":  # nothing is loaded
+        return dict(option)
+    from vsr.weights.named import download, is_download
+
     return {**option, **{key: str(download(name)) for key, name in named.items() if is_download(name)}}
 
 

@@ -181,5 +181,5 @@ def test_a_constructor_that_loads_a_part_causes_no_warning_of_the_meta_device(tm
 @pytest.mark.parametrize(("named", "expected"), [("hf://lab/flow/spynet.pth", "fetched.pth"), ("./my.pth", "./my.pth")])
 def test_a_pretrained_part_may_be_an_address(monkeypatch, named, expected):
     monkeypatch.setitem(NETWORKS._entries, "LoadsItsPart", LoadsItsPart)
-    monkeypatch.setattr("vsr.weights.build.download", lambda _: Path("fetched.pth"))
+    monkeypatch.setattr("vsr.weights.named.download", lambda _: Path("fetched.pth"))
     assert vsr.build_network({"type": "LoadsItsPart", "spynet_path": named}).path == expected

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 import torch
 from torch import Tensor, nn
 
-from vsr.config import Options, StageOptions, TrainOptions
+from vsr.config import Options, StageOptions
 from vsr.config.model_rules import NO_GT
 from vsr.data.batch_augment import build_batch_augments, with_attributes
 from vsr.inference import Tiling
@@ -139,10 +139,6 @@ class TrainingParts(Restorer, Showing):
     def allows_unused(self) -> bool:
         """Whether parameters may get no gradient. With several processes, DDP has to know that beforehand."""
         return self.options.find_unused_parameters or (self.options.has_foreign_code and dist.world_size() == 1)
-
-    @property
-    def _train_options(self) -> TrainOptions:
-        return self.options.training
 
     def _prepare_training(self) -> None:
         options = self.options.training
