@@ -19,7 +19,7 @@ from vsr.models import VideoModel
 from vsr.processes import dist
 from vsr.registry import METRICS, MODELS, NETWORKS
 from vsr.runs.weights.tested import options_for_weights
-from vsr.utils.loaded_text import text_of
+from vsr.utils.source_files import text_of
 
 SHORT = {"train.total_iter": 2, "train.scheduler": None, "val.val_freq": 1}
 LAB = """

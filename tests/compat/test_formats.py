@@ -29,7 +29,7 @@ from vsr.runs.weights.noise_output import output_like
 from vsr.tools.sweep.flags import stored_flags
 from vsr.tools.sweep.membership import Membership, read_membership
 from vsr.tools.sweep.sweep import jobs_of, read_sweep
-from vsr.utils.formats import UnknownFormatError
+from vsr.utils.files import UnknownFormatError
 from vsr.weights.trained_with import TrainedWith
 
 COMMITS = STORED / "commits"

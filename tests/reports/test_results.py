@@ -15,7 +15,7 @@ from vsr.reports.results import (
     write_csv,
     write_sets_csv,
 )
-from vsr.utils.csv_names import from_cell
+from vsr.utils.log_names import from_cell
 from vsr.utils.records import Record
 
 CLIPS = [

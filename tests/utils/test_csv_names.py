@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from vsr.utils.csv_names import from_cell, to_cell
+from vsr.utils.log_names import from_cell, to_cell
 
 # What OWASP lists under CSV injection.
 FORMULAS = ["=1+1", "+a", "-5KQ66BBWC4/0001", "@SUM(A1)", "\t=1", "\r=1", "\n=1", " =1", "\uff1d1"]

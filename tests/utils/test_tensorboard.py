@@ -8,7 +8,7 @@ import pytest
 from kit import ROOT
 
 PROGRAM = """
-from vsr.utils.tensorboard import summary_writer_class
+from vsr.utils.optional import summary_writer_class
 with summary_writer_class()("tb") as writer:
     writer.add_scalar("loss", 1.0, 1)
 """

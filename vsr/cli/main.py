@@ -31,7 +31,7 @@ from vsr.utils import working_folder
 from vsr.utils.allocator import restart_tuned
 from vsr.utils.command import running
 from vsr.utils.logins import without_logins
-from vsr.utils.pasted import pasted_hint
+from vsr.utils.text import pasted_hint
 
 DONE, ERROR, USAGE, START_AGAIN, STOPPED = 0, 1, 2, 75, 130  # exit statuses; docs/commands.md
 WATCHED = ("train", "test")  # the commands that have dist.timeout

@@ -16,7 +16,7 @@ from vsr.config.reader import Mark, Node, OptionError
 from vsr.config.schema import Options
 from vsr.utils.files import same_file
 from vsr.utils.names import OPTIONS
-from vsr.utils.pasted import pasted_hint
+from vsr.utils.text import pasted_hint
 
 log = logging.getLogger(__name__)
 

@@ -19,7 +19,7 @@ import yaml
 
 from vsr.utils.files import decode_text
 from vsr.utils.logins import without_logins
-from vsr.utils.pasted import QUOTES, hidden_in, pasted_hint
+from vsr.utils.text import QUOTES, hidden_in, pasted_hint
 
 log = logging.getLogger(__name__)
 

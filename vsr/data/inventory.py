@@ -15,7 +15,7 @@ from vsr.data.file_list import FileList, file_list, marks_of, named_files
 from vsr.data.files.listing import facts_of, without_garbage_collection
 from vsr.data.files.roots import holds_lmdb
 from vsr.data.fingerprint import spread
-from vsr.utils.formats import format_of
+from vsr.utils.files import format_of
 from vsr.utils.progress import Progress
 
 FORMAT = 3

@@ -15,8 +15,7 @@ from vsr.media.images import natural_key
 from vsr.runs.folder import by_step, numbered_weights, root_of
 from vsr.utils import names
 from vsr.utils.drives import read_again
-from vsr.utils.files import atomic_write, sha256
-from vsr.utils.formats import format_of
+from vsr.utils.files import atomic_write, format_of, sha256
 from vsr.utils.text import amount, and_more
 
 log = logging.getLogger(__name__)

@@ -20,7 +20,7 @@ from vsr.interfaces import example_extras, spec_of
 from vsr.ops import accelerated
 from vsr.ops.folding import folded
 from vsr.registry import NETWORKS
-from vsr.utils.meta import on_meta
+from vsr.utils.memory import on_meta
 from vsr.utils.torch_private import SEES_OPERATORS, TorchDispatchMode, tree_leaves, tree_map_only
 
 CLIP = 5  # frames per input of a clip network

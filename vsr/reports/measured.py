@@ -15,10 +15,8 @@ from vsr.reports.summary import Results
 from vsr.runs.budget import read_budget
 from vsr.runs.origin import Origin, read_origin
 from vsr.runs.record import read_record
-from vsr.utils.csv_names import from_cell
-from vsr.utils.files import atomic_write, read_json, sha256
-from vsr.utils.formats import format_of
-from vsr.utils.log_names import IN_TABLES
+from vsr.utils.files import atomic_write, format_of, read_json, sha256
+from vsr.utils.log_names import IN_TABLES, from_cell
 from vsr.utils.names import MEASURED, values_name
 from vsr.utils.records import Record, totals
 

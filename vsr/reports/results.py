@@ -6,9 +6,8 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from vsr.utils.csv_names import to_cell
 from vsr.utils.files import atomic_write
-from vsr.utils.log_names import IN_TABLES
+from vsr.utils.log_names import IN_TABLES, to_cell
 from vsr.utils.records import Record, by_clip, totals
 from vsr.utils.text import aligned, amount, and_more
 
@@ -288,7 +287,7 @@ def write_csv(
     """Write one line per frame: key, clip, frame, each metric, each metric of the baseline, reference, fingerprint.
 
     Numbers have all their digits; missing values are empty. Names that a spreadsheet would execute as formulas get the
-    prefix ``./`` (``vsr.utils.csv_names``). The file is written atomically.
+    prefix ``./`` (``vsr.utils.log_names``). The file is written atomically.
     """
     names = metric_names(records)
     measured = {record.key: record.metrics for record in baseline or ()}

@@ -14,7 +14,6 @@ from vsr.interfaces import Array
 from vsr.media.array_writing import from_unit_range, result_type, write_array
 from vsr.media.arrays import ArrayHeader
 from vsr.media.images import checked_header, read_bytes, write_image
-from vsr.media.photo_files import Photo, write_photo
 from vsr.media.tiff_marks import TiffMarks
 from vsr.reports.file_names import frame_file
 from vsr.utils.files import atomic_write
@@ -56,6 +55,8 @@ def save_frame(path: Path, frame: Array, like: Source | None, reading: Reading, 
         if marks is None:
             _write_png(path, pixels)
         else:
+            from vsr.media.photo_files import Photo, write_photo  # few frames have marks
+
             write_photo(path.with_suffix(".tif"), Photo(pixels, marks=marks))
         return
     if header is None:

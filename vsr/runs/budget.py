@@ -8,8 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from vsr.utils import names
-from vsr.utils.files import atomic_write, read_json
-from vsr.utils.formats import format_of
+from vsr.utils.files import atomic_write, format_of, read_json
 
 FORMAT = 1
 EMA_SHARE = 0.1  # of a run, over which its average looks back at most

@@ -14,8 +14,7 @@ from vsr.config.traits import trait_at
 from vsr.config.upgrade import PER_SAMPLE
 from vsr.runs.origin import listed
 from vsr.runs.record import FOLDER, TRAINING, Record
-from vsr.utils.definitions import OTHER_STATEMENTS
-from vsr.utils.source_files import Source
+from vsr.utils.source_files import OTHER_STATEMENTS, Source
 from vsr.utils.text import and_more
 
 Part = Literal["options", "steps", "samples", "data", "source", "output", "start", "teacher", "edits"]

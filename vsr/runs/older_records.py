@@ -7,8 +7,7 @@ from typing import Any
 from vsr.runs.folder import is_test
 from vsr.runs.output import TRAINED
 from vsr.utils import names
-from vsr.utils.files import read_json
-from vsr.utils.formats import format_of
+from vsr.utils.files import format_of, read_json
 
 FORMAT = 3
 _UNKNOWN = ("steps", "samples", "start", "teacher", "edits")

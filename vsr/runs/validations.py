@@ -9,8 +9,7 @@ from types import NoneType
 from typing import Any
 
 from vsr.utils import names
-from vsr.utils.files import atomic_write
-from vsr.utils.formats import format_of
+from vsr.utils.files import atomic_write, format_of
 
 FORMAT = 2
 

@@ -17,7 +17,7 @@ from vsr.interfaces import spec_of
 from vsr.registry import NETWORKS
 from vsr.tools.catalog import CATALOG, COMPARED_WITH, Entry, File
 from vsr.tools.recipes import header, load
-from vsr.utils.meta import on_meta
+from vsr.utils.memory import on_meta
 from vsr.utils.text import markdown_table
 from vsr.utils.torch_private import SEES_OPERATORS
 from vsr.weights.published import TABLE

@@ -9,7 +9,7 @@ import secrets
 import shutil
 import sys
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 from typing import IO, Any, TypeVar
 
@@ -311,3 +311,24 @@ def file_version(path: Path) -> tuple[int, ...]:
     """
     status = path.stat()
     return status.st_ino, status.st_size, status.st_mtime_ns, status.st_ctime_ns
+
+
+# --- the format number of a stored record, whose reader upgrades a lower one in memory -------------
+
+
+class UnknownFormatError(RuntimeError):
+    """A record has a higher format than its reader knows. It is no ValueError, as damaged records get replaced."""
+
+
+def format_of(record: Mapping[str, Any], newest: int, source: object) -> int:
+    """Return the format of a record, which is 1 if it states none.
+
+    Raises:
+        UnknownFormatError: It is above ``newest``. The message begins with ``source``.
+    """
+    number = record.get("format")
+    if not isinstance(number, int):
+        return 1
+    if number > newest:
+        raise UnknownFormatError(f"{source}: expected the format {newest} or lower, got {number}. Update vsr.")
+    return number

@@ -1,4 +1,4 @@
-"""Keep the names of a user's terms and metrics apart from vsr's own entries in the log and in tables of values."""
+"""Names in logs and tables: keep a user's terms and metrics apart from vsr's entries, and escape formulas."""
 
 import re
 from collections.abc import Collection, Mapping
@@ -7,6 +7,7 @@ from typing import TypeVar
 Value = TypeVar("Value")
 
 PREFIX = "own_"
+_FORMULA = tuple("=+-@\uff1d\uff0b\uff0d\uff20")  # the last four are full-width forms from East Asian keyboards
 
 
 class Entries:
@@ -32,3 +33,20 @@ IN_TABLES = Entries("key", "clip", "frame", "set", "disparity reference", "finge
 def apart_from(taken: Collection[str], values: Mapping[str, Value]) -> dict[str, Value]:
     """Return the values, with a prefix before each name that is taken."""
     return {PREFIX + name if name in taken else name: value for name, value in values.items()}
+
+
+# --- names that a spreadsheet would execute as formulas --------------------------------------------
+
+
+def to_cell(name: str) -> str:
+    """Return a name as a csv cell that stays text: ``./-clip/0001`` for ``-clip/0001``, which is the same path.
+
+    Names that start with a tab or a line end get ``./``, too, because spreadsheets drop these. Others stay unchanged.
+    """
+    return f"./{name}" if name[:1] in ("\t", "\r", "\n") or name.lstrip().startswith(_FORMULA) else name
+
+
+def from_cell(cell: str) -> str:
+    """Return the original name from a cell written by ``to_cell``."""
+    name = cell.removeprefix("./")
+    return name if to_cell(name) == cell else cell

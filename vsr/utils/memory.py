@@ -1,9 +1,10 @@
-"""Recognise out-of-memory errors on any device, measure free memory, and give memory back."""
+"""Recognise out-of-memory errors on any device, measure free memory, give it back, or build networks without any."""
 
 import contextlib
 import gc
 import platform
 import re
+import warnings
 from collections.abc import Iterator
 from traceback import walk_stack, walk_tb
 
@@ -141,3 +142,12 @@ def empty_cache() -> None:
         torch.xpu.empty_cache()
     if torch.backends.mps.is_available():
         torch.mps.empty_cache()
+
+
+@contextlib.contextmanager
+def on_meta() -> Iterator[None]:
+    """Create tensors on the meta device in this block."""
+    with torch.device("meta"), warnings.catch_warnings():
+        # PyTorch warns for each tensor that a constructor loads, such as those of a pretrained SpyNet.
+        warnings.filterwarnings("ignore", message=".*copying from a non-meta parameter")
+        yield

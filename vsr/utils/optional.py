@@ -4,13 +4,17 @@ import contextlib
 import importlib
 import importlib.metadata
 import re
+import sys
+import types
 from collections.abc import Iterator
 from types import ModuleType
+from typing import Any
 
 import torch
 
 # Raised by packages that were built for another torch, NumPy or protobuf
 _BROKEN = (ImportError, RuntimeError, AttributeError, OSError, TypeError, ValueError)
+_WITHOUT_TENSORFLOW = "tensorboard.compat.notf"  # TensorBoard takes its own file functions if this module exists
 
 
 def require(module: str, wanted_by: str, install: str) -> ModuleType:
@@ -80,3 +84,16 @@ def _this_torch() -> str:
 
 def _first_line(error: Exception) -> str:
     return (str(error) or type(error).__name__).splitlines()[0]
+
+
+def summary_writer_class() -> Any:
+    """Return PyTorch's ``SummaryWriter``; the first call takes seconds.
+
+    TensorBoard would load an installed TensorFlow, as on Colab. After TensorFlow 2.20, an import of Triton 3.7 crashes
+    the process, and PyTorch imports Triton with the first optimiser or compiled function.
+    """
+    if "tensorflow" not in sys.modules:
+        sys.modules.setdefault(_WITHOUT_TENSORFLOW, types.ModuleType(_WITHOUT_TENSORFLOW))
+    from torch.utils.tensorboard import SummaryWriter
+
+    return SummaryWriter

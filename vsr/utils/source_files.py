@@ -1,22 +1,27 @@
 """Find the source of classes and functions: the user's files, vsr's own, and the definitions that they use."""
 
+import ast
 import contextlib
 import functools
 import hashlib
 import importlib.machinery
+import importlib.util
 import inspect
 import json
+import logging
 import re
 import sys
 import textwrap
-from collections.abc import Collection, Iterable, Sequence
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass
 from pathlib import Path
-from types import FunctionType
+from types import CodeType, FunctionType
 from typing import Any
 
-from vsr.utils.definitions import OTHER_STATEMENTS, imports_in, statements_of
-from vsr.utils.loaded_text import text_of
 from vsr.utils.provenance import short_digest
+
+log = logging.getLogger(__name__)
 
 Files = dict[str, str]  # the text of each file, by its path from where it is imported: 'my_lab/nets.py'
 Source = dict[str, str]  # the digest of each top-level definition, by 'MODULE.NAME': 'my_lab.nets.Gate'
@@ -27,6 +32,9 @@ _PACKAGE = Path(__file__).parents[1]
 _NOT_THE_USERS = frozenset({"vsr", "torch", *sys.stdlib_module_names}) - {"__main__"}
 _FOLLOWED = ("vsr.archs.", "vsr.losses.")  # their helpers lie in other files, which count, too
 _NOT_COMPUTING = ("vsr.interfaces", "vsr.archs.fast.")  # declarations, and paths that a guard compares with the code
+OTHER_STATEMENTS = "other statements"  # stands for the name of those that define none
+
+_DEFINITIONS = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef)
 
 
 def is_users(module: str) -> bool:
@@ -204,3 +212,176 @@ def _compiled(value: Any) -> Any:
     if inspect.iscode(value):
         return [value.co_code.hex(), value.co_names, list(map(_compiled, value.co_consts))]
     return sorted(map(repr, value)) if isinstance(value, frozenset) else repr(value)
+
+
+# --- the text as Python has loaded it: its file may have been edited since -------------------------
+
+
+@dataclass(frozen=True)
+class _Loaded:
+    """A text, and what its module was when the text was read.
+
+    Args:
+        spec: The ``__spec__`` of the module, which a reload replaces.
+        codes: The code of its functions, which IPython's %autoreload replaces without a reload.
+    """
+
+    spec: object
+    codes: Sequence[CodeType]
+    text: str
+
+
+_loaded: dict[str, _Loaded] = {}  # by the name of the module
+
+
+def text_of(name: str, path: Path) -> str:
+    """Return the text of a module. It stays until Python loads other code: the user may edit it for the next run."""
+    if name not in sys.modules:
+        return _read(path)
+    members = getattr(sys.modules[name], "__dict__", {})
+    spec = members.get("__spec__")
+    codes = [] if name == "__main__" else _codes_in(members, name)  # a script defines its functions while it runs
+    known = _loaded.get(name)
+    if known and known.spec is spec and known.codes == codes:
+        return known.text
+
+    text = _read(path)
+    is_plain = type(getattr(spec, "loader", None)) is importlib.machinery.SourceFileLoader  # others may rewrite code
+    if is_plain and not _defines(text, [code for code in codes if code.co_filename == str(path)]):
+        log.warning(
+            "%s: was edited after Python imported it. The older code runs, but vsr compares and stores the newer text. "
+            "Reload the module, or restart Python", path,
+        )  # fmt: skip
+    _loaded[name] = _Loaded(spec, codes, text)
+    return text
+
+
+def _read(path: Path) -> str:
+    with contextlib.suppress(OSError, SyntaxError, ValueError):
+        return importlib.util.decode_source(path.read_bytes())
+    return ""
+
+
+def _codes_in(namespace: dict[str, Any], module: str) -> list[CodeType]:
+    """Return the code of the functions of a module, with the methods of its classes, and those that decorators wrap."""
+    members = list(namespace.values())
+    codes = []
+    seen = set()
+    for member in members:  # which grow
+        if id(member) in seen:
+            continue
+        seen.add(id(member))
+        kind = type(member)  # isinstance would wake up a lazy object
+        if kind is FunctionType:
+            codes.append(member.__code__)
+            members.append(vars(member).get("__wrapped__"))
+        elif kind in (staticmethod, classmethod):
+            members.append(member.__func__)
+        elif kind is property:
+            members.append(member.fget)
+        elif issubclass(kind, type) and member.__module__ == module:
+            members += vars(member).values()
+    return codes
+
+
+def _defines(text: str, loaded: Sequence[CodeType]) -> bool:
+    """Return whether a text has all these functions."""
+    try:
+        codes = [compile(text, "<text>", "exec", dont_inherit=True)]
+    except (SyntaxError, ValueError, RecursionError):  # in the middle of an edit
+        return not loaded
+    for code in codes:  # which grow
+        codes += filter(inspect.iscode, code.co_consts)
+    return set(map(_outline, loaded)) <= set(map(_outline, codes))
+
+
+def _outline(code: CodeType) -> tuple[object, ...]:
+    """Return the names and numbers in a function. Its bytecode differs if %autoreload has compiled it alone."""
+    numbers = frozenset(value for value in code.co_consts if type(value) in (int, float))
+    return code.co_name, frozenset(code.co_names), numbers
+
+
+# --- what a text defines and imports: comments and layout do not count -----------------------------
+
+
+@functools.lru_cache(maxsize=1024)
+def statements_of(text: str, is_script: bool) -> Mapping[str, list[str]]:
+    """Return the statements that define each name, in one layout."""
+    statements: dict[str, list[str]] = defaultdict(list)
+    try:
+        tree = _without_docstrings(text)
+        for statement in tree.body:
+            if isinstance(statement, ast.Import | ast.ImportFrom):
+                for alias in statement.names:
+                    source = getattr(statement, "module", "")
+                    statements[alias.asname or alias.name].append(f"{source} {alias.name}")
+            elif not (isinstance(statement, ast.If) and "__main__" in ast.unparse(statement.test)):
+                statements[_defined_by(statement)].append(_unparsed(statement, text))
+    except (SyntaxError, ValueError, RecursionError):  # in the middle of an edit
+        return {OTHER_STATEMENTS: [text]}
+    if is_script:  # its other lines start trainings, and differ from run to run
+        return {name: statements[name] for name in _read_by_classes(tree) if name in statements}
+    return dict(statements)
+
+
+def _without_docstrings(text: str) -> ast.Module:
+    """Return the syntax tree of a file, which has neither comments nor docstrings.
+
+    Raises:
+        SyntaxError, ValueError, RecursionError: Python cannot parse the text.
+    """
+    tree = ast.parse(text)
+    for node in _blocks_in(tree):
+        if isinstance(node, (ast.Module, *_DEFINITIONS)) and ast.get_docstring(node) is not None:
+            del node.body[0]
+    return tree
+
+
+def _unparsed(statement: ast.stmt, text: str) -> str:
+    try:
+        return ast.unparse(statement)
+    except RecursionError:  # a sum of hundreds of terms
+        return ast.get_source_segment(text, statement) or text
+
+
+def _defined_by(statement: ast.stmt) -> str:
+    if isinstance(statement, _DEFINITIONS):
+        return statement.name
+    target = statement.targets[0] if isinstance(statement, ast.Assign) else getattr(statement, "target", None)
+    return target.id if isinstance(target, ast.Name) else OTHER_STATEMENTS
+
+
+def _read_by_classes(tree: ast.Module) -> list[str]:
+    """Return the classes and decorated functions of a file, and the names that they read, also through others."""
+    definitions = [each for each in tree.body if isinstance(each, _DEFINITIONS)]
+    names = [each.name for each in definitions if isinstance(each, ast.ClassDef) or each.decorator_list]
+    for name in names:  # which grow
+        nodes = (node for each in tree.body if _defined_by(each) == name for node in ast.walk(each))
+        read = {node.id for node in nodes if isinstance(node, ast.Name)}
+        names += sorted(read.difference(names))
+    return names
+
+
+@functools.lru_cache(maxsize=1024)
+def imports_in(text: str, package: str) -> tuple[str, ...]:
+    """Return the names that may be modules which a file imports, inside functions too."""
+    names: list[str] = []
+    with contextlib.suppress(SyntaxError, ValueError, ImportError, RecursionError):
+        tree = ast.parse(text)
+        for node in ast.walk(tree) if "import_module" in text else _blocks_in(tree):
+            if isinstance(node, ast.Import):
+                names += [alias.name for alias in node.names]
+            elif isinstance(node, ast.ImportFrom) and (package or not node.level):
+                base = importlib.util.resolve_name("." * node.level + (node.module or ""), package)
+                names += [base, *(f"{base}.{alias.name}" for alias in node.names)]
+            elif isinstance(node, ast.Call) and getattr(node.func, "attr", "") == "import_module":
+                names += [str(each.value) for each in node.args[:1] if isinstance(each, ast.Constant)]
+    return tuple(names)
+
+
+def _blocks_in(tree: ast.AST) -> list[ast.AST]:
+    """Return the nodes of a tree without its expressions, which are most of them."""
+    nodes = [tree]
+    for node in nodes:  # which grow
+        nodes += [child for child in ast.iter_child_nodes(node) if not isinstance(child, ast.expr)]
+    return nodes

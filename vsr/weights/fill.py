@@ -9,7 +9,7 @@ from torch import Tensor, nn
 
 from vsr.config import findings
 from vsr.registry import Option
-from vsr.utils.meta import on_meta
+from vsr.utils.memory import on_meta
 from vsr.utils.text import and_more
 from vsr.weights.build import build_network
 from vsr.weights.grey import folded_to_grey

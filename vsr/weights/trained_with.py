@@ -16,7 +16,7 @@ from vsr.config import Options, findings
 from vsr.config.dump import stored_options, to_data
 from vsr.media.array_settings import ArraySettings, range_text
 from vsr.registry import NETWORKS
-from vsr.utils.formats import format_of
+from vsr.utils.files import format_of
 from vsr.weights.files import ENTRY, read_entries
 from vsr.weights.model_class import base_of_vsr
 

@@ -21,8 +21,7 @@ from vsr.utils.download import InterruptedTransferError, check, download, is_the
 from vsr.utils.files import atomic_write, cache_root, sha256
 from vsr.utils.logins import without_logins
 from vsr.utils.old_checkpoints import load_safely
-from vsr.utils.pasted import hidden_in
-from vsr.utils.text import aligned
+from vsr.utils.text import aligned, hidden_in
 from vsr.weights.published import TABLE, BuiltIn, Page, Part, Url, Weights, Wheel
 from vsr.weights.wheels import extract
 

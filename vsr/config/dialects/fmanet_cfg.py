@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 from vsr.config.dialects import fmanet_folders as folders
 from vsr.config.reader import Mark, Node, OptionError, parse, show
 from vsr.utils.files import read_text
-from vsr.utils.pasted import pasted_hint
+from vsr.utils.text import pasted_hint
 
 log = logging.getLogger(__name__)
 

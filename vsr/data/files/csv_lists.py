@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
-from vsr.utils.csv_names import from_cell
+from vsr.utils.log_names import from_cell
 
 DELIMITERS = ",;\t"
 LOOKED_AT = 100  # rows that decide between the delimiters

@@ -14,8 +14,7 @@ from vsr.data.files.problems import report
 from vsr.data.files.roots import Clip, stem
 from vsr.data.files.scenes import times_of
 from vsr.data.files.spelling import match_names
-from vsr.utils.pasted import pasted_hint
-from vsr.utils.text import and_more, some
+from vsr.utils.text import and_more, pasted_hint, some
 
 log = logging.getLogger(__name__)
 

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import NamedTuple, TypeAlias
 
 from vsr.media.images import natural_key
-from vsr.utils.pasted import pasted_hint
+from vsr.utils.text import pasted_hint
 
 
 @dataclass(frozen=True)

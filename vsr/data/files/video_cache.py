@@ -33,7 +33,6 @@ from vsr.media.reader import (
     is_deep,
     read_header,
 )
-from vsr.media.source import VideoSource, check_options
 from vsr.utils.disk_space import lack_of_files
 from vsr.utils.drives import read_again
 from vsr.utils.files import cache_root
@@ -142,7 +141,12 @@ def video_length(path: Path, *, deinterlace: str | None = None) -> int:
     known = read_record(folder).get("frames")
     if isinstance(known, int):
         return known
-    count = VideoSource(path, deinterlace=deinterlace).frames if deinterlace else count_frames(path)
+    if deinterlace:
+        from vsr.media.source import VideoSource  # only for this option
+
+        count = VideoSource(path, deinterlace=deinterlace).frames
+    else:
+        count = count_frames(path)
     _remember(folder, frames=count)
     return count
 
@@ -280,6 +284,8 @@ def frames_folder(path: Path, deinterlace: str | None = None, factor: int | None
     content = identity(path, root / ".known")[:16]
     way = f"{DECODING}-16" if _has_deep_frames(path) else f"{DECODING}"
     if deinterlace is not None:
+        from vsr.media.source import check_options  # only for this option
+
         check_options(deinterlace=deinterlace)
         way += f"-{deinterlace}"
     readable = re.sub(r"[^A-Za-z0-9._-]+", "_", path.stem)[:60].lstrip(".")

@@ -25,7 +25,6 @@ from vsr.media.reader import (
     promised_frames,
     read_pictures,
 )
-from vsr.media.source import VideoSource
 from vsr.utils.cores import processors
 from vsr.utils.files import flush_file, temporary_beside
 from vsr.utils.progress import size_text
@@ -136,6 +135,8 @@ def video_pictures(path: Path, first: int, last: int | None, deep: bool, deinter
     if deinterlace is None:
         yield from read_pictures(path, first, last, deep=deep)
         return
+    from vsr.media.source import VideoSource  # only for the option deinterlace
+
     source = VideoSource(path, deinterlace=deinterlace)
     for picture in source.read(first, None if last is None else last + 1):
         if source.damaged:

@@ -28,8 +28,8 @@ from vsr.engine.steps import StepBatches
 from vsr.models.restoration import Batch, RestorationModel
 from vsr.models.support.inference_parts import OnFrame
 from vsr.processes import dist, logs
+from vsr.utils.optional import summary_writer_class
 from vsr.utils.precision import set_tf32
-from vsr.utils.tensorboard import summary_writer_class
 from vsr.utils.trash import remove, remove_tree
 
 Item = TypeVar("Item")

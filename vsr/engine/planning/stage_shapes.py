@@ -11,7 +11,7 @@ from vsr.processes import logs
 from vsr.processes.errors import SharedError
 from vsr.runs.folder import run_root
 from vsr.runs.status import status_of
-from vsr.utils.meta import on_meta
+from vsr.utils.memory import on_meta
 from vsr.weights.build import build_network
 from vsr.weights.grey import folded_to_grey
 from vsr.weights.mismatch import compare

@@ -22,8 +22,8 @@ from vsr.processes import dist
 from vsr.reports.tracking.signs_of_life import SignsOfLife
 from vsr.utils.log_names import IN_LOG, apart_from
 from vsr.utils.names import LOG, TENSORBOARD
+from vsr.utils.optional import summary_writer_class
 from vsr.utils.progress import duration_text
-from vsr.utils.tensorboard import summary_writer_class
 
 if TYPE_CHECKING:
     from vsr.reports.tracking.trackers import Sender

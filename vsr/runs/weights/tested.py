@@ -27,7 +27,7 @@ from vsr.runs.status import status_of
 from vsr.runs.weights.find import Named, find_weights
 from vsr.runs.weights.load import find_option, load_network, options_beside
 from vsr.runs.weights.trained_network import changes_since_run, described, log_other_network
-from vsr.utils.meta import on_meta
+from vsr.utils.memory import on_meta
 from vsr.utils.names import MEASURED, MODELS, OPTIONS
 from vsr.utils.text import and_more
 from vsr.weights.build import build_network

@@ -5,8 +5,7 @@ from collections.abc import Sequence
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 
-from vsr.utils.files import atomic_write, read_json
-from vsr.utils.formats import format_of
+from vsr.utils.files import atomic_write, format_of, read_json
 from vsr.utils.logins import without_logins
 
 FORMAT = 1

@@ -17,7 +17,7 @@ from vsr.runs.folder import has_started, is_test
 from vsr.runs.record import Record
 from vsr.tools.sweep.membership import read_membership
 from vsr.tools.sweep.sweep_run import STAGE_FILE, SweepRun, trained_record
-from vsr.utils.formats import UnknownFormatError
+from vsr.utils.files import UnknownFormatError
 from vsr.utils.names import OPTIONS
 
 log = logging.getLogger(__name__)

@@ -7,8 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from vsr.utils import names
-from vsr.utils.files import atomic_write, read_json
-from vsr.utils.formats import format_of
+from vsr.utils.files import atomic_write, format_of, read_json
 
 FORMAT = 2
 

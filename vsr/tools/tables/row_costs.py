@@ -12,7 +12,7 @@ from vsr.reports.costs import Cost, count_cost
 from vsr.runs.checkpoints import checkpoint_entries
 from vsr.runs.folder import has_started, newest_weights, root_of
 from vsr.tools.comparing.runs import Run
-from vsr.utils.meta import on_meta
+from vsr.utils.memory import on_meta
 from vsr.utils.names import MODELS, OPTIONS
 
 log = logging.getLogger(__name__)

@@ -14,7 +14,7 @@ from vsr.tools.tables.ablation import Ablation, Column, Score
 from vsr.tools.tables.intervals import Verdict
 from vsr.tools.tables.latex import LatexColumn, latex_table
 from vsr.tools.tables.markup import markdown
-from vsr.utils.csv_names import to_cell
+from vsr.utils.log_names import to_cell
 from vsr.utils.text import markdown_table
 
 Format = Literal["latex", "markdown", "csv"]

@@ -20,8 +20,8 @@ from vsr.tools.prepare.align.forecast import forecast
 from vsr.tools.prepare.align.settings import Settings
 from vsr.tools.prepare.jobs import target_folder
 from vsr.tools.prepare.outputs import quoted
-from vsr.utils.csv_names import to_cell
 from vsr.utils.files import atomic_write
+from vsr.utils.log_names import to_cell
 from vsr.utils.text import amount, some
 from vsr.utils.trash import remove, remove_tree
 
