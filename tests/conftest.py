@@ -4,6 +4,7 @@
 
 import atexit
 import gc
+import logging
 import os
 import shutil
 import signal
@@ -137,8 +138,9 @@ def pytest_runtest_makereport() -> Generator[None, pytest.TestReport, pytest.Tes
 
 
 @pytest.fixture(autouse=True)
-def _log_files_are_closed() -> Iterator[None]:
-    """A run's log file stays open until the next run; a test's folder is gone by then."""
+def _logs_of_one_test() -> Iterator[None]:
+    """A command leaves its level and its open log file behind, which must not reach the next test."""
+    logging.getLogger("vsr").setLevel(logging.DEBUG)
     yield
     logs.close_files_in(Path("/"))
 
