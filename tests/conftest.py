@@ -140,7 +140,7 @@ def pytest_runtest_makereport() -> Generator[None, pytest.TestReport, pytest.Tes
 @pytest.fixture(autouse=True)
 def _logs_of_one_test() -> Iterator[None]:
     """A command leaves its level and its open log file behind, which must not reach the next test."""
-    logging.getLogger("vsr").setLevel(logging.DEBUG)
+    logging.getLogger("vsr").setLevel(logging.INFO)
     yield
     logs.close_files_in(Path("/"))
 

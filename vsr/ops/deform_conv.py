@@ -17,7 +17,7 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from vsr.ops import deform_choice, library
+from vsr.ops import library
 from vsr.ops.deform_definition import BACKWARD, FORWARD, Settings, format_of
 from vsr.ops.deform_definition import definition as definition
 from vsr.ops.deform_definition import definition_backward as definition_backward
@@ -124,6 +124,8 @@ def _check(
 )
 def modulated_deform_conv2d_op(x: Tensor, *arguments: Any) -> Tensor:
     if x.device.type != "cpu":
+        from vsr.ops import deform_choice
+
         return deform_choice.forward(x, *arguments)
     if library.load("cpu", "modulated_deform_conv2d"):
         return torch.ops.vsr.modulated_deform_conv2d(x, *arguments)
@@ -137,6 +139,8 @@ def modulated_deform_conv2d_op(x: Tensor, *arguments: Any) -> Tensor:
 )
 def modulated_deform_conv2d_backward_op(grad: Tensor, *arguments: Any) -> tuple[Tensor, Tensor, Tensor, Tensor]:
     if grad.device.type != "cpu":
+        from vsr.ops import deform_choice
+
         return deform_choice.backward(grad, *arguments)
     if library.load("cpu", "modulated_deform_conv2d_backward"):
         return torch.ops.vsr.modulated_deform_conv2d_backward(grad, *arguments)
