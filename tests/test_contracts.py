@@ -298,6 +298,7 @@ def test_a_run_of_the_network_changes_neither_its_input_nor_its_state(name: str)
 @pytest.mark.parametrize("name", quick_but(SLOW_IN_BFLOAT16))
 @pytest.mark.parametrize("autocast", [True, False], ids=["autocast", "converted"])
 @pytest.mark.long_cases("*-IART", "*-IconVSR", "*-MIAVSR", "converted-BasicVSR*", "converted-RealViformer")
+@pytest.mark.long_cases("autocast-BasicVSRPlusPlus", "autocast-RealViformer", "converted-TOFlow", "*-SpyNet")
 def test_bfloat16_is_near_float32(name: str, autocast: bool) -> None:
     network = build(name)
     x = inputs(network, batch=1, multiples=(2, 3))  # small: many a CPU has no instructions for it

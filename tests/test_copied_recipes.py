@@ -11,6 +11,7 @@ from vsr.config import OptionError, load_options
 from vsr.config.packaged import RECIPES, recipe_names
 
 DERIVED = [name for name in recipe_names() if "\nbase:" in (RECIPES / f"{name}.yml").read_text(encoding="utf-8")]
+ONE_OF_EACH_FOLDER = list({Path(name).parent: name for name in DERIVED}.values())
 FIRST_STAGE = "edvr_m_x4_reds_wotsa.yml"
 
 
@@ -30,8 +31,10 @@ def stage_of(file):
 
 
 @pytest.mark.slow
-def test_a_copy_of_any_recipe_has_the_options_of_the_recipe():
-    for name in DERIVED:
+@pytest.mark.parametrize("names", [ONE_OF_EACH_FOLDER, DERIVED], ids=["one_of_each_folder", "all"])
+@pytest.mark.long_cases("all")
+def test_a_copy_of_any_recipe_has_the_options_of_the_recipe(names):
+    for name in names:
         kind = "test" if name.startswith("test/") else "train"
         assert load_options(copy(name), kind=kind) == load_options(name, kind=kind), name
 

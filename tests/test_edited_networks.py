@@ -74,6 +74,7 @@ def validated(network: Any, frames: Tensor, tiny: Path) -> Tensor:
 
 
 @each(RESTORING)
+@pytest.mark.long_except(*QUICK, "FMANet", "LKVSR")
 @pytest.mark.usefixtures("cheap_flow")
 def test_a_subclass_whose_forward_adds_1_is_larger_by_1(name: str, tiny: Path) -> None:
     network = build(name)
@@ -84,6 +85,7 @@ def test_a_subclass_whose_forward_adds_1_is_larger_by_1(name: str, tiny: Path) -
 
 
 @each([name for name in RESTORING if kind_of(name) == "restoration"])
+@pytest.mark.long_except(*QUICK)
 @pytest.mark.usefixtures("cheap_flow")
 def test_vsr_restore_writes_what_the_forward_of_a_subclass_returns(
     name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

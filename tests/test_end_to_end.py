@@ -179,6 +179,7 @@ def test_a_test_reports_its_data_and_stops_if_published_results_use_others(
 
 
 @pytest.mark.slow
+@pytest.mark.long  # cli/test_launch.py has its flags
 def test_the_launch_line_of_earlier_torch_versions_works(tiny: Path) -> None:
     result = subprocess.run(
         [

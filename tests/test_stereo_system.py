@@ -192,6 +192,7 @@ def check_results(table: list[str], results: Path, made: Path) -> None:
 
 
 @pytest.mark.fault
+@pytest.mark.long
 def test_the_same_command_resumes_after_a_sigterm_with_twice_the_steps_for_half_the_batch(
     prepared: Path, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
