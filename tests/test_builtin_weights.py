@@ -20,9 +20,9 @@ from vsr.config import load_options
 from vsr.data.degradations.video_compression import through
 from vsr.engine.train import train
 from vsr.jobs.origins import short_hash
-from vsr.runs.weights import find
 from vsr.utils.files import sha256
 from vsr.utils.own_files import append_line
+from vsr.weights import named
 from vsr.weights.published import TABLE
 
 FOR_COMPRESSED = ["builtin_x4", "builtin_x2", "builtin_live_x4", "builtin_live_x2"]
@@ -91,8 +91,8 @@ def connect(tmp_path, monkeypatch):
             raise RuntimeError("no connection")
         return tmp_path / "w.pth"
 
-    monkeypatch.setattr(find, "fetch", fetch)
-    monkeypatch.setattr(find, "cache_root", lambda: tmp_path / "cache")
+    monkeypatch.setattr(named, "fetch", fetch)
+    monkeypatch.setattr(named, "cache_root", lambda: tmp_path / "cache")
     return lambda on: online.append(True) if on else online.clear()
 
 
