@@ -87,7 +87,7 @@ def add_contents(app: Any, page: str, source: list[str]) -> None:
 
 def read_docstring(app: Any, what: str, name: str, thing: Any, options: Any, lines: list[str]) -> None:
     """Read a docstring as plain text with ``code``; add what the comments say of an interface's attributes."""
-    if what == "class" and thing.__module__ == "vsr.interfaces":
+    if what == "class" and thing.__module__ in ("vsr.interfaces", "vsr.interfaces.networks"):
         meanings = comments(thing).items()
         values = {key: f" Default: ``{vars(thing)[key]!r}``." for key, _ in meanings if key in vars(thing)}
         lines += ["Attributes:", *(f"    {key}: {text}{values.get(key, '')}" for key, text in meanings), ""]

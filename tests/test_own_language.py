@@ -22,10 +22,10 @@ def test_a_file_with_a_base_and_overrides_imports_no_translator(tmp_path):
     file.write_text("base: demo/edvr_bunny_x4\nname: mine\ntrain:\n  optim_g: {lr: 1e-4}\n", encoding="utf-8")
     code = (
         "import sys, vsr; vsr.load_options(sys.argv[1], ['train.total_iter=5'], kind='train');"
-        "print(*(name for name in sys.modules if name.startswith(('vsr.config.dialects.', 'vsr.compat'))))"
+        "print(*(name for name in sys.modules if name.startswith(('vsr.config.dialects', 'vsr.compat'))))"
     )
     run = subprocess.run([sys.executable, "-c", code, file], capture_output=True, text=True, check=True, cwd=ROOT)
-    assert set(run.stdout.split()) <= {"vsr.config.dialects.hints", "vsr.config.dialects.fmanet_folders"}  # advice
+    assert run.stdout.split() == []
 
 
 @pytest.mark.slow

@@ -28,6 +28,7 @@ from vsr.data.files.images import Storage
 from vsr.data.files.index import Index, Row, index_of, parts_of
 from vsr.data.files.pairs import Pair
 from vsr.data.plain import Wrapper
+from vsr.interfaces import DataSet, with_defaults
 from vsr.media.images import natural_key
 
 log = logging.getLogger(__name__)
@@ -51,7 +52,7 @@ def images_of(dataset: Any) -> list[Row]:
 
 def _rows_of(part: Any) -> Iterator[Row]:
     if getattr(part, "named_pairs", None) and getattr(part, "reader", None):  # a user's set; see docs/extending.md
-        in_clip = bool(getattr(part, "clip_names", ()))
+        in_clip = bool(with_defaults(part, DataSet).clip_names)
         return (Row(key, gt, lq, part.reader, size, in_clip) for key, (gt, lq, size) in part.named_pairs())
     if index := index_of(part):
         return (row._replace(size=pair.size) for row, pair in zip(index.rows(), index.all_pairs(), strict=True))

@@ -7,8 +7,8 @@ from contextlib import ExitStack, closing, contextmanager
 import torch
 
 from vsr.config import Options
-from vsr.config.dialects.forks import check_left_out
 from vsr.config.findings import refusing
+from vsr.config.load import check_left_out
 from vsr.config.missing_sets import without_missing_sets
 from vsr.data.files.listing import quick_start
 from vsr.data.loading.bad_samples import with_advice_on_bad_files

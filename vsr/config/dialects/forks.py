@@ -16,7 +16,6 @@ from vsr.config.dialects.renames import MOVES, find_paths
 from vsr.config.dialects.unread import OVERWRITTEN
 from vsr.config.dump import to_data
 from vsr.config.fields import default_of, key_of, keys_of, trait_of
-from vsr.config.load import check_left_out as check_left_out
 from vsr.config.own_language import MODEL_TYPES, SECTIONS, sets
 from vsr.config.reader import Mark, Node, OptionError, mapping, plain
 from vsr.registry import DATASETS, LOSSES, METRICS, MODELS, NETWORKS, is_own, suggest

@@ -3,8 +3,7 @@
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from vsr.config.doubtful import SIGMA, SIGMA_OF_A_STAGE, gaussian_noise
-from vsr.config.doubtful import advice_on_noise as advice_on_noise
+from vsr.config.doubtful import SIGMA, SIGMA_OF_A_STAGE, advice_on_noise, gaussian_noise
 
 _FLOAT16 = ("use_fp16", "fp16", "use_half")
 _AMP = ("use_amp", "amp", "mixed_precision", *_FLOAT16)

@@ -6,7 +6,6 @@ from typing import Any
 
 from vsr.config.base import put
 from vsr.config.reader import Mark, Node
-from vsr.registry import is_own as is_own
 
 log = logging.getLogger(__name__)
 

@@ -5,8 +5,7 @@ import logging
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from vsr.config.dialects.hints import advice_on_noise
-from vsr.config.doubtful import check_units, doubts_about, of_noise_alone
+from vsr.config.doubtful import advice_on_noise, check_units, doubts_about, of_noise_alone
 from vsr.data.degradations.base import Stage
 from vsr.registry import DEGRADATIONS
 

@@ -5,7 +5,6 @@ import difflib
 import os
 from pathlib import Path
 
-from vsr.config.dialects.fmanet_folders import advice_on_stage_1
 from vsr.config.schema import PathOptions
 from vsr.runs.places import refuse_lost
 from vsr.runs.weights.of_run import check_gain, run_weights
@@ -79,6 +78,8 @@ def local_path(named: Named) -> Path:
 
 def not_found(path: Path, otherwise: str = "Check the path.") -> str:
     """Return the likely reason why there is no checkpoint at ``path``, and what to do."""
+    from vsr.config.dialects.fmanet_folders import advice_on_stage_1
+
     if os.path.islink(path):
         return f"It is a link to {os.readlink(path)}, which does not exist."
     if ways := advice_on_stage_1(path):

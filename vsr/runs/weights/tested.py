@@ -11,7 +11,6 @@ from typing import Any
 
 from vsr import registry
 from vsr.config import OptionError, Options, load_options
-from vsr.config.dialects.renames import is_own
 from vsr.config.dump import flatten, is_within, key_in, to_data
 from vsr.config.load import Source
 from vsr.config.own_sections import own_sections
@@ -92,7 +91,7 @@ def options_for_weights(source: Source, overrides: Sequence[str], weights: Named
     data = _without_training(data)
 
     stated = data["network_g"]
-    has_own_class = is_own(registry.MODELS, of_test.model_type)  # now: the run may load a fork
+    has_own_class = registry.is_own(registry.MODELS, of_test.model_type)  # now: the run may load a fork
     overrides_class = "model_type" in map(key_in, overrides)
     of_run = _options_of_weights(checkpoint)
     if of_run is not None:
@@ -120,7 +119,7 @@ def options_for_weights(source: Source, overrides: Sequence[str], weights: Named
 def _log_choices(used: Options, of_test: Options, of_run: Options | None) -> None:
     """Log each option that the weights have replaced in a test, and each that the test keeps against their run."""
     sections = list(to_data(used))
-    if used.model_type != of_test.model_type and is_own(registry.MODELS, used.model_type):
+    if used.model_type != of_test.model_type and registry.is_own(registry.MODELS, used.model_type):
         log.info(
             "--weights: the test takes %s, since their run was trained with this class. To keep the test's class, add "
             "--set model_type=%s", _differences(used, of_test, _OF_THE_MODEL_CLASS), of_test.model_type,
@@ -159,7 +158,7 @@ def with_trained_network(options: Options, weights: Path, overrides: Sequence[st
         return options
     of_result = [text for text in overrides if is_within(key_in(text), (*_OF_THE_RESULT, "manual_seed"))]
     asked = list(map(key_in, of_result))
-    if is_own(registry.MODELS, options.model_type):
+    if registry.is_own(registry.MODELS, options.model_type):
         asked += _OF_THE_MODEL_CLASS
     changes = changes_since_run(weights, options, (*_OF_THE_RESULT, *_OF_THE_TRAINING))
     unasked = [change for change in changes if not is_within(change.key, asked)]
@@ -186,7 +185,7 @@ def _as_in_run(options: Options, root: Path, overrides: Sequence[str]) -> Option
     stated = to_data(options)
     trained = _trained_options(root)
     kept = ["path"]  # which names the weights to test
-    if is_own(registry.MODELS, options.model_type):
+    if registry.is_own(registry.MODELS, options.model_type):
         kept += _OF_THE_MODEL_CLASS
     data = as_trained(trained, stated) | {key: stated[key] for key in kept}
     data["imports"] = list(dict.fromkeys([*stated["imports"], *data["imports"]]))
