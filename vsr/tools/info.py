@@ -223,7 +223,7 @@ def _costs_if_known(
         return {
             "parameters": _describe_parameters(network),
             "multiply-adds": f"not counted, as it does not run on an example: {type(error).__name__}: {reason}",
-            "to count them": "state num_in_ch, temporal, extra_inputs or input_shapes: see vsr/interfaces.py",
+            "to count them": "state num_in_ch, temporal, extra_inputs or input_shapes: see vsr.interfaces",
         }
     return _describe_costs(network, cost)
 
