@@ -120,10 +120,12 @@ def test_a_call_that_holds_the_lock_of_python_ends_with_its_stack_and_the_option
     file.touch()
     start = f"hangs.LONGEST_LOCK = 1\nhangs.log_file = pathlib.Path({str(file)!r})\nhangs.set_timeout(0.3)\n"
     deadlock = "import ctypes\nlock = bytes(64)\nfor _ in 'ab': ctypes.PyDLL(None).pthread_mutex_lock(lock)"
+    mask = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGVTALRM})  # as a parent does that is watched itself
     ended = watched(start + deadlock)
+    signal.pthread_sigmask(signal.SIG_SETMASK, mask)
     assert ended.returncode == -signal.SIGKILL
     assert re.search(r"in work\n.*error: dist\.timeout: expected progress within 3 x 0\.3 s", ended.stderr, re.DOTALL)
-    assert "dist.timeout" in file.read_text()
+    assert re.search(r"in work\n.*error: dist\.timeout", file.read_text(), re.DOTALL)
 
 
 @pytest.mark.skipif(sys.platform == "win32", reason="needs signals")

@@ -10,6 +10,7 @@ This file imports nothing of vsr: the second process may not find the package.
 import contextlib
 import faulthandler
 import json
+import math
 import os
 import queue
 import signal
@@ -21,9 +22,11 @@ from typing import NamedTuple
 
 import psutil
 
-SHOW_STACKS = getattr(signal, "SIGVTALRM", None)  # a signal that no scheduler sends; Windows has none
+if sys.platform != "win32":
+    SHOW_STACKS = signal.SIGVTALRM  # a signal that no scheduler sends
 PAUSE = 0.5  # seconds between two looks
-REPORT_TIME = 5.0  # seconds for the last message: stderr may be a file on the disk that blocks
+GRACE = 1.0  # seconds in which the stacks arrive
+REPORT_TIME = 5.0  # seconds for a message: stderr may be a file on the disk that blocks
 
 
 class Orders(NamedTuple):
@@ -41,11 +44,9 @@ class Orders(NamedTuple):
 
 
 class OutsideWatch:
-    """Starts the process that watches this one."""
+    """Starts the process that watches this one. Start the thread that sends the orders after it."""
 
     def __init__(self) -> None:
-        if SHOW_STACKS:
-            faulthandler.register(SHOW_STACKS, file=2)  # its handler needs no lock
         self._process = subprocess.Popen(
             [sys.executable, "-P", __file__, str(os.getpid())],
             stdin=subprocess.PIPE,
@@ -53,64 +54,77 @@ class OutsideWatch:
             bufsize=0,
             start_new_session=True,  # Ctrl-C is not meant for it
         )
-
-    @property
-    def pid(self) -> int:
-        return self._process.pid
+        assert self._process.stdin
+        self._pipe = self._process.stdin
+        self.pid = self._process.pid
+        if sys.platform != "win32":
+            faulthandler.register(SHOW_STACKS, file=self._pipe)  # its handler needs no lock
+            signal.pthread_sigmask(signal.SIG_UNBLOCK, {SHOW_STACKS})  # a watched parent has passed on its mask
 
     def spare_this_thread(self) -> None:
-        """Let another thread print the stacks: a signal would interrupt a slow call of this one."""
+        """Let another thread write the stacks: a signal would interrupt a slow call of this one."""
         if sys.platform != "win32":
-            signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGVTALRM})
+            signal.pthread_sigmask(signal.SIG_BLOCK, {SHOW_STACKS})
 
     def send(self, orders: Orders) -> None:
-        assert self._process.stdin
         with contextlib.suppress(OSError):  # a scheduler's signal has ended it
-            self._process.stdin.write(f"{json.dumps(orders)}\n".encode())
+            self._pipe.write(f"{json.dumps(orders)}\n".encode())
 
     def close(self) -> None:
         self._process.kill()
-        self._process.communicate()
-        if SHOW_STACKS:
+        if sys.platform != "win32":
+            signal.pthread_sigmask(signal.SIG_UNBLOCK, {SHOW_STACKS})
             faulthandler.unregister(SHOW_STACKS)
+        self._process.communicate()
 
 
 def watch(process: psutil.Process) -> None:
-    """Follow the orders on stdin until the process has ended."""
-    lines: queue.SimpleQueue[bytes] = queue.SimpleQueue()
+    """Follow the orders on stdin until the process has ended. All other lines there are its stacks."""
+    lines: queue.SimpleQueue[str] = queue.SimpleQueue()
     threading.Thread(target=_read_into, args=(lines,), daemon=True).start()
-    orders = None
+    orders = Orders(math.inf, math.inf, "", None)
+    stacks = ""
     silence = 0.0  # a sum of pauses, so that a suspension of both processes does not count either
     while process.is_running():  # forked workers may keep the pipe open
-        try:
-            orders = Orders(*json.loads(lines.get(timeout=PAUSE)))
-            silence = 0.0
-        except queue.Empty:
-            if orders is None or process.status() in (psutil.STATUS_STOPPED, psutil.STATUS_TRACING_STOP):
-                continue
-            if SHOW_STACKS and silence < orders.show_after <= silence + PAUSE:
-                process.send_signal(SHOW_STACKS)
-            elif silence >= orders.end_after:
-                report = threading.Thread(target=_report, args=(orders,), daemon=True)
-                report.start()
-                report.join(REPORT_TIME)
-                process.kill()
-                return
-            silence += PAUSE
+        with contextlib.suppress(queue.Empty):
+            line = lines.get(timeout=PAUSE)
+            if line.startswith("["):
+                orders = Orders(*json.loads(line))
+                silence = 0.0
+            else:
+                stacks += line
+            continue
+        if process.status() in (psutil.STATUS_STOPPED, psutil.STATUS_TRACING_STOP):
+            continue
+        if stacks:
+            _report(f"a call holds Python's lock. This process is here:\n{stacks}", orders.log_file)
+            stacks = ""
+        if silence >= orders.end_after + GRACE:
+            _report(orders.error, orders.log_file)
+            process.kill()
+            return
+        if sys.platform != "win32" and silence < orders.show_after <= silence + PAUSE:
+            process.send_signal(SHOW_STACKS)
+        silence += PAUSE
 
 
-def _read_into(lines: queue.SimpleQueue[bytes]) -> None:
-    for line in sys.stdin.buffer:
+def _read_into(lines: queue.SimpleQueue[str]) -> None:
+    for line in sys.stdin:
         lines.put(line)
     os._exit(0)  # at once: whoever reads the stderr of the watched process waits for this one, too
 
 
-def _report(orders: Orders) -> None:
-    with contextlib.suppress(OSError):
-        os.write(2, f"{orders.error}\n".encode())
-    if orders.log_file and os.path.isfile(orders.log_file):
-        with contextlib.suppress(OSError), open(orders.log_file, "a", encoding="utf-8") as file:
-            file.write(f"{time.strftime('%Y-%m-%d %H:%M:%S')},000 ERROR vsr.processes.hangs: {orders.error}\n")
+def _report(text: str, log_file: str | None) -> None:
+    def write() -> None:
+        with contextlib.suppress(OSError):
+            os.write(2, f"{text}\n".encode())
+        if log_file and os.path.isfile(log_file):
+            with contextlib.suppress(OSError), open(log_file, "a", encoding="utf-8") as file:
+                file.write(f"{time.strftime('%Y-%m-%d %H:%M:%S')},000 ERROR vsr.processes.hangs: {text}\n")
+
+    writer = threading.Thread(target=write, daemon=True)
+    writer.start()
+    writer.join(REPORT_TIME)
 
 
 if __name__ == "__main__":
