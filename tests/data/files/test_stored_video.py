@@ -74,7 +74,8 @@ def test_frames_that_a_validation_set_shares_are_found(tmp_path):
     video = film(tmp_path / "film.mkv")
     option = {"type": "VideoRecurrentTestDataset", "dataroot_gt": str(video), "frames": [3, 5]}
     validation = build_dataset(option, scale=2, seed=0, key="val")
-    assert shared_frames(training_set(video, gt_downscale=2, frames=[0, 3]), validation).startswith("1, such as")
+    shared = shared_frames(training_set(video, gt_downscale=2, frames=[0, 3]), validation)
+    assert shared == f"1, such as {video}, frame 3"
     assert shared_frames(training_set(video, gt_downscale=2, frames=[0, 2]), validation) == ""
 
 

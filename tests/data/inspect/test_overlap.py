@@ -125,7 +125,7 @@ def test_copies_and_lmdbs_of_images_are_found_by_their_pixels(root: Path, tmp_pa
         shutil.copy(file, tmp_path / "other" / f"{number + 1:08d}.png")
     assert "has the same pixels as" in shared_frames(*image_sets(root / "000", tmp_path / "flat", gt_size=16))
     found = shared_frames(*image_sets(root / "000", tmp_path / "other", gt_size=16))  # by other names
-    assert found == f"{tmp_path}/other/00000001.png has the same pixels as {root}/000/00000000.png there"
+    assert found == f"a picture: {tmp_path}/other/00000001.png has the same pixels as {root}/000/00000000.png there"
     damaged = tmp_path / "flat" / "00000002.png"
     damaged.write_bytes(damaged.read_bytes()[:-20])  # reported when it is read; the others are equal
     assert "has the same pixels as" in shared_frames(*image_sets(root / "000", tmp_path / "flat", gt_size=16))

@@ -66,19 +66,25 @@ def shared_frames(train_set: Any, val_set: Any) -> str:
     Of large arrays only the middle is compared. They also share different cuts of a picture.
     """
     if shared := _shared_files(train_set, val_set):
-        return f"{len(shared)}, such as {min(shared)}"
+        return f"{len(shared)}, such as {_shown(val_set, min(shared))}"
     for one, other in islice(_of_one_name(train_set, val_set), COMPARED):
         if frames := _equal_frame(one, other):
-            where = f"those of '{other.clip.name}': " if other.clip.name else ""
+            where = f"those of '{other.clip.name}': " if other.clip.name else "a picture: "
             return f"{where}{frames[1]} has the same pixels as {frames[0]} there"
     train, val = _pictures(train_set), _pictures(val_set)
     pictures = [_picture(source) for source in spread(val, COMPARED)]
     names = Counter(stem(os.path.basename(picture.path)) for picture in pictures if picture.clip is not None)
     ((usual, _),) = names.most_common(1) or [("", 0)]
     if copied := _copied(train, pictures, usual):
-        return f"{copied[1].path} has the same pixels as {copied[0].path} there"
+        return f"a picture: {copied[1].path} has the same pixels as {copied[0].path} there"
     paths = shared_part(train, val)
     return f"sub-images: {paths[1]} overlaps {paths[0]} there" if paths else ""
+
+
+def _shown(dataset: Any, path: str) -> str:
+    """Return a file of a set for messages; for a decoded frame in the cache, its video."""
+    names = (index.reader.shown(path) for index in indexes_of(dataset).values())
+    return next((name for name in names if name != path), path)
 
 
 def _shared_files(train_set: Any, val_set: Any) -> set[str]:

@@ -45,7 +45,7 @@ def _untrained(options: Options, key: str, sets: Sets) -> None:
     if key == "train" or "train" not in sets:
         return
     if shared := shared_frames(sets["train"], sets[key]):
-        advice = "Put them into separate folders"
+        advice = "Keep them in the folders of only one set"
         if keys := [each.rpartition(".")[2] for each in keys_that_decide("files", options)]:
             advice += f", or select others in datasets.train by {', '.join(keys)}"
         raise ValueError(
