@@ -6,7 +6,6 @@ pickle is only parsed here, and ``torch.load`` still checks it.
 
 import io
 import pickletools
-import struct
 import zipfile
 from pathlib import Path
 from typing import IO, Any
@@ -45,14 +44,17 @@ def as_archive(file: IO[bytes]) -> IO[bytes]:
         archive.writestr("archive/version", "3\n")
         archive.writestr("archive/data.pkl", content)
         for key in keys:
-            (length,) = struct.unpack("<q", file.read(8))
-            size = length * item_bytes[key]
-            values = file.read(size)
-            if len(values) < size:
-                raise ValueError(f"expected {size} bytes of a tensor, got {len(values)}")
-            archive.writestr(f"archive/data/{key}", values)
+            length = int.from_bytes(_read_tensor_bytes(file, 8), "little")
+            archive.writestr(f"archive/data/{key}", _read_tensor_bytes(file, length * item_bytes[key]))
     packed.seek(0)
     return packed
+
+
+def _read_tensor_bytes(file: IO[bytes], size: int) -> bytes:
+    values = file.read(size)
+    if len(values) < size:
+        raise ValueError(f"expected {size} bytes of a tensor, got {len(values)}")
+    return values
 
 
 def _content(file: IO[bytes]) -> tuple[bytes, dict[str, int]]:
