@@ -244,6 +244,7 @@ def test_no_network_meets_the_fault_of_padded_pooling_on_cuda(name: str, monkeyp
 
 @pytest.mark.parametrize("name", NAMES)
 @pytest.mark.slow
+@pytest.mark.long_except("EDVR", "FMANet", "NAFNet", "NAFSSR", "BasicVSR", "SwinIR", "MemoryEDVR")
 def test_recomputed_activations_give_the_same_gradients_and_keep_less(name: str) -> None:
     plain, recomputing = build(name).train(), build(name).train()
     checkpoint_activations(recomputing)

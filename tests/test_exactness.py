@@ -41,6 +41,7 @@ def check(experiments: Path, number: int, row: Row) -> None:
 @pytest.mark.slow
 @pytest.mark.fault
 @pytest.mark.parametrize(("number", "row"), ALONE, ids=[f"row{number}" for number, _ in ALONE])
+@pytest.mark.long_cases("row6", "row10", "row12")
 def test_a_resumed_run_equals_an_uninterrupted_one_for_all_settings(
     tiny: Path, tmp_path: Path, number: int, row: Row
 ) -> None:

@@ -162,6 +162,7 @@ def drawing(root: Path, memory: str, kind: str = "VideoTestDataset, num_frame: 3
     ("memory", "rows", "columns"),
     [("{type: pixpatch}", 1, 2), ("{type: pixwise, crop: 3}", 2, 3), ("{type: pixsim, exclude_center: true}", 1, 2)],
 )
+@pytest.mark.long_except("*pixwise*")
 def test_validation_and_tests_draw_the_weights_of_each_frame(root: Path, memory: str, rows: int, columns: int) -> None:
     given = drawing(root, memory)
     train(given)

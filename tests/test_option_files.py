@@ -410,6 +410,7 @@ def test_the_data_sets_of_all_recipes_find_the_prepared_data(place: Path) -> Non
 @pytest.mark.long_cases("*/basicvsrpp_denoise_davis.yml", "*/RecurrentLKVSR/*", "*/NanoVSR/*", "*/TSPANv2/*")  # clips
 @pytest.mark.long_cases("*/SPAN/*", "*/HAT/*", "*/RCAN/*", "*/FSRCNN/*", "*/esrgan_x4_div2k.yml")  # images
 @pytest.mark.long_cases("*/ConvLSTM/*", "*/unet_spatial_weight_*", "*/nafssr_t_x4.yml")  # prediction, stereo
+@pytest.mark.long_cases("*/FastDVDnet/*", "*/RealESRGAN/*", "*/DnCNN/*", "*/SimVP/*")
 def test_a_reduced_copy_trains_validates_resumes_and_tests(file: str, place: Path) -> None:
     complete = load_options(file)
     (place / "copy.yml").write_text(dump_options(complete), encoding="utf-8")

@@ -139,6 +139,7 @@ def test_an_install_needs_no_torch(project: Path) -> None:
 
 @needs_compiler
 @pytest.mark.slow
+@pytest.mark.long
 def test_an_editable_install_compiles_into_the_source_tree(project: Path) -> None:
     make(project, "build_editable")
     assert sorted(p.name for p in (project / "vsr" / "ops" / "compiled").iterdir()) == ["vsr_cpu.json", "vsr_cpu.so"]

@@ -108,6 +108,7 @@ def test_a_further_sweep_gives_the_runs_that_it_shares_the_same_options(file, mo
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_the_quick_stereo_study_trains_on_the_material(clone, monkeypatch) -> None:
     monkeypatch.chdir(clone)
     for run in read_sweep(Path("examples/studies/nafssr/quick.yml"))[:3]:  # the first seed

@@ -46,6 +46,7 @@ def test_the_page_shows_the_files_and_each_example_has_at_most_fifty_lines() -> 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", NAMES)
+@pytest.mark.long_cases("all_in_one", "distilling")
 def test_an_example_resumes_exactly(folder, name, caplog) -> None:
     train_whole_and_in_parts(name)
     assert_resumed_exactly(folder, name)

@@ -100,7 +100,7 @@ def test_a_part_that_fails_or_hangs_costs_only_itself(
 
 @pytest.mark.slow
 @pytest.mark.parametrize("part", PART_NAMES)
-@pytest.mark.long_except("kernels", "deform")
+@pytest.mark.long_except("kernels")
 def test_the_command_reports_results_in_its_reduced_form(gpu: Any, tmp_path: Path, part: str) -> None:
     assert gpu.main(["--reduced", "--parts", part, "--out", str(tmp_path)]) == 0, (tmp_path / "gpu.md").read_text()
     rows = json.loads((tmp_path / "gpu.json").read_text())["rows"]

@@ -83,6 +83,7 @@ def test_a_run_that_was_killed_before_its_first_state_starts_again(
 @pytest.mark.parametrize(
     ("file", "first"), [(".4.state.*", 1), (".net_g_4.pth.*", 5), (".net_d_4.pth.*", 5), (".4.json.*", 5)]
 )
+@pytest.mark.long_cases(".net_d_*", ".4.json*")
 def test_a_run_killed_in_its_first_save_needs_no_help(tiny: Path, tmp_path: Path, file: str, first: int) -> None:
     adversary = [
         "network_d={type: UNetDiscriminatorSN, num_in_ch: 3, num_feat: 4}", "train.optim_d={type: Adam, lr: 1e-3}",
