@@ -245,7 +245,7 @@ def test_machines_of_two_processes_each(tmp_path: Path) -> None:
     machines = first, second = two_copies(tmp_path, shared=False)
     program = ["--nproc_per_node=2", *VSR]
     (second / "val/0003.png").rename(second / "kept.png")
-    assert "(rank 2):\n    datasets.val has 3 samples" in refusal(machines, *TRAIN, program=program)
+    assert "(ranks 2 to 3):\n    datasets.val is not that of rank 0: 3" in refusal(machines, *TRAIN, program=program)
     (second / "kept.png").rename(second / "val/0003.png")
     (first / "in_step_4").write_text("taken back")
     _, staying = run(machines, *TRAIN, program=program)

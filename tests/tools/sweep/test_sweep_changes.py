@@ -183,7 +183,7 @@ def test_each_width_gets_a_first_stage_that_its_rates_share(done, capsys):
     write("two.yml", f"{SECOND_STAGE}train: {{total_iter: 2}}\n")
     edit("x.yml", "total_iter: 2", "total_iter: 3")
     assert main(["sweep", "s.yml"]) == 1
-    assert "in its earlier stage, train.total_iter was 2 and is 3 now" in capsys.readouterr().err
+    assert "in the run of path.pretrain_network_g, train.total_iter was 2 and is 3 now" in capsys.readouterr().err
 
 
 def test_slurm_submits_the_first_stages_before_the_second_ones(done, monkeypatch):
