@@ -7,8 +7,8 @@ from typing import Any
 import torch
 
 from vsr.config import Options
+from vsr.data.inspect.refusals import check_sets
 from vsr.data.inventory import inventories
-from vsr.engine.checks.in_order import check_sets
 from vsr.engine.evaluation.sets import LoadedSet, check_first_samples, validation_sets
 from vsr.engine.guards.memory import try_largest
 from vsr.engine.machines.checks import check_data

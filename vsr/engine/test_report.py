@@ -12,8 +12,8 @@ from vsr import __version__
 from vsr.config import Options
 from vsr.config.published_match import match_recipe
 from vsr.data.inspect.pairing.report import keeps_first_pixel
+from vsr.data.inspect.refusals import check_sets
 from vsr.data.inventory import inventories
-from vsr.engine.checks.in_order import check_sets
 from vsr.engine.evaluation.definitions import origin_of
 from vsr.engine.evaluation.frame_pictures import frame_writer
 from vsr.engine.evaluation.methods import input_of, network_of

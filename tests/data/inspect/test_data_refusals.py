@@ -13,7 +13,7 @@ from vsr.config import load_options
 from vsr.config.findings import refusing
 from vsr.config.sections.datasets import validation_keys
 from vsr.data.build import dataset_of
-from vsr.engine.checks.in_order import check_sets
+from vsr.data.inspect.refusals import check_sets
 from vsr.media.images import write_image
 from vsr.tools.prepare.check import check_data
 

@@ -131,3 +131,10 @@ OF_THE_DATA: tuple[Check, ...] = (
     _clean_truth,
     _only_truth,
 )
+
+
+def check_sets(options: Options, sets: Sets) -> None:
+    """Run the checks of the data."""
+    for check in OF_THE_DATA:
+        for key in sets:
+            check(options, key, sets)

@@ -4,12 +4,10 @@ Those of the data are ``OF_THE_DATA`` in ``vsr/data/inspect/refusals.py``, where
 """
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
 
-from vsr.config import Options
-from vsr.data.inspect.refusals import OF_THE_DATA, Sets
 from vsr.data.inventory import compare_inventories
 from vsr.data.loading.bad_samples import with_advice_on_bad_files
+from vsr.engine.building import BuiltRun
 from vsr.engine.checks.sanity import check_frozen, check_rates
 from vsr.engine.checks.unreached import log_early_stop, log_unreached
 from vsr.engine.evaluation.definitions import restores_itself
@@ -25,18 +23,8 @@ from vsr.processes.transfer import on_rank_0
 from vsr.reports.ema_lag import log_lagging_average
 from vsr.runs.validations import ValidationState, read_state
 
-if TYPE_CHECKING:  # building a run calls ``check_sets``
-    from vsr.engine.building import BuiltRun
 
-
-def check_sets(options: Options, sets: Sets) -> None:
-    """Run the checks of the data."""
-    for check in OF_THE_DATA:
-        for key in sets:
-            check(options, key, sets)
-
-
-def check_first_step(run: "BuiltRun") -> None:
+def check_first_step(run: BuiltRun) -> None:
     """Check a run whose model has the weights that it starts or continues from; of a finished run only its sets."""
     plan = run.plan
     model = run.model
@@ -86,7 +74,7 @@ def check_validation(
         network.try_out(val_set)
 
 
-def check_result(run: "BuiltRun", validation: Validation, step: int) -> None:
+def check_result(run: BuiltRun, validation: Validation, step: int) -> None:
     """Check a run that has finished with ``step``."""
     options = run.plan.options
     log_if_below_input(run.model, validation.last, run.data.dataset, validation.stop)
