@@ -83,7 +83,7 @@ def rows(folder: Path) -> list[Row]:
     import yaml
 
     from vsr import load_options
-    from vsr.tools.new_recipe.option_file import degradations_for
+    from vsr.tools.new_recipe.tasks import degradations_for
 
     def pairs(kind: str) -> dict[str, Any]:
         return {"dataroot_gt": str(folder / kind / "gt"), "dataroot_lq": str(folder / kind / "lq"), "gt_size": 256}

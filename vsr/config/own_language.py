@@ -17,7 +17,7 @@ from vsr.config.sections.val import ValOptions
 
 SECTIONS = {"": Options, "train": TrainOptions, "val": ValOptions, "path": PathOptions, "logger": LoggerOptions}
 
-# BasicSR's model classes, each with the one of vsr that stands for it.
+# BasicSR's model classes, each with the class of vsr that replaces it.
 MODEL_TYPES = {
     "SRModel": "ImageModel",
     "SRGANModel": "ImageModel",

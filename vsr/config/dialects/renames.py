@@ -82,7 +82,7 @@ def move(root: Node, old: str, new: str, problems: list[str], *, tell: bool = Tr
 
 
 def filled(pattern: str, path: Sequence[str]) -> list[str]:
-    """Return the keys of a pattern, with the key that a path has at that level in place of each '*'."""
+    """Return the keys of a pattern. Each '*' becomes the key that ``path`` has at the same level."""
     return [path[level] if key == "*" else key for level, key in enumerate(pattern.split("."))]
 
 

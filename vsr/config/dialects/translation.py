@@ -21,7 +21,7 @@ def translated(
 
     Args:
         lost: The classes that a fork lacks because their files could not be imported, each with the reason.
-        checker: It is told what a fork and its model class take over.
+        checker: Its attributes are set to the checks that a fork and its model class need.
         problems: Errors are appended to it.
     """
     layers = [*files, *overrides]
@@ -40,7 +40,7 @@ def translated(
         if of_basicsr:
             unread.drop_outdated(layer, of_fork=of_fork)
 
-    # What a key means may depend on all layers below it, so each is translated just before it is merged.
+    # The meaning of a key may depend on the layers below, so each layer is translated just before it is merged.
     root, *above = layers
     translate(root, problems)
     for number, layer in enumerate(above, 1):
