@@ -36,7 +36,7 @@ import os
 import sys
 from typing import TYPE_CHECKING, Any
 
-__version__ = "0.5.0"
+__version__ = "0.6.0.dev0"
 
 if TYPE_CHECKING:
     from vsr.api.calls import load_run as load_run
