@@ -64,11 +64,11 @@ def test_a_run_that_finish_ends_during_a_freeze_says_so(tiny, tmp_path, caplog):
     assert "the run ends at step 3: train.freeze.until is 50" in caplog.text
 
 
-def test_a_run_that_stops_early_during_a_freeze_says_so(tiny, caplog):
+def test_a_run_does_not_stop_early_during_a_freeze(tiny, caplog):
     caplog.set_level("INFO", "vsr")
     stop = ["val.val_freq=1", "val.early_stop={patience: 1, min_delta: 99}"]
     train(load_options(tiny, [*stop, frozen_until(tiny, 6), "accept=[random_frozen]"]))
-    assert "stopped early, at step 2: train.freeze.until is 6" in caplog.text
+    assert "stopped early at step 6" in caplog.text
 
 
 DIVERGES = ["train.total_iter=2", "train.scheduler=null", "train.ema_decay=0", "train.optim_g.lr=1"]

@@ -232,6 +232,9 @@ class Validation:
         if metric is None or not state.history or state.history[-1][0] != step:
             return None
         idle = since_improvement(state.history, rule.min_delta, higher=self._best.higher_is_better(metric))
+        thaw = self._train.freeze.until if self._train.freeze else None
+        if thaw and state.stopped_at != step:  # the frozen parameters get their turn; a finished run stays finished
+            idle = min(idle, sum(validated >= thaw for validated, _ in state.history))
         return step if idle >= rule.patience else None
 
     def _agree_on_stop(self) -> None:
