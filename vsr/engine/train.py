@@ -5,6 +5,7 @@
 
 import gc
 import time
+from collections.abc import Sequence
 from contextlib import closing
 
 from vsr.config import Options
@@ -36,6 +37,7 @@ def train(
     keep: bool = False,
     began: float | None = None,
     earlier_stage: Options | None = None,
+    overrides: Sequence[str] = (),
     callback: CallbackFunction | None = None,
 ) -> Outcome:
     """Train with these options; if a run of that name was interrupted, continue it.
@@ -46,6 +48,7 @@ def train(
         keep: Go on with the run of that name although it was trained in another way; see docs/resume.md.
         began: ``time.monotonic()`` from which train.hours count; None: now.
         earlier_stage: The options of the stage in path.pretrain_network_g, if they differ from those in its file.
+        overrides: Those that ``options`` were loaded with. That stage may have been trained with them, too.
         callback: Called after each validation, see ``vsr.train``.
 
     Returns:
@@ -59,7 +62,9 @@ def train(
         raise TypeError(f"options: expected the result of vsr.load_options, got {options!r}. Call vsr.train instead.")
     began = began or time.monotonic()
     with open_run(options, fresh=fresh, keep=keep) as (options, folder, device):
-        launch = Launch(device=device, keep=keep, began=began, earlier_stage=earlier_stage, callback=callback)
+        launch = Launch(
+            device=device, keep=keep, began=began, earlier_stage=earlier_stage, overrides=overrides, callback=callback
+        )
         if (step := step_without_state(options, folder)) is not None:  # it is finished, and can only be measured
             from vsr.engine.validating.from_weights import validate_from_weights
 

@@ -2,7 +2,7 @@
 
 import logging
 import math
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
 from functools import cached_property
 from pathlib import Path
@@ -36,6 +36,7 @@ class Launch:
     keep: bool
     began: float
     earlier_stage: Options | None
+    overrides: Sequence[str] = ()
     callback: CallbackFunction | None = None
 
 
