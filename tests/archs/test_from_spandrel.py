@@ -15,6 +15,7 @@ from vsr.archs import from_spandrel
 from vsr.archs.from_spandrel import EXTRA, PUBLISHED, Spandrel, recognise
 from vsr.config import load_options
 from vsr.config.dialects.hints import OF_SPANDREL_EXTRA
+from vsr.config.findings import refusing
 from vsr.inference.export import export_program
 from vsr.interfaces import outputs_of
 from vsr.models.support.gradients import check_gradients
@@ -188,7 +189,7 @@ def test_a_run_is_refused_if_a_part_never_learns() -> None:
     network = nn.ModuleDict({"used": nn.Linear(2, 2), "idle": nn.Linear(2, 2)})
     assert not check_gradients(network)  # nothing has learnt yet
     network["used"](torch.ones(1, 2)).sum().backward()
-    with pytest.raises(ValueError, match=r"of the 4 trainable parameters, got none for 2: idle\.weight, idle\.bias"):
+    with refusing([]), pytest.raises(ValueError, match=r"of the 4 trainable .* none for 2: idle\.weight, idle\.bias"):
         check_gradients(network)
     network["idle"].requires_grad_(False)
     assert check_gradients(network)

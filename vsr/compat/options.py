@@ -94,7 +94,7 @@ class Opt(Watched):
         self["root_path"] = options.basicsr or "."
         if "use_static_graph" in self.keys():  # it could not thaw; vsr finds unused parameters instead
             self["use_static_graph"] = False
-        if options.train and options.train.freeze:
+        if "unused_parameters" in options.accept or (options.train and options.train.freeze):
             self["find_unused_parameters"] = True
 
     def report_unread(self, reader: str, claims: Callable[[str], bool]) -> None:
