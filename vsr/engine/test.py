@@ -1,6 +1,7 @@
 """Test a model on every test set of an option file. Read ``run_test`` from top to bottom: load, evaluate, write.
 
-``given_weights.py`` finds and loads the weights, and ``test_report.py`` writes the results.
+``given_weights.py`` finds and loads the weights, ``seen_frames.py`` compares their training data with the test sets,
+and ``test_report.py`` writes the results.
 """
 
 import contextlib
@@ -26,6 +27,7 @@ from vsr.engine.given_weights import (
 )
 from vsr.engine.machines.checks import check_restored, check_start
 from vsr.engine.run_folder import ResultsFolder
+from vsr.engine.seen_frames import check_unseen
 from vsr.engine.test_report import Report, Subject, begin_report, subject_of
 from vsr.models.support.build import build_model
 from vsr.ops import library
@@ -96,6 +98,7 @@ def run_test(
             test_sets = [LoadedSet(key, options) for key in keys]
         library.announce_parts(sum(len(test_set.dataset) for test_set in test_sets))
         check_first_samples(model, test_sets)
+        check_unseen(options, weights, test_sets)
         subject = replace(subject_of(model, weights), accepted=[*edits, *accepted])
         report = begin_report(model, test_sets, subject, folder, keep=keep)
         results = _measure({test_set: network_of(model) for test_set in test_sets}, report)

@@ -6,7 +6,7 @@ import hashlib
 import itertools
 import os
 from collections import Counter, defaultdict
-from collections.abc import Container, Hashable, Iterable, Iterator, Sequence
+from collections.abc import Container, Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import islice
 from pathlib import Path
@@ -14,6 +14,7 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
+from vsr.data.file_list import file_list
 from vsr.data.files.array_parts import glimpse
 from vsr.data.files.images import Storage
 from vsr.data.files.index import Index, index_of, indexes_of, parts_of
@@ -21,10 +22,12 @@ from vsr.data.files.listing import facts_of, without_garbage_collection
 from vsr.data.files.picture_files import RGB_BYTES
 from vsr.data.files.roots import Clip, stem
 from vsr.data.inspect.part_overlap import Source, shared_part
+from vsr.data.inventory import Content
 from vsr.interfaces import DataSet, with_defaults
 from vsr.media.array_files import ARRAY_SUFFIXES
 from vsr.media.images import IMAGE_SUFFIXES, MORE_IMAGE_SUFFIXES
 from vsr.utils.disk_space import spread
+from vsr.utils.provenance import content_mark
 
 COMPARED = 100  # maximum number of clips or folders with equal names, and of validation pictures, to compare by pixels
 LOOKED_AT = 5000  # maximum number of training pictures to compare with them, whatever their names
@@ -32,6 +35,8 @@ OF_LARGE_SET = 500  # the same if there are more
 OPENED = 300  # of those, to compare by pixels and not only by bytes
 DECODED = 50_000_000  # RGB pixels to decode for this, about a second
 SAMPLED_BYTES = 4096  # of two files of one size, to compare before all others
+SIZED = 50_000  # files of a set whose sizes are compared with the record of a training set
+AGREEING = 3  # different sizes of files in which a clip or a set must agree with a recorded one
 _ENDINGS = {"", *(suffix[1:] for suffix in (*IMAGE_SUFFIXES, *MORE_IMAGE_SUFFIXES, *ARRAY_SUFFIXES))}
 
 
@@ -320,3 +325,85 @@ def _same_clip(one: _Picture, other: _Picture) -> bool:
     if one.clip.clip.folder.parent == other.clip.clip.folder.parent:
         return False
     return _equal_frame(one.clip, other.clip) is not None
+
+
+# --- a training set of which only the inventory is left ------------------------------------------
+
+
+def recorded_frames(train: Content, test_set: Any, *, has_whole_videos: bool) -> str:
+    """Describe which files of a set's ground truth are in the inventory of a training set; '' if none is found.
+
+    An inventory knows only a sample of the files of a large set, and none in an LMDB. So '' proves nothing.
+
+    Args:
+        has_whole_videos: The training has used all frames of its videos and clip arrays, or of their shots.
+    """
+    return _of_recorded_bytes(train, test_set, has_whole_videos) or _of_recorded_sizes(train, test_set)
+
+
+def _of_recorded_sizes(train: Content, test_set: Any) -> str:
+    """Describe the images with recorded names, if all have their recorded sizes. It knows more sizes than bytes."""
+    files = (file for file in file_list(test_set) if file[0] in train.files and file[0].startswith("gt/"))
+    images = {name: path for name, path in files if os.path.basename(name) == os.path.basename(path)}  # no videos
+    sizes = {train.files[name] for name in images}
+    if len(sizes) < AGREEING:  # uncompressed images have few sizes, whatever they show
+        return ""
+    for name, path in images.items():
+        if _file_size(path) != train.files[name]:
+            return ""
+        if name in train.sampled and train.sampled[name] != content_mark(Path(path)):
+            return ""
+    return f"{len(images)} files of equal names and sizes, such as {min(images.values())}"
+
+
+def _of_recorded_bytes(train: Content, test_set: Any, has_whole_videos: bool) -> str:
+    """Describe a file with recorded bytes, under any name."""
+    marked = defaultdict(list)
+    for name in train.sampled:
+        if "lq" not in name.split("/")[:2]:  # it may follow the name of a part
+            marked[train.files[name]].append(name)
+    sizes_in = defaultdict(set)
+    for name, size in train.files.items():
+        sizes_in[os.path.dirname(name)].add(size)
+
+    recorded_clips = {name.split("/")[-2] for name in train.sampled if "/" in name}
+    sources = sorted(_pictures(test_set), key=lambda source: _last_name(source[1]) not in recorded_clips)
+    videos = {folder: video for index in indexes_of(test_set).values() for folder, video in index.reader.videos.items()}
+    left = SIZED
+    for storage, name, clip in sources if marked else ():
+        is_video = isinstance(clip, Clip) and clip.numbered
+        sizes = {path: _file_size(path) for path in _stored_files(clip, videos)}
+        for path, size in sizes.items():
+            for known in marked.get(size, ()):
+                if train.sampled[known] != content_mark(Path(path)):
+                    continue
+                if is_video:
+                    is_proof = has_whole_videos and _shots_overlap(known, name)
+                else:  # other clips may share a title, or a black frame
+                    is_same = isinstance(clip, str) or _agree(sizes_in[os.path.dirname(known)], set(sizes.values()))
+                    is_proof = is_same and _digest(_Picture(storage, name, path)) is not None
+                if is_proof:
+                    return f"a file: {path} has the bytes that {known.removeprefix('gt/')} had there"
+        left -= len(sizes)
+        if left < 0:
+            break
+    return ""
+
+
+def _stored_files(clip: str | Clip, videos: Mapping[Path, Path]) -> list[str]:
+    """Return the files that hold an image or a clip: its frames, its video or its array."""
+    if isinstance(clip, str):
+        return [clip]
+    if clip.numbered:
+        return [str(videos.get(clip.folder, clip.folder))]
+    return [clip.path(position) for position in range(len(clip.files))]
+
+
+def _shots_overlap(one: str, other: str) -> bool:
+    """Return whether two clips of one video overlap, by their names. That of a shot ends in @ and its first frame."""
+    starts = {name.rpartition("@")[2] for name in (one, other) if "@" in name}
+    return len(starts) < 2
+
+
+def _agree(sizes: set[int], others: set[int]) -> bool:
+    return len(sizes & others) >= min(AGREEING, len(sizes), len(others))
