@@ -71,7 +71,7 @@ def run(given: argparse.Namespace) -> int:
             stages = read_stages(RecipeStage(given.opt, options), given.overrides, adapt)
             train_all_stages(stages, fresh=given.fresh, keep=given.keep, began=began)
         else:
-            train(options, fresh=given.fresh, keep=given.keep, began=began)
+            train(options, fresh=given.fresh, keep=given.keep, began=began, overrides=given.overrides)
     return outcome.status
 
 

@@ -12,7 +12,7 @@ from vsr.data.sample import to_float
 from vsr.interfaces import spec_of
 from vsr.losses.gan import gradient_penalty_loss, r1_penalty
 from vsr.models.support.gradients import Gradients
-from vsr.models.support.parallel import averaging, parallel
+from vsr.models.support.parallel import averaging, finds_unused, parallel
 from vsr.ops import accelerate
 from vsr.optim import build_optimizer, build_schedule, load_by_name, take_step
 from vsr.processes import dist
@@ -66,7 +66,7 @@ class Adversary:
         self.gradients = Gradients(train.precision, train.clip_grad, device)
         self.parallel: nn.Module = self.network
         if dist.world_size() > 1:
-            self.parallel = parallel(self.network, device, find_unused=options.find_unused_parameters)
+            self.parallel = parallel(self.network, device, find_unused=finds_unused(options))
 
     def load_pretrained(self) -> None:
         """Load path.pretrain_network_d, if set; not for a resumed run, which has its own weights."""

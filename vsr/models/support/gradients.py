@@ -180,7 +180,7 @@ def check_gradients(network: nn.Module, *, allow_unused: bool = False) -> bool:
     """Return whether the last step produced gradients; in some steps only a discriminator is trained.
 
     Raises:
-        ValueError: Some trainable parameters have no gradient although others have one: they would never be trained.
+        RefusalError: Some trainable parameters have no gradient although others have one: they would never be trained.
             With ``allow_unused`` they are logged instead.
     """
     trainable = {name: parameter.grad for name, parameter in network.named_parameters() if parameter.requires_grad}
@@ -189,9 +189,11 @@ def check_gradients(network: nn.Module, *, allow_unused: bool = False) -> bool:
         if allow_unused:
             log.info("network_g: %d tensors got no gradient: %s", len(idle), ", ".join(idle[:5]))
             return True
-        raise ValueError(
+        found(
+            "unused_parameters",
             f"network_g: expected a gradient for each of the {len(trainable)} trainable parameters, got none for "
             f"{len(idle)}: {', '.join(idle[:5])}. Do they affect the output? If they should not be trained, set "
-            "requires_grad to False in the network, freeze them (train.freeze), or set find_unused_parameters: true."
+            "requires_grad to False in the network, or freeze them (train.freeze)",
         )
+        return True
     return not idle

@@ -9,11 +9,17 @@ from torch import Tensor, nn
 from torch import distributed as torch_dist
 from torch.nn.parallel import DistributedDataParallel
 
+from vsr.config import Options
 from vsr.processes import dist
 from vsr.utils import torch_private
 from vsr.utils.text import some
 
 TOLERANCE = 1e-5  # of a tensor's norm: GPUs of different kinds may round an update differently
+
+
+def finds_unused(options: Options) -> bool:
+    """Return whether the options allow parameters without a gradient, by BasicSR's key or by ``accept``."""
+    return options.find_unused_parameters or "unused_parameters" in options.accept
 
 
 def parallel(network: nn.Module, device: torch.device, *, find_unused: bool = False) -> DistributedDataParallel:
