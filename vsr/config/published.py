@@ -38,6 +38,7 @@ class PublishedSet:
     measured: str = ""
     also: Sequence[str] = ()
     copy: str = ""
+    part: str = ""
 
 
 @dataclass(frozen=True, kw_only=True)

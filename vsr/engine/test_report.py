@@ -36,6 +36,7 @@ from vsr.reports.published import (
     published_fact,
     with_bicubic,
     with_data,
+    with_part,
     with_shifted_lq,
 )
 from vsr.reports.results import decimals_of, format_sets, write_csv, write_sets_csv
@@ -206,7 +207,7 @@ def _compare_with_published(model: RestorationModel, test_set: LoadedSet, result
     match = match_recipe(options, test_set.key)
     if match is None or not results.totals:
         return ""
-    match = with_data(match, results)
+    match = with_part(with_data(match, results), test_set.dataset)
     notes = notes_on_conditions(match, options.val, auto_tile=model.tiling.tile != options.val.tile)
     if match.bicubic and (bicubic := input_of(model, test_set)):
         of_bicubic = totals(bicubic.validate_on(test_set), results.definitions)

@@ -3,10 +3,13 @@
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from pathlib import Path
+from typing import Any
 
 from vsr.config.published import PublishedResult, as_published, published
 from vsr.config.published_match import Match
 from vsr.config.schema import ValOptions
+from vsr.data.files.index import Index, index_of
 from vsr.reports.results import decimals_of, lay_out
 from vsr.reports.summary import Results
 from vsr.utils.text import amount, and_more
@@ -14,6 +17,8 @@ from vsr.utils.text import amount, and_more
 # Programs agree on the PSNR of bicubic upsampling within this many dB, if the data and the protocol are the same.
 SAME_BICUBIC = 0.05
 OTHER_DATA = 0.3  # dB; copies of a set differ by less
+LEVELS = 4  # of the folders above a frame, in which one may name the part of its data set
+_PART = re.compile(r"(train(ing)?|test(ing)?|(?P<val>val(id|idation)?))($|[_.])", re.IGNORECASE)
 
 
 def with_data(match: Match, results: Results) -> Match:
@@ -34,6 +39,33 @@ def with_data(match: Match, results: Results) -> Match:
     details = _listed(stated.names) or stated.measured
     there = amount(stated.count, stated.unit) + f" ({details})" * bool(details)
     return _withheld(match, f"The published set has {there}, and {here}")
+
+
+def with_part(match: Match, dataset: Any) -> Match:
+    """Return the match without its published results if GT lies in the validation part, and the published set does not.
+
+    That part of REDS has clips with the names of REDS4, and that of Flickr1024 as many pairs as its test.
+    """
+    stated = published().sets[match.results[0].set] if match.results else None
+    index = index_of(dataset)
+    if stated is None or not stated.part or index is None:
+        return match
+    folder = Path(index.gt_files()[0]).parent
+    parts = (found for name in reversed(folder.parts[-LEVELS:]) if (found := _PART.match(name)))
+    nearest = next(parts, None)
+    if nearest is None or not nearest["val"]:
+        return match
+    if index.clips and _has_only(folder.parent, stated.names, index):  # FMA-Net moves REDS4 into val_sharp
+        return match
+    return _withheld(match, f"The published set is from {stated.part}, and this one from {nearest.string}")
+
+
+def _has_only(root: Path, names: Sequence[str], index: Index) -> bool:
+    """Return whether a folder or an LMDB holds no other clips than these, as far as it can be listed."""
+    try:
+        return set(index.reader.storage.clips(str(root), "dataroot_gt")) <= set(names)
+    except (ValueError, OSError):
+        return True
 
 
 def with_bicubic(match: Match, totals: Mapping[str, float]) -> Match:
