@@ -1,8 +1,9 @@
-"""Split the clips of prediction data sets into train, val and test: by csv lists, or by a hash of the name."""
+"""Split the clips of prediction data sets into train, val and test: by csv lists, people, or a hash of the name."""
 
 import csv
 import difflib
 import hashlib
+import io
 import itertools
 import re
 import unicodedata
@@ -81,6 +82,28 @@ def split_by_scene(names: Sequence[str]) -> dict[str, list[str]]:
     chosen = {"val": order[:held_out], "test": order[held_out : 2 * held_out], "train": order[2 * held_out :]}
     members = {partition: {name for scene in chosen[partition] for name in scenes[scene]} for partition in PARTITIONS}
     return {partition: [name for name in names if name in members[partition]] for partition in PARTITIONS}
+
+
+def split_by_people(names: Sequence[str], *, train: Mapping[str, str], test: Collection[str]) -> dict[str, list[str]]:
+    """Split Charades as its authors do, who keep people apart. A tenth of the people of their training validate.
+
+    Args:
+        train: The person in each clip of the official training list.
+        test: The clips of the official test list.
+    """
+    people = sorted(set(train.values()), key=lambda person: (_hash_fraction(person), person))
+    held_out = set(people[: max(1, round(SHARES["val"] * len(people)))] if len(people) > 1 else ())
+    partition_of = {clip: "val" if person in held_out else "train" for clip, person in train.items()}
+    partition_of |= dict.fromkeys(test, "test")
+    return {part: [name for name in names if partition_of.get(whole_name(name)) == part] for part in PARTITIONS}
+
+
+def read_people(file: Path) -> dict[str, str]:
+    """Return the person in each clip of an official list of Charades."""
+    rows = csv.DictReader(io.StringIO(read_text(file)))
+    if not {"id", "subject"} <= set(rows.fieldnames or ()):
+        raise ValueError(f"{file}: expected the columns id and subject, got {rows.fieldnames}. Download it again.")
+    return {charades_name(row["id"]): row["subject"] for row in rows}
 
 
 def _hash_fraction(name: str) -> float:

@@ -20,13 +20,16 @@ from vsr.data.files.roots import absolute, existing, stem
 from vsr.data.files.video_decoding import LOST_FRAMES, open_video
 from vsr.data.sets.prediction_lists import (
     PARTITIONS,
+    Split,
     charades_name,
     humaneva_name,
     is_background,
     list_name,
     named_once,
+    read_people,
     settle_lists,
     split_by_hash,
+    split_by_people,
     split_by_scene,
 )
 from vsr.media.images import IMAGE_SUFFIXES, VIDEO_SUFFIXES
@@ -46,6 +49,7 @@ log = logging.getLogger(__name__)
 MAX_FILES = 20_000_000  # limit for an archive: Charades has 7 million frames
 SAMPLES = 12  # clips from which the size of all is estimated
 RECIPE_SIZE = 64  # the recipes for prediction reduce the frames to 64x64
+OFFICIAL_LISTS = ("Charades_v1_train.csv", "Charades_v1_test.csv")  # in Charades.zip; they name the people
 SettleLists = Callable[..., list[str]]  # ``settle_lists`` with the folder and the rules of a data set
 
 
@@ -102,6 +106,7 @@ def prepare_charades(source: str, root: str, **how: Any) -> list[str]:
     folder = absolute(root)
     if path.suffix.lower() in (*VIDEO_SUFFIXES, *IMAGE_SUFFIXES):
         raise ValueError(f"source: expected a folder, or a zip or tar archive, got the file '{source}'.")
+    lists = _charades_lists(folder, path)
     packed = path.is_file()
     names = safe_unpack(path, folder, max_members=MAX_FILES, dry_run=True, announce=False) if packed else _files(path)
     found, kind = _clips_among(names, source)
@@ -119,8 +124,32 @@ def prepare_charades(source: str, root: str, **how: Any) -> list[str]:
             _announce(target, list(missing.values()), unpacked, encoded)
         if missing and packed and not settings.dry_run:
             _unpack_clips(path, missing, top)
-        lists = functools.partial(settle_lists, folder, naming=charades_name, split=split_by_hash)
         return _make(list(jobs.values()), target, lists, settings)
+
+
+def _charades_lists(folder: Path, source: Path) -> SettleLists:
+    """Return how the lists are made: by people, if the official lists lie in the root, or in or beside the source."""
+    places = [place / below for place in (folder, source, source.parent) for below in ("", "Charades")]
+    official = next((place for place in places if all((place / name).is_file() for name in OFFICIAL_LISTS)), None)
+    split: Split = split_by_hash
+    if official:
+        train, test = (read_people(official / name) for name in OFFICIAL_LISTS)
+        split = functools.partial(split_by_people, train=train, test=test)
+
+    def lists(known: Collection[str], *, dry_run: bool) -> list[str]:
+        lines = settle_lists(folder, known, charades_name, split, dry_run=dry_run)
+        file = folder / list_name("train")
+        by_hash = set(split_by_hash(list(known))["train"])
+        is_by_hash = set(read_text(file).split()[1:]) == by_hash if file.is_file() else not official
+        if is_by_hash:
+            fetch = "" if official else f"put {' and '.join(OFFICIAL_LISTS)} of Charades.zip into {folder}, "
+            lines.append(
+                f"these lists mix people. To keep them apart as the authors do, {fetch}delete the three lists, and run "
+                "this again"
+            )
+        return lines
+
+    return lists
 
 
 def _unpack_clips(archive: Path, clips: Collection[str], folder: Path) -> None:

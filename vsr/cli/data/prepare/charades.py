@@ -6,9 +6,10 @@
 SOURCE is the zip of the videos, the tar of the frames, or a folder with the content of either. The output is
 ROOT/Charades_v1_480_img/0A8CF/0000000.jpg ...; frames keep their names, and a folder of frames is linked, not copied.
 During the work, ROOT also holds files of the archive that are not converted yet. Existing ROOT/train_list.csv,
-val_list.csv and test_list.csv are checked; missing ones are written with 80, 10 and 10 % of the clips, by a hash of
-the name. The same command continues an interrupted run. --input_size and --frame_interval only determine which clips
-count as too short in the final summary.
+val_list.csv and test_list.csv are checked; missing ones are written. If Charades_v1_train.csv and Charades_v1_test.csv
+lie in ROOT or beside SOURCE, the test is the official one, and a tenth of the other people validate. Without them, the
+lists have 80, 10 and 10 % of the clips, by a hash of the name, and mix people. The same command continues an
+interrupted run. --input_size and --frame_interval only determine which clips count as too short in the final summary.
 
 At their own size, the frames of all videos take some hundred GB. The command logs its estimate before it writes.
 """
