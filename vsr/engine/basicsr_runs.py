@@ -1,6 +1,7 @@
-"""Continue a run that BasicSR or NAFNet has begun: find its state, and load it with the weights of the same step.
+"""Continue a run that BasicSR, NAFNet or EDVR's code of 2019 has begun: load its state, and the weights of that step.
 
-Such a state holds the step, and lists of optimisers and schedulers. The weights are in ``models/net_g_STEP.pth``.
+Such a state holds the step, and lists of optimisers and schedulers. The weights are in ``models/net_g_STEP.pth``; in
+2019 they were in ``models/STEP_G.pth``, with other names of the parameters.
 """
 
 import logging
@@ -17,13 +18,15 @@ from vsr.models.restoration import RestorationModel
 from vsr.runs.folder import by_step, root_of
 from vsr.runs.weights.load import read_weights
 from vsr.utils.files import same_file
-from vsr.utils.names import MODELS, weights_name
+from vsr.utils.names import MODELS, STATES_OF_2019, weights_name, weights_name_of_2019
 from vsr.weights.files import read_file
+from vsr.weights.fill import in_own_names
 from vsr.weights.key_maps import red_first
 
 log = logging.getLogger(__name__)
 
-_SECOND_GROUPS = ("spynet", "dcn")  # BasicSR's video models give parameters with these names a group of their own
+# BasicSR's video models give parameters with these names a group of their own; the last is for ft_tsa_only of 2019.
+_SECOND_GROUPS = ("spynet", "dcn", "fusion")
 
 
 def choose_state(folder: RunFolder, named: str | None) -> Path | None:
@@ -49,14 +52,16 @@ def choose_state(folder: RunFolder, named: str | None) -> Path | None:
             f"path.resume_state: expected the newest state in {folder.states}, or none, got {named}. Remove the option "
             "to continue that run, or set another name to start a run from this state. Nothing was changed."
         )
-    last_step = int(chosen.stem) if is_inside else 0
+    has_vsrs_names = is_inside and bool(by_step(folder.states))  # the files of 2019 are in nobody's way
+    last_step = int(chosen.stem) if has_vsrs_names else 0
     folder.resumed_from = [{"path": named or str(chosen), "sha256": None, LAST_STEP_OF_BASICSR: last_step}]
     return chosen
 
 
 def _newest(folder: RunFolder) -> Path | None:
     """Return the newest readable state in a run folder, if it is BasicSR's."""
-    for _, path in sorted(by_step(folder.states).items(), reverse=True):
+    states = by_step(folder.states) or by_step(folder.root / STATES_OF_2019)
+    for _, path in sorted(states.items(), reverse=True):
         content = _content(path)
         if content is not None:
             return path if _is_of_basicsr(content) else None
@@ -97,7 +102,8 @@ def load_state(model: RestorationModel, content: Mapping[str, Any], path: Path) 
     # NAFNet trains on stereo pairs in BGR, vsr in RGB. A fork's own classes keep their order.
     is_bgr = model.of_pairs and "intro.weight" in model.network_g.state_dict()
     state = model.state_dict()
-    state["network_g"] = read_weights(file, averaged=False, bgr=is_bgr)
+    trained = read_weights(file, averaged=False, bgr=is_bgr)
+    state["network_g"] = in_own_names(trained, str(file), state["network_g"].keys())
     state["network_ema"] = read_weights(file, bgr=is_bgr) if "params_ema" in read_file(file) else None
     if not getattr(model, "has_own_optimizer", False):
         state["optimizer"] = _with_names(optimizers[0], model.network_g, state["network_g"], path)
@@ -118,13 +124,15 @@ def load_state(model: RestorationModel, content: Mapping[str, Any], path: Path) 
 
 def _weights_file(models: Path, letter: str, step: int) -> Path:
     path = models / weights_name(step, letter)
-    if not path.is_file():
+    of_2019 = models / weights_name_of_2019(step, letter)
+    if not path.is_file() and not of_2019.is_file():
         raise FileNotFoundError(
-            f"{path}: expected the weights that belong to BasicSR's state of step {step}, found no such file. Restore "
-            "it, or move that state elsewhere to continue from an earlier one. To start a new run from weights that "
-            "are elsewhere, name them in path.pretrain_network_g instead of the state."
+            f"{path}: expected the weights that belong to BasicSR's state of step {step}, found no such file, nor "
+            f"{of_2019.name} as the code of 2019 names it. Restore it, or move that state elsewhere to continue from "
+            "an earlier one. To start a new run from weights that are elsewhere, name them in path.pretrain_network_g "
+            "instead of the state."
         )
-    return path
+    return path if path.is_file() else of_2019
 
 
 def _with_names(
@@ -137,7 +145,8 @@ def _with_names(
     parameters = dict(network.named_parameters())
     names = [name for name in weights if name in parameters]  # the checkpoint has the order of BasicSR's class
     trained = [name for name in names if parameters[name].requires_grad]
-    for order in (*_orders(names, len(groups)), *_orders(trained, len(groups))):
+    sizes = list(map(len, groups))
+    for order in (*_orders(names, sizes), *_orders(trained, sizes)):
         if len(order) == len(moments) and all(map(_fits, moments, (parameters[name] for name in order))):
             return {"state": dict(enumerate(moments)), "param_groups": [], "names": order}
     raise ValueError(
@@ -147,12 +156,12 @@ def _with_names(
     )
 
 
-def _orders(names: Sequence[str], groups: int) -> Iterator[list[str]]:
-    """Yield the orders in which BasicSR's models put parameters into this number of groups."""
-    if groups == 1:
+def _orders(names: Sequence[str], sizes: Sequence[int]) -> Iterator[list[str]]:
+    """Yield the orders in which BasicSR's models put parameters into groups of these sizes."""
+    if len(sizes) == 1:
         yield list(names)
-    for part in _SECOND_GROUPS if groups == 2 else ():
-        if any(part in name for name in names):
+    for part in _SECOND_GROUPS if len(sizes) == 2 else ():
+        if sum(part in name for name in names) == sizes[1]:
             yield sorted(names, key=lambda name: part in name)
 
 
@@ -171,7 +180,8 @@ def _turn_moments(optimizer: Mapping[str, Any]) -> None:
 
 
 def _compare_rate(model: RestorationModel, optimizer: Mapping[str, Any], step: int) -> None:
-    saved = float(optimizer["param_groups"][0]["lr"])
+    rates = [float(group["lr"]) for group in optimizer["param_groups"]]
+    saved = rates[0] or rates[-1]  # the code of 2019 freezes the first group by a rate of 0
     if not math.isclose(saved, model.rate(step), rel_tol=1e-3):
         log.warning(
             "BasicSR's learning rate in step %d was %.6g, but the options give %.6g; the run follows the options",

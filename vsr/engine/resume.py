@@ -53,7 +53,8 @@ def find_state(options: Options, folder: RunFolder) -> tuple[str, dict[str, Any]
 
 def _state_of_basicsr(folder: RunFolder, named: str | None) -> Path | None:
     has_own_state = any(folder.states.glob(f"*{names.DESCRIPTION_SUFFIX}"))
-    if has_own_state or (named is None and not by_step(folder.states)):
+    has_any_state = by_step(folder.states) or by_step(folder.root / names.STATES_OF_2019)
+    if has_own_state or (named is None and not has_any_state):
         return None
     from vsr.engine import basicsr_runs
 

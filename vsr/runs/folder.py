@@ -84,14 +84,17 @@ def best_weights(models: Path) -> Path | None:
 
 
 def newest_weights(models: Path) -> Path | None:
-    """Return the weights of a run's last step; ``models`` is a folder in the run folder."""
-    weights = numbered_weights(models)
+    """Return the weights of a run's last step, also if the code of 2019 took it; ``models`` is in the run folder."""
+    weights = numbered_weights(models) or _by_number(models, names.weights_name_of_2019("*"))
     return weights[max(weights)] if weights else None
 
 
 def numbered_weights(models: Path) -> dict[int, Path]:
     """Return the weights of a run by their step."""
-    pattern = names.weights_name("*")
+    return _by_number(models, names.weights_name("*"))
+
+
+def _by_number(models: Path, pattern: str) -> dict[int, Path]:
     prefix, _, suffix = pattern.partition("*")
     by_label = {path.name.removeprefix(prefix).removesuffix(suffix): path for path in models.glob(pattern)}
     return {int(label): path for label, path in by_label.items() if label.isdecimal()}

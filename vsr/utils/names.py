@@ -31,6 +31,7 @@ FINISH_REQUEST = "FINISH"
 PREEMPTED = "PREEMPTED"  # there from a scheduler's signal until the run continues
 DIVERGED = "DIVERGED"  # there from the end by values that are not finite until the run continues
 ELSEWHERE = "RUN_IS_ELSEWHERE"  # on a machine that does not share the run folder: where that is
+STATES_OF_2019 = "training_state"  # in place of STATES, in a run of EDVR's code of 2019
 
 # In MODELS.
 BEST_WEIGHTS = "net_g_best.pth"  # by the metric in val.best
@@ -59,6 +60,11 @@ def weights_name(step: int | str, network: str = "g") -> str:
         network: 'g', or 'd' for the discriminator.
     """
     return f"net_{network}_{step}.pth"
+
+
+def weights_name_of_2019(step: int | str, network: str = "g") -> str:
+    """Return the name that EDVR's code of 2019 gives a checkpoint in MODELS; see ``weights_name``."""
+    return f"{step}_{network.upper()}.pth"
 
 
 def state_name(step: int | str) -> str:

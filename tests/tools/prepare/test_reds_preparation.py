@@ -91,9 +91,10 @@ def test_clips_that_were_regrouped_already_are_those_of_val(tmp_path: Path) -> N
     assert os.path.realpath(reds.folder / "train_sharp" / "022") == str(folder / "022")
 
 
-def test_the_folder_reds4_is_skipped(tmp_path: Path) -> None:
+def test_the_original_comes_before_a_copy_in_the_folder_reds4(tmp_path: Path) -> None:
     clips_of("val_sharp", tmp_path / "REDS4", "{subset}/{split}/{subset}")
-    assert clips_below(tmp_path) == {}
+    clips_of("val_sharp", tmp_path / "original/download", "{subset}/{split}/{subset}")
+    assert tmp_path / "original" in clips_below(tmp_path)["val_sharp"]["000"].folder.parents
 
 
 def test_of_two_copies_the_complete_one_is_used(tmp_path: Path) -> None:

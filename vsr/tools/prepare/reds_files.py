@@ -5,8 +5,8 @@ Source: Nah et al., NTIRE 2019 Challenge on Video Deblurring and Super-Resolutio
 
 import logging
 import re
-from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 
@@ -66,6 +66,11 @@ class Found:
     def complete(self) -> bool:
         return self.frames == FRAMES
 
+    @property
+    def is_in_reds4(self) -> bool:
+        """Whether it lies in a folder named REDS4, like FMA-Net's rearranged copy of REDS."""
+        return "REDS4" in map(str.upper, self.folder.parts)
+
 
 @dataclass(frozen=True)
 class Reds:
@@ -83,8 +88,8 @@ def clips_below(root: Path, *, skip: Path | None = None) -> Clips:
     """Find REDS's clips in a folder, with any nesting.
 
     A clip is a folder of images named by three digits, inside one with a subset's name. Clips 240 to 269 of train are
-    assumed to be those of val, as is common. Folders named REDS4 are skipped, because they may contain clips of train
-    under the name of val.
+    assumed to be those of val, as is common. A folder of val with only the four clips of REDS4 holds those of train, as
+    FMA-Net arranges them.
 
     Args:
         root: Folder to search; may be a subset's folder itself.
@@ -96,7 +101,7 @@ def clips_below(root: Path, *, skip: Path | None = None) -> Clips:
             parts = (root.name, *folder.relative_to(root).parts)
             if (named := _named(parts)) is not None:
                 found.append((*named, Found(folder, len(images))))
-    return _best(found)
+    return _best(_with_reds4_in_train(found))
 
 
 def clips_in_archive(names: Iterable[str], folder: Path) -> Clips:
@@ -108,12 +113,23 @@ def clips_in_archive(names: Iterable[str], folder: Path) -> Clips:
         for path, count in counts.items()
         if (named := _named((folder.name, *path.parts))) is not None
     ]
-    return _best(found)
+    return _best(_with_reds4_in_train(found))
+
+
+def _with_reds4_in_train(found: Sequence[tuple[str, str, Found]]) -> Iterator[tuple[str, str, Found]]:
+    """Yield each clip with its subset and name; those that FMA-Net has moved from train to val, with their origin."""
+    names_in = defaultdict(set)
+    for _, _, clip in found:
+        names_in[clip.folder.parent].add(clip.folder.name)
+    for subset, name, clip in found:
+        beside = names_in[clip.folder.parent]
+        is_moved = beside == set(REDS4) or (beside < set(REDS4) and clip.is_in_reds4)
+        yield subset.replace("val_", "train_") if is_moved else subset, name, clip
 
 
 def _named(parts: Sequence[str]) -> tuple[str, str] | None:
     """Return (subset, clip) of a folder, or None if it is not a clip."""
-    if not _CLIP.fullmatch(parts[-1]) or any(part.upper() == "REDS4" for part in parts):
+    if not _CLIP.fullmatch(parts[-1]):
         return None
     subset = next((match[1] for part in reversed(parts[:-1]) if (match := _SUBSET.fullmatch(part))), None)
     if subset is None:
@@ -126,11 +142,11 @@ def _named(parts: Sequence[str]) -> tuple[str, str] | None:
 
 
 def _best(found: Iterable[tuple[str, str, Found]]) -> Clips:
-    """If there are several folders for a clip, choose a complete one, and the nearest to the root."""
+    """If there are several folders for a clip, choose a complete one, outside REDS4, and nearest to the root."""
 
-    def rank(entry: tuple[str, str, Found]) -> tuple[bool, int, Path]:
+    def rank(entry: tuple[str, str, Found]) -> tuple[bool, bool, int, Path]:
         *_, clip = entry
-        return not clip.complete, len(clip.folder.parts), clip.folder
+        return not clip.complete, clip.is_in_reds4, len(clip.folder.parts), clip.folder
 
     clips: Clips = {}
     for subset, name, clip in sorted(found, key=rank):

@@ -13,8 +13,9 @@ from vsr.data.files.name_lists import read_image_list
 from vsr.data.files.names import log_left_out, pick
 from vsr.data.files.roots import absolute, existing
 from vsr.data.inspect.pairing.misnamed import warn_of_lq_among
-from vsr.data.inspect.pairing.roles import LQ, role_of
+from vsr.data.inspect.pairing.roles import GT, LQ, role_of
 from vsr.tools.prepare.downloads import NOT_UNPACKED, unpacked_name
+from vsr.tools.prepare.jobs import images_in
 from vsr.tools.prepare.outputs import Work
 from vsr.tools.prepare.stereo_files import (
     KITTI,
@@ -56,18 +57,29 @@ def prepare_flickr1024(
     scenes = _unpacked(middlebury, output, "middlebury", dry_run=work.dry_run) if middlebury is not None else None
     if top is None or (middlebury is not None and scenes is None):
         return [NOT_UNPACKED]
-    there = {name.lower(): top / name for name in subfolders(top)}
-    chosen = list(parts) or [part for part, (name, _) in FLICKR.items() if name.lower() in there]
-    missing = [FLICKR[part][0] for part in chosen if FLICKR[part][0].lower() not in there]
+    inside = _by_small_name(top)
+    if "flickr1024" in inside and not _flickr_parts(top):  # iPASSR's data/train
+        top = inside["flickr1024"]
+        trains = "train" in (parts or _flickr_parts(top))
+        if trains and scenes is None and "middlebury" in inside and images_in(inside["middlebury"]):
+            scenes = inside["middlebury"]
+            log.info("%s: taken as --middlebury", scenes)
+    there = _flickr_parts(top)
+    chosen = list(parts or there)
+    missing = [FLICKR[part][0] for part in chosen if part not in there]
     if missing or not chosen:
         wanted = ", ".join(missing or [name for name, _ in FLICKR.values()])
-        raise FileNotFoundError(f"root: expected the folders {wanted} of Flickr1024 in '{root}', got none of them.")
+        is_test_set = "hr" in _by_small_name(top)
+        advice = f" {top} is a test set of iPASSR, which needs no preparation: move it to {output}/test." * is_test_set
+        raise FileNotFoundError(
+            f"root: expected the folders {wanted} of Flickr1024 in '{root}', got none of them.{advice}"
+        )
     if middlebury is not None and "train" not in chosen:
         raise ValueError("middlebury: expected Flickr1024's Train as well, got none. Use `vsr data prepare stereo`.")
     sets = {}
     for part in chosen:
-        name, published = FLICKR[part]
-        folder = there[name.lower()]
+        _, published = FLICKR[part]
+        folder = there[part]
         if not parts and len(chosen) > 1 and holds_only_lq(folder):
             log.info("%s: skipped, as it has only folders that are named like LQ", folder)
             continue
@@ -80,11 +92,26 @@ def prepare_flickr1024(
     lines = []
     for scale in scales if train else ():
         lines.append(make_patches(train, Path(output) / f"patches_x{scale}", scale, work))
-        if middlebury is not None and scale in PUBLISHED:
+        if scenes is not None and scale in PUBLISHED:
             lines[-1] += f" (published: {PUBLISHED[scale]})"
     for part in [part for part in sets if part != "train"]:
         lines.append(make_test_set(sets[part], Path(output) / part / "Flickr1024", work))
     return lines
+
+
+def _flickr_parts(top: Path) -> dict[str, Path]:
+    """Return the folder of each part. Pairs in ``top`` itself are iPASSR's training set, or the part in its name."""
+    inside = _by_small_name(top)
+    found = {part: inside[name.lower()] for part, (name, _) in FLICKR.items() if name.lower() in inside}
+    if found or not images_in(top):
+        return found
+    words = re.findall("[a-z]+", top.name.lower())  # Test, Validation, Flickr1024_val
+    named = (part for part, (name, _) in FLICKR.items() if part in words or name.lower() in words)
+    return {next(named, "train"): top}
+
+
+def _by_small_name(folder: Path) -> dict[str, Path]:
+    return {name.lower(): folder / name for name in subfolders(folder)}
 
 
 def prepare_stereo(
@@ -125,12 +152,20 @@ def prepare_stereo(
     if train:
         warn_of_lq_among(folder, [files.left.relative_to(folder).as_posix() for files in found])
         return [make_patches([pairs], Path(output) / f"patches_x{scale}", scale, work) for scale in scales or (4,)]
-    if role_of(folder.name).side == LQ:
-        log.warning("%s: becomes the GT of a test set, but is named like LQ", folder)
-    if kind == "middlebury":
-        log.info("published results are for reduced copies of five scenes, which come with iPASSR: see docs/stereo.md")
+    _refuse_lq_beside_gt(folder)
     name = name or TEST_NAMES.get(kind) or unpacked_name(absolute(root))
     return [make_test_set(pairs, Path(output) / "test" / name, work)]
+
+
+def _refuse_lq_beside_gt(folder: Path) -> None:
+    """Raise ValueError for lr_x4 beside hr. A name alone shows nothing: the user's photos may lie in input."""
+    if role_of(folder.name).side != LQ:
+        return
+    if truths := [name for name in subfolders(folder.parent) if role_of(name).side == GT]:
+        raise ValueError(
+            f"root: expected the GT of a test set, got '{folder}', which is named like the LQ of {truths[0]} beside "
+            "it. Name that folder: vsr makes LQ from GT. If this one is GT, too, rename it."
+        )
 
 
 def _without_test_scenes(pairs: Sequence[StereoFiles]) -> list[StereoFiles]:
