@@ -143,15 +143,18 @@ def test_pieces_refuse_a_network_without_a_state(trained) -> None:
         )
 
 
-def test_a_class_logs_pictures_and_histograms_to_tensorboard_and_trackers(trained, monkeypatch) -> None:
+@pytest.mark.parametrize(("asks", "sent"), [("true", ["inputs", "numbers"]), ("false", ["numbers"])])
+def test_a_class_logs_pictures_and_histograms_to_tensorboard_and_trackers(trained, monkeypatch, asks, sent) -> None:
     board, tracker = mock.Mock(), mock.Mock()
     monkeypatch.setattr("vsr.reports.tracking.log.summary_writer_class", lambda: lambda *_, **__: board)
     monkeypatch.setattr("vsr.reports.tracking.log.start_trackers", lambda *_, **__: [tracker])
-    trained("model_type=ShowingModel", "logger.use_tb_logger=true", "datasets.val=null")
+    trained(
+        "model_type=ShowingModel", "logger.use_tb_logger=true", "datasets.val=null", f"logger.tracker_pictures={asks}"
+    )
     histograms = [(tag, values.tolist(), step) for (tag, values, step), _ in board.add_histogram.call_args_list]
     assert histograms == [("numbers", [1, 2, 1], 1), ("numbers", [1, 2, 2], 2)]
     assert [call.args[1].shape for call in board.add_image.call_args_list] == [(16, 32, 3)] * 2
-    assert [call.args[0] for call in tracker.image.call_args_list] == ["inputs", "numbers"] * 2
+    assert [call.args[0] for call in tracker.image.call_args_list] == sent * 2
 
 
 def test_a_run_without_writers_warns_once_of_a_lost_picture(trained, caplog) -> None:

@@ -85,10 +85,12 @@ class FakeWandb(types.ModuleType):
         return image.shape
 
 
-def test_a_basicsr_option_file_trains_with_wandb(tiny: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("asks", [False, True])
+def test_a_basicsr_option_file_trains_with_wandb(tiny: Path, monkeypatch: pytest.MonkeyPatch, asks: bool) -> None:
     module = FakeWandb()
     monkeypatch.setitem(sys.modules, "wandb", module)
     given = ["logger.wandb={project: mine, resume_id: ~}", "train.total_iter=2", "val.val_freq=2"]
+    given += ["logger.tracker_pictures=true"] if asks else ["logger.use_tb_logger=true"]
     options = load_options(tiny, given)
     train(options)
     name, start = module.calls[0]
@@ -97,7 +99,7 @@ def test_a_basicsr_option_file_trains_with_wandb(tiny: Path, monkeypatch: pytest
     assert [values["step"] for values in logged if "train/pixel" in values] == [1, 2]
     assert [values["step"] for values in logged if "val/val/psnr" in values] == [2]
     pictures = [value for values in logged for value in values.values() if isinstance(value, tuple)]
-    assert pictures == [(32, 3 * 48, 3)]  # input, restored and ground truth side by side
+    assert pictures == ([(32, 3 * 48, 3)] if asks else [])  # input, restored and ground truth side by side
     assert module.calls[-1] == ("finish", None)
     train(load_options(tiny, [*given, "train.total_iter=3"]))
     assert [start["id"] for name, start in module.calls if name == "init"] == 2 * [start["id"]]

@@ -189,6 +189,7 @@ def test_a_run_shows_its_losses_baselines_and_weights(
 ) -> None:
     caplog.set_level(logging.WARNING)
     option, given = write_humaneva(tmp_path), [f"logger.visdom={{port: {port}, timeout: 20}}"]
+    given.append("logger.tracker_pictures=true")
     train(load_options(option, given))
     assert warnings_of(caplog) == []
     curves = {(a["win"], a["name"]) for method, a in server.seen if method == "line"}

@@ -120,7 +120,7 @@ class TrackioOptions:
 
     # Name of the trackio project.
     project: str = option("vsr", "logs")
-    # Hugging Face Space to log to. null: log to files on this machine.
+    # Hugging Face Space to log to; a new one is private. null: log to files on this machine.
     space_id: str | None = option(None, "logs")
 
 
@@ -144,9 +144,12 @@ class LoggerOptions:
     on_save_error: Literal["stop", "warn"] = option("stop", "logs", in_step=True)
     # Add the keys (names) of the samples of the logged step to each line of log.jsonl.
     log_keys: bool = option(False, "logs")
-    # Live plots and images on a Visdom server; null: off.
+    # Also send pictures to Visdom, wandb, MLflow and trackio: a frame of each validation set with its GT, and those of
+    # the model class. They show your data to whoever can read the tracker.
+    tracker_pictures: bool = option(False, "logs")
+    # Live plots on a Visdom server; null: off.
     visdom: VisdomOptions | None = option(None, "logs")
-    # Also log values, images and options to Weights & Biases: {project: NAME}.
+    # Also log values and options to Weights & Biases: {project: NAME}.
     wandb: WandbOptions | None = option(None, "logs")
     # Also log to MLflow: {} or {tracking_uri: ...}.
     mlflow: MlflowOptions | None = option(None, "logs")

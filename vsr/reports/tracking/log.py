@@ -227,9 +227,9 @@ class TrainLog:
             tracker.scalars(values, step)
 
     def image(self, tag: str, image: np.ndarray, step: int) -> None:
-        """Show a picture, uint8 (h, w, 3) RGB."""
+        """Show a picture, uint8 (h, w, 3) RGB. It may show the user's data, so trackers get it only on request."""
         self._tensorboard("add_image", tag, image, step, dataformats="HWC")
-        for tracker in self._trackers:
+        for tracker in self._trackers if self.options.tracker_pictures else ():
             tracker.image(tag, image, step)
 
     def histogram(self, tag: str, values: np.ndarray, step: int) -> None:
@@ -242,12 +242,14 @@ class TrainLog:
             for tracker in self._trackers:
                 tracker.image(tag, picture, step)
 
-    def accepts_pictures(self, tag: str) -> bool:
-        """Return ``shows_pictures``, for a picture or a histogram of the model class; warn once if it is lost."""
-        if dist.is_main() and not self.shows_pictures and not self._warned_of_pictures:
+    def accepts_pictures(self, tag: str, *, is_histogram: bool = False) -> bool:
+        """Return whether this process logs a picture or a histogram of the model class; warn once if it is lost."""
+        is_shown = self.shows_pictures or (is_histogram and bool(self._trackers))
+        if dist.is_main() and not is_shown and not self._warned_of_pictures:
             self._warned_of_pictures = True
-            log.warning("%s: is not logged, as the run has no writer for it. Set logger.use_tb_logger: true", tag)
-        return self.shows_pictures
+            option = "tracker_pictures" if self._trackers else "use_tb_logger"
+            log.warning("%s: is not logged, as the run has no writer for it. Set logger.%s: true", tag, option)
+        return is_shown
 
     def _tensorboard(self, method: str, *arguments: Any, **keywords: Any) -> None:
         if self.options.use_tb_logger and dist.is_main():
@@ -273,7 +275,8 @@ class TrainLog:
     @property
     def shows_pictures(self) -> bool:
         """Whether this process logs pictures anywhere."""
-        return dist.is_main() and (self.options.use_tb_logger or bool(self._trackers))
+        to_trackers = self.options.tracker_pictures and bool(self._trackers)
+        return dist.is_main() and (self.options.use_tb_logger or to_trackers)
 
     def close(self) -> None:
         self._bar.close()

@@ -135,8 +135,9 @@ class Trackio:
         self._trackio = require("trackio", "logger.trackio", "trackio")
         name = start.run_id or f"{start.folder.name}-{uuid.uuid4().hex[:4]}"  # trackio identifies runs by name
         self._run = self._trackio.init(
-            options.project, name=name, space_id=options.space_id, resume="allow", embed=False, config=start.options()
-        )
+            options.project, name=name, resume="allow", embed=False, config=start.options(),
+            space_id=options.space_id, private=True,  # a new Space would be public
+        )  # fmt: skip
         start.remember(name)
 
     def log(self, values: Mapping[str, float], step: int) -> None:
