@@ -38,8 +38,14 @@ def _published(name: str, report: Report | None) -> Path:
     log.info("weights: %s (%s, %s; licence: %s)", name, entry.network, entry.what, entry.licence)
     if isinstance(entry.source, BuiltIn):
         return entry.source.path
-    if (here := Path(FOLDER) / entry.file).is_file():
-        if entry.digest and not sha256(here).startswith(entry.digest):
-            log.warning("%s: is used, but is NOT the published %s: its SHA-256 differs. Move it away", here, name)
+    here = Path(FOLDER) / entry.file
+    if not here.is_file():
+        return fetch(name, cache_root() / "weights", report=report)
+    if not entry.digest or sha256(here).startswith(entry.digest):
         return here
-    return fetch(name, cache_root() / "weights", report=report)
+    ignored = f"{here}: ignored, as its SHA-256 is not that of the published {name}. Name its path to use it"
+    log.info("%s", ignored)
+    try:
+        return fetch(name, cache_root() / "weights", report=report)
+    except RuntimeError as error:  # the user believes that the file is there
+        raise RuntimeError(f"{ignored}.\n{error}") from error

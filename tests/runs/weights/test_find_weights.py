@@ -42,8 +42,10 @@ def test_a_published_name_is_fetched_into_the_cache_and_its_licence_is_logged(tm
     assert "Apache-2.0" in caplog.text
     here = tmp_path / zoo.FOLDER / zoo.TABLE["swinir_x4"].file  # where BasicSR's users have them
     make(here)
+    assert find.find_weights("swinir_x4").is_relative_to(tmp_path / "cache")
+    assert "is not that of the published swinir_x4" in caplog.text
+    monkeypatch.setattr("vsr.weights.named.sha256", lambda _: zoo.TABLE["swinir_x4"].digest)
     assert find.find_weights("swinir_x4").samefile(here)
-    assert "is NOT the published swinir_x4" in caplog.text
 
 
 def test_an_unknown_name_is_answered_with_similar_ones(tmp_path):
