@@ -18,7 +18,10 @@ COMMIT = "c" * 40
 
 
 class Hub(http.server.ThreadingHTTPServer):
-    """``files``: the contents by 'owner/repo/name'. ``private``: by repository. ``sent``: the downloaded names."""
+    """``files``: the contents by 'owner/repo/name'. ``private``: by repository. ``sent``: the downloaded names.
+
+    ``commits``: the title and the files of each commit, by repository. ``refused``: names that get no usable answer.
+    """
 
     def __init__(self) -> None:
         super().__init__(("127.0.0.1", 0), _Handler)
@@ -26,6 +29,8 @@ class Hub(http.server.ThreadingHTTPServer):
         self.files: dict[str, bytes] = {}
         self.private: dict[str, bool] = {}
         self.sent: list[str] = []
+        self.commits: dict[str, list[tuple[str, dict[str, bytes]]]] = {}
+        self.refused: set[str] = set()
 
 
 class _Handler(http.server.BaseHTTPRequestHandler):
@@ -44,13 +49,32 @@ class _Handler(http.server.BaseHTTPRequestHandler):
 
     def do_GET(self) -> None:
         name = re.sub(r"/(resolve|revision)/[^/]+", "", self.path.partition("?")[0])[1:]
-        if (repository := name.removeprefix("api/models/")) in self.server.private:
-            self.answer({"id": repository, "private": self.server.private[repository]})
+        repository = "/".join(name.split("/")[2:4])
+        if name in self.server.refused:
+            self.answer({}, 403)
+        elif name.startswith("api/models/") and repository in self.server.private:
+            self.answer(self.about(repository, *self.path.partition("?")[0].split("/")[5:7]))
         elif (data := self.server.files.get(name)) is not None:
             self.server.sent += [name] * (self.command == "GET")
             self.answer(data, ETag=f'"{hashlib.sha256(data).hexdigest()}"')
         else:
             self.answer({}, 404, X_Error_Code="EntryNotFound")
+
+    def about(self, repository: str, what: str = "", revision: str = "main") -> Any:
+        """Return the answer of the API. The ID of a commit is its index."""
+        commits = self.server.commits.get(repository, [])
+        files = commits[-1 if revision == "main" else int(revision)][1] if commits else {}
+        blobs = {name: hashlib.sha1(b"blob %d\0" % len(data) + data).hexdigest() for name, data in files.items()}
+        if what == "refs":
+            main = {"name": "main", "ref": "refs/heads/main", "targetCommit": str(len(commits) - 1)}
+            return {"branches": [main], "converts": [], "tags": [], "pullRequests": []}
+        if what == "commits":
+            same = {"authors": [], "date": "2026-01-01T00:00:00.000Z", "message": ""}
+            return [{"id": str(index), "title": title, **same} for index, (title, _) in enumerate(commits)]
+        if what == "tree":
+            return [{"type": "file", "path": name, "size": len(files[name]), "oid": blobs[name]} for name in files]
+        siblings = [{"rfilename": name, "blobId": blob} for name, blob in blobs.items()]
+        return {"id": repository, "private": self.server.private[repository], "siblings": siblings}
 
     def do_HEAD(self) -> None:
         self.do_GET()
@@ -77,6 +101,11 @@ class _Handler(http.server.BaseHTTPRequestHandler):
         elif "/commit/" in self.path:
             for file in (entry["value"] for entry in entries if entry["key"] == "file"):
                 self.server.files[f"{repository}/{file['path']}"] = base64.b64decode(file["content"])
+            for file in (entry["value"] for entry in entries if entry["key"] == "deletedFile"):
+                del self.server.files[f"{repository}/{file['path']}"]
+            start = f"{repository}/"
+            held = {name.removeprefix(start): data for name, data in self.server.files.items() if start in name}
+            self.server.commits.setdefault(repository, []).append((entries[0]["value"]["summary"], held))
             self.answer({"commitUrl": f"{self.server.url}/{repository}/commit/{COMMIT}", "commitOid": COMMIT})
         else:  # the check of the model card
             self.answer({})

@@ -2,6 +2,7 @@
 
 import hashlib
 import io
+import shutil
 from pathlib import Path
 
 import pytest
@@ -84,6 +85,67 @@ def test_a_repository_is_public_only_on_request(hub: Hub, folder: Path) -> None:
     assert hub.private == {"lab/mine": False, "lab/new": False}
 
 
+@pytest.mark.parametrize(
+    ("name", "shown"),
+    [("report.html", "report.html"), ("options.yml", "another options.yml"), ("model.safetensors", "another model")],
+)
+def test_what_an_earlier_private_commit_holds_stays_private(hub: Hub, folder: Path, name: str, shown: str) -> None:
+    first = shutil.copytree(folder, folder.with_name("first"))
+    (first / name).write_text("for colleagues")
+    push(first, "lab/mine")
+    push(folder, "lab/mine")
+    assert b"for colleagues" not in hub.files.values()
+    with pytest.raises(ValueError, match=f"earlier commits of the private lab/mine have {shown}"):
+        push(folder, "lab/mine", private=False)
+    assert hub.private == {"lab/mine": True}
+
+
+def test_earlier_texts_of_vsr_may_become_public_but_none_by_hand(hub: Hub, folder: Path) -> None:
+    for repository in ("lab/mine", "lab/noted"):
+        push(folder, repository)
+    hub.commits["lab/noted"].append(("Add notes", {"README.md": b"for colleagues"}))
+    (folder / "README.md").write_text("---\nlicense: mit\n---\n# mine, now with results")
+    (folder / "options.yml").write_text("name: mine, now with the names of files")
+    push(folder, "lab/mine", private=False, pictures=True)
+    with pytest.raises(ValueError, match=r"have another README\.md, which"):
+        push(folder, "lab/noted", private=False, pictures=True)
+    assert hub.private == {"lab/mine": False, "lab/noted": True}
+
+
+def test_a_history_that_cannot_be_read_stays_private(hub: Hub, folder: Path) -> None:
+    push(folder, "lab/mine")
+    hub.refused.add("api/models/lab/mine/commits/0")
+    with pytest.raises(RuntimeError, match="403"):
+        push(folder, "lab/mine", private=False)
+    assert hub.private == {"lab/mine": True}
+
+
+def test_equal_weights_make_equal_files(tmp_path: Path) -> None:
+    weights = {"b": torch.ones(2), "a": torch.zeros(3, dtype=torch.float16)}
+    files = [tmp_path / f"{number}.safetensors" for number in range(4)]
+    for file in files:
+        write_file(file, weights, dict.fromkeys("wxyz", '"\u00e4"\n'))
+    assert len({file.read_bytes() for file in files}) == 1
+    torch.testing.assert_close(pytest.importorskip("safetensors.torch").load_file(files[0]), weights)
+
+
+@pytest.mark.parametrize("place", ["lab/mine", "lab/mine/x2"])
+def test_a_failed_download_of_the_options_is_no_missing_file(hub: Hub, folder: Path, place: str) -> None:
+    hub.files = {f"{place}/{file.name}": file.read_bytes() for file in folder.iterdir()}
+    hub.refused.add(f"{place}/options.yml")
+    with pytest.raises(RuntimeError, match=r"could not download \S*options\.yml"):
+        find_weights(f"hf://{place}/model.safetensors")
+    hub.refused.clear()
+    assert find_weights(f"hf://{place}/model.safetensors").with_name("options.yml").read_text() == "name: mine"
+
+
+def test_weights_without_options_also_load_offline(hub: Hub, folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    hub.files["lab/bare/model.safetensors"] = (folder / "model.safetensors").read_bytes()
+    weights = find_weights("hf://lab/bare")
+    monkeypatch.setattr("huggingface_hub.constants.HF_HUB_OFFLINE", True)
+    assert find_weights("hf://lab/bare") == weights
+
+
 def test_options_from_the_hub_import_nothing(hub: Hub, folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (folder.parent / "their_nets.py").write_text("raise SystemExit")
     monkeypatch.syspath_prepend(folder.parent)
@@ -123,7 +185,8 @@ def test_a_run_starts_from_a_url_is_pushed_and_restores_from_the_hub(hub: Hub, t
     changes = [f"path.pretrain_network_g={hub.url}/start.pth?token=secret", "train.total_iter=2", "val.val_freq=2"]
     assert main(["train", "-opt", str(tiny), "--set", *changes]) == 0
     run = tmp_path / "experiments" / "tiny"
-    assert main(["publish", str(run), str(tmp_path / "shared"), "--licence", "mit", "--push", "lab/tiny"]) == 0
+    assert main(["publish", str(run), str(tmp_path / "shared"), "--licence", "MIT", "--push", "lab/tiny"]) == 0
+    assert b"\nlicense: mit\n" in hub.files["lab/tiny/README.md"]
     assert not any(b"secret" in content for content in hub.files.values())
     pulled, trained = vsr.load_network("hf://lab/tiny"), vsr.load_network(find_weights(run))
     torch.testing.assert_close(pulled.state_dict(), trained.state_dict())

@@ -51,5 +51,5 @@ def run(given: argparse.Namespace) -> int:
     publish(source, folder, licence=given.licence, weights=weights, pictures=given.pictures)
     print(folder)
     if given.push:
-        print(push(folder, given.push, private=not given.public))
+        print(push(folder, given.push, private=not given.public, pictures=given.pictures))
     return 0

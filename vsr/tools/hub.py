@@ -1,12 +1,24 @@
 """Upload published folders to the Hugging Face Hub."""
 
+import hashlib
 import re
 import shlex
+from collections.abc import Collection, Iterator
 from pathlib import Path
+from typing import Any
 
-from vsr.utils.hub import REPOSITORY, hub_library, short_reason
+from vsr.utils.hub import CARD, EXAMPLE, OPTIONS, REPOSITORY, hub_library, short_reason
+from vsr.utils.names import REPORT
+from vsr.utils.text import and_more
 
 _IS_PUBLIC = "--push: expected a private repository, but {} is public. Name another one, or add --public."
+_WOULD_SHOW = (
+    "--public: expected a repository that holds nothing but this folder, but earlier commits of the private {} have "
+    "{}, which would become public, too. Nothing was uploaded. Push to a new repository. If all may be seen, make "
+    "this one public in its settings on the Hub."
+)
+_TITLE = "Publish weights with vsr"
+_OWN_TITLES = (_TITLE, "initial commit")  # of commits: vsr's, and the Hub's
 
 
 def check_push(repository: str, *, private: bool = True) -> None:
@@ -25,28 +37,74 @@ def check_push(repository: str, *, private: bool = True) -> None:
         raise ValueError(_IS_PUBLIC.format(name))
 
 
-def push(folder: Path, repository: str, *, private: bool = True) -> str:
+def push(folder: Path, repository: str, *, private: bool = True, pictures: bool = False) -> str:
     """Upload a folder as one commit to OWNER/REPO, which is created if necessary; return its hf:// address.
 
     Args:
-        private: Refuse a repository that is public. False: make the repository public.
+        private: Refuse a repository that is public. False: make it public, unless that shows more than this folder.
+        pictures: The user shares the report and the names of files, so also their earlier versions.
     """
     check_push(repository, private=private)
     repository = repository.removeprefix("hf://")
     api = hub_library("--push").HfApi()
+    rewritten = {CARD, EXAMPLE, *((OPTIONS, REPORT) if pictures else ())}
+    refusal = ""
     try:
         api.create_repo(repository, private=private, exist_ok=True)
         is_private = api.model_info(repository).private
-        is_exposed = private and not is_private  # check_push may have got no answer
-        if not is_exposed:
-            api.upload_folder(repo_id=repository, folder_path=folder, commit_message="Publish weights with vsr")
-        if is_private and not private:
-            api.update_repo_settings(repository, private=False)
+        if private and not is_private:  # check_push may have got no answer
+            refusal = _IS_PUBLIC.format(repository)
+        elif is_private and not private and (earlier := set(_earlier_files(api, repository, folder, rewritten))):
+            refusal = _WOULD_SHOW.format(repository, and_more(sorted(earlier)))
+        else:
+            # The report of an earlier push would describe other weights.
+            api.upload_folder(repo_id=repository, folder_path=folder, commit_message=_TITLE, delete_patterns=REPORT)
+            if is_private and not private:
+                api.update_repo_settings(repository, private=False)
     except Exception as error:  # as in fetch_from_hub
         again = shlex.join(["hf", "upload", repository, str(folder), ".", *(["--private"] if private else [])])
         raise RuntimeError(
             f"--push: could not upload to {repository}: {short_reason(error)}. The folder is complete; run: {again}"
         ) from error
-    if is_exposed:
-        raise ValueError(_IS_PUBLIC.format(repository))
+    if refusal:
+        raise ValueError(refusal)
     return f"hf://{repository}"
+
+
+def _earlier_files(api: Any, repository: str, folder: Path, rewritten: Collection[str]) -> Iterator[str]:
+    """Yield the files of any commit that the folder lacks, or has with other content. Public means all commits.
+
+    Args:
+        rewritten: The files whose earlier versions show nothing more, if vsr or the Hub has written them.
+    """
+    digests = {file.name: _digests(file.read_bytes()) for file in folder.iterdir() if file.is_file()}
+    for commit in _commits(api, repository):
+        for file in api.model_info(repository, revision=commit.commit_id, files_metadata=True).siblings or ():
+            name = file.rfilename
+            if name == ".gitattributes":  # the Hub adds it
+                continue
+            if name not in digests:
+                yield name
+            elif _has_other_content(file, digests[name]) and not (name in rewritten and commit.title in _OWN_TITLES):
+                yield f"another {name}"
+
+
+def _commits(api: Any, repository: str) -> list[Any]:
+    """Return the commits of all branches, tags and pull requests."""
+    revisions = [None]  # the main branch
+    if hasattr(api, "list_repo_refs"):
+        refs = api.list_repo_refs(repository, include_pull_requests=True)
+        revisions = [ref.target_commit for ref in (*refs.branches, *refs.tags, *refs.pull_requests)]
+    commits = (commit for revision in revisions for commit in api.list_repo_commits(repository, revision=revision))
+    return list({commit.commit_id: commit for commit in commits}.values())
+
+
+def _digests(content: bytes) -> set[str]:
+    """Return the digests by which the Hub knows a content: that of a large file, and git's of a small one."""
+    blob = b"blob %d\0" % len(content) + content
+    return {hashlib.sha256(content).hexdigest(), hashlib.sha1(blob, usedforsecurity=False).hexdigest()}
+
+
+def _has_other_content(file: Any, digests: Collection[str]) -> bool:
+    digest = file.lfs.sha256 if getattr(file, "lfs", None) else getattr(file, "blob_id", None)
+    return digest is not None and digest not in digests

@@ -24,7 +24,7 @@ from vsr.tools.comparing.runs import Run
 from vsr.tools.tables.markup import markdown, markdown_code
 from vsr.tools.tables.table import make_table
 from vsr.utils.files import atomic_write, temporary_beside
-from vsr.utils.hub import WEIGHTS
+from vsr.utils.hub import CARD, EXAMPLE, WEIGHTS
 from vsr.utils.names import MODELS, OPTIONS, REPORT
 from vsr.utils.trash import remove_tree
 from vsr.weights.files import read_file
@@ -33,8 +33,6 @@ from vsr.weights.trained_with import TrainedWith, stored_with
 log = logging.getLogger(__name__)
 
 _FOR_VIDEOS = ("VideoModel", "NoisyVideoModel")
-CARD = "README.md"
-EXAMPLE = "example.py"
 PRIVATE = ("path", "logger", "dist")  # sections about this machine, which may contain names of users and servers
 _EXAMPLE = '''\
 """Restore a video, a photo or a folder of them: python example.py INPUT OUTPUT"""
@@ -127,7 +125,8 @@ def model_card(
         names: The file names that the card hides.
     """
     network = options["network_g"]["type"]
-    front = {"license": licence, "library_name": "vsr", "tags": ["image-restoration", network]}
+    identifier = "-".join(licence.lower().split())  # the Hub rejects Apache-2.0, and CC BY 4.0
+    front = {"license": identifier, "library_name": "vsr", "tags": ["image-restoration", network]}
     summary = f"{markdown(network)} {_purpose(options)}. Trained with vsr {__version__}"
     if step is not None:
         summary += f", {step} steps"

@@ -3,11 +3,11 @@
 Its settings apply: `hf auth login` or HF_TOKEN, HF_HOME, HF_ENDPOINT for a mirror, HF_HUB_OFFLINE.
 """
 
-import contextlib
-from pathlib import Path
+from pathlib import Path, PurePosixPath
 from typing import Any
 
 WEIGHTS, OPTIONS = "model.safetensors", "options.yml"  # in a folder of `vsr publish`
+CARD, EXAMPLE = "README.md", "example.py"  # likewise
 REPOSITORY = r"[\w.-]+/[\w.-]+"
 
 
@@ -20,19 +20,30 @@ def fetch_from_hub(address: str) -> Path:
         raise ValueError(
             f"{address}: expected hf://owner/repo/file, or hf://owner/repo for a folder of `vsr publish`."
         ) from error
-    file = uri.path_in_repo or WEIGHTS
+    file = PurePosixPath(uri.path_in_repo or WEIGHTS)
     try:
-        path = Path(hub.hf_hub_download(uri.id, file, repo_type=uri.type, revision=uri.revision))
-        if file == WEIGHTS:
-            commit = path.parent.name
-            with contextlib.suppress(hub.errors.EntryNotFoundError):
-                hub.hf_hub_download(uri.id, OPTIONS, repo_type=uri.type, revision=commit)
+        path = Path(hub.hf_hub_download(uri.id, str(file), repo_type=uri.type, revision=uri.revision))
+        if file.name == WEIGHTS:
+            commit = path.parents[len(file.parts) - 1].name
+            file = file.with_name(OPTIONS)
+            _fetch_if_it_exists(hub, uri.id, str(file), repo_type=uri.type, revision=commit)
     except Exception as error:  # its kinds depend on the versions of the package and of its HTTP client
         raise RuntimeError(
             f"{address}: could not download {file}: {short_reason(error)}. Check the address and the "
             "connection; a private or gated repository needs `hf auth login`."
         ) from error
     return path
+
+
+def _fetch_if_it_exists(hub: Any, repository: str, file: str, **where: str) -> None:
+    """Download a file, unless the Hub says that it has none. A failure is raised: it shows nothing of that."""
+    try:
+        hub.hf_hub_download(repository, file, **where)
+    except hub.errors.RemoteEntryNotFoundError:
+        return
+    except hub.errors.LocalEntryNotFoundError:  # no answer; the cache may hold an earlier one
+        if hub.try_to_load_from_cache(repository, file, **where) is None:
+            raise
 
 
 def hub_library(wanted_by: str) -> Any:

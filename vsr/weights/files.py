@@ -2,6 +2,7 @@
 
 import importlib
 import io
+import json
 import re
 import sys
 import zipfile
@@ -181,10 +182,17 @@ def write_file(path: Path, weights: Mapping[str, Tensor], entries: Mapping[str, 
         tensors = {name: value.clone().contiguous() for name, value in weights.items()}
         content = _safetensors(path).save(tensors, metadata={**_METADATA, **entries})
         with atomic_write(path) as file:
-            file.write(content)
+            file.write(_with_sorted_header(content))
     else:
         with atomic_write(path) as file:
             torch.save(with_entries({"params": dict(weights)}, entries), file)
+
+
+def _with_sorted_header(content: bytes) -> bytes:
+    """Make equal weights equal files, which a push compares: safetensors writes its metadata in a random order."""
+    size = int.from_bytes(content[:8], "little")
+    header = json.dumps(json.loads(content[8 : 8 + size]), sort_keys=True, separators=(",", ":"), ensure_ascii=False)
+    return content[:8] + header.encode().ljust(size) + content[8 + size :]
 
 
 def is_written_by_vsr(path: Path, content: Mapping[Any, Any]) -> bool:
