@@ -8,6 +8,8 @@ patches of 30x90 LQ pixels, as in iPASSR, to OUTPUT/patches_x4/NNNNNN/{hr0,hr1,l
 lr_x2 and lr_x4 into OUTPUT/val/Flickr1024 and OUTPUT/test/Flickr1024. With --lmdb, it writes LMDBs of these names
 instead of hundreds of thousands of files.
 
+ROOT may also be iPASSR's training set: its flat folder Flickr1024, or the folder that holds it and Middlebury.
+
 --middlebury adds patches of Middlebury's 60 pairs, downscaled to half their size, before the patches of Flickr1024. The
 result is NAFSSR's training set, with 49020 patches at x4 and 298143 at x2. If the command is interrupted, run it again
 to continue.
