@@ -1,16 +1,20 @@
-"""Bicubic enlargement in the results of weights for clean frames."""
+"""Bicubic enlargement in the results of weights that may end below plain enlargement."""
 
 import logging
 
+import cv2
 import numpy as np
 import pytest
+import skimage.data
 import torch
 from doubling import frames_of, photo
 from file_jobs import preview, restore_files
 from kit import ROOT
+from PIL import Image, ImageFilter
 from torch.nn import functional as F
 from videos import write_video
 
+from vsr.cli.restore import VIDEO_WEIGHTS
 from vsr.interfaces import RecurrentNetwork
 from vsr.jobs import clips, mixing
 from vsr.jobs.mixing import fingerprint
@@ -37,7 +41,7 @@ class Black(RecurrentNetwork):
 
 @pytest.fixture(autouse=True)
 def _known(monkeypatch, tmp_path):
-    monkeypatch.setitem(mixing.FOR_CLEAN_FRAMES, fingerprint(Black()), "black")
+    monkeypatch.setitem(mixing.MIXED, fingerprint(Black()), mixing.Shares("black"))
     monkeypatch.setattr(clips, "SEGMENT", 2)
     monkeypatch.chdir(tmp_path)
 
@@ -111,9 +115,26 @@ def test_pipes_and_previews_show_what_the_job_gives(tmp_path, capfdbinary):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("known", "name"), mixing.FOR_CLEAN_FRAMES.items())
+@pytest.mark.parametrize(("known", "name"), [(known, shares.name) for known, shares in mixing.MIXED.items()])
 def test_the_fingerprints_are_those_of_the_published_files(known, name):
-    assert TABLE[name].purpose == "clean video"
-    if not (weights := ROOT / FOLDER / TABLE[name].file).is_file():
+    weights = name if name.startswith("builtin_") else ROOT / FOLDER / TABLE[name].file
+    if weights != name and not weights.is_file():
         pytest.skip(f"needs published weights: vsr weights get {name}")
     assert fingerprint(load_network(weights)) == known
+
+
+@pytest.mark.slow
+def test_the_default_weights_stay_above_lanczos_on_a_sharpened_video(tmp_path, caplog):
+    photo = skimage.data.chelsea()
+    truth = np.stack([photo[60 + 4 * number :, 100:][:128, :192] for number in range(3)])
+    small = [Image.fromarray(frame).resize((48, 32), Image.Resampling.BICUBIC) for frame in truth]
+    sharp = [np.asarray(frame.filter(ImageFilter.UnsharpMask(0.7, 100, 0))) for frame in small]
+    source = write_video(tmp_path / "in.mkv", sharp, options={"crf": "18"})
+    plain = [Image.fromarray(frame).resize((192, 128), Image.Resampling.LANCZOS) for frame in frames_of(source)]
+
+    def gain(result, **options):
+        restore_files(load_network(VIDEO_WEIGHTS), [source], result, lossless=True, **options)
+        return cv2.PSNR(np.stack(frames_of(result)), truth) - cv2.PSNR(np.stack(plain), truth)
+
+    assert gain("exact.mkv", exact=True) < 0 < gain("mixed.mkv")
+    assert "ignored" not in caplog.text

@@ -221,7 +221,8 @@ class Chain:
         """
         if self._is_stored_grey:
             return False
-        context = source.frames if self.settings.exact else self.context
+        sees_all = self.settings.exact and any(network.spec.temporal == "clip" for network in self.networks)
+        context = source.frames if sees_all else self.context
         seen = range(max(0, segment.start - context), min(source.frames, segment.stop + context))
         if seen not in self._has_colour:
             self._has_colour[seen] = not all(map(_has_no_colour, source.read(seen.start, seen.stop)))

@@ -1,16 +1,19 @@
-"""Mix bicubic enlargement into the results of weights for clean frames if a video is compressed.
+"""Mix bicubic enlargement into the results of published weights that may otherwise end below plain enlargement.
 
-Such weights sharpen the artefacts with the picture, and may end below plain enlargement. See benchmarks/footage.py.
+Weights for clean frames sharpen the artefacts of compression with the picture: see benchmarks/footage.py. Those for
+live action sharpen again what a camera has sharpened, which no header shows: see benchmarks/default_weights.py.
 """
 
 import hashlib
 import logging
 from pathlib import Path
+from typing import NamedTuple
 
 import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
+from vsr.archs.lkvsr import LKVSR
 from vsr.inference import AnyNetwork
 from vsr.interfaces import RecurrentNetwork
 from vsr.jobs.suggestion import compression_of
@@ -18,30 +21,48 @@ from vsr.utils.tensor_bytes import tensor_bytes
 
 log = logging.getLogger(__name__)
 
-SHARE = 0.35  # of bicubic enlargement, for a compressed video
-STRONG_SHARE = 0.5  # for a strongly compressed one
+
+class Shares(NamedTuple):
+    """The shares of bicubic enlargement for the weights ``name``: for any clip, or else by its compression."""
+
+    name: str
+    always: float = 0
+    compressed: float = 0.35
+    strong: float = 0.5
+
+
 # The published weights that are known to gain, by their ``fingerprint``: whatever their file is called, and only until
 # they are trained further. So the share follows from weights and source, which identify a job.
-FOR_CLEAN_FRAMES = {
-    "53d77c459a6d26c51395185504e1840e": "basicvsr_reds4",
-    "c1dea8ded6bf8613689bb771fc65b840": "basicvsr_vimeo90k_bi",
+MIXED = {
+    "53d77c459a6d26c51395185504e1840e": Shares("basicvsr_reds4"),
+    "c1dea8ded6bf8613689bb771fc65b840": Shares("basicvsr_vimeo90k_bi"),
+    "af2b15c5bd7e4b0512525e37d2d22936": Shares("builtin_clean_x4", compressed=0.65, strong=0.65),
+    "1440e14da56f9b6e1f0b26830e824a95": Shares("builtin_live_x4", always=0.5),
+    "931bcdef43d180a3a43162bda184c21f": Shares("builtin_live_x2", always=0.5),
 }
 
 
+def shares_of(network: AnyNetwork) -> Shares | None:
+    """Return the shares of a network's weights; None if its results are never mixed."""
+    return MIXED.get(fingerprint(network)) if isinstance(network, RecurrentNetwork | LKVSR) else None
+
+
 def bicubic_share(source: Path, network: AnyNetwork) -> float:
-    """Return the share of bicubic enlargement in the result of a source; 0 unless it is a compressed video file."""
-    if not isinstance(network, RecurrentNetwork) or not source.is_file():
+    """Return the share of bicubic enlargement in the result of a clip. Only a video file shows its compression."""
+    shares = shares_of(network)
+    if shares is None:
         return 0
-    name = FOR_CLEAN_FRAMES.get(fingerprint(network))
-    if name is None:
+    if shares.always:
+        share = shares.always
+        reason = f"{shares.name} alone overshoots on sharpened video"
+    elif source.is_file() and (compression := compression_of(source)):
+        share = shares.strong if compression.strong else shares.compressed
+        reason = f"the video is compressed ({compression.sign}) and {shares.name} would sharpen the artefacts"
+    else:
         return 0
-    compression = compression_of(source)
-    if compression is None:
-        return 0
-    share = STRONG_SHARE if compression.strong else SHARE
     log.info(
-        "%s: mixing %.0f%% of bicubic enlargement into the result, because the video is compressed (%s) and %s would "
-        "sharpen the artefacts; --exact does not mix", source, 100 * share, compression.sign, name,
+        "%s: mixing %.0f%% of bicubic enlargement into the result, because %s; --exact does not mix",
+        source, 100 * share, reason,
     )  # fmt: skip
     return share
 

@@ -25,6 +25,7 @@ from vsr.jobs.found import COMPARED, Found
 from vsr.jobs.in_place import refuse_clips_in_place
 from vsr.jobs.inputs import Inputs
 from vsr.jobs.job import RestoreJob
+from vsr.jobs.mixing import shares_of
 from vsr.jobs.names import frame_names, is_pipe, listed
 from vsr.jobs.options import FileOptions
 from vsr.jobs.origins import InputFiles
@@ -216,6 +217,10 @@ def run_job(job: RestoreJob, inputs: Inputs) -> Outcome:
     return outcome
 
 
+def _is_recurrent(job: RestoreJob) -> bool:
+    return any(network.spec.temporal == "clip" for network in job.networks)
+
+
 def _check_for_pipe(job: RestoreJob, inputs: Inputs) -> None:
     """Raise ValueError for what a pipe cannot do: be shared, or be read twice."""
     if dist.world_size() > 1:
@@ -223,7 +228,7 @@ def _check_for_pipe(job: RestoreJob, inputs: Inputs) -> None:
     message = "{}: expected files, which can be read twice, got a pipe. Remove it, or name files."
     if job.options.compare:
         raise ValueError(message.format("--compare"))
-    if job.settings.exact and any(map(is_pipe, inputs.names)):
+    if job.settings.exact and _is_recurrent(job) and any(map(is_pipe, inputs.names)):
         raise ValueError(message.format("--exact"))
 
 
@@ -259,7 +264,7 @@ def report_unused_options(job: RestoreJob, found: Found, target: Path) -> None:
     pictures = [target] if target.suffix.lower() in FORMATS else found.files()
     writes_lossy = any(path.suffix.lower() in FORMATS and format_of(path).name in ("JPEG", "WEBP") for path in pictures)
     keeps_frame_formats = bool(found.clips) and not writes_video and target.suffix.lower() not in FORMATS
-    is_recurrent = any(network.spec.temporal == "clip" for network in job.networks)
+    is_adapted = _is_recurrent(job) or shares_of(job.networks[0].network) is not None
     has_arrays = job.files.arrays.bands or any(_has_values(job, path) for path in found.files())
     uses = [  # options, whether they are used, and for what
         (("codec", "crf", "pix_fmt", "lossless"), writes_video, "results that are videos"),
@@ -271,7 +276,7 @@ def report_unused_options(job: RestoreJob, found: Found, target: Path) -> None:
         (("range", "lq_range", "axes", "clip"), bool(found.clips) or has_arrays, "arrays"),
         (OF_PREDICTION, job.predictor is not None, "networks that predict frames"),
         (("tile", "self_ensemble"), job.predictor is None or len(job.networks) > 1, "networks that restore"),
-        (("exact",), bool(clip_results) and is_recurrent, "recurrent networks on clips"),
+        (("exact",), bool(clip_results) and is_adapted, "recurrent networks on clips"),
     ]
     settings = job.settings
     tile = settings.tiling.tile if settings.tiling else 0
