@@ -9,6 +9,7 @@ The package spandrel_extra_arches adds Restormer, MPRNet and others, whose licen
 If vsr has the network itself (SwinIR, HAT, SPAN, ESRGAN ...), use that one.
 """
 
+import functools
 import importlib
 import importlib.util
 import logging
@@ -17,6 +18,7 @@ from typing import Any, cast
 
 import torch
 from torch import Tensor, nn
+from torch.nn import functional as F
 
 from vsr.registry import NETWORKS, suggest
 
@@ -78,7 +80,10 @@ _EXTRA_NAMES = {"AdaCodeSRNet_Contrast": "AdaCode", "FeMaSRNet": "FeMaSR", "MIRN
 _NOT_PLAIN = frozenset(
     ("CodeFormer", "DDColor", "GFPGANv1Clean", "IPT", "LaMa", "MAT", "RestoreFormer", "UnetUpsampler")
 )
-_NOISE = 15 / 255  # noise level for DRUNet and FDnCNN, as in spandrel
+_BLOCK = 8  # side of the blocks in which noise is measured
+_FLAT = (0.1 / 255) ** 2  # a block with less variance hides the noise, as black bars and blown highlights do
+_SPREAD = 1.5  # the variances of blocks that show only noise stay below this multiple of their mean
+_ROUNDS = 8
 
 
 def library() -> Any:
@@ -139,16 +144,21 @@ def recognise(weights: Mapping[str, Tensor]) -> dict[str, Any] | None:
     arch = _name_of(type(model))
     _check_plain(arch, square=facts.size_requirements.square)
     arguments = {name: _plain(value) for name, value in model.hyperparameters.items() if _is_plain(value)}
-    return {"type": "Spandrel", "arch": arch, "arguments": arguments}
+    option = {"type": "Spandrel", "arch": arch, "arguments": arguments}
+    return {**option, "noise_level": None} if _takes_noise_level(model) else option
 
 
 @NETWORKS.register
-def Spandrel(*, arch: str, arguments: Mapping[str, Any] | None = None) -> nn.Module:  # noqa: N802  (a type)
+def Spandrel(  # noqa: N802  (a type)
+    *, arch: str, arguments: Mapping[str, Any] | None = None, noise_level: float | None = 15.0
+) -> nn.Module:
     """Build a network of spandrel that maps an image to an image.
 
     Args:
         arch: A key of ``PUBLISHED`` or of ``EXTRA``, or the name of another class of spandrel.
         arguments: Arguments of the class; they override those in these two tables.
+        noise_level: The standard deviation of the noise, of 255, that DRUNet and FDnCNN get with each image. None:
+            it is measured in the image, as their published weights need. A training may use any constant.
 
     Raises:
         ValueError: The network is unknown, does not accept these arguments, or spandrel is not installed.
@@ -169,6 +179,12 @@ def Spandrel(*, arch: str, arguments: Mapping[str, Any] | None = None) -> nn.Mod
     network.scale, network.num_in_ch = facts.scale, facts.input_channels
     network.size_multiple = facts.size_requirements.multiple_of
     network.min_size = max(1, facts.size_requirements.minimum)
+    if _takes_noise_level(network):
+        network.register_forward_pre_hook(functools.partial(_add_noise_level, level=noise_level))
+        if noise_level is None:
+            network.min_size = max(network.min_size, _BLOCK)
+        else:
+            log.info("%s: gets the noise level %g of 255; noise_level: null measures it instead", arch, noise_level)
     return cast(nn.Module, network.to(torch.get_default_device()))
 
 
@@ -182,9 +198,6 @@ def _check_plain(arch: str, *, square: bool = False) -> None:
 def _make_plain(network: Any) -> None:
     """Make a network map an image to an image, like spandrel's own call, and train all parameters that it uses."""
     name = type(network).__name__
-    if name == "DRUNet" or getattr(network, "mode", None) == "FDnCNN":
-        log.info("%s: gets the noise level %.0f of 255 with every image, as in spandrel", name, 255 * _NOISE)
-        network.register_forward_pre_hook(_add_noise_level)
     if name in ("FBCNN", "MMRRDBNet_test"):
         network.register_forward_hook(_take_first)
     if name == "MPRNet":
@@ -199,8 +212,32 @@ def _make_plain(network: Any) -> None:
             getattr(block.inter, "sg" if block.btype == "spatial" else "cg").requires_grad_(False)
 
 
-def _add_noise_level(_: nn.Module, images: tuple[Tensor]) -> Tensor:
-    return torch.cat((images[0], torch.full_like(images[0][:, :1], _NOISE)), 1)
+def _takes_noise_level(network: nn.Module) -> bool:
+    return type(network).__name__ == "DRUNet" or getattr(network, "mode", None) == "FDnCNN"
+
+
+def _add_noise_level(_: nn.Module, images: tuple[Tensor], *, level: float | None) -> Tensor:
+    (image,) = images
+    deviation = measure_noise(image).to(image.dtype) if level is None else level / 255
+    return torch.cat((image, deviation * torch.ones_like(image[:, :1])), 1)
+
+
+def measure_noise(images: Tensor) -> Tensor:
+    """Return the standard deviation (b, 1, 1, 1) of the white noise in images (b, c, h, w).
+
+    Second differences along both axes keep such noise, and remove ramps and straight edges (J. Immerkaer, Fast noise
+    variance estimation, 1996). Texture remains, so each round drops the blocks that vary more than noise explains.
+    """
+    images = images.detach().float()
+    rows = images[..., 2:, :] - 2 * images[..., 1:-1, :] + images[..., :-2, :]
+    residual = (rows[..., 2:] - 2 * rows[..., 1:-1] + rows[..., :-2]) / 6
+    variances = F.avg_pool2d(residual.square().mean(1, keepdim=True), _BLOCK, ceil_mode=True)
+    is_calm = variances > _FLAT
+    for _ in range(_ROUNDS):
+        count = is_calm.sum((2, 3), keepdim=True).clamp(min=1)
+        variance = (variances * is_calm).sum((2, 3), keepdim=True) / count
+        is_calm = is_calm & (variances < _SPREAD * variance)
+    return variance.sqrt()
 
 
 def _take_first(_: nn.Module, images: tuple[Tensor], outputs: tuple[Tensor, ...]) -> Tensor:
