@@ -96,9 +96,21 @@ def test_garbage_in_one_corner_of_a_large_frame_is_found(caplog):
 
 
 def test_a_plain_module_gets_another_remedy(caplog):
-    list(restore_segment(OwnLoop(), Clip(STILL), 0, 40))
+    vsr.restore(OwnLoop(), STILL)
     (warning,) = warnings_in(caplog)
     assert "Restore fewer frames at a time" in warning
+
+
+@pytest.mark.parametrize("segment", [range(90), range(30, 70)])
+def test_segments_of_a_plain_module_recover_by_shorter_chunks(segment, caplog):
+    caplog.set_level("INFO", "vsr")
+    clip = Clip(STILL[:1] + 0.005 * torch.arange(90).view(-1, 1, 1, 1))  # each frame shows its number
+    reported = []
+    frames = Runner(OwnLoop(), Settings()).segment(clip, segment.start, segment.stop, report=reported.append)
+    errors = torch.stack(list(frames)) - enlarged(clip.frames[segment.start : segment.stop])
+    assert -1e-6 < errors.min() < errors.max() < 0.02
+    assert sum(reported) == len(segment)
+    assert (caplog.text.count("fewer frames at a time"), warnings_in(caplog)) == (1, [])
 
 
 @pytest.mark.parametrize("gain", [1.0, 2.5], ids=["enlarges", "brightens"])

@@ -31,6 +31,7 @@ FARTHER = 1.3
 MARGIN = 0.01
 TRUSTED = 1.2  # times the distance of a frame that proved right: up to there, no other one is restored again
 NEIGHBOURS = (-1, 0, 1)
+AFRESH = len(NEIGHBOURS)  # in so few frames, errors have no time to grow
 
 FADE_IT = "Let its features fade: use `vsr restore` without --exact, or `network.stabilized()` in Python"
 CUT_IT = "Restore fewer frames at a time (chunk, val.chunk)"

@@ -31,7 +31,7 @@ from vsr.inference.recurrent import (
     stabilized,
     stronger_fades,
 )
-from vsr.inference.runaway import RunawayError, RunawayWatch, Warned
+from vsr.inference.runaway import AFRESH, RunawayError, RunawayWatch, Warned
 from vsr.inference.settings import AnyNetwork, Settings
 from vsr.inference.shortcuts import FeatureCache
 from vsr.inference.tiles import select_output
@@ -190,7 +190,10 @@ class Runner:
         if takes_clips:
             moved, inputs = self._read(clip, extras, max(0, first - settings.behind), min(total, stop + settings.ahead))
             cuts = self._planned_cuts(inputs, first, stop, total)
-            return _delivered(self._restore_chunks(cuts, watch, first, report, stronger_fades(self._on_device)), moved)
+            fades = stronger_fades(self._on_device)
+            if watch and not fades and self._loop is None:
+                return _delivered(self._restore_shortening(cuts, watch, report), moved)
+            return _delivered(self._restore_chunks(cuts, watch, first, report, fades), moved)
 
         half = self.num_frame // 2
         start = max(0, min(first - half, total - self.num_frame))  # windows at the clip's ends need all frames there
@@ -326,6 +329,30 @@ class Runner:
                 states = States()
                 origin = seen.start
             progress.end()
+
+    def _restore_shortening(
+        self, cuts: Iterable[Cut[Inputs]], watch: RunawayWatch, report: OnFrames | None = None
+    ) -> Iterator[Tensor]:
+        """Restore chunks by a network that cannot fade. If a frame runs away, the rest takes chunks half as long."""
+        for cut in cuts:
+            frames, seen, kept = cut
+            number = kept.start  # of the next frame to yield
+            restored = self._restore_chunk(cut, number, seen.start, States(), ChunkProgress(0, None))
+            try:
+                for frame in watch.frames(restored, frames, number - seen.start, seen.start, raises=len(seen) > AFRESH):
+                    number += 1
+                    yield frame
+            except RunawayError as error:
+                self._warned.warn(error.number, "so it gets fewer frames at a time wherever that happens", logging.INFO)
+            if number < kept.stop:
+                context = max(len(seen) // 8, 1)
+                borders = even_borders(number, kept.stop, max(len(seen) // 2 - 2 * context, 1))
+                start = max(seen.start, number - context)
+                rest = frames.unbind()[start - seen.start :]
+                shorter = cut_clip(rest, borders, ahead=context, behind=context, start=start)
+                yield from self._restore_shortening(shorter, watch)
+            if report:
+                report(len(kept))
 
     def _restore_chunk(
         self, cut: Cut[Inputs], first: int, origin: int, states: States, progress: ChunkProgress
