@@ -123,6 +123,10 @@ def test_a_table_of_several_sets_names_those_that_are_not_rounded():
     assert stored == ["PSNR, grey, crop 0", "PSNR, grey, crop 0, unrounded"]
 
 
-def test_gt_outside_the_range_is_clamped_with_one_warning(caplog):
+def test_gt_outside_the_range_is_one_finding_unless_only_edges_overshoot(caplog):
+    overshooting = FINE.copy()
+    overshooting[..., 0, 0] = 1.1
+    results_of(test=[overshooting])
+    assert "clamped" not in caplog.text
     results_of(test=[FINE + 1, FINE + 1])
     assert caplog.text.count("is clamped to [0, 1]") == 1

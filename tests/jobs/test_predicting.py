@@ -158,15 +158,14 @@ def test_a_forecast_is_made_again_after_a_new_frame_and_keeps_its_place():
         assert read_image("next/ahead_01.tif")[0, 0, 0] == 10 * count + 10
 
 
-def test_a_gap_among_the_frames_that_are_read_is_reported(caplog):
+def test_a_gap_among_the_frames_that_are_read_is_refused():
     write_clip("frames", ramp(7))
     Path("frames/1.png").unlink()
     vsr.restore(Extrapolation(), "frames", "first")
-    assert "missing" not in caplog.text
     Path("frames/5.png").unlink()
     Path("frames/0.png").unlink()
-    vsr.restore(Extrapolation(), "frames", "second")
-    assert "6.png follows 4.png, with 1 missing" in caplog.text
+    with pytest.raises(ValueError, match=r"6\.png follows 4\.png, with 1 missing"):
+        vsr.restore(Extrapolation(), "frames", "second")
 
 
 def test_what_cannot_be_predicted_is_refused_with_advice():

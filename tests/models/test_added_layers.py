@@ -48,8 +48,12 @@ def test_a_layer_that_nothing_trains_is_refused(tiny, model, name):
         train(load_options(tiny, [IMPORTS, f"model_type={model}"]))
 
 
-def test_a_run_that_began_with_a_fixed_layer_continues_with_a_warning(tiny, caplog, monkeypatch):
+def test_a_layer_that_nothing_trains_can_be_accepted(tiny):
+    options = load_options(tiny, [IMPORTS, "model_type=HeadBeside", "accept=[unsaved_layers]"])
+    assert train(options) is Outcome.FINISHED
+
+
+def test_a_run_that_began_with_a_fixed_layer_continues(tiny, caplog, monkeypatch):
     interrupted(monkeypatch, load_options(tiny, [IMPORTS, "model_type=FixedHead"]), before=6)
     assert "neither trains" not in caplog.text
     assert train(load_options(tiny, [IMPORTS, "model_type=HeadBeside"]), keep=True) is Outcome.FINISHED
-    assert caplog.text.count("neither trains") == 1

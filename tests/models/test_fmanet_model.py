@@ -14,6 +14,7 @@ from torch import Tensor
 
 from vsr.archs.fmanet import FMANet
 from vsr.config import OptionError, Options, dump_options, load_options
+from vsr.config.findings import refusing
 from vsr.models.fmanet import FMANetModel
 from vsr.models.support.fmanet_options import FMANET_LOSSES
 from vsr.optim import build_schedule
@@ -241,7 +242,7 @@ def test_stage_2_does_not_start_from_a_part_of_net_d(tmp_path: Path) -> None:
     second = build(write_options(tmp_path, 2, TINY, "path.strict_load_g=false"))
     for changed in ({k: v for k, v in weights.items() if k != name}, weights | {name: torch.zeros(7)}):
         save_as_vsr({"params": changed}, path)
-        with pytest.raises(ValueError, match=rf"all \d+ tensors of Net\^D .* {name} is missing or has another shape"):
+        with refusing([]), pytest.raises(ValueError, match=rf"{name}.*accept: \[unfitting_weights\]"):
             second.load_pretrained(path)
     whole = second.network_g.state_dict()
     save_as_vsr({"params": {k: v for k, v in whole.items() if k != name}}, path)

@@ -138,3 +138,16 @@ def test_a_discriminator_for_other_images_is_found_before_the_first_step(tiny: P
 def test_invalid_combinations_are_refused(tiny: Path, overrides: list[str], message: str) -> None:
     with pytest.raises((OptionError, ValueError), match=message):
         make_model(tiny, *overrides)
+
+
+@pytest.mark.parametrize(
+    ("overrides", "finding"),
+    [
+        (["train.net_d_init_iters=8"], "idle_steps"),
+        (["train.relativistic=true", "train.losses.gan.gan_type=hinge"], "loss_without_gradient"),
+    ],
+)
+def test_a_doubtful_combination_can_be_accepted(tiny: Path, overrides: list[str], finding: str) -> None:
+    with pytest.raises(OptionError, match=rf"accept: \[{finding}\]"):
+        make_model(tiny, *GAN, *overrides)
+    assert make_model(tiny, *GAN, *overrides, f"accept=[{finding}]").adversary is not None

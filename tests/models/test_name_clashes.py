@@ -6,6 +6,7 @@ import pytest
 from kit import ROOT
 
 import vsr
+from vsr.config.findings import RefusalError, refusing
 from vsr.models import VideoModel
 from vsr.models.support.name_clashes import OVERRIDABLE, SETTABLE, names_of_vsr
 from vsr.registry import MODELS
@@ -22,7 +23,7 @@ def build(tiny, caplog):
             vsr.build_model(vsr.load_options(tiny, {"model_type": kind.__name__}), "cpu", train=train)
         finally:
             MODELS.remove(kind.__name__)
-        return "\n".join(record.getMessage() for record in caplog.records if record.name.endswith("name_clashes"))
+        return "\n".join(record.getMessage() for record in caplog.records if record.name.endswith("findings"))
 
     return build
 
@@ -62,8 +63,9 @@ def test_a_class_that_cannot_work_is_refused(build, kind, name):
         build(kind)
 
 
-def test_a_test_only_warns(build):
-    assert "its own weights, which hides a method" in build(HidesAMethod, train=False)
+def test_a_finished_run_of_such_a_class_can_be_tested(build):
+    with refusing([]):
+        assert not build(HidesAMethod, train=False)
 
 
 class Mixin:
@@ -100,8 +102,12 @@ class HasItsOwnMethods(VideoModel):
         (HasItsOwnMethods, ["compare", "criteria", "rate"]),
     ],
 )
-def test_each_replaced_name_gets_a_warning(build, kind, names):
-    assert re.findall(rf"{kind.__name__}: .* its own (\w+),", build(kind)) == names
+def test_each_replaced_name_is_refused_unless_accepted(build, kind, names, caplog):
+    with refusing([]), pytest.raises(RefusalError, match=rf"got {names[0]}, .* accept: \[replaced_name\]"):
+        build(kind)
+    caplog.set_level("INFO", "vsr")
+    with refusing(["replaced_name"]):
+        assert re.findall(rf"accepted: .*{kind.__name__}: .* got (\w+),", build(kind)) == names
 
 
 class MeansIt(VideoModel):

@@ -9,7 +9,11 @@ import torch
 from test_adversary import GAN
 from test_restoration import batch, make_model
 
+from vsr.config import load_options
+from vsr.config.findings import RefusalError, refusing
+from vsr.config.model_rules import check_sharpening
 from vsr.data.degradations.blur import USM
+from vsr.engine.train import train
 
 
 def test_the_discriminator_alone_gets_gt_that_is_not_sharpened(tiny: Path) -> None:
@@ -30,3 +34,13 @@ def test_the_discriminator_alone_gets_gt_that_is_not_sharpened(tiny: Path) -> No
 def test_it_must_be_the_last_augmentation(tiny: Path) -> None:
     with pytest.raises(ValueError, match=r"batch_augment\[0\]: expected SharpenGT as the last one"):
         make_model(tiny, "train.batch_augment=[{type: SharpenGT}, {type: RGBShuffle}]")
+
+
+def test_gt_is_sharpened_only_once(tiny: Path) -> None:
+    def sharpening(*, gt: str) -> list[str]:
+        return ["train.batch_augment=[{type: SharpenGT}]", f"datasets.train.degradations=[{{type: USM, gt: {gt}}}]"]
+
+    with refusing([]):
+        check_sharpening(load_options(tiny, sharpening(gt="false")))
+    with pytest.raises(RefusalError, match=r"Set gt: false for USM.*accept: \[sharpened_twice\]"):
+        train(load_options(tiny, sharpening(gt="true")))

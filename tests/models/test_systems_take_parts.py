@@ -1,6 +1,5 @@
 """FMA-Net, the memory networks and NAFSSR with further losses, a discriminator and a teacher."""
 
-import logging
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -198,9 +197,7 @@ def test_a_discriminator_judges_views_or_pairs_by_its_channels(channels: int, im
     assert torch.equal(real, batch["gt"].reshape(images, channels, 2 * SIDE, 2 * SIDE))
 
 
-def test_a_teacher_of_frames_gives_a_student_of_differences_its_target(
-    tmp_path: Path, caplog: pytest.LogCaptureFixture
-) -> None:
+def test_a_teacher_of_frames_gives_a_student_of_differences_its_target(tmp_path: Path) -> None:
     taught = ("train.losses.added={type: L1Loss}", teacher(tmp_path, "SimVP", "added"))
     model, batch = built(tmp_path, "subtract", *taught)
     lq = batch["lq"]
@@ -210,9 +207,6 @@ def test_a_teacher_of_frames_gives_a_student_of_differences_its_target(
     torch.testing.assert_close(terms["added"], (lq[:, -1:] + differences - frames).abs().mean())
     torch.testing.assert_close(terms["pixel"], (lq[:, -1:] + differences - batch["gt"]).square().mean())
 
-    with caplog.at_level(logging.WARNING):
-        model.frozen_teacher.gt_of({"lq": lq[0], "gt": batch["gt"][0], "interval": 5})
-    assert "trained with frame_interval 1, but datasets.train has 5" in caplog.text
     with pytest.raises(ValueError, match=r"reads at most the 2 frames .* got SimVP, which reads 3"):
         model.frozen_teacher.gt_of({"lq": lq[0, 1:], "gt": batch["gt"][0]})
 

@@ -3,7 +3,6 @@
 import contextlib
 import dataclasses
 import inspect
-import logging
 import re
 from typing import Any
 
@@ -12,13 +11,12 @@ from vsr.config.channels import check_channels
 from vsr.config.check import Checker
 from vsr.config.facts import Facts, entries
 from vsr.config.fields import Component, key_of
+from vsr.config.findings import found
 from vsr.config.own_language import MODEL_TYPES
 from vsr.config.own_sections import own_sections, sections_of
 from vsr.config.reader import show
 from vsr.config.schema import Options
 from vsr.registry import suggest
-
-log = logging.getLogger(__name__)
 
 NO_GT = (
     "expected ground truth for training, got none. Set it, or train.teacher. "
@@ -47,7 +45,6 @@ def check_model(facts: Facts, checker: Checker) -> None:
         check_channels(facts, checker, model)
     _check_own_metrics(facts, checker)
     _check_saved_outputs(facts, checker)
-    _warn_of_double_sharpening(facts)
     model.check_options(facts, checker)
 
 
@@ -131,17 +128,15 @@ def _check_saved_outputs(facts: Facts, checker: Checker) -> None:
             checker.add(facts.where("val", "save_outputs"), text)
 
 
-def _warn_of_double_sharpening(facts: Facts) -> None:
-    """Warn of USM beside SharpenGT, as in a file that has its own degradations and a GAN recipe as its base."""
-    first_stage = ("datasets", "train", "degradations", "0")
-    stage = facts.get(*first_stage)
-    if stage is None or stage.type != "USM" or not facts.get(*first_stage, "gt"):
-        return
-    augments = [facts.get(*path) for path in facts.matching("train.batch_augment.*")]
-    if any(augment is not None and augment.type == "SharpenGT" for augment in augments):
-        log.warning(
-            "%s: GT is sharpened twice, by USM and by SharpenGT of train.batch_augment. Set gt: false for USM",
-            facts.where(*first_stage),
+def check_sharpening(options: Options) -> None:
+    """Refuse USM beside SharpenGT, as in a file that has its own degradations and a GAN recipe as its base."""
+    stages = options.datasets["train"].degradations
+    sharpens_gt = any(stage.type == "USM" and stage.args.get("gt") for stage in stages)
+    if sharpens_gt and any(augment.type == "SharpenGT" for augment in options.training.batch_augment):
+        found(
+            "sharpened_twice",
+            "datasets.train.degradations: GT is sharpened twice, by USM and by SharpenGT of train.batch_augment. "
+            "Set gt: false for USM",
         )
 
 

@@ -9,6 +9,7 @@ from vsr.config.channels import check_band_options
 from vsr.config.check import Checker
 from vsr.config.facts import Facts, entries
 from vsr.config.fields import Component
+from vsr.config.findings import Finding, RefusalError, found, refusing
 from vsr.config.model_rules import check_model, check_objective, own_metric_names, predicts_frames, states_own_objective
 from vsr.config.reader import Node, show
 from vsr.config.schema import Options
@@ -245,13 +246,22 @@ def _adversary(facts: Facts, checker: Checker) -> None:
                 "expected vanilla or lsgan with train.relativistic, got hinge: the two halves of network_g's loss "
                 "would cancel. Use vanilla or lsgan."
             )
-            checker.add(facts.where("train", "losses", name, "gan_type"), text)
+            _add_finding(facts, checker, "loss_without_gradient", ("train", "losses", name, "gan_type"), text)
     total, alone, every = (facts.get("train", key) for key in ("total_iter", "net_d_init_iters", "net_d_iters"))
     if None not in (total, alone, every) and every > 0 and total // every * every <= alone:
         text = f"expected at least one update of network_g in the {total} steps of total_iter, got none"
         text += f" (net_d_init_iters {alone}, net_d_iters {every}). Lower it."
         cause = "net_d_init_iters" if alone >= total else "net_d_iters"
-        checker.add(facts.where("train", cause), text)
+        _add_finding(facts, checker, "idle_steps", ("train", cause), text)
+
+
+def _add_finding(facts: Facts, checker: Checker, finding: Finding, path: tuple[str, ...], text: str) -> None:
+    """Report the option at ``path``, with which a run is doubtful but possible, unless ``accept`` names the finding."""
+    try:
+        with refusing(facts.get("accept") or ()):
+            found(finding, text)
+    except RefusalError as refusal:
+        checker.add(facts.where(*path), str(refusal))
 
 
 def _validation(facts: Facts, checker: Checker) -> None:

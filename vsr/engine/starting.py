@@ -11,6 +11,7 @@ from vsr.config import Options
 from vsr.config.findings import refusing
 from vsr.config.load import check_left_out
 from vsr.config.missing_sets import without_missing_sets
+from vsr.config.model_rules import check_sharpening
 from vsr.data.files.listing import quick_start
 from vsr.data.loading.bad_samples import with_advice_on_bad_files
 from vsr.engine import checkpoint
@@ -56,6 +57,7 @@ def open_run(options: Options, *, fresh: bool, keep: bool) -> Iterator[tuple[Opt
         options = as_finished(options, keep=keep)
         opened.enter_context(refusing(options.accept, has_begun=folder.has_begun()))
         check_left_out(options)
+        check_sharpening(options)
         yield options, folder, device
 
 

@@ -1,7 +1,6 @@
 """Read the files of an extra input as the data sets do: pictures become [0, 1], and arrays keep their values."""
 
 import functools
-import logging
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -22,8 +21,6 @@ from vsr.media.images import read_image
 from vsr.media.opening import is_animated
 from vsr.media.source import VideoSource
 from vsr.utils.frame_indices import spread
-
-log = logging.getLogger(__name__)
 
 CHECKED = 8  # evenly spaced pictures whose pixels decide whether all are grey
 _BANDS_LAST = ArrayRules(axes="hwc")
@@ -69,8 +66,6 @@ class ExtraValues:
         sample = next(self.stored(first, first + 1))
         factor, _ = self._as_map(sample, size, factors)
         model = self._tensor(sample, size, factors)
-        if factor is None and sample.ndim >= 2 and sample.size > 1 and first == 0:
-            log.warning("%s: has the shape %s, not the input's size: it is passed as it is", self.name, sample.shape)
         if self.count is None:
             return model[None] if factor is None else ExtraFrames.repeating(model, factor)
 

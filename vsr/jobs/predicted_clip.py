@@ -29,7 +29,7 @@ class PredictedClip(FrameFolder):
         feed: The feed of ``past``.
 
     Raises:
-        ValueError: The clip is too short for the network.
+        ValueError: The clip is too short for the network, or frames are missing among those that it reads.
     """
 
     def __init__(self, past: Clip, predictor: Predictor, feed: Feed) -> None:
@@ -48,16 +48,17 @@ class PredictedClip(FrameFolder):
         self.icc_profile = pictures.icc_profile if pictures else None
         self.array = pictures.array if pictures else None
         if pictures:
-            self._warn_of_gaps(pictures)
+            self._check_gaps(pictures)
         log.info("%s: %s", self.path, predictor.describe(past.height, past.width))
 
-    def _warn_of_gaps(self, pictures: FrameFolder) -> None:
-        """Warn of missing frames between those that the network reads."""
+    def _check_gaps(self, pictures: FrameFolder) -> None:
         read = set(pictures.names[self._positions.start :])
         for before, after, lost in gaps(pictures.names):
             if before in read:
-                text = "%s: %s follows %s, with %d missing. The network takes them for neighbours"
-                log.warning(text, self.path, after, before, lost)
+                raise ValueError(
+                    f"{self.path}: expected frames at equal steps of time, but {after} follows {before}, with {lost} "
+                    "missing. Add the missing frames, or number the frames without gaps if the steps are equal."
+                )
 
     def marks(self, number: int) -> TiffMarks | None:
         """Return the place of the last frame, which the predicted ones share."""

@@ -1,6 +1,5 @@
 """Decide whether the frames of a set are rounded to 8 bits before they are measured, and round them."""
 
-import logging
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Literal
@@ -14,10 +13,9 @@ from vsr.interfaces import Metric
 from vsr.media.images import to_uint8
 from vsr.utils.levels import to_levels
 
-log = logging.getLogger(__name__)
-
 TOLERANCE = 1e-6  # in [0, 1]: a few roundings of float32
 OVERSHOOT = 0.25  # beyond [0, 1], which resizing or sharpening may explain
+MEAN_OVERSHOOT = 0.02  # over a frame: those overshoot only at edges
 MANY_LEVELS = 16  # a frame with fewer values, such as a black one, may lie on the grid of 8 bits by chance
 
 
@@ -34,7 +32,7 @@ class Rounding:
     floats: Literal["by grid", "rounded", "unrounded", "unbounded"] = "by grid"
     some_rounded: bool = False
     some_unrounded: bool = False
-    _has_warned: bool = field(default=False, repr=False)
+    _is_reported: bool = field(default=False, repr=False)
 
     def target(self, gt: Tensor) -> Tensor:
         """Return a frame's GT as uint8 if the frame is to be rounded; else as uint16, or as float64 in [0, 1]."""
@@ -44,7 +42,7 @@ class Rounding:
             if self.floats == "rounded" or (self.floats == "by grid" and is_on_grid(gt)):
                 gt = _levels(gt).to(torch.uint8)
             else:
-                self._warn_of_values_outside(gt)
+                self._check_range(gt)
                 gt = gt.double().clamp(0, 1)
         if gt.dtype == torch.uint8:
             self.some_rounded = True
@@ -60,15 +58,15 @@ class Rounding:
             return "rounded to 8 bits"
         return "unrounded where GT is finer than 8 bits" if self.some_rounded else "unrounded"
 
-    def _warn_of_values_outside(self, gt: Tensor) -> None:
+    def _check_range(self, gt: Tensor) -> None:
         lowest, highest = (float(value) for value in gt.aminmax())
-        if not self._has_warned and (lowest < -TOLERANCE or highest > 1 + TOLERANCE):
-            self._has_warned = True
+        if self._is_reported or (lowest >= 0 and highest <= 1):
+            return
+        mean_excess = float((gt - gt.clamp(0, 1)).abs().mean())
+        if lowest < -OVERSHOOT or highest > 1 + OVERSHOOT or mean_excess > MEAN_OVERSHOOT:
+            self._is_reported = True
             text = f"GT has values from {lowest:g} to {highest:g}, and is clamped to [0, 1] for the metrics"
-            if lowest < -OVERSHOOT or highest > 1 + OVERSHOOT:
-                found("clamped_gt", f"{text}. Scale it in the data set")
-            else:
-                log.info("%s", text)
+            found("clamped_gt", f"{text}. Scale it in the data set")
 
 
 def rounding_of(targets: Iterable[Tensor]) -> Rounding:

@@ -137,17 +137,18 @@ class FMANetModel(RestorationModel):
         """Load a checkpoint. If stage 2 starts without Net^R, as from stage 1, the weights of Net^D must be complete.
 
         Raises:
-            ValueError: A part of Net^D is missing or has another shape; or Net^R does, and the model is not trained.
+            ValueError: Net^R is missing, and the model is not trained.
         """
         loaded = super().load_pretrained(source)
         of_net_d = [name for name in self.network_g.state_dict() if name.startswith("degradation_learning_network.")]
         lacks_net_r = self.stage == 2 and loaded.issubset(of_net_d)
         lacking = [name for name in of_net_d if name not in loaded]
         if lacks_net_r and lacking:
-            raise ValueError(
+            found(
+                "unfitting_weights",
                 f"{source}: expected all {len(of_net_d)} tensors of Net^D to start stage 2 from, but {lacking[0]} is "
                 "missing or has another shape. Use the same arguments of network_g as in stage 1, or set "
-                "path.pretrain_network_g to weights of a stage 1 with these arguments."
+                "path.pretrain_network_g to weights of a stage 1 with these arguments",
             )
         if lacks_net_r and not self.trains:
             raise ValueError(

@@ -17,7 +17,7 @@ from vsr.models.restoration import Batch, RestorationModel
 from vsr.models.support.extra_inputs import of_clip, per_frame
 from vsr.models.support.inference_parts import OnDemand
 from vsr.models.support.own_code import replaces
-from vsr.models.support.pieces import Carry, Piece, check_carries, split_clips, warn_of_single_frame
+from vsr.models.support.pieces import Carry, Piece, check_carries, split_clips
 from vsr.models.support.video_checks import check_fits_network, check_is_video
 from vsr.registry import MODELS
 from vsr.utils.frame_indices import generate_frame_indices
@@ -111,8 +111,6 @@ class VideoModel(RestorationModel):
             yield Piece(batch)
             return
         check_carries(self.network_g, self.options.network_g.type)
-        if step == 1:
-            warn_of_single_frame(batch["lq"].shape[1], frames)
         self._carry = carry = Carry()
         for number, piece in enumerate(split_clips(batch, frames), start=1):
             yield piece

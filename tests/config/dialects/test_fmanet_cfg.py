@@ -240,6 +240,16 @@ def test_the_official_weights_are_found_in_save_dir(write: Write, monkeypatch, k
     assert load_options(file, kind=kind).path.pretrain_network_g == (wanted and f"./results/FMA-Net/{wanted}")
 
 
+def test_a_fine_tuning_without_weights_is_refused_unless_its_run_has_begun(write: Write, monkeypatch) -> None:
+    file = write(("finetuning = False", "finetuning = True"))
+    monkeypatch.chdir(file.parent)
+    touch(f"results/FMA-Net/{OWN_STAGE_1}")
+    with pytest.raises(OptionError, match=r"finetuning: expected official weights to fine-tune in .*model_stage2"):
+        load_options(file)
+    touch(f"results/FMA-Net/{OWN_STAGE_1.replace('1', '2')}")
+    assert load_options(file).path.pretrain_network_g.endswith(OWN_STAGE_1)
+
+
 def test_stage_2_without_stage_1_names_the_ways(write: Write, monkeypatch) -> None:
     file = write()
     monkeypatch.chdir(file.parent)

@@ -33,6 +33,13 @@ def test_gt_is_sharpened_for_the_losses_that_the_file_names(text: str, first: di
     assert root["train"] == ({"batch_augment": [{"type": "SharpenGT"}]} if mixed else {})
 
 
+def test_losses_with_different_sharpening_are_refused() -> None:
+    text = f"{GAN}l1_gt_usm: true\npercep_gt_usm: false\ngan_gt_usm: false\n"
+    translated(f"{text}train: {{pixel_opt: {{type: L1Loss}}}}")  # no loss reads percep_gt_usm
+    with pytest.raises(OptionError, match="percep_gt_usm: expected true, like l1_gt_usm, got false"):
+        translated(f"{text}train: {{pixel_opt: {{type: L1Loss}}, perceptual_opt: {{type: PerceptualLoss}}}}")
+
+
 def test_every_key_moves_to_its_stage() -> None:
     blur = "blur_sigma: [1, 2], blur_sigma2: [3, 4], final_sinc_prob: 0.5"
     text = GAN.replace("Dataset}", f"Dataset, gt_size: 400, {blur}}}")

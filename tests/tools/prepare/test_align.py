@@ -138,6 +138,7 @@ def test_bad_input_is_refused_and_nothing_is_overwritten(tmp_path: Path, capsys:
 
     refused("--scale: expected 1 or more, got 0", lq, gt, out, "--scale", "0")
     refused("--scale: expected a factor near 1.0", lq, gt, out, "--scale", "1080")
+    refused("expected LQ before GT, got names that say the opposite", gt, lq, out)
     refused("expected a folder outside LQ and GT", lq, gt, f"{gt}/pairs")
     refused("got one with other files", lq, gt, str(mine))
     refused("expected pairs, got none (not found in GT: 1)", lq, gt, out)

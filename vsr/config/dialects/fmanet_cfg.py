@@ -174,7 +174,9 @@ class _Reader:
             if latest := folders.official_weights(folder, stage, "latest", "best"):
                 log.info("%s: starts from %s, with a new optimiser, for all num_epochs", mark, latest)
                 return {"pretrain_network_g": latest}
-            log.warning("%s: found no official weights in %s. A run of vsr resumes without this key", mark, official)
+            if not folders.has_run(folder, stage):  # which continues
+                text = f"expected official weights to fine-tune in {official}, found none. Add them, or set False."
+                raise OptionError([f"{mark}: {text}"])
         if stage != 2:
             return {}
         before = folders.best_of_stage_1(folder)

@@ -14,7 +14,8 @@ MODELS = ("RealESRGANModel", "RealESRNetModel")
 _HAT = {"RealHATGANModel": "RealESRGANModel", "RealHATMSEModel": "RealESRNetModel"}  # HAT's copies of these models
 _BLUR = ("blur_kernel_size", "kernel_list", "kernel_prob", "sinc_prob", "blur_sigma", "betag_range", "betap_range")
 _NOISE = ("gaussian_noise_prob", "noise_range", "poisson_scale_range", "gray_noise_prob")
-_USM = {"l1_gt_usm": "pixels", "percep_gt_usm": "features", "gan_gt_usm": "the discriminator", "gt_usm": "pixels"}
+# Each key sharpens GT for this loss.
+_USM = {"l1_gt_usm": "pixel_opt", "percep_gt_usm": "perceptual_opt", "gan_gt_usm": "gan_opt", "gt_usm": "pixel_opt"}
 _RESIZE = ("resize_prob", "resize_range")
 # Keys of the first degradation; those of the second one end in 2.
 DEGRADATION_KEYS = (*_BLUR, *_RESIZE, *_NOISE, "jpeg_range", "second_blur_prob", "final_sinc_prob", "queue_size")
@@ -171,8 +172,13 @@ def _sharpening(root: Node, over: Node | None, *, pairs: bool = False, replaced:
     if spares_real_images:
         unsharpened.remove("gan_gt_usm")
         _add_sharpen_gt(root, over, mark)
-    if sharpened and unsharpened:
-        log.info("%s: vsr sharpens GT also for %s", mark, ", ".join(_USM[key] for key in unsharpened))
+    used = [key for key in unsharpened if root.at("train", _USM[key])]
+    if sharpened and used and not replaced:
+        text = (
+            f"expected true, like {sharpened[0]}, got false: vsr can spare only the discriminator the sharpened GT. "
+            "Set all these keys to false, or this one to true, as earlier versions of vsr have trained it."
+        )
+        raise OptionError([f"{flags[key][1]}: {text}" for key in used])
     if pairs and spares_real_images:
         return []
 

@@ -328,9 +328,8 @@ class Extra:
             kind = "flows" if self.is_flow else "maps"
             log.info("extra.%s: %s of the size of %s, channels: %d", self.name, kind, size, len(example))
             return
-        level = logging.WARNING if self.is_picture else logging.INFO  # such a picture is more often a mistake
-        log.log(
-            level, "extra.%s: %s has the shape %s, not the size of its LQ or GT: it is neither cropped nor flipped",
+        log.info(
+            "extra.%s: %s has the shape %s, not the size of its LQ or GT: it is neither cropped nor flipped",
             self.name, self._first, example.shape,
         )  # fmt: skip
 

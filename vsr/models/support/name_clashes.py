@@ -3,13 +3,11 @@
 import dis
 import inspect
 import itertools
-import logging
 from collections.abc import Iterator
 from types import CodeType
 
+from vsr.config.findings import found
 from vsr.weights.model_class import is_of_vsr
-
-log = logging.getLogger(__name__)
 
 # docs/model-classes.md lists both; a test compares them with the page.
 OVERRIDABLE = frozenset({
@@ -42,29 +40,25 @@ def check_class(kind: type) -> None:
 
 
 def check_model(model: object, given: dict[str, object], *, train: bool) -> None:
-    """Warn of each name of vsr's that a user's model class replaces, unless it is meant to be replaced.
+    """Refuse each name of vsr's that a user's model class replaces, unless it is meant to be replaced.
 
     Args:
         model: The model, after its constructor.
         given: The arguments of the constructor, which the class may store again.
-        train: Whether the model will train. A test only warns, so that finished runs can be measured.
+        train: Whether the model will train. Otherwise nothing is checked, so that finished runs can be measured.
 
     Raises:
         ValueError: The training would fail later, or would not call the user's method.
     """
     kind = type(model)
-    for own in _users_classes(kind):
+    for own in _users_classes(kind) if train else ():
         for name in sorted(({*vars(own), *_assigned(own)} & names_of_vsr(kind)) - SETTABLE):
             if name in given and getattr(model, name) is given[name]:
                 continue
-            fault = _fault(model, own, name)
-            if fault and train:
+            if fault := _fault(model, own, name):
                 raise ValueError(_refusal(kind, name, fault))
-            if doubt := fault or _doubt(model, own, name):
-                log.warning(
-                    "model_type %s: the class has its own %s, %s. Rename it unless you mean that; %s",
-                    kind.__name__, name, doubt, _SEE,
-                )  # fmt: skip
+            if doubt := _doubt(model, own, name):
+                found("replaced_name", _refusal(kind, name, doubt))
 
 
 def _refusal(kind: type, name: str, reason: str) -> str:

@@ -1,6 +1,5 @@
 """Find out what a user's model class replaces or adds, and refuse it where vsr would not do what the options say."""
 
-import logging
 from collections.abc import Iterable, Iterator, Mapping
 from numbers import Real
 from typing import Any
@@ -13,8 +12,6 @@ from vsr.config import TrainOptions
 from vsr.config.findings import found
 from vsr.utils.text import and_more
 from vsr.weights.model_class import defines
-
-log = logging.getLogger(__name__)
 
 
 def replaces(model: object, *methods: str) -> bool:
@@ -106,7 +103,7 @@ class StrayLayers:
 
         Args:
             saves_itself: Whether the model has its own ``state_dict``.
-            refuses: Raise ValueError instead of a warning.
+            refuses: Whether layers that nothing trains are a finding, too.
         """
         stray = {
             parameter: name
@@ -120,17 +117,15 @@ class StrayLayers:
         trained = parameters_in(each for each in optimizers if each is not model.optimizer)
         untrained = [name for parameter, name in stray.items() if parameter not in trained]
         kind = type(model).__name__
-        if untrained:
+        if untrained and refuses:
             text = (
                 f"{kind}: expected the layers to train in network_g when the constructor ends, got {len(untrained)} "
                 f"other tensors with a gradient, which vsr neither trains nor resumes: {and_more(untrained)}. Add them "
                 "there (self.network_g.NAME = LAYER), or to the network's class. To keep them fixed, call "
-                "requires_grad_(False)."
+                "requires_grad_(False)"
             )
-            if refuses:
-                raise ValueError(text)
-            log.warning("%s", text)
-        elif not saves_itself:
+            found("unsaved_layers", text)
+        elif not untrained and not saves_itself:
             text = (
                 f"{kind} trains {and_more(list(stray.values()))} with its own optimiser: vsr does not save or resume "
                 "them, and does not average them over processes. Add them to network_g in the constructor"

@@ -1,6 +1,5 @@
 """Truncated backpropagation through time: split clips into pieces, and carry a network's state through them."""
 
-import logging
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any, NamedTuple
@@ -11,8 +10,6 @@ from vsr.interfaces import RecurrentNetwork, has_frames, is_called_plainly
 from vsr.interfaces.network_io import is_clip_flow
 from vsr.interfaces.network_spec import FLOW
 from vsr.utils.torch_private import tree_map_only
-
-log = logging.getLogger(__name__)
 
 
 class Piece(NamedTuple):
@@ -53,16 +50,6 @@ def split_clips(batch: Mapping[str, Any], frames: int) -> Iterator[Piece]:
         stop = min(start + frames, length)
         piece = {**batch, **{name: batch[name][:, start:stop] for name in with_frames}}
         yield Piece(piece, share=(stop - start) / length, is_last=stop == length)
-
-
-def warn_of_single_frame(length: int, frames: int) -> None:
-    """Warn if pieces of ``frames`` frames leave only one for the last piece of a clip of this length."""
-    if length > frames > 1 and length % frames == 1:
-        log.warning(
-            "piece_frames: the last piece of %d frames in pieces of %d has one frame, too few for some networks and "
-            "for losses over time. Make datasets.train.num_frame a multiple of %d",
-            length, frames, frames,
-        )  # fmt: skip
 
 
 def check_carries(network: nn.Module, name: str) -> None:

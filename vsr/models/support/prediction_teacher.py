@@ -80,10 +80,4 @@ class PredictionTeacher(Teacher):
                 f"train.teacher.weights: expected a network that reads at most the {length} frames of "
                 f"datasets.train.input_size, got {name}, which reads {self._spec.num_frame}. Use other weights."
             )
-        interval = int(sample.get("interval", self.trained.frame_interval))
-        if hasattr(self.network, "prediction_settings") and interval != self.trained.frame_interval:
-            log.warning(
-                "train.teacher: %s was trained with frame_interval %d, but datasets.train has %d",
-                name, self.trained.frame_interval, interval,
-            )  # fmt: skip
         return super().gt_of(sample)

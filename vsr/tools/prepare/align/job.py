@@ -13,7 +13,7 @@ from vsr.data.files.images import DiskStorage
 from vsr.data.files.names import first_duplicate
 from vsr.data.files.roots import Clip, absolute
 from vsr.data.inspect.pairing.aligned import BLENDED, KEPT, REJECTED_FOLDER, SHORT, AlignedShot, Fit
-from vsr.data.inspect.pairing.roles import LQ, role_of
+from vsr.data.inspect.pairing.roles import GT, LQ, role_of
 from vsr.tools.prepare.align.clip import ClipAligner, read_or_make
 from vsr.tools.prepare.align.edition import clips_digest
 from vsr.tools.prepare.align.forecast import forecast
@@ -62,8 +62,11 @@ def align(lq: str, gt: str, output: str, settings: Settings) -> list[AlignedShot
 def _paired_clips(lq_root: str, gt_root: str) -> list[tuple[Clip, Clip]]:
     lq = DiskStorage().clips(lq_root, "LQ")
     gt = DiskStorage().clips(gt_root, "GT")
-    if role_of(absolute(gt_root).stem).side == LQ and role_of(absolute(lq_root).stem).side != LQ:
-        log.warning("%s: becomes GT, but is named like LQ. The order of the arguments is LQ GT OUT", gt_root)
+    if role_of(absolute(gt_root).stem).side == LQ and role_of(absolute(lq_root).stem).side == GT:
+        raise ValueError(
+            f"{lq_root}, {gt_root}: expected LQ before GT, got names that say the opposite. Exchange the two "
+            "arguments, or rename the editions."
+        )
     if absolute(lq_root).resolve() == absolute(gt_root).resolve():
         raise ValueError(f"{gt_root}: expected two editions, got the same one as LQ and GT. Name the other one, too.")
     if len(gt) == 1:
