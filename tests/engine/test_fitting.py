@@ -11,10 +11,13 @@ from tiny_networks import WindowNet
 
 from vsr.archs.nafssr import StochasticDepth
 from vsr.config import load_options
+from vsr.engine.building import plan_memory
 from vsr.engine.planning.batch_fitting import batch_candidates
 from vsr.engine.planning.size_schedule import phases_of
+from vsr.engine.steps import StepBatches
 from vsr.engine.train import train
-from vsr.registry import LOSSES
+from vsr.models import VideoModel
+from vsr.registry import LOSSES, MODELS
 
 # Two processes with four samples each. SGD shows a wrong factor on the gradient, which Adam would hide.
 RECIPE = [
@@ -111,18 +114,129 @@ def test_the_sizes_are_tried_uncompiled(tiny, memory, monkeypatch, mode, compile
     assert list(dict.fromkeys(sizes)) == compiled_sizes
 
 
-def test_mixup_is_named_only_if_the_batch_differs(tiny, memory, caplog):
-    mixup = [*FIT, "train.batch_augment=[{type: Mixup}]", "train.total_iter=1", "datasets.val=null"]
-    with caplog.at_level(logging.INFO):
-        train(load_options(tiny, mixup))
-        assert "cannot equal" not in caplog.text
-        memory.most = 2
-        train(load_options(tiny, mixup), fresh=True)
-    assert "batches of 2 instead of 4 change Mixup" in caplog.text
+BRIEF = ["train.total_iter=1", "datasets.val=null"]
+
+
+def with_layer(monkeypatch, layer):
+    """Let the output of the network pass a further layer."""
+    init, forward = WindowNet.__init__, WindowNet.forward
+
+    @functools.wraps(init)
+    def built(network, **arguments):
+        init(network, **arguments)
+        network.last_layer = layer()
+
+    monkeypatch.setattr(WindowNet, "__init__", built)
+    monkeypatch.setattr(WindowNet, "forward", lambda network, x: network.last_layer(forward(network, x)))
+
+
+@pytest.mark.parametrize("part", ["Mixup", "the batch norms of network_g"])
+def test_a_part_that_sees_the_batch_stops_a_smaller_one(tiny, memory, monkeypatch, part):
+    fit = [*FIT, *BRIEF]
+    if part == "Mixup":
+        fit.append("train.batch_augment=[{type: Mixup}]")
+    else:
+        with_layer(monkeypatch, lambda: torch.nn.BatchNorm2d(3))
+    train(load_options(tiny, fit))
+    memory.most = 2
+    refusal = rf"does not fit into the memory: batches of 2 instead of 4 change {part}.* accept: \[other_batch\]"
+    for change in ("name=new", "train.total_iter=2"):  # also a run that moves to a smaller GPU
+        with pytest.raises(ValueError, match=refusal):
+            train(load_options(tiny, [*fit, change]))
+    train(load_options(tiny, [*fit, "name=new", "accept=[other_batch]"]))
+    train(load_options(tiny, [*fit, "name=new", "train.total_iter=2"]))  # it continues as it began
+    assert memory.sizes[-1] == 2
+
+
+def test_a_batch_norm_with_fixed_statistics_allows_a_smaller_batch(tiny, tmp_path, memory, monkeypatch):
+    class Fixed(torch.nn.BatchNorm2d):
+        def train(self, mode=True):
+            return super().train(False)
+
+    with_layer(monkeypatch, lambda: Fixed(3))
+    memory.most = 2
+    train(load_options(tiny, FIT))
+    memory.most = 99
+    assert_like_the_recipe(tiny, tmp_path, "tiny")
+
+
+@pytest.fixture
+def own_terms():
+    """Registers OwnTerms, which adds the result of ``own_terms.of(error, step)`` to the losses."""
+
+    @MODELS.register
+    class OwnTerms(VideoModel):
+        def losses(self, outputs, batch, step):
+            return super().losses(outputs, batch, step) | OwnTerms.of(outputs["restored"] - batch["gt"], step)
+
+    yield OwnTerms
+    MODELS.remove("OwnTerms")
+
+
+OWN = "model_type=OwnTerms"
+
+
+def test_the_sums_and_means_of_a_model_class_keep_their_gradient(tiny, tmp_path, memory, own_terms):
+    own_terms.of = lambda error, step: {
+        "own_sum": 1e-3 * error.square().sum(),
+        "own_mean": error.square().mean(),
+        "per_sample": 1e-3 * error.abs().sum() / len(error),
+        "late_sum": 1e-3 * (step > 2) * error.abs().sum(),
+    }
+    memory.most = 2
+    train(load_options(tiny, [*FIT, OWN]))
+    memory.most = 99
+    assert_like_the_recipe(tiny, tmp_path, "tiny", OWN)
+
+
+def test_terms_with_random_numbers_are_told_apart(tiny, tmp_path, memory, own_terms, monkeypatch):
+    def noisy(error):
+        return (error + torch.rand(len(error), 1, 1, 1)).square()
+
+    own_terms.of = lambda error, _: {"own_sum": 1e-3 * noisy(error).sum(), "own_mean": noisy(error).mean()}
+    factors = []
+    monkeypatch.setattr(VideoModel, "check_step", lambda model, *_: factors.append(model.loss_factors))
+    memory.most = 2
+    train(load_options(tiny, [*FIT, *BRIEF, OWN]))
+    assert factors == [{"own_sum": 2, "pixel": 2}]
+
+
+@pytest.mark.parametrize(
+    ("term", "most", "cause"),
+    [
+        (lambda error: error.square().mean().sqrt(), 2, "the loss own, which is neither a sum nor a mean"),
+        (lambda error: error.mean(0).square().mean(), 2, "the loss own, which is neither a sum nor a mean"),
+        (lambda error: error.sum(), 1, "the terms of OwnTerms, which could not be tried"),
+    ],
+)
+def test_a_term_that_no_factor_mends_stops_a_smaller_batch(tiny, memory, own_terms, term, most, cause):
+    own_terms.of = lambda error, _: {"own": term(error)}
+    train(load_options(tiny, [*FIT, *BRIEF, OWN]))
+    memory.most = most
+    with pytest.raises(ValueError, match=f"cannot give the recipe's gradient.*{cause}"):
+        train(load_options(tiny, [*FIT, *BRIEF, OWN, "name=smaller"]))
+
+
+def test_a_run_from_before_the_own_terms_were_tried_keeps_their_weight(tiny, memory, own_terms):
+    own_terms.of = lambda error, _: {"own_sum": 1e-3 * error.square().sum()}
+    memory.most = 2
+    options = load_options(tiny, [*FIT, OWN])
+
+    def fitted(before):
+        data = StepBatches(options, 1, 8)
+        return plan_memory(options, data, torch.device("cpu"), before), data.summed_terms
+
+    stored, summed = fitted(None)
+    assert summed == fitted(stored)[1] == ["own_sum", "pixel"]
+    del stored["own_terms"]
+    stored, summed = fitted(stored)
+    assert summed == fitted(stored)[1] == ["pixel"]
 
 
 @pytest.mark.parametrize("rate", [0, 0.1])
-def test_a_drop_path_that_is_drawn_once_a_batch_depends_on_its_size(rate, tiny, memory, caplog, monkeypatch):
+def test_a_drop_path_that_is_drawn_once_a_batch_only_changes_its_random_numbers(
+    rate, tiny, memory, caplog, monkeypatch
+):
     init = WindowNet.__init__
 
     @functools.wraps(init)
@@ -134,7 +248,7 @@ def test_a_drop_path_that_is_drawn_once_a_batch_depends_on_its_size(rate, tiny, 
     memory.most = 2
     with caplog.at_level(logging.INFO):
         train(load_options(tiny, [*FIT, "train.total_iter=1", "datasets.val=null"]))
-    assert ("batches of 2 instead of 4 change the drop path of network_g" in caplog.text) == (rate > 0)
+    assert ("the random numbers of the drop path of network_g" in caplog.text) == (rate > 0)
 
 
 def test_a_sample_that_does_not_fit_gets_other_advice(tiny, memory):

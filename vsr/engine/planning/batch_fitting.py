@@ -1,5 +1,6 @@
 """train.fit_batch: choose the largest batch that fits, and accumulate as many as give the recipe's samples per step."""
 
+import functools
 import logging
 import math
 from collections.abc import Callable, Mapping
@@ -8,17 +9,15 @@ from typing import Any
 
 import psutil
 import torch
-from torch import Tensor
 
-from vsr.archs.nafssr import StochasticDepth
+from vsr.config.findings import found
 from vsr.engine.guards.memory import memory_advice, trial_step
+from vsr.engine.planning.batch_dependence import Dependence, dependence_of, draws_once_a_batch
 from vsr.engine.planning.size_schedule import Phase
 from vsr.engine.steps import StepBatches
 from vsr.models.restoration import Batch, RestorationModel
-from vsr.models.support.criteria import terms_of_pair
 from vsr.processes import dist, logs
 from vsr.reports.tracking.log import memory as peak_megabytes
-from vsr.utils import torch_private
 from vsr.utils.devices import device_name
 from vsr.utils.memory import empty_cache, free_memory, out_of_memory, without_spilling
 
@@ -41,7 +40,7 @@ def fit_batches(
         The machine and the sizes, for the training states.
 
     Raises:
-        ValueError: The samples of a step cannot be divided among the processes.
+        ValueError: The samples of a step cannot be divided among the processes, or not with the recipe's gradient.
         RuntimeError: A single sample does not fit.
     """
     processes = dist.world_size()
@@ -52,24 +51,55 @@ def fit_batches(
     known = {}
     if before is not None and before["machine"] == machine:
         known = before["sizes"]
-    per_batch = _parts_that_see_the_batch(model)
-    data.summed_terms, other_terms = _probe_losses(model, data.remaining[0].sample)
+    earlier_sizes = before["sizes"] if before else {}
+    first = data.remaining[0]
+    # Before 0.6.0 the terms of a model class counted as means. A run whose gradient has depended on that keeps it.
+    was_divided = earlier_sizes.get(first.phase.describe_step(first.sample)) not in (None, first.phase.recipe_batch)
+    own_terms = before is None or before.get("own_terms", not was_divided)
+
+    @functools.cache  # it runs the user's code, so only if the batch may become another than the recipe's
+    def dependence() -> Dependence:
+        return dependence_of(model, data.remaining, own_terms=own_terms)
 
     sizes = {}
     for phase, sample in list(data.remaining):
-        # A CPU gains little from larger batches, and the system kills a process that takes too much memory.
-        may_grow = model.device.type == "cuda" and not (per_batch or other_terms) and _has_one_size(phase)
-        candidates = batch_candidates(phase, processes, may_grow=may_grow, is_gan=model.adversary is not None)
         key = phase.describe_step(sample)
+        # A CPU gains little from larger batches, and the system kills a process that takes too much memory.
+        may_grow = model.device.type == "cuda" and _has_one_size(phase)
+        may_grow = may_grow and (known.get(key, 0) > phase.recipe_batch or dependence().allows_growth)
+        candidates = batch_candidates(phase, processes, may_grow=may_grow, is_gan=model.adversary is not None)
         if known.get(key) in candidates and not dist.any_process(not _fits(model, phase, sample, known[key])):
             size = known[key]
         else:
             size = _largest_that_fits(model, data, phase, sample, candidates)
         sizes[key] = size
-        _describe(data.set_batch(phase, size), model, [*per_batch, *other_terms])
+        if size != phase.recipe_batch:
+            data.summed_terms = dependence().summed
+            had_the_recipes = earlier_sizes.get(key, phase.recipe_batch) == phase.recipe_batch
+            is_new = had_the_recipes and 0 < data.start < phase.last  # it has moved to less memory or more processes
+            _check_gradient(phase, size, dependence().obstacles, candidates, is_new=is_new)
+        _describe(data.set_batch(phase, size), model)
     if model.compiled:
         torch.compiler.reset()  # its graphs hold memory
-    return {"machine": machine, "sizes": sizes}
+    return {"machine": machine, "sizes": sizes, "own_terms": own_terms}
+
+
+def _check_gradient(phase: Phase, size: int, obstacles: list[str], candidates: list[int], *, is_new: bool) -> None:
+    """Refuse batches of ``size`` if they cannot add up to the gradient of the recipe's."""
+    if not obstacles:
+        return
+    if phase.recipe_batch in candidates:
+        cause = "its batch does not fit into the memory"
+        remedy = "Save memory by train.checkpoint_activations, train.precision or a smaller gt_size"
+    else:
+        cause = f"{dist.world_size()} process(es) cannot take {phase.samples} samples in its batches"
+        remedy = f"Use a batch_size_per_gpu and a number of processes whose product divides {phase.samples}"
+    found(
+        "other_batch",
+        f"train.fit_batch: cannot give the recipe's gradient, as {cause}: batches of {size} instead of "
+        f"{phase.recipe_batch} change {', and '.join(obstacles)}. {remedy}",
+        is_new=is_new,
+    )
 
 
 def batch_candidates(phase: Phase, processes: int, *, may_grow: bool, is_gan: bool = False) -> list[int]:
@@ -211,60 +241,7 @@ def _fits(model: RestorationModel, phase: Phase, sample: Batch, size: int) -> bo
     return _try_if_possible(model, phase, sample, size) is not None
 
 
-# ---------------------------------------------------------------- what depends on the size of a batch
-
-
-def _probe_losses(model: RestorationModel, sample: Batch) -> tuple[list[str], list[str]]:
-    """Find the loss terms that sum over a batch, by giving each loss a sample once and twice.
-
-    Returns:
-        The names of these terms; and descriptions of those that are neither a sum nor a mean.
-    """
-    declared = [name for name, term in model.loss_terms(2).items() if term.values > 1]
-    if not isinstance(sample.get("gt"), Tensor):
-        return declared, []
-    generator = torch.Generator().manual_seed(0)
-    pair = torch.rand((2, 1, *sample["gt"].shape), generator=generator).to(model.device)
-    summed = set(declared)
-    others = []
-    for name, criterion in model.criteria.items():
-        try:
-            once = _terms_of(name, criterion, pair[0], pair[1])
-            twice = _terms_of(name, criterion, torch.cat([pair[0]] * 2), torch.cat([pair[1]] * 2))
-        except Exception as error:  # it takes other tensors than two images; its attribute reduction decides
-            log.debug("train.losses.%s: could not be probed: %s", name, error)
-            continue
-        for term, value in once.items():
-            if value == 0 or not math.isfinite(value):
-                continue
-            if math.isclose(twice[term], 2 * value, rel_tol=0.02):
-                summed.add(term)
-            elif math.isclose(twice[term], value, rel_tol=0.02):
-                summed.discard(term)
-            else:
-                others.append(f"the loss {term}, which is neither a sum nor a mean over the batch")
-    return sorted(summed), others
-
-
-@torch.no_grad()
-def _terms_of(name: str, criterion: Any, restored: Tensor, target: Tensor) -> dict[str, float]:
-    return {term: float(value) for term, value in terms_of_pair(name, criterion, restored, target).items()}
-
-
-def _parts_that_see_the_batch(model: RestorationModel) -> list[str]:
-    """Describe what makes the result of a sample depend on the other samples of its batch."""
-    parts = [
-        f"the batch norms of {name}"
-        for name, network in model.trained_networks().items()
-        if any(isinstance(module, torch_private.BatchNorm) for module in network.modules())
-    ]
-    drop_paths = [module for module in model.network_g.modules() if isinstance(module, StochasticDepth)]
-    if any(each.drop_rate and not each.per_sample for each in drop_paths):
-        parts.append("the drop path of network_g, which is drawn once a batch")
-    parts += [type(augment).__name__ for augment in model.batch_augments if augment.mixes]
-    if model.options.training.relativistic:
-        parts.append("the relativistic GAN loss")
-    return parts
+# ---------------------------------------------------------------- the log
 
 
 def _parts_that_see_the_order(model: RestorationModel) -> list[str]:
@@ -272,6 +249,8 @@ def _parts_that_see_the_order(model: RestorationModel) -> list[str]:
     parts = []
     if model.batch_augments:
         parts.append("the random numbers of train.batch_augment")
+    if draws_once_a_batch(model):
+        parts.append("the random numbers of the drop path of network_g")
     for name, network in model.trained_networks().items():
         if any("Drop" in type(module).__name__ for module in network.modules()):
             parts.append(f"the random numbers of any dropout in {name}")
@@ -282,18 +261,13 @@ def _parts_that_see_the_order(model: RestorationModel) -> list[str]:
     return parts
 
 
-def _describe(phase: Phase, model: RestorationModel, per_batch: list[str]) -> None:
+def _describe(phase: Phase, model: RestorationModel) -> None:
     """Log the choice for a phase, and in what its steps differ from the recipe's."""
     size = phase.section.batch_size_per_gpu
     log.info(
         "train.fit_batch: from step %d, a step takes the recipe's %d samples in %d batches of %d",
         phase.first, phase.samples, phase.batches, size,
     )  # fmt: skip
-    if size != phase.recipe_batch and per_batch:
-        log.info(
-            "train.fit_batch: the steps cannot equal the recipe's: batches of %d instead of %d change %s",
-            size, phase.recipe_batch, ", and ".join(per_batch),
-        )  # fmt: skip
     is_like_the_recipe = size == phase.recipe_batch and phase.batches == dist.world_size()
     parts = _parts_that_see_the_order(model)
     if parts and not is_like_the_recipe:

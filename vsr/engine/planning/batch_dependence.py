@@ -1,0 +1,242 @@
+"""Find out how a step depends on the division of its samples into batches, which train.fit_batch chooses.
+
+A loss term is tried on two different samples, alone and together. The result shows a sum, a mean, or neither.
+"""
+
+import contextlib
+import logging
+import math
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import asdict, dataclass
+from functools import partial
+from typing import Any, Literal
+
+import torch
+from torch import Tensor, nn
+
+from vsr.archs.nafssr import StochasticDepth
+from vsr.data.batch_augment import augment_batch
+from vsr.data.sample import collated
+from vsr.engine.guards.memory import trial_step
+from vsr.engine.steps import PhaseSample
+from vsr.interfaces import outputs_of
+from vsr.models.restoration import Batch, RestorationModel
+from vsr.models.support.criteria import terms_of_pair
+from vsr.models.support.own_code import replaces
+from vsr.processes import dist, logs
+from vsr.utils import torch_private
+from vsr.utils.memory import empty_cache
+from vsr.utils.seeds import keeping_random_state, seed_torch
+
+TOLERANCE = 0.005  # of the value of a term; a GPU may round otherwise for another batch size
+STANDARD_ERRORS = 4  # the further tolerance for a term that draws random numbers
+DRAWS = (24, 96)  # of such a term: at first, and if that has not told a sum from a mean
+
+Kind = Literal["sum", "mean", "other", "unknown"]
+Terms = Callable[[Sequence[Batch]], Mapping[str, Tensor]]  # the loss terms of a batch of these samples
+
+
+@dataclass(frozen=True)
+class Dependence:
+    """What another batch size than the recipe's changes.
+
+    Args:
+        summed: The terms that sum over a batch. A factor gives them the recipe's gradient.
+        obstacles: Descriptions of the parts for which no factor does that.
+        allows_growth: Whether a batch may be larger than the recipe's.
+    """
+
+    summed: list[str]
+    obstacles: list[str]
+    allows_growth: bool
+
+
+def dependence_of(model: RestorationModel, phases: Sequence[PhaseSample], *, own_terms: bool) -> Dependence:
+    """Examine a model that is discarded afterwards. All processes call it, and get the result of rank 0.
+
+    Args:
+        own_terms: Also try the terms that the model class adds; otherwise they count as means.
+    """
+    found = None
+    if dist.is_main():
+        with dist.alone(), dist.hidden(), keeping_random_state(), logs.muted(logging.WARNING):
+            found = asdict(_examine(model, phases, own_terms=own_terms))
+        empty_cache()
+    dist.wait_for_all()
+    return Dependence(**dist.broadcast_json(found))
+
+
+def _examine(model: RestorationModel, phases: Sequence[PhaseSample], *, own_terms: bool) -> Dependence:
+    obstacles = _parts_that_see_the_batch(model)
+    kinds: dict[str, Kind] = {name: "sum" if term.values > 1 else "mean" for name, term in model.loss_terms(2).items()}
+    of_pairs, is_complete = _kinds_of_losses(model, phases[0].sample)
+    kinds |= of_pairs
+
+    has_own_losses = replaces(model, "losses")
+    if own_terms and (has_own_losses or not is_complete):
+        try:
+            of_model = _kinds_in_steps(model, phases)
+        except Exception as error:  # the user's code may raise anything, and two samples may not fit
+            of_model = {}
+            if has_own_losses:
+                cause = str(error).partition("\n")[0]
+                obstacles.append(f"perhaps the terms of {type(model).__name__}, which could not be tried ({cause})")
+        # An unknown term of train.losses stays what its attribute reduction says.
+        kinds |= {name: kind for name, kind in of_model.items() if kind != "unknown" or name not in kinds}
+
+    for name, kind in kinds.items():
+        if kind == "other":
+            obstacles.append(f"the loss {name}, which is neither a sum nor a mean over the batch")
+        elif kind == "unknown":
+            obstacles.append(f"perhaps the loss {name}, which was 0 or too random in all trials")
+    summed = sorted(name for name, kind in kinds.items() if kind == "sum")
+    if summed and not obstacles and _bypasses_the_step(model, phases[0]):
+        obstacles.append(f"the sums in {', '.join(summed)}, which the own step of {type(model).__name__} computes")
+    return Dependence(summed, obstacles, allows_growth=not (obstacles or draws_once_a_batch(model)))
+
+
+def _parts_that_see_the_batch(model: RestorationModel) -> list[str]:
+    """Describe what makes the result of a sample depend on the other samples of its batch."""
+    parts = [
+        f"the batch norms of {name}"
+        for name, network in model.trained_networks().items()
+        if any(map(_normalises_by_batch, network.train().modules()))
+    ]
+    parts += [type(augment).__name__ for augment in model.batch_augments if augment.mixes]
+    if model.options.training.relativistic:
+        parts.append("the relativistic GAN loss")
+    return parts
+
+
+def _bypasses_the_step(model: RestorationModel, first: PhaseSample) -> bool:
+    """Return whether a model class trains without vsr's step, in which the sums get their factor."""
+    if not replaces(model, "train_step", "accumulate"):
+        return False
+    trial_step(model, first.phase, [first.phase.batch_of(first.sample, 1)])
+    return not model._has_augmented
+
+
+def _normalises_by_batch(module: nn.Module) -> bool:
+    """A network may keep a batch norm in eval mode while it trains, which then uses its stored statistics."""
+    return isinstance(module, torch_private.BatchNorm) and (module.training or module.running_mean is None)
+
+
+def draws_once_a_batch(model: RestorationModel) -> bool:
+    """Return whether a drop path drops whole batches. Their size keeps the expected gradient, but not its noise."""
+    drop_paths = [module for module in model.network_g.modules() if isinstance(module, StochasticDepth)]
+    return any(each.drop_rate and not each.per_sample for each in drop_paths)
+
+
+# ---------------------------------------------------------------- sums and means
+
+
+def _kinds_of_losses(model: RestorationModel, sample: Batch) -> tuple[dict[str, Kind], bool]:
+    """Try each loss of train.losses on noise, without the network; also return whether that has worked for all."""
+    if not isinstance(sample.get("gt"), Tensor):
+        return {}, not model.criteria
+    noise = torch.rand((2, *sample["gt"].shape), generator=torch.Generator().manual_seed(0)).to(model.device)
+    kinds: dict[str, Kind] = {}
+    is_complete = True
+    for name, criterion in model.criteria.items():
+        terms_of = partial(_terms_of_pairs, name, criterion)
+        try:
+            kinds |= _kinds(terms_of, {"restored": noise[0], "gt": noise[1]}, model.device)
+        except Exception:  # it takes other tensors than two images
+            is_complete = False
+        is_complete &= not hasattr(criterion, "of_step")
+    known = {name: kind for name, kind in kinds.items() if kind != "unknown"}
+    return known, is_complete and known == kinds
+
+
+@torch.no_grad()
+def _terms_of_pairs(name: str, criterion: nn.Module, samples: Sequence[Batch]) -> Mapping[str, Tensor]:
+    restored, target = (torch.stack([sample[key] for sample in samples]) for key in ("restored", "gt"))
+    return terms_of_pair(name, criterion, restored, target)
+
+
+def _kinds_in_steps(model: RestorationModel, phases: Sequence[PhaseSample]) -> dict[str, Kind]:
+    """Try the terms as the model class computes them. A term may set in late, so try the end of the run, too."""
+    seed_torch(0, model.device)
+    with torch.no_grad():
+        for parameter in model.network_g.parameters():
+            if not parameter.any():  # such a layer may make a term 0, which is both a sum and a mean
+                parameter.normal_(std=0.01)
+    kinds: dict[str, Kind] = {}
+    for step in sorted({phases[0].phase.first, phases[-1].phase.last}):
+        for name, kind in _kinds(partial(_terms_of_step, model, step), phases[0].sample, model.device).items():
+            if kinds.get(name, "unknown") == "unknown":
+                kinds[name] = kind
+            elif kind not in ("unknown", kinds[name]):
+                kinds[name] = "other"
+    return kinds
+
+
+def _terms_of_step(model: RestorationModel, step: int, samples: Sequence[Batch]) -> Mapping[str, Tensor]:
+    def terms() -> Mapping[str, Tensor]:
+        batch = model.prepare(collated(list(samples)))
+        if model.frozen_teacher:
+            batch = model.frozen_teacher.with_gt(batch)
+        augments = [augment for augment in model.batch_augments if not augment.mixes]  # others may add entries
+        batch = augment_batch(augments, batch, (torch.initial_seed(), step, 0, 0), model.network_spec.flow_inputs)
+        if model.frozen_teacher:
+            batch = model.frozen_teacher.add_teacher_targets(batch)
+        return model.losses(outputs_of(model.forward(batch)), batch, step)
+
+    model.network_g.train()  # some networks return their further outputs only then
+    for module in model.network_g.modules():
+        if isinstance(module, torch_private.BatchNorm):  # it is an obstacle of its own
+            module.eval()
+    with contextlib.suppress(RuntimeError), torch.no_grad():  # two samples then fit where one trains
+        return terms()
+    return terms()  # a term may take a gradient itself
+
+
+def _kinds(terms_of: Terms, sample: Batch, device: torch.device) -> dict[str, Kind]:
+    """Compare each term of a batch of two samples with the sum of its values for each of them."""
+    other = {name: _dimmed(entry) for name, entry in sample.items()}
+
+    def draw(seed: int) -> dict[str, tuple[float, float]]:
+        values = []
+        for samples in ([sample], [other], [sample, other]):
+            seed_torch(seed, device)
+            values.append({name: float(term.detach()) for name, term in terms_of(samples).items()})
+        one, two, both = values
+        return {name: (one.get(name, 0) + two.get(name, 0), value) for name, value in both.items()}
+
+    draws = [draw(0), draw(1)]
+    if draws[0] == draws[1]:
+        return _kinds_by(draws)
+    for count in DRAWS:
+        draws += map(draw, range(len(draws), count))
+        kinds = _kinds_by(draws)
+        if "unknown" not in kinds.values():
+            break
+    return kinds
+
+
+def _kinds_by(draws: Sequence[Mapping[str, tuple[float, float]]]) -> dict[str, Kind]:
+    """Judge each term by its draws: the sum of its values for two samples, and its value for both together."""
+    kinds: dict[str, Kind] = {}
+    for name in draws[0]:
+        apart, together = torch.tensor([each[name] for each in draws if name in each], dtype=torch.float64).T
+        is_sum = _agree(together, apart)
+        is_mean = _agree(together, apart / 2)
+        if is_sum != is_mean:
+            kinds[name] = "sum" if is_sum else "mean"
+        else:
+            kinds[name] = "unknown" if is_sum else "other"
+    return kinds
+
+
+def _agree(values: Tensor, expected: Tensor) -> bool:
+    """Return whether two series have the same mean, as far as rounding and their own noise show."""
+    errors = values - expected
+    noise = errors.std(correction=0) / math.sqrt(len(errors))
+    return bool(errors.mean().abs() <= TOLERANCE * values.mean().abs() + STANDARD_ERRORS * noise)
+
+
+def _dimmed(entry: Any) -> Any:
+    """Return an entry for a second sample. Equal samples would let the root of a mean, for example, pass as a mean."""
+    if not isinstance(entry, Tensor) or entry.dim() < 3 or entry.dtype == torch.bool:
+        return entry
+    return (entry.double() / 4).to(entry.dtype)
