@@ -15,9 +15,10 @@ from typing import Any
 from vsr import registry
 from vsr.config import Options
 from vsr.config.dump import to_data
+from vsr.config.findings import found
 from vsr.utils.logins import without_logins
 from vsr.utils.plain_trees import tree_leaves
-from vsr.utils.source_files import Files, Source, file_of, files_of, is_users, module_of, source_of
+from vsr.utils.source_files import NOT_LOADED, Files, Source, file_of, files_of, is_users, module_of, source_of
 
 log = logging.getLogger(__name__)
 
@@ -31,6 +32,17 @@ _READ_BY_OTHERS = stat.S_IRGRP | stat.S_IROTH
 def files_of_run(options: Options) -> Files:
     """Return the files that the options lead to: ``imports``, those of the named classes, and their imports."""
     return files_of(_named_entries(options), [*options.imports, *_modules_of_fork(options.basicsr)])
+
+
+def check_loaded_code(files: Files) -> None:
+    """Refuse files that were edited after Python imported them: the record would describe code that has not run."""
+    if edited := [name for name, text in files.items() if NOT_LOADED in text]:
+        found(
+            "edited_module",
+            f"{', '.join(edited)}: was edited after Python imported it, so the older code would run, and the newer "
+            "text would be stored. Reload the module, or restart Python",
+            is_new=True,
+        )
 
 
 def has_own_code(options: Options) -> bool:

@@ -2,17 +2,17 @@
 
 import ast
 import contextlib
+import dis
 import functools
 import hashlib
 import importlib.machinery
 import importlib.util
 import inspect
 import json
-import logging
 import re
 import sys
 import textwrap
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -21,12 +21,11 @@ from typing import Any
 
 from vsr.utils.provenance import short_digest
 
-log = logging.getLogger(__name__)
-
 Files = dict[str, str]  # the text of each file, by its path from where it is imported: 'my_lab/nets.py'
 Source = dict[str, str]  # the digest of each top-level definition, by 'MODULE.NAME': 'my_lab.nets.Gate'
 
 NO_FILE = "# vsr found no file for this module. These are the methods of its classes.\n"
+NOT_LOADED = "# This file was edited after its import. The code that has run has the digest:\n"
 
 _PACKAGE = Path(__file__).parents[1]
 _NOT_THE_USERS = frozenset({"vsr", "torch", *sys.stdlib_module_names}) - {"__main__"}
@@ -242,16 +241,15 @@ def text_of(name: str, path: Path) -> str:
     spec = members.get("__spec__")
     codes = [] if name == "__main__" else _codes_in(members, name)  # a script defines its functions while it runs
     known = _loaded.get(name)
-    if known and known.spec is spec and known.codes == codes:
+    if known and known.spec is spec and known.codes == codes and NOT_LOADED not in known.text:
         return known.text
 
     text = _read(path)
     is_plain = type(getattr(spec, "loader", None)) is importlib.machinery.SourceFileLoader  # others may rewrite code
-    if is_plain and not _defines(text, [code for code in codes if code.co_filename == str(path)]):
-        log.warning(
-            "%s: was edited after Python imported it. The older code runs, but vsr compares and stores the newer text. "
-            "Reload the module, or restart Python", path,
-        )  # fmt: skip
+    own_codes = [code for code in codes if code.co_filename == str(path)]
+    if is_plain and not _defines(text, own_codes):  # as a statement, it keeps the records of the two versions apart
+        digest = short_digest(json.dumps(list(map(_compiled, own_codes))).encode())
+        text += f"\n{NOT_LOADED}{digest!r}\n"
     _loaded[name] = _Loaded(spec, codes, text)
     return text
 
@@ -292,13 +290,22 @@ def _defines(text: str, loaded: Sequence[CodeType]) -> bool:
         return not loaded
     for code in codes:  # which grow
         codes += filter(inspect.iscode, code.co_consts)
-    return set(map(_outline, loaded)) <= set(map(_outline, codes))
+    names = {code.co_qualname for code in codes}
+    # A reload leaves the functions in the module that the text has lost or renamed.
+    differing = [code for code in loaded if code.co_qualname in names and code not in codes]
+    return not differing or set(map(_outline, differing)) <= set(map(_outline, codes))
 
 
 def _outline(code: CodeType) -> tuple[object, ...]:
-    """Return the names and numbers in a function. Its bytecode differs if %autoreload has compiled it alone."""
-    numbers = frozenset(value for value in code.co_consts if type(value) in (int, float))
-    return code.co_name, frozenset(code.co_names), numbers
+    """Return the names, constants and operators of a function. Its bytecode differs if %autoreload has compiled it."""
+    parts: Counter[object] = Counter()
+    for instruction in dis.get_instructions(code):
+        value = instruction.argval
+        if instruction.opname in ("BINARY_OP", "COMPARE_OP"):
+            parts[instruction.argrepr] += 1
+        elif instruction.opname.endswith(("_CONST", "_SMALL_INT")) and value is not None:
+            parts[_outline(value) if inspect.iscode(value) else json.dumps(_compiled(value))] += 1
+    return code.co_qualname, frozenset(code.co_names), frozenset(parts.items())
 
 
 # --- what a text defines and imports: comments and layout do not count -----------------------------
