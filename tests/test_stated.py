@@ -1,6 +1,7 @@
 """What the user states is used, and a result stays the one that it was."""
 
 import contextlib
+import importlib
 import logging
 import pickle
 import shutil
@@ -19,7 +20,7 @@ from vsr.models import VideoModel
 from vsr.processes import dist
 from vsr.registry import METRICS, MODELS, NETWORKS
 from vsr.runs.weights.tested import options_for_weights
-from vsr.utils.source_files import text_of
+from vsr.utils.source_files import NOT_LOADED, text_of
 
 SHORT = {"train.total_iter": 2, "train.scheduler": None, "val.val_freq": 1}
 LAB = """
@@ -199,11 +200,32 @@ def test_the_stored_text_follows_the_loaded_code(lab, tmp_path, log):
     assert not log.text
 
 
-def test_an_edit_between_the_import_and_the_run_is_reported(lab, tmp_path, log):
+@pytest.mark.parametrize(("old", "new"), [("relu", "sigmoid"), ("GAIN * super", "GAIN + super"), ("in forward", "in")])
+def test_an_edit_between_the_import_and_the_run_is_refused(tiny, lab, tmp_path, old, new):
+    (tmp_path / "stated_lab.py").write_text(LAB.replace(old, new))
+    with pytest.raises(ValueError, match=r"stated_lab\.py: was edited after Python .* accept: \[edited_module\]"):
+        vsr.train(tiny, OF_LAB)
+
+
+def test_an_accepted_edit_is_not_stored_as_the_code_that_ran(tiny, lab, tmp_path):
+    (tmp_path / "stated_lab.py").write_text(LAB.replace("relu", "sigmoid"))
+    run = vsr.train(tiny, {**OF_LAB, "accept": ["edited_module"], "datasets.val": None})
+    assert NOT_LOADED in (run.folder / "source_code/stated_lab.py").read_text()
+
+
+def test_comments_an_undone_edit_and_a_reload_are_no_edit(lab, tmp_path):
     file = tmp_path / "stated_lab.py"
     file.write_text(LAB.replace("relu", "sigmoid"))
-    text_of("stated_lab", file)
-    assert "was edited after Python imported it" in log.text
+    assert NOT_LOADED in text_of("stated_lab", file)
+    commented = LAB.replace("def helper(x):", '# a comment\n\ndef helper(x):\n    """A docstring."""')
+    file.write_text(commented)
+    assert text_of("stated_lab", file) == commented
+
+    renamed = LAB.replace("helper", "assistant")  # the module keeps the old function
+    file.write_text(renamed)
+    NETWORKS.remove("LabNet")
+    importlib.reload(lab)
+    assert text_of("stated_lab", file) == renamed
 
 
 def test_a_run_opens_without_its_data_and_its_code(tiny, lab, clips, tmp_path, log):

@@ -17,6 +17,7 @@ from vsr.config import OptionError, Options, StageOptions, load_options
 from vsr.config.dump import key_in, to_data
 from vsr.config.load import Source
 from vsr.config.traits import trait_at
+from vsr.engine.checks.in_advance import check_in_advance
 from vsr.engine.machines.checks import check_start, starts_over
 from vsr.engine.machines.folders import check_run_folder
 from vsr.engine.planning.hours_to_steps import Unplanned, plan_hours, stored_budget
@@ -163,6 +164,7 @@ def train_all_stages(
     for stage in stages[:first]:
         log.info("--all-stages: skipping %s; the stage after it has its weights", stage.file)
     for before, after in itertools.pairwise(stages[first:]):
+        check_in_advance(after.options)
         check_next_stage(before.options, after.options)
     if hours is not None:
         _share_hours(stages, first, 3600 * hours, device, began=began)

@@ -1,19 +1,24 @@
 """Find the weights that a run starts from or a test uses, by the stages of a recipe."""
 
 import logging
+from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 
 from vsr.config import Options, StageOptions, load_options
-from vsr.config.dump import flatten
+from vsr.config.dump import flatten, is_within, key_in, to_data
+from vsr.config.findings import found
 from vsr.engine.planning.kept_options import kept_values, with_kept
+from vsr.engine.planning.reference_batch import samples_a_step
+from vsr.engine.planning.scaling import budget_by_fraction
 from vsr.engine.records import record_of
+from vsr.processes import logs
 from vsr.reports.ema_lag import decay_of_run, log_lagging_average
 from vsr.runs.checkpoints import start_of, step_of
-from vsr.runs.conflicts import described
-from vsr.runs.differences import differences
+from vsr.runs.conflicts import SHARING_A_STEP, described, is_of_length
+from vsr.runs.differences import Difference, differences
 from vsr.runs.folder import best_weights, is_test, newest_weights, numbered_weights, read_options, run_root
-from vsr.runs.record import TRAINING, read_record
+from vsr.runs.record import TRAINING, Record, read_record
 from vsr.runs.source import files_of_run
 from vsr.runs.status import status_of
 from vsr.runs.weights.of_run import run_weights
@@ -48,8 +53,14 @@ def starting_weights(options: Options, earlier_stage: Options | None = None) -> 
             f"path.pretrain_network_g.stage: expected {named.weights} weights of {named.stage} in {_models(before)}, "
             f"found none. Run that stage first: train.py -opt {named.stage}; or all stages by vsr train --all-stages"
         )
-    _check_finished(named, before, weights)
-    if earlier_stage is None and before.train:  # otherwise the caller has compared it, and may have refused it
+    if shortfall := _shortfall(named, before):
+        if named.weights != "best" and "stale_stage" not in options.accept:
+            raise ValueError(
+                f"path.pretrain_network_g.stage: {shortfall}. Continue that run, or name a checkpoint: "
+                f"path.pretrain_network_g={weights}"
+            )
+        log.info("path.pretrain_network_g.stage: %s. Using its weights so far", shortfall)
+    if options.train is None and before.train:  # a training is refused by ``check_stage``
         _log_changes(named, before, options)
     if options.path.param_key_g != "params":
         log_lag_of_run(run_root(before), step_of(weights) or 0, "path.pretrain_network_g.stage: its weights are")
@@ -63,18 +74,64 @@ def log_lag_of_run(root: Path, step: int, what: str) -> None:
     log_lagging_average(decay_of_run(root, stated), step, what)
 
 
-def _log_changes(named: StageOptions, before: Options, options: Options) -> None:
-    """Log it if a stage was not trained as its file says, with the budget of this run. The user may have meant that."""
+def check_stage(options: Options, overrides: Sequence[str] = ()) -> None:
+    """Refuse a new run whose earlier stage is unfinished, or was not trained as its option file says now.
+
+    Args:
+        overrides: Those of this run. The stage may have been trained with some of them.
+    """
+    named = options.path.pretrain_network_g
+    if not isinstance(named, StageOptions):
+        return
+    with logs.muted(logging.WARNING):  # ``starting_weights`` logs the same
+        before = load_options(named.stage, kind="train")
     root = run_root(before)
-    trained = read_record(root)
+    if before.train is None or root == run_root(options) or newest_weights(_models(before)) is None:
+        return  # ``starting_weights`` says what is wrong
+    if shortfall := _shortfall(named, before):
+        found("stale_stage", f"path.pretrain_network_g.stage: {shortfall}. Continue that run, or name a checkpoint")
+    elif changes := _changes_of_stage(before, options, overrides):
+        found(
+            "stale_stage",
+            f"path.pretrain_network_g.stage: the weights in {root} were not trained as {named.stage} says: "
+            f"{described(changes)}. Train both stages by vsr train --all-stages --fresh, which archives their "
+            f"folders. Or name the stage as it was trained: path.pretrain_network_g.stage={root / OPTIONS}",
+        )
+
+
+def _log_changes(named: StageOptions, before: Options, options: Options) -> None:
+    if changes := _changes_of_stage(before, options):
+        log.info("%s was not trained as %s says: %s", run_root(before), named.stage, described(changes))
+
+
+def _changes_of_stage(before: Options, options: Options, overrides: Sequence[str] = ()) -> list[Difference]:
+    """Return how the run of a stage differs from its file ``before``, in what the later run does not ask for, too."""
+    trained = read_record(run_root(before))
+    before = with_kept(before, kept_values(before, trained.options))
     files = files_of_run(before)
-    asked = [record_of(each, files, {}) for each in (before, with_budget_of(before, options))]
-    if changes := min((differences(trained, each, TRAINING) for each in asked), key=len):
-        log.info(
-            "path.pretrain_network_g.stage: the weights in %s were not trained as %s says: %s. If that is not "
-            "intended, train both stages again: vsr train --all-stages --fresh, which archives their folders",
-            root, named.stage, described(changes),
-        )  # fmt: skip
+    unlike_this_run = [change.key for change in differences(trained, Record(options=to_data(options)))]
+    overridden = [key_in(override) for override in overrides]
+
+    def changes_from(asked: Options) -> list[Difference]:
+        now = replace(record_of(asked, files, {}), samples=samples_a_step(asked))
+        is_long_enough = _is_long_enough(trained, asked)
+        changes = []
+        for change in differences(trained, now, TRAINING):
+            is_shared = is_within(change.key, overridden) and change.key not in unlike_this_run
+            keeps_the_steps = change.key in SHARING_A_STEP and trained.samples == now.samples
+            is_longer = is_long_enough and is_of_length(change, now, trained)
+            if not (is_shared or keeps_the_steps or is_longer or change.part == "samples"):  # processes may differ
+                changes.append(change)
+        return changes
+
+    return min(changes_from(before), changes_from(with_budget_of(before, options)), key=len)
+
+
+def _is_long_enough(trained: Record, asked: Options) -> bool:
+    """Return whether a run has at least the steps of these options. Hours are not compared: stages divide them."""
+    if asked.training.hours is not None:
+        return (trained.options.get("train") or {}).get("hours") is not None
+    return (trained.steps or 0) >= budget_by_fraction(asked).steps
 
 
 def with_budget_of(options: Options, last: Options) -> Options:
@@ -93,22 +150,13 @@ def is_finished(options: Options) -> bool:
     return status.finished and newest_weights(_models(options)) is not None
 
 
-def _check_finished(named: StageOptions, before: Options, weights: Path) -> None:
-    """Raise ValueError if a stage has not reached the last step that it was started with; warn for best weights."""
-    root = run_root(before)
-    status = status_of(root, before)
+def _shortfall(named: StageOptions, before: Options) -> str:
+    """Describe a stage that has not reached the last step that it was started with; '' if it has."""
+    status = status_of(run_root(before), before)
     done = max(numbered_weights(_models(before)), default=None)  # the weights are taken, with or without their state
-    if done is None or before.train is None or status.stopped_early:
-        return
-    total = status.last_step or done
-    text = f"expected {named.stage} to be finished at step {total}, found step {done}"
-    if done < total and named.weights == "best":
-        log.info("path.pretrain_network_g.stage: %s. Using its best weights so far", text)
-    elif done < total:
-        raise ValueError(
-            f"path.pretrain_network_g.stage: {text}. Continue that run, or name a checkpoint: "
-            f"path.pretrain_network_g={weights}"
-        )
+    if done is None or before.train is None or status.stopped_early or done >= (status.last_step or done):
+        return ""
+    return f"expected {named.stage} to be finished at step {status.last_step}, found step {done}"
 
 
 def for_test(options: Options, *, named: bool | None = None) -> Options:

@@ -60,7 +60,7 @@ def test_a_run_that_finish_ends_during_a_freeze_says_so(tiny, tmp_path, caplog):
     overrides = ["train.total_iter=100", "train.scheduler={type: WarmupStableDecayLR}", frozen_until(tiny, 50)]
     (tmp_path / "experiments/tiny").mkdir(parents=True)
     (tmp_path / "experiments/tiny/FINISH").write_text("2\n")  # the decay begins after step 2
-    train(load_options(tiny, [*overrides, "datasets.val=", "accept=[random_frozen]"]))
+    train(load_options(tiny, [*overrides, "datasets.val=", "accept=[random_frozen, never_thawed]"]))
     assert "the run ends at step 3: train.freeze.until is 50" in caplog.text
 
 

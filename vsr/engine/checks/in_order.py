@@ -8,8 +8,8 @@ from collections.abc import Sequence
 from vsr.data.inventory import compare_inventories
 from vsr.data.loading.bad_samples import with_advice_on_bad_files
 from vsr.engine.building import BuiltRun
-from vsr.engine.checks.sanity import check_frozen, check_rates
-from vsr.engine.checks.unreached import log_early_stop, log_unreached
+from vsr.engine.checks.sanity import check_frozen, check_losses_are_read, check_rates
+from vsr.engine.checks.unreached import check_thawing, log_early_stop, log_unreached
 from vsr.engine.evaluation.definitions import restores_itself
 from vsr.engine.evaluation.methods import network_of
 from vsr.engine.evaluation.sets import LoadedSet
@@ -21,6 +21,7 @@ from vsr.models.support.criteria import check_parameters
 from vsr.processes import dist
 from vsr.processes.transfer import on_rank_0
 from vsr.reports.ema_lag import log_lagging_average
+from vsr.runs.source import check_loaded_code
 from vsr.runs.validations import ValidationState, read_state
 
 
@@ -32,9 +33,13 @@ def check_first_step(run: BuiltRun) -> None:
     if has_steps:
         resumed = run.folder.resumed
         is_longer = bool(resumed and resumed[1].steps != plan.last_step)
+        check_loaded_code(run.folder.files)
         check_rates(model, plan.start, is_new=is_longer)
         check_parameters(model.criteria)
+        check_losses_are_read(model, run.folder.files)
         on_rank_0(lambda: check_frozen(model, plan.start))
+        is_cut = plan.budget.ended_at is not None  # --finish must always end a run
+        check_thawing(model.options, steps_before=resumed[1].steps if resumed and not is_cut else None)
         log_unreached(model.options)
     with with_advice_on_bad_files():
         check_validation(model, run.val_sets, run.folder, is_finished=not has_steps)

@@ -2,6 +2,7 @@
 
 import logging
 import math
+import re
 from collections.abc import Callable, Mapping
 
 import torch
@@ -11,7 +12,9 @@ from vsr.config import Options
 from vsr.config.findings import found
 from vsr.engine.planning.scaling import curve_factor
 from vsr.models.restoration import RestorationModel
+from vsr.models.support.own_code import replaces
 from vsr.registry import NETWORKS
+from vsr.utils.source_files import Files
 from vsr.utils.text import and_more
 from vsr.weights.build import build_network
 
@@ -21,10 +24,11 @@ IDLE = 0.01  # share of the full rate, and of the run's steps, below which eithe
 SAMPLED_STEPS = 10_000  # at which the learning rate is checked
 # The arguments that hold the length of a schedule: in vsr's schedules, then in those of PyTorch and of users.
 LENGTHS_OF_SCHEDULES = ("periods", "T_max", "total_iter", "total_iters", "total_steps", "max_iter", "decay_steps")
+_WAYS_TO_THE_LOSSES = re.compile(r"""[.'"](losses|criteria|_terms_of_loss)\b""")
 
 
 def check_rates(model: RestorationModel, start: int, *, is_new: bool) -> None:
-    """Refuse steps after ``start`` that cannot change network_g, as they lie beyond the end of the schedule."""
+    """Refuse steps after ``start`` that lie beyond the end of the schedule, and change nothing or undo its decay."""
     train = model.options.training
     total = train.total_iter
     if not train.optim_g.args["lr"]:
@@ -51,8 +55,15 @@ def check_rates(model: RestorationModel, start: int, *, is_new: bool) -> None:
             stride = max(1, (total - end) // SAMPLED_STEPS)
             highest = max(map(model.rate, (*range(end + 1, total, stride), total)))
             text = f"train.scheduler.{name}: the schedule ends at step {end}, before train.total_iter ({total})"
-            if highest < IDLE * train.optim_g.args["lr"] and total - end > IDLE * total:
+            is_long = total - end > IDLE * total
+            if is_long and highest < IDLE * train.optim_g.args["lr"]:
                 found("idle_steps", f"{text}; the rate then stays at {highest:.3g} or less. {advice}", is_new=is_new)
+            elif is_long and name == "T_max" and highest > 2 * model.rate(end + 1):  # a cosine turns round
+                found(
+                    "idle_steps",
+                    f"{text}; the rate then rises again, and is up to {highest:.3g}. {advice}",
+                    is_new=is_new,
+                )
             else:
                 log.info("%s; the rate then is up to %.3g", text, highest)
             return
@@ -66,6 +77,19 @@ def steps_at_rate_zero(rate: Callable[[int], float], first: int, last: int) -> t
         return None
     begin = next((step for step in range(zero, first - 1, -1) if rate(step) != 0), first - 1) + 1
     return begin, next((step for step in range(zero, last + 1) if rate(step) != 0), last + 1) - 1
+
+
+def check_losses_are_read(model: RestorationModel, files: Files) -> None:
+    """Refuse train.losses if a model class has its own ``losses``, and no line of the user's files can reach them."""
+    if not model.criteria or not replaces(model, "losses"):
+        return
+    users_code = "\n".join(text for name, text in files.items() if not name.startswith("vsr/"))
+    if not _WAYS_TO_THE_LOSSES.search(users_code):
+        found(
+            "unapplied_option",
+            f"train.losses: {', '.join(model.criteria)} would not be computed, as {type(model).__name__}.losses "
+            "replaces them. Add the terms of super().losses(outputs, batch, step) there, or set train.losses: null",
+        )
 
 
 def check_frozen(model: RestorationModel, start: int) -> None:

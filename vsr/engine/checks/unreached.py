@@ -1,4 +1,4 @@
-"""Log all that the options plan for steps after the end of a run, however the run was shortened."""
+"""Refuse or log what the options plan for steps after the end of a run, however the run was shortened."""
 
 import logging
 import math
@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from vsr.config import Options
+from vsr.config.findings import found
 from vsr.config.steps import step_options
 from vsr.engine.planning.scaling import curve_factor
 from vsr.engine.planning.size_schedule import phases_of
@@ -24,6 +25,25 @@ _CONSEQUENCES = {
     "train.warmup_iter": "the learning rate never reaches its full value",
 }
 _WITH_OWN_RULE = (_SCHEDULER, "datasets.train.schedule.", "datasets.train.iters.", "train.net_d_init_iters")
+
+
+def check_thawing(options: Options, *, steps_before: int | None = None) -> None:
+    """Refuse parameters that wait for a step after the last one; ``options`` has the numbers of steps of the run.
+
+    Args:
+        steps_before: The length with which a run has begun. If that had the step, this start is to blame.
+    """
+    train = options.training
+    until = train.freeze.until if train.freeze else None
+    # A run of one step is a trial that has no room for two phases, however its steps are scaled.
+    if until is not None and 1 < train.total_iter < until:
+        found(
+            "never_thawed",
+            f"train.freeze.until (tsa_iter, fix_flow): expected a step up to the last one, {train.total_iter}, got "
+            f"{until}, so the run would never train the frozen parameters. Shorten the recipe by --fraction instead of "
+            "train.total_iter, lower until, or set train.freeze: null. To keep them frozen, set until: null",
+            is_new=until <= (steps_before or 0),
+        )
 
 
 def log_unreached(options: Options) -> None:

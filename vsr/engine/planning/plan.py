@@ -10,15 +10,18 @@ from typing import Any
 
 import torch
 
-from vsr.config import Component, Options, dump_options
+from vsr.config import Component, Options, StageOptions, dump_options
 from vsr.config.dump import stored_options
 from vsr.config.effects import differences
+from vsr.config.findings import refusing
 from vsr.engine.planning.early_finish import answer_request, ended_at
 from vsr.engine.planning.kept_options import kept_values, with_kept
-from vsr.engine.planning.reference_batch import batch_factor, report_batch, samples_a_step
+from vsr.engine.planning.reference_batch import batch_factor, check_stated_batch, report_batch, samples_a_step
 from vsr.engine.planning.scaling import budget_by_fraction, describe_scaling, scaled
+from vsr.engine.stages import check_stage
 from vsr.engine.validating.callback import CallbackFunction
 from vsr.processes import dist
+from vsr.processes.transfer import on_rank_0
 from vsr.registry import SCHEDULERS
 from vsr.runs.budget import Budget, budget_from, read_budget
 from vsr.runs.folder import run_root
@@ -91,6 +94,11 @@ def plan_run(stated: Options, root: Path, state: State | None, launch: Launch) -
         start = int(state["step"])
         draw = int(state["draw"])
         stated = with_kept(stated, kept_values(stated, stored_options(state)))
+    elif launch.earlier_stage is None and isinstance(stated.path.pretrain_network_g, StageOptions):
+        # --all-stages has compared its stages itself. As there, --keep builds on a stage as it is.
+        with refusing(["stale_stage"] if launch.keep else stated.accept):
+            on_rank_0(lambda: check_stage(stated, launch.overrides))
+    check_stated_batch(stated, stored_options(state) if state is not None and start else None)
     report_batch(stated)
     budget = _choose_budget(stated, root, state, launch)
     budget = _end_on_request(stated, budget, root, start)

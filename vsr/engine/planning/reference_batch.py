@@ -1,6 +1,8 @@
 """Count the samples of a step, and advise a user whose batch differs from the recipe's (train.reference_batch)."""
 
 import logging
+from collections.abc import Mapping
+from typing import Any
 
 from vsr.config import Options
 from vsr.config.findings import found
@@ -11,13 +13,16 @@ from vsr.registry import MODELS
 log = logging.getLogger(__name__)
 
 
+def stated_batch(options: Options) -> int:
+    """Return the samples that the options state for one process and step."""
+    return options.datasets["train"].batch_size_per_gpu * options.training.accumulate
+
+
 def samples_a_step(options: Options) -> int:
     """Return the number of samples per step over all processes, apart from a schedule."""
-    train = options.training
-    of_one_process = options.datasets["train"].batch_size_per_gpu * train.accumulate
     if fits_batch(options):
-        return train.reference_batch or of_one_process
-    return of_one_process * dist.world_size()
+        return options.training.reference_batch or stated_batch(options)
+    return stated_batch(options) * dist.world_size()
 
 
 def fits_batch(options: Options) -> bool:
@@ -25,8 +30,10 @@ def fits_batch(options: Options) -> bool:
     train = options.training
     if train.fit_batch is not None:
         return train.fit_batch
-    as_stated = options.datasets["train"].batch_size_per_gpu * train.accumulate * dist.world_size()
-    return train.reference_batch not in (None, as_stated) and not (train.scale_iterations or has_own_step(options))
+    if train.reference_batch is None or train.reference_batch == stated_batch(options) * dist.world_size():
+        return False
+    takes_larger = stated_batch(options) > train.reference_batch and "other_batch" in options.accept
+    return not (takes_larger or train.scale_iterations or has_own_step(options))
 
 
 def has_own_step(options: Options) -> bool:
@@ -43,13 +50,53 @@ def batch_factor(options: Options) -> float:
     return train.reference_batch / samples_a_step(options)
 
 
+def check_stated_batch(options: Options, stored: Mapping[str, Any] | None = None) -> None:
+    """Refuse a batch that is above the total even in one process, if fitting would reduce it unasked.
+
+    Args:
+        stored: The options of the state that the run continues from.
+    """
+    train = options.training
+    stated = stated_batch(options)
+    total = samples_a_step(options)
+    if stated <= total or train.fit_batch:
+        return
+    found(
+        "other_batch",
+        f"datasets.train.batch_size_per_gpu: expected at most the {total} samples per step of train.reference_batch, "
+        f"got {_as_product(options)}. For another total set train.reference_batch: {stated * dist.world_size()}; for "
+        "the recipe's, lower the batch",
+        is_new=stored is not None and _stored_batch(stored) not in (None, stated),
+    )
+
+
+def _stored_batch(stored: Mapping[str, Any]) -> int | None:
+    size = ((stored.get("datasets") or {}).get("train") or {}).get("batch_size_per_gpu")
+    return size * (stored.get("train") or {}).get("accumulate", 1) if size else None
+
+
+def _as_product(options: Options, processes: int = 1) -> str:
+    """Describe the stated batch: '4 x 2 (train.accumulate) x 8 processes'."""
+    text = str(options.datasets["train"].batch_size_per_gpu)
+    if options.training.accumulate > 1:
+        text += f" x {options.training.accumulate} (train.accumulate)"
+    return f"{text} x {processes} processes" if processes > 1 else text
+
+
 def report_batch(options: Options) -> None:
-    """Log it if a step takes other samples than the recipe's; refuse that unless the options ask for it."""
+    """Log it if a step takes other samples than are stated, or than the recipe's; refuse the latter unless asked."""
     train = options.training
     reference = train.reference_batch
     samples = samples_a_step(options)
+    stated = stated_batch(options) * dist.world_size()
     if reference is None or reference == samples:
-        if fits_batch(options) and train.fit_batch is None:
+        if reference and stated > samples:
+            log.warning(
+                "datasets.train.batch_size_per_gpu: %s is reduced, as each step takes the %d samples of "
+                "train.reference_batch. For the larger batch, set that to %d",
+                _as_product(options, dist.world_size()), samples, stated,
+            )  # fmt: skip
+        elif fits_batch(options) and train.fit_batch is None:
             log.info(
                 "train.fit_batch: each step takes the %d samples of train.reference_batch, which takes longer on "
                 "fewer GPUs. --hours shortens the run; train.fit_batch: false keeps batch_size_per_gpu", samples,
@@ -57,7 +104,7 @@ def report_batch(options: Options) -> None:
         return
     if not train.scale_iterations:
         text = f"a step takes {samples} samples, but the recipe is meant for {reference} (train.reference_batch)"
-        if train.fit_batch is None:  # its model class cannot accumulate
+        if train.fit_batch is None:  # its model class cannot accumulate, or a larger batch is accepted
             found("other_batch", f"{text}. {_advice(options, reference, samples)}")
         else:
             log.info("%s. %s", text, _advice(options, reference, samples))

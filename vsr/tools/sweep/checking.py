@@ -1,12 +1,16 @@
 """Check the stored runs of a sweep before it trains, and refuse, keep or archive those that differ."""
 
+import itertools
 import logging
 from collections.abc import Collection, Sequence
 from pathlib import Path
 
 from vsr.config import StageOptions
+from vsr.config.findings import found, refusing
+from vsr.engine.checks.in_advance import check_in_advance
+from vsr.engine.planning.reference_batch import batch_factor, samples_a_step, stated_batch
 from vsr.engine.run_folder import RunFolder
-from vsr.engine.stages import starting_weights
+from vsr.engine.stages import check_stage, starting_weights
 from vsr.processes import logs
 from vsr.runs.conflicts import lines_of
 from vsr.runs.differences import Difference
@@ -42,7 +46,7 @@ def check_runs(
         others: The rest of the sweep, if only some runs are checked. Stages that they need are not retrained.
 
     Raises:
-        ValueError: Some hold other runs, and no flag covers them; or a run needs a stage that nothing trains.
+        ValueError: Some hold other runs, and no flag covers them; or a new run would be refused.
     """
     kept = _roots_of(runs, keep) if keep is not None else set()
     needed = {stage.root for run in (*runs, *others) if not run.is_named(retrain) for stage in run.stages}
@@ -56,8 +60,12 @@ def check_runs(
             _keep(run, changes)
 
     archived = {run.root for run, _ in stale} | {root for root in again if trained_record(root)}
+    new = [run for run in numbered(runs) if run.root in archived or not trained_record(run.root)]
+    _check_batches(others or runs, {run.root for run in new})
+    for run in new:
+        check_in_advance(run.options)
     for run in runs:
-        if run.earlier is None and (run.root in archived or not trained_record(run.root)):
+        if run.earlier is None and run in new:
             _check_named_stage(run)
             check_start(run)
     for run in numbered(runs):
@@ -100,12 +108,32 @@ def _refusal(stale: Sequence[tuple[SweepRun, Sequence[Difference]]]) -> str:
     )
 
 
+def _check_batches(runs: Sequence[SweepRun], new: Collection[Path]) -> None:
+    """Refuse variants that state different batches, and would take the same samples a step, if one of them is new."""
+    for one, other in itertools.combinations(runs, 2):
+        pair = (one.options, other.options)
+        stated = {(stated_batch(options), options.training.reference_batch) for options in pair}
+        taken = {(samples_a_step(options), batch_factor(options)) for options in pair}
+        # A larger network may need a smaller batch for its memory, and is rightly given the same total.
+        is_same_network = one.options.network_g == other.options.network_g
+        if len(stated) > len(taken) and is_same_network and (one.root in new or other.root in new):
+            with refusing(other.options.accept), logs.muted(logging.WARNING):
+                found(
+                    "other_batch",
+                    f"{one.options.name} and {other.options.name}: expected different batches, as their options state, "
+                    f"got {samples_a_step(one.options)} samples per step in both. train.reference_batch is the total, "
+                    "and batch_size_per_gpu only divides it. To compare batch sizes, vary batch_size_per_gpu and add "
+                    "--set train.reference_batch=null",
+                )
+
+
 def _check_named_stage(run: SweepRun) -> None:
     """Raise ValueError now, and not in each run, if the stage that the option file names cannot be taken."""
     if not isinstance(run.options.path.pretrain_network_g, StageOptions):
         return
     try:
-        with logs.muted(logging.WARNING):  # the run logs this again
+        with logs.muted(logging.WARNING), refusing(run.options.accept):  # the run logs this again
             starting_weights(run.options)
+            check_stage(run.options, run.arguments[3:])
     except (FileNotFoundError, ValueError) as error:
         raise ValueError(f"{error}\nOr let the sweep train the stages of each run: vsr sweep --all-stages") from error
