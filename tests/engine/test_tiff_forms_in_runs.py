@@ -119,7 +119,7 @@ def test_the_range_applies_to_a_tiff_that_only_the_reader_of_pictures_understand
     assert np.array_equal(tifffile.imread("out.tif"), 200 - read_photo("a.tif").pixels)
 
 
-def test_a_geotiff_with_a_mask_and_an_overview_is_one_picture_and_a_turned_one_loses_its_place(caplog):
+def test_a_geotiff_with_a_mask_and_an_overview_is_one_picture_and_a_turned_one_is_refused():
     pixels = np.zeros((16, 32, 3), np.uint8)
     with tifffile.TiffWriter("scene.tif") as file:
         file.write(pixels, extratags=place(), metadata=None)
@@ -129,9 +129,10 @@ def test_a_geotiff_with_a_mask_and_an_overview_is_one_picture_and_a_turned_one_l
     assert place_of("out.tif") == (5, 500000, 32632)
 
     write_tiff("turned.tif", pixels, extratags=[*place(), (274, "H", 1, 6, True)])
-    vsr.restore(nearest, "turned.tif", "upright.tif")
-    assert "loses the georeferencing" in caplog.text
-    assert not array_header("upright.tif", ArrayRules()).marks.geo
+    [error] = vsr.restore(nearest, "turned.tif", "upright.tif").failed.values()
+    assert "would lose the georeferencing. Remove the tag" in error
+    write_tiff("photo.tif", pixels, extratags=[(274, "H", 1, 6, True)])
+    assert vsr.restore(nearest, "photo.tif", "upright.tif").finished
 
 
 def test_each_frame_of_a_folder_keeps_its_own_place_and_a_loss_is_reported(caplog):
@@ -260,13 +261,13 @@ def test_values_outside_the_range_are_counted_and_clipped_only_on_request(caplog
     for name in "ab":
         write_tiff(f"in/{name}.tif", values, extratags=[(NO_DATA, "s", 0, "-9999", True)])
     failed = vsr.restore(nearest, "in", "out", range=(0, 4095)).failed
-    assert "3 values outside. -9999 is the file's mark for missing data" in failed[Path("in/a.tif").absolute()]
+    assert "2 values outside" in failed[Path("in/a.tif").absolute()]
 
     with caplog.at_level(logging.WARNING):
         vsr.restore(nearest, "in", "out", range=(0, 4095), clip=True)
-    assert "a.tif: clipped 3 of 64 values to [0, 4095]" in caplog.text
-    assert "clipped 6 values in 2 pictures" in caplog.text
-    assert tifffile.imread("out/a.tif")[0, :8:2].tolist() == [4095, 4095, 0, 1000]
+    assert "a.tif: clipped 2 of 63 values to [0, 4095]" in caplog.text
+    assert "clipped 4 values in 2 pictures" in caplog.text
+    assert tifffile.imread("out/a.tif")[0, :8:2].tolist() == [4095, 4095, -9999, 1000]
 
     section = {"type": "PairedImageDataset", "dataroot_gt": "in", "dataroot_lq": "in"}
     dataset = build_dataset(

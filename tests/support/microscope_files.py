@@ -62,12 +62,23 @@ def micro_manager(folder, frames, first_pages, planned=0):
     places = [(channel, 0, time, 0) for time in range(count) for channel in range(channels)]
     paths = [Path(folder, name) for name in ("a_MMStack_Pos0.ome.tif", "a_MMStack_Pos0_1.ome.tif")]
     for path, part in zip(paths, (places[:first_pages], places[first_pages:]), strict=True):
-        path.write_bytes(_image_stack_file(frames, part, json.dumps(summary).encode()))
+        path.write_bytes(_image_stack_file(frames[None], part, json.dumps(summary).encode()))
     return paths
 
 
-def _image_stack_file(frames, places, summary):
+def micro_manager_positions(folder, positions):
+    """One 'image stack file' with the recordings (p, t, c, h, w) of several positions of the stage."""
+    count, frames, channels = positions.shape[:3]
+    summary = {"MicroManagerVersion": "2.0", "Prefix": "a", "Frames": frames, "Channels": channels, "Positions": count}
+    places = [(channel, 0, time, position) for time, position, channel in np.ndindex(frames, count, channels)]
+    path = Path(folder, "a_MMStack.ome.tif")
+    path.write_bytes(_image_stack_file(positions, places, json.dumps(summary).encode()))
+    return path
+
+
+def _image_stack_file(positions, places, summary):
     """https://micro-manager.org/Micro-Manager_File_Formats: each header has 162 bytes, and the first two tags more."""
+    frames = positions[0]
     height, width = frames.shape[2:]
     imagej = f"ImageJ=1.53\nchannels={frames.shape[1]}\nframes={len(frames)}\nhyperstack=true\nunit=um\n"
     texts = [ome_xml(frames.shape).encode() + b"\0", imagej.encode() + b"\0", b'{"Camera": "a"}\0']
@@ -75,10 +86,10 @@ def _image_stack_file(frames, places, summary):
     ome, of_imagej, of_page, resolution = (np.cumsum([0, *map(len, texts)]) + len(content)).tolist()
     content += b"".join(texts) + struct.pack("<II", int(1e4 / PIXEL), 1)
     offsets = []
-    for channel, _, time, _ in places:
+    for channel, _, time, position in places:
         descriptions = [] if offsets else [(270, 2, len(texts[0]), ome), (270, 2, len(texts[1]), of_imagej)]
         offsets.append(len(content))
-        values = frames[time, channel].astype("<u2").tobytes()
+        values = positions[position, time, channel].astype("<u2").tobytes()
         start = len(content) + 162 + 12 * len(descriptions)
         numbers = {256: width, 257: height, 258: 16, 259: 1, 262: 1, 273: start, 277: 1, 278: height, 279: len(values)}
         tags = [(code, 4, 1, value) for code, value in numbers.items()] + descriptions

@@ -17,9 +17,10 @@ from vsr.jobs.output_folder import ResultFolder
 from vsr.jobs.picture_files import PictureFiles
 from vsr.jobs.work_folder import JoinedSink
 from vsr.media.array_writing import write_into, write_stored
-from vsr.media.arrays import ArrayHeader, ArrayRules, array_header, stored_frames, to_unit_range
+from vsr.media.arrays import ArrayHeader, ArrayRules, array_header, read_stored, stored_frames
+from vsr.media.photo_files import Photo
 from vsr.media.source import VideoSource
-from vsr.media.tiff_marks import TiffMarks
+from vsr.media.tiff_marks import TIFF_SUFFIXES, TiffMarks
 from vsr.utils.files import replacing
 from vsr.utils.trash import remove
 
@@ -33,6 +34,7 @@ class ArrayClip(FrameFolder):
 
     def __init__(self, path: Path, files: PictureFiles) -> None:
         self.path = path
+        self._files = files
         self._rules = files.arrays.input_rules
         self._first = 0
         self.array = array_header(path, self._rules)
@@ -46,6 +48,11 @@ class ArrayClip(FrameFolder):
     def marks(self, number: int) -> TiffMarks:
         return self.array.marks
 
+    def shared_marks(self) -> TiffMarks:
+        marks = self.array.marks
+        times = marks.times if len(marks.times) == self.array.frames else ()  # else they are those of several files
+        return dataclasses.replace(marks, times=times[self._first : self._first + self.frames])
+
     def cut(self, first: int, stop: int) -> Self:
         clip = super().cut(first, stop)
         clip._first += first
@@ -55,7 +62,12 @@ class ArrayClip(FrameFolder):
         """Yield the frames from number ``first`` up to ``stop``, (h, w, c) as from ``read_array``."""
         numbers = range(self._first, self._first + self.frames)[first:stop]
         for number, values in zip(numbers, stored_frames(self.path, self._rules, numbers), strict=True):
-            yield to_unit_range(values, f"{self.path}, frame {number}", self._rules, no_data=self.array.marks.no_data)
+            yield self._pixels(self._files.photo_of(values, f"{self.path}, frame {number}", self.array))
+
+    def _photo(self, number: int) -> Photo:
+        frame = self._first + number
+        values = read_stored(self.path, self._rules, frame=frame)
+        return self._files.photo_of(values, f"{self.path}, frame {frame}", self.array)
 
 
 class ArraySegments(JoinedSink):
@@ -74,24 +86,32 @@ class ArraySegments(JoinedSink):
         grey: bool,
     ) -> None:
         self._clip = clip
-        self._bands = slice(1 if grey else None)
         like = clip.array if isinstance(clip, FrameFolder) else None
         self._files = files if like else PictureFiles()  # no range was applied to ordinary frames
         levels = np.dtype(np.uint16 if clip.bits > 8 else np.uint8)
         self._like = like or ArrayHeader(clip.height, clip.width, 3, clip.frames, levels, "thwc")
-        marks = clip.shared_marks() if isinstance(clip, FrameFolder) else None
-        self._like = dataclasses.replace(self._like, marks=marks or TiffMarks())
+        marks = TiffMarks()
+        if isinstance(clip, FrameFolder):
+            marks = clip.shared_marks() if target.suffix.lower() in TIFF_SUFFIXES else clip.marks(0) or marks
+        self._like = dataclasses.replace(self._like, marks=marks)
+        self._bands = slice(1 if grey or (marks.value_function and not like) else None)  # ImageJ calibrates no RGB
 
         results.create()
-        super().__init__(clip.path, target, results, wait=wait)
+        form = ["marks"] if marks.value_function or marks.no_data is not None else []  # they change the stored values
+        super().__init__(clip.path, target, results, *form, wait=wait)
 
     def write(self, segment: range, frames: Iterator[Array]) -> None:
         self.work.path.mkdir(parents=True, exist_ok=True)
         for leftover in self.work.path.glob(f".{self._path(segment).name}.*.tmp"):  # of a killed process
             remove(leftover)
-        values = (self._files.file_values(frame[..., self._bands], self._like) for frame in frames)
+        values = itertools.starmap(self._values, zip(segment, frames, strict=True))
         as_segment = dataclasses.replace(self._like, layout="thwc")
         write_stored(self._path(segment), values, len(segment), as_segment)
+
+    def _values(self, number: int, frame: Array) -> Array:
+        has_mark = self._like.marks.no_data is not None
+        source = self._clip.with_gaps(number) if has_mark and isinstance(self._clip, FrameFolder) else None
+        return self._files.file_values(frame[..., self._bands], self._like, source.missing if source else None)
 
     def space(self, sample: Sequence[Array], left: int) -> Space:
         frame_bytes = self._files.file_values(sample[0][..., self._bands], self._like).nbytes
@@ -103,7 +123,8 @@ class ArraySegments(JoinedSink):
         frames = itertools.chain.from_iterable(parts)
         with replacing(self._target) as temporary:
             with temporary.open("wb") as file:
-                write_into(file, self._target, frames, self._clip.frames, self._like, same_area=True)
+                header, _ = self._files.result_form(self._like)
+                write_into(file, self._target, frames, self._clip.frames, header, same_area=True)
             self._results.record(self._target.name, [self._clip.path])
 
     def _is_written(self, segment: range) -> bool:

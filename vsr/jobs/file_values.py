@@ -1,48 +1,102 @@
-"""Restore NumPy arrays in memory as their files would be restored: with the range and the axes of the run."""
+"""The values of files and the range of a run: check that they fit, and restore NumPy arrays in memory as files."""
 
 import itertools
-from collections.abc import Callable, Iterable, Iterator
+import math
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from pathlib import Path
 from typing import Any
 
 import numpy as np
 from torch import Tensor
 
 from vsr.interfaces import Array
-from vsr.media.array_settings import ArraySettings
+from vsr.jobs.options import FileOptions
+from vsr.media.array_settings import ArraySettings, range_text
 from vsr.media.array_writing import from_unit_range, result_type
 from vsr.media.arrays import MOST_COLOURS, counting_clipped, to_unit_range
+from vsr.utils.frame_indices import spread
 from vsr.utils.levels import in_unit_range
 
 OF_ARRAYS = ("range", "lq_range", "axes", "clip")  # the keywords of ``vsr.restore``
+SAMPLED = 5  # frames of a clip whose values are compared with the range
+_MOST_VALUES = 100_000  # of each of them
+# In widths of the range:
+_FARTHEST = 10  # from the range to the median
+_WIDEST = 5  # of the middle 80 % of the values
+_NARROWEST = 0.01  # of nearly all values of a recording
+_NORMALISED = 2  # the largest size of floats that were scaled to 1
+
+Check = Callable[[Iterable[Array]], object]
+
+
+def check_units(pictures: Iterable[Array], name: str | Path, options: FileOptions, networks: Sequence[object]) -> None:
+    """Raise ValueError for an input whose values are far from the range of the training, unless the user states one.
+
+    Args:
+        pictures: One picture, or some frames from all over a clip, as the network would get them.
+    """
+    rules = options.array_settings(networks).input_rules
+    is_stated = options.lq_range or (options.range and FileOptions().array_settings(networks).lq_range is None)
+    if rules.range is None or is_stated:
+        return
+    rng = np.random.default_rng(0)
+    samples = [in_unit_range(rng.choice(each.ravel(), min(each.size, _MOST_VALUES))) for each in pictures if each.size]
+    if not samples:
+        return
+    unit_values = np.concatenate(samples, dtype=np.float64)
+    least, lower, median, upper, most = np.quantile(unit_values, [0.001, 0.1, 0.5, 0.9, 0.999]).tolist()
+    if least == most:  # blank
+        return
+
+    start, width = rules.range[0], rules.range[1] - rules.range[0]
+    low, high = start + least * width, start + most * width
+    values = start + unit_values * width
+    has_fractions = bool(np.mean(np.abs(values - values.round()) > 0.05) > 0.1) or high - low < 0.5
+    is_normalised = has_fractions and max(-low, high) <= _NORMALISED and width * _NARROWEST >= 1
+    is_far = abs(median - 0.5) > _FARTHEST or upper - lower > _WIDEST
+    # A single picture may be an empty tile. A clip that varies less than the noise of the training is in other units.
+    noise = getattr(networks[0], "noise", None)
+    narrowest = max(_NARROWEST, float(noise.min())) if isinstance(noise, Tensor) else _NARROWEST
+    is_flat = rules.unbounded and len(samples) > 1 and most - least < narrowest
+    if is_normalised or is_far or is_flat:
+        digits = 1 - math.floor(math.log10(high - low))
+        ends = " ".join(np.format_float_positional(round(end, digits), trim="-") for end in (low, high))
+        clipping = "" if rules.unbounded else " --clip"
+        raise ValueError(
+            f"{name}: expected values like those of the training, in {range_text(rules.range)}, got {low:.6g} to "
+            f"{high:.6g}. For the same kind of data in other units, state their range: {rules.range_option} {ends}"
+            f"{clipping}. Other data need weights of their own."
+        )
 
 
 def with_file_values(
-    restore: Callable[[Any], Any], frames: Any, settings: ArraySettings, count: int | None = None
+    restore: Callable[[Any], Any], frames: Any, settings: ArraySettings, count: int | None = None, check: Check = list
 ) -> Any:
     """Call ``restore``, which takes values in [0, 1] with the channels last; tensors are passed as they are.
 
     Args:
         count: The frames that it returns; None: one for each frame.
+        check: Gets some frames in [0, 1] before any is restored, as ``check_units`` does.
     """
     has_effect = settings.input_rules.range is not None or settings.axes in ("chw", "thw") or settings.clip
     if isinstance(frames, Tensor) or not has_effect:
         return restore(frames)
     if not isinstance(frames, np.ndarray):
-        return _each(restore, frames, settings)
+        return _each(restore, frames, settings, check)
     if frames.ndim not in (2, 3, 4) or not frames.size:
         return restore(frames)  # which explains the error
     takes_stacks = settings.axes == "thw" or (settings.unbounded and not settings.bands and settings.axes is None)
     is_clip = frames.ndim == 4 or (takes_stacks and frames.ndim == 3 and frames.shape[-1] > MOST_COLOURS)
     clip = frames if is_clip else frames[None]
     restored = np.empty(0)
-    for number, frame in enumerate(_each(restore, clip, settings)):  # only single frames are in memory as floats
+    for number, frame in enumerate(_each(restore, clip, settings, check)):  # only single frames are held as floats
         if number == 0:
             restored = np.empty((count or len(clip), *frame.shape), frame.dtype)
         restored[number] = frame
     return restored if is_clip else restored[0]
 
 
-def _each(restore: Callable[[Any], Any], frames: Iterable[Any], settings: ArraySettings) -> Iterator[Any]:
+def _each(restore: Callable[[Any], Any], frames: Iterable[Any], settings: ArraySettings, check: Check) -> Iterator[Any]:
     rest = iter(frames)
     first = next(rest, None)
     all_frames = itertools.chain(() if first is None else [first], rest)
@@ -60,6 +114,8 @@ def _each(restore: Callable[[Any], Any], frames: Iterable[Any], settings: ArrayS
         return in_unit_range(mapped).astype(np.float32, copy=False)
 
     with counting_clipped():
+        known = frames if isinstance(frames, np.ndarray | list | tuple) else [first]
+        check(to_picture(number, known[number]) for number in spread(range(len(known)), SAMPLED))
         for picture in restore(itertools.starmap(to_picture, enumerate(all_frames))):
             if not np.isfinite(picture).all():
                 raise ValueError("network: expected finite values, got NaN or infinite ones. Use precision float32.")

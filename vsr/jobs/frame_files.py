@@ -19,6 +19,7 @@ from vsr.jobs.job import RestoreJob
 from vsr.jobs.names import NumberedNames, folded, frame_names, is_pattern, is_pipe, listed
 from vsr.jobs.origins import short_hash
 from vsr.jobs.output_folder import ResultFolder
+from vsr.jobs.photo_channels import visible_colours, with_alpha_of
 from vsr.jobs.picture_files import PictureFiles
 from vsr.jobs.work_folder import WorkFolder
 from vsr.media.arrays import ArrayHeader
@@ -30,6 +31,7 @@ from vsr.media.tiff_marks import TiffMarks
 from vsr.processes.work_queue import claim_segments
 from vsr.utils.cores import processors
 from vsr.utils.files import temporary_beside
+from vsr.utils.frame_indices import spread
 from vsr.utils.parallel_map import map_ahead
 from vsr.utils.text import amount
 from vsr.utils.trash import remove
@@ -60,6 +62,9 @@ class FrameFolder:
         ValueError: The folder has no pictures, or they differ in size.
     """
 
+    fills_gaps = True  # false if the result cannot hide them again
+    _with_alpha: Container[str] = ()  # the names of such frames
+
     def __init__(
         self, path: Path, names: Sequence[str] | None = None, *, limit: bool = True, files: PictureFiles | None = None
     ) -> None:
@@ -81,25 +86,52 @@ class FrameFolder:
                 )
         self.bits = 16 if any(header.bits > 8 for header in headers) else 8
         self.grey = all(header.bands == 1 if isinstance(header, ArrayHeader) else header.grey for header in headers)
-        transparent = sum(header.alpha for header in headers)
         first = self._files.read(paths[0], limit=limit)
         self.icc_profile = first.icc_profile
         self.array = first.array
-        if transparent and self.array is None:
-            log.warning("%s: the alpha channel of %d frames is ignored", self.path, transparent)
+        if self.array is None:
+            self._with_alpha = {name for name, header in zip(self.names, headers, strict=True) if header.alpha}
 
     def marks(self, number: int) -> TiffMarks | None:
         """Return the place and the calibration of a frame; each may lie elsewhere."""
         return self._files.marks(self.path / self.names[number])
 
-    def shared_marks(self) -> TiffMarks | None:
-        """Return the place and the calibration of the frames, if all have the same."""
-        first = self.marks(0)
-        if first is None or all(self.marks(number) == first for number in range(1, self.frames)):
+    def shared_marks(self) -> TiffMarks:
+        """Return the marks for one file of all frames: those that they share.
+
+        Raises:
+            ValueError: The frames differ in their place, or in what their values mean.
+        """
+        first, *others = (self.marks(number) or TiffMarks() for number in range(self.frames))
+        for name, marks in zip(self.names[1:], others, strict=True):
+            meanings = [(each.geo, each.value_function, str(each.no_data)) for each in (first, marks)]
+            if meanings[0] != meanings[1]:
+                raise ValueError(
+                    f"{self.path / name}: expected the georeferencing, the calibration of values and the mark for "
+                    f"missing data of {self.names[0]}, as one file has only one of each, got others. Name a folder as "
+                    "the output, or a pattern such as restored/%06d.tif."
+                )
+        if all(marks == first for marks in others):
             return first
-        if first.geo:
-            log.warning("%s: the frames differ in their georeferencing, so one file of all of them has none", self.path)
-        return None
+        unit = {"vunit": first.calibration["vunit"]} if first.value_function else {}
+        return dataclasses.replace(first, resolution=None, calibration=unit)
+
+    def with_gaps(self, number: int) -> Photo | None:
+        """Return a frame as it is stored, if it may have transparent pixels or missing data, which its result keeps."""
+        marks = self.marks(number)
+        may_have_gaps = self.names[number] in self._with_alpha or (marks and marks.no_data is not None)
+        return self._photo(number) if may_have_gaps else None
+
+    def sampled_values(self, count: int) -> Iterator[Pixels]:
+        """Yield the values of so many frames from all over the clip, without missing data."""
+        return (self._photo(number).present_values for number in spread(range(self.frames), count))
+
+    @property
+    def is_transparent(self) -> bool:
+        """Whether any pixel is not opaque. Many programs save an alpha channel without using it."""
+        numbers = [number for number, name in enumerate(self.names) if name in self._with_alpha]
+        alphas = (photo.pixels[..., -1] for photo in map_ahead(self._photo, numbers, threads=THREADS))
+        return any(alpha.min() < np.iinfo(alpha.dtype).max for alpha in alphas)
 
     def cut(self, first: int, stop: int) -> Self:
         """Return the frames from number ``first`` up to ``stop`` as a clip."""
@@ -116,16 +148,23 @@ class FrameFolder:
         Raises:
             ValueError: A file is damaged, or has other bands than the first.
         """
-        yield from map_ahead(self._frame, self.names[first:stop], threads=THREADS)
+        yield from map_ahead(self._frame, range(self.frames)[first:stop], threads=THREADS)
 
-    def _frame(self, name: str) -> Pixels:
-        photo = self._files.read(self.path / name, limit=self._limit)
-        pixels = photo.pixels
+    def _photo(self, number: int) -> Photo:
+        path = self.path / self.names[number]
+        photo = self._files.read(path, limit=self._limit)
         if _kind(photo.array) != _kind(self.array):
             raise ValueError(
-                f"{self.path / name}: expected {_kind(self.array)} like the first frame, got {_kind(photo.array)}. "
+                f"{path}: expected {_kind(self.array)} like the first frame, got {_kind(photo.array)}. "
                 "The frames of a clip must have one form: move the others away."
             )
+        return photo
+
+    def _pixels(self, photo: Photo) -> Pixels:
+        return visible_colours(photo) if self.fills_gaps else photo.pixels
+
+    def _frame(self, number: int) -> Pixels:
+        pixels = self._pixels(self._photo(number))
         if self.array:
             return pixels
         is_grey = pixels.shape[2] <= 2
@@ -133,6 +172,20 @@ class FrameFolder:
         if 8 * pixels.itemsize < self.bits:
             return pixels.astype(np.uint16) * 257  # 255 becomes 65535
         return pixels
+
+
+def check_opaque(clip: FrameFolder | VideoSource, target: Path, *, to_video: bool) -> None:
+    """Raise ValueError for a clip with transparent parts, which a result such as a video or one array would lose."""
+    if not clip.is_transparent:
+        return
+    advice = "Name a folder as the output, or a pattern such as restored/%06d.png"
+    if not isinstance(clip, FrameFolder | FrameVideo):
+        advice = "Save its frames with `ffmpeg -i VIDEO frames/%06d.png`, and restore that folder"
+    dropping = " To drop the transparency, state a --pix-fmt, such as yuv420p." * to_video
+    raise ValueError(
+        f"{clip.path}: expected opaque frames for {target}, got transparent parts. {advice}: pictures keep their "
+        f"alpha channel.{dropping}"
+    )
 
 
 def _kind(array: ArrayHeader | None) -> str:
@@ -143,7 +196,8 @@ class FrameVideo(VideoSource):
     """A folder of frames as a video in sRGB, without other tracks."""
 
     def __init__(self, folder: FrameFolder, rate: float) -> None:
-        self.folder = folder
+        self.folder = copy.copy(folder)
+        self.folder.fills_gaps = False
         self.path = folder.path
         self.frames = folder.frames
         self.bits = folder.bits
@@ -164,6 +218,10 @@ class FrameVideo(VideoSource):
         self.chapters = []
         self.metadata = {}
         self.track_metadata = {}
+
+    @property
+    def is_transparent(self) -> bool:
+        return self.folder.is_transparent
 
     def read(self, first: int = 0, stop: int | None = None) -> Generator[Picture]:
         yield from self.folder.read(first, stop)
@@ -287,7 +345,12 @@ class FrameSequence:
         name = self.names[number]
         marks = self._frames.marks(number) if self._frames else None
         array = self._array and dataclasses.replace(self._array, marks=marks or TiffMarks())
-        photo = Photo(frame[..., :1] if self._grey else frame, self._profile, array=array, marks=marks)
+        source = self._frames.with_gaps(number) if self._frames else None
+        is_calibrated = marks and marks.value_function and not array  # ImageJ calibrates no RGB
+        pixels = frame[..., :1] if self._grey or is_calibrated else frame
+        if source and source.has_alpha:
+            pixels = with_alpha_of(source, pixels)
+        photo = Photo(pixels, self._profile, array=array, marks=marks, missing=source.missing if source else None)
         return name, self._job.files.encode(name, photo, quality=self._job.options.quality)
 
     def _remove_surplus(self, count: int) -> list[str]:

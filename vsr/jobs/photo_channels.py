@@ -4,7 +4,7 @@ import dataclasses
 import logging
 import math
 from collections.abc import Sequence
-from typing import Literal, TypedDict, Unpack
+from typing import Any, Literal, TypedDict, Unpack
 
 import numpy as np
 import torch
@@ -129,7 +129,7 @@ class PhotoRestorer:
             sizes = " and ".join("x".join(map(str, view.pixels.shape)) for view in photos)
             raise ValueError(f"pair: expected views of one size and with the same channels, got {sizes}. Is it a pair?")
         height, width, channels = photos[0].pixels.shape
-        colours = torch.stack([_planes(photo) for photo in photos])
+        colours = torch.stack([_planes(with_filled_gaps(photo)) for photo in photos])
         if photos[0].array:
             return self._restore_arrays(photos, colours, feed)
         opacity = None
@@ -171,7 +171,10 @@ class PhotoRestorer:
         views = self._through_networks(views, feed)
         size = self._size.of_result(height, width, views.shape[-1] // width)
         planes = resize(views, *size)
-        return [Photo(new.permute(1, 2, 0).numpy(), array=old.array) for new, old in zip(planes, photos, strict=True)]
+        return [
+            dataclasses.replace(old, pixels=new.permute(1, 2, 0).numpy())
+            for new, old in zip(planes, photos, strict=True)
+        ]
 
     def _through_networks(self, views: Tensor, feed: Feed) -> Tensor:
         """Restore views (v, c, h, w) with each network."""
@@ -183,6 +186,30 @@ class PhotoRestorer:
             else:
                 views = torch.cat([_restore_views(runner, view, feed) for view in views.split(1)])
         return views
+
+
+def with_filled_gaps(photo: Photo) -> Photo:
+    """Return a photo whose missing data are replaced by values nearby, so that they do not spread into the others."""
+    if photo.missing is None:
+        return photo
+    present = torch.from_numpy(~photo.missing).permute(2, 0, 1)
+    planes = torch.cat([_fill_hidden(*band) for band in zip(_planes(photo).split(1), present.split(1), strict=True)])
+    return dataclasses.replace(photo, pixels=_pixels(planes, photo.pixels.dtype))
+
+
+def visible_colours(photo: Photo) -> Pixels:
+    """Return the pixels without alpha; invisible and missing ones get the colours of others nearby."""
+    if not photo.has_alpha:
+        return with_filled_gaps(photo).pixels
+    planes = _planes(photo)
+    return _pixels(_fill_hidden(planes[:-1], planes[-1:]), photo.pixels.dtype)
+
+
+def with_alpha_of(source: Photo, result: Pixels) -> Pixels:
+    """Return the colours of a result with the alpha channel of its source, resized bicubically."""
+    opacity = _planes(source)[None, -1:]
+    alpha = _within_neighbours(resize(opacity, *result.shape[:2]), opacity)
+    return np.dstack([result, _pixels(alpha[0], result.dtype)])
 
 
 def _restore_views(runner: Runner, views: Tensor, feed: Feed) -> Tensor:
@@ -211,6 +238,12 @@ def _planes(photo: Photo) -> Tensor:
     values = np.ascontiguousarray(photo.pixels.transpose(2, 0, 1), np.float32)
     planes = torch.from_numpy(values)
     return planes if photo.pixels.dtype.kind == "f" else planes.div_(np.iinfo(photo.pixels.dtype).max)
+
+
+def _pixels(planes: Tensor, dtype: np.dtype[Any]) -> Pixels:
+    """Return planes (c, h, w) in [0, 1] as pixels (h, w, c) of a type."""
+    values = planes if dtype.kind == "f" else (planes * np.iinfo(dtype).max).round()
+    return values.permute(1, 2, 0).numpy().astype(dtype, order="C")
 
 
 def _round_into(results: Sequence[Pixels], views: Tensor) -> None:

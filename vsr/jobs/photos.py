@@ -15,6 +15,7 @@ from typing import Unpack
 from vsr.inference import AnyNetwork
 from vsr.jobs.extra_inputs import PhotoExtras
 from vsr.jobs.feed import Feed
+from vsr.jobs.file_values import check_units
 from vsr.jobs.forecast import Space, log_forecast
 from vsr.jobs.in_place import PhotosInPlace
 from vsr.jobs.job import RestoreJob
@@ -251,6 +252,9 @@ class _Steps:
 
     def restore(self, task: PhotoTask) -> None:
         array = task.photos[0].array
+        if array:
+            networks = [each.network for each in self.job.networks]
+            check_units([task.photos[0].present_values], task.sources[0], self.job.options, networks)
         bands = self.job.bands_for(task.sources[0], array.bands if array else None, is_photo=True)
         task.photos = self._forecast.restore(task, self.extras.feed(task.sources, task.headers[0].size, bands))
 

@@ -15,8 +15,17 @@ from vsr.interfaces import Array
 from vsr.jobs.names import listed
 from vsr.media.array_files import ARRAY_SUFFIXES, unread_array_format
 from vsr.media.array_settings import ArraySettings
-from vsr.media.array_writing import from_unit_range, result_type, write_into
-from vsr.media.arrays import ArrayHeader, ArrayRules, Axes, array_header, read_array, to_unit_range
+from vsr.media.array_writing import from_unit_range, result_form, with_no_data, write_into
+from vsr.media.arrays import (
+    ArrayHeader,
+    ArrayRules,
+    Axes,
+    array_header,
+    missing_values,
+    read_stored,
+    to_unit_range,
+    with_black_gaps,
+)
 from vsr.media.image_headers import Header
 from vsr.media.photo_files import FORMATS, QUALITY, Photo, encode_photo, format_of, photo_header, read_photo
 from vsr.media.tiff_marks import TIFF_SUFFIXES, TiffMarks, marks_of_picture
@@ -67,10 +76,16 @@ class PictureFiles:
         """Describe a file without decoding it; see ``photo_header`` and ``array_header``."""
         if other := unread_array_format(path):
             raise ValueError(f"{path}: expected a picture, a .npy or a TIFF file, got {other}")
-        if not self.is_array(path):
-            return photo_header(path, limit=limit)
-        header = array_header(path, self.arrays.input_rules)
-        if header.frames not in (None, 1):
+        header = array_header(path, self.arrays.input_rules) if self.is_array(path) else photo_header(path, limit=limit)
+        may_be_turned = isinstance(header, ArrayHeader) or header.orientation != 1
+        if may_be_turned and path.suffix.lower() in TIFF_SUFFIXES:
+            marks = header.marks if isinstance(header, ArrayHeader) else marks_of_picture(path)
+            if marks and marks.has_lost_place:
+                raise ValueError(
+                    f"{path}: expected a GeoTIFF without the tag Orientation, got one that it turns, so that the "
+                    "result would lose the georeferencing. Remove the tag with `gdal_translate FILE NEW.tif`"
+                )
+        if isinstance(header, ArrayHeader) and header.frames not in (None, 1):
             raise ValueError(
                 f"{path}: expected one picture, got {header.frames} pages or frames. Save each in its own file, or "
                 "name this file as the only input, with --bands, to restore it as a clip"
@@ -94,13 +109,19 @@ class PictureFiles:
         """Read a photo; an array, and a picture that ``takes_range``, has ``Photo.array``."""
         rules = self.arrays.input_rules
         if self.is_array(path):
-            return Photo(read_array(path, rules), array=array_header(path, rules))
+            return self.photo_of(read_stored(path, rules), path, array_header(path, rules))
         photo = read_photo(path, limit=limit)
         if not (self.arrays.bands or self.takes_range(path)):
-            return photo
+            no_data = photo.marks.no_data if photo.marks and not photo.has_alpha else None
+            return dataclasses.replace(photo, missing=missing_values(photo.pixels, no_data))
         height, width, bands = photo.pixels.shape
         form = ArrayHeader(height, width, bands, frames=None, dtype=photo.pixels.dtype, layout="hwc")
         return Photo(to_unit_range(photo.pixels, path, rules), array=form)
+
+    def photo_of(self, values: Array, name: str | Path, header: ArrayHeader) -> Photo:
+        """Return the values of an array file, or of one of its frames, as a photo; missing data are black."""
+        missing = missing_values(values, header.marks.no_data)
+        return Photo(with_black_gaps(values, name, self.arrays.input_rules, missing), array=header, missing=missing)
 
     def encode(self, name: str | Path, photo: Photo, *, quality: int = QUALITY) -> bytes:
         """Return the content of a result's file. The pixels of an array are floats in [0, 1].
@@ -110,40 +131,49 @@ class PictureFiles:
         """
         suffix = Path(name).suffix.lower()
         if photo.array is None:
-            return encode_photo(name, photo, quality=quality)
+            no_data = photo.marks.no_data if photo.marks and not photo.has_alpha else None
+            pixels = with_no_data(photo.pixels, photo.missing, no_data)
+            return encode_photo(name, dataclasses.replace(photo, pixels=pixels), quality=quality)
         if suffix in ARRAY_SUFFIXES:
             file = io.BytesIO()
-            write_into(file, name, [self.file_values(photo.pixels, photo.array)], None, photo.array, same_area=True)
+            values = self.file_values(photo.pixels, photo.array, photo.missing)
+            write_into(file, name, [values], None, self.result_form(photo.array)[0], same_area=True)
             return file.getvalue()
         bands = photo.pixels.shape[2]
         if not holds_bands(name, bands):
             raise ValueError(f"{name}: expected a name that ends in .npy or .tif for {bands} bands, got '{suffix}'.")
         if self.keeps_values(name, photo.array):
-            levels = self.file_values(photo.pixels, photo.array)
+            levels = self.file_values(photo.pixels, photo.array, photo.missing)
         else:
             levels = from_unit_range(photo.pixels, np.dtype(f"uint{format_of(name).bits}"), ArrayRules())
+            if photo.missing is not None:
+                levels = with_no_data(levels, photo.missing, 0)
         return encode_photo(name, Photo(levels), quality=quality)
 
-    def file_values(self, picture: Array, like: ArrayHeader) -> Array:
-        """Map a result in [0, 1] to the range of GT, in the type of its input."""
-        rules = self.arrays.result_rules
-        return from_unit_range(picture, result_type(like.dtype, self.arrays.input_rules, rules), rules)
+    def result_form(self, like: ArrayHeader) -> tuple[ArrayHeader, ArrayRules]:
+        """Return the header and the rules of the result of an input."""
+        return result_form(like, self.arrays.input_rules, self.arrays.result_rules)
+
+    def file_values(self, picture: Array, like: ArrayHeader, missing: Array | None = None) -> Array:
+        """Map a result in [0, 1] to the range of GT, in the type of its input, and mark what that is ``missing``."""
+        header, rules = self.result_form(like)
+        return with_no_data(from_unit_range(picture, header.dtype, rules), missing, like.marks.no_data)
 
     def keeps_values(self, name: str | Path, like: ArrayHeader) -> bool:
         """Return whether a format holds the ``file_values`` of a result; else it shows the range as black to white."""
         if Path(name).suffix.lower() in ARRAY_SUFFIXES:
             return True
-        dtype = result_type(like.dtype, self.arrays.input_rules, self.arrays.result_rules)
+        dtype = self.result_form(like)[0].dtype
         return dtype in (np.uint8, np.uint16) and 8 * dtype.itemsize <= format_of(name).bits
 
     def of_results(self, name: str | Path, like: ArrayHeader | None) -> "PictureFiles":
         """Return the reader of results with names like this one, whose input has the form ``like``."""
         if like is None:
             return PictureFiles(ArraySettings(axes="hwc"))
-        ends = self.arrays.range if self.keeps_values(name, like) else None
+        ends = self.result_form(like)[1].range if self.keeps_values(name, like) else None
         settings = dataclasses.replace(self.arrays, bands=True, range=ends, lq_range=None)
-        is_stack = like.layout == "thw" or like.tiff_axes.startswith("Z")
-        axes: Axes = "thw" if is_stack else "chw" if "chw" in like.layout else "hwc"
+        is_stack = like.layout == "thw" or "Z" in like.tiff_axes
+        axes: Axes = "thw" if is_stack else "chw" if "chw" in like.layout.replace("t", "") else "hwc"
         return PictureFiles(dataclasses.replace(settings, axes=axes))
 
     def shown(self, picture: Array) -> Array:

@@ -17,10 +17,26 @@ from vsr.media.tiff_index import MISSING, TiffIndex, index_of, library_errors, o
 from vsr.media.tiff_marks import upright_marks
 
 
-def open_tiff_array(content: Content) -> "TiffArray | TiffPicture":
+def open_tiff_array(content: Content) -> "TiffArray | TiffPicture | PaletteStack":
     """Return the reader of a TIFF file; see ``ArrayFile``."""
     index = index_of(content)
-    return TiffPicture(content, index) if index.needs_picture_reader else TiffArray(content, index)
+    if index.needs_picture_reader:
+        return TiffPicture(content, index)
+    array = TiffArray(content, index)
+    return array if index.palette is None else PaletteStack(array, index.palette)
+
+
+class PaletteStack:
+    """A stack whose values are the numbers of colours, as RGB."""
+
+    def __init__(self, numbers: "TiffArray", palette: Array) -> None:
+        self._numbers = numbers
+        self._palette = palette
+        self.shape: tuple[int, ...] = (*numbers.shape, 3)
+        self.axes, self.dtype, self.marks = numbers.axes + "S", palette.dtype, numbers.marks
+
+    def read(self, box: Sequence[slice]) -> Array:
+        return self._palette[self._numbers.read(box[:-1]), box[-1]]
 
 
 class TiffPicture:
@@ -34,7 +50,7 @@ class TiffPicture:
         self.shape: tuple[int, ...] = header.size if bands == 1 else (*header.size, bands)
         self.axes = "YXS"[: len(self.shape)]
         self.dtype: np.dtype[Any] = np.dtype(f"uint{header.bits}")
-        self.marks = upright_marks(index.marks, content.name)
+        self.marks = upright_marks(index.marks)
 
     def read(self, box: Sequence[slice]) -> Array:
         return decode_pixels(self._data, self._name, self._header).reshape(self.shape)[tuple(box)]

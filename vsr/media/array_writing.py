@@ -1,5 +1,6 @@
 """Write results as .npy or TIFF, in the type, axes and range of an input."""
 
+import dataclasses
 import itertools
 from collections.abc import Iterable
 from pathlib import Path
@@ -8,7 +9,7 @@ from typing import IO, Any
 import numpy as np
 
 from vsr.media.array_files import ARRAY_SUFFIXES, Array
-from vsr.media.arrays import ArrayHeader, ArrayRules
+from vsr.media.arrays import ArrayHeader, ArrayRules, missing_values
 from vsr.media.tiff_marks import TiffMarks
 from vsr.utils.files import atomic_write
 
@@ -32,6 +33,24 @@ def result_type(dtype: np.dtype[Any], of_input: ArrayRules, of_result: ArrayRule
     return dtype if holds_range else np.dtype(np.float32)
 
 
+def result_form(like: ArrayHeader, of_input: ArrayRules, of_result: ArrayRules) -> tuple[ArrayHeader, ArrayRules]:
+    """Return the header and the rules with which the result of an input is written.
+
+    ImageJ applies its calibration only to integers. So floats hold the values that it shows for the input; if its
+    function is no rising line, the result keeps the integers and the function.
+    """
+    dtype = result_type(like.dtype, of_input, of_result)
+    like = dataclasses.replace(like, marks=dataclasses.replace(like.marks, display_range=None))
+    is_same_unit = like.dtype.kind != "f" and of_input.range == of_result.range
+    if not (like.marks.value_function and dtype.kind == "f" and is_same_unit):
+        return dataclasses.replace(like, dtype=dtype), of_result
+    shown = like.marks.shown_range(of_result.range_of(like.dtype), like.dtype)
+    if shown is None:
+        return like, of_result
+    marks = dataclasses.replace(like.marks, value_function={}, display_range=shown)
+    return dataclasses.replace(like, dtype=dtype, marks=marks), dataclasses.replace(of_result, range=shown)
+
+
 def from_unit_range(picture: Array, dtype: np.dtype[Any], rules: ArrayRules) -> Array:
     """Map floats in [0, 1] to the values of a file of this type, rounded for integers.
 
@@ -50,6 +69,30 @@ def from_unit_range(picture: Array, dtype: np.dtype[Any], rules: ArrayRules) -> 
         limits = np.finfo(dtype) if dtype.kind == "f" else np.iinfo(dtype)
         low, high = max(low, float(limits.min)), min(high, float(limits.max))
     return values.clip(low, high, out=values).astype(dtype)
+
+
+def with_no_data(values: Array, missing: Array | None, no_data: float | None) -> Array:
+    """Return the values (h, w, c) of a result with the mark ``no_data`` exactly where its input lacks data.
+
+    Args:
+        missing: As ``missing_values`` returns it for the input, which may have another size and other bands.
+    """
+    if no_data is None:
+        return values
+    limits = np.finfo(values.dtype) if values.dtype.kind == "f" else np.iinfo(values.dtype)
+    if (by_chance := missing_values(values, no_data)) is not None:  # such as a shadow, if the mark is 0
+        inwards = 1 if no_data < float(limits.max) else -1
+        mark = values[by_chance][0]
+        beside = np.nextafter(mark, mark + inwards) if values.dtype.kind == "f" else int(mark) + inwards
+        values = np.where(by_chance, beside, values)
+    if missing is None:
+        return values
+    if missing.shape[2] != values.shape[2]:
+        missing = missing.any(2, keepdims=True)
+    for axis in (0, 1):
+        old, new = missing.shape[axis], values.shape[axis]
+        missing = missing.take((2 * np.arange(new) + 1) * old // (2 * new), axis)  # the pixel below each centre
+    return np.where(missing, np.clip(no_data, float(limits.min), float(limits.max)).astype(values.dtype), values)
 
 
 def write_array(
@@ -104,13 +147,21 @@ def write_into(
         np.lib.format.write_array_header_1_0(file, header)
     else:
         _start_tiff(file, shape, first.dtype, axes, marks)
-    for _, frame in zip(range(lengths["t"]), itertools.chain([first], frames), strict=True):
+    start = file.tell()
+    for time, frame in zip(range(lengths["t"]), itertools.chain([first], frames), strict=True):
         assert (frame.shape, frame.dtype) == (first.shape, first.dtype), "frames of a clip have one form"
+        if layout == "cthw":
+            for channel, plane in enumerate(frame.transpose(2, 0, 1)):
+                file.seek(start + (channel * lengths["t"] + time) * plane.nbytes)
+                file.write(plane.tobytes())
+            continue
         file.write(np.ascontiguousarray(frame.transpose(2, 0, 1) if "chw" in layout else frame).data)
 
 
 def _layout(like: ArrayHeader, bands: int, *, is_clip: bool, is_npy: bool) -> str:
-    picture = like.layout.removeprefix("t")
+    if like.layout == "cthw" and is_clip and not is_npy and like.marks.dialect != "imagej":  # ImageJ has one order
+        return like.layout
+    picture = like.layout.replace("t", "")
     is_npy_stack = like.layout == "thw" and not like.tiff_axes
     if picture == "hw" and (bands > 1 or (is_clip and is_npy and not is_npy_stack)):
         picture = "hwc"
@@ -122,9 +173,9 @@ def _layout(like: ArrayHeader, bands: int, *, is_clip: bool, is_npy: bool) -> st
 def _tiff_axes(like: ArrayHeader, layout: str) -> str:
     """Return tifffile's letters for a layout. Bands stay one per page (C) if they were; else they are samples (S)."""
     letters = "".join(_TIFF_LETTERS[axis] for axis in layout)
-    if like.tiff_axes.startswith("Z"):  # frames that Fiji has saved as slices
+    if "Z" in like.tiff_axes:  # frames that Fiji has saved as slices
         letters = letters.replace("T", "Z")
-    had_pages = like.tiff_axes and "S" not in like.tiff_axes and "chw" in like.layout
+    had_pages = like.tiff_axes and "S" not in like.tiff_axes and "chw" in like.layout.replace("t", "")
     return letters.replace("S", "C") if had_pages else letters
 
 
@@ -135,14 +186,13 @@ def _start_tiff(file: IO[bytes], shape: tuple[int, ...], dtype: np.dtype[Any], a
     is_rgb = "S" in axes and shape[axes.index("S")] == 3 and dtype in (np.uint8, np.uint16)
     planes = None if "S" not in axes else "contig" if axes.endswith("S") else "separate"
     is_large = bool(np.prod(shape) * dtype.itemsize > _MOST_TIFF_BYTES)
-    arguments = marks.arguments_for(shape, dtype, axes)
+    arguments = {"photometric": "rgb" if is_rgb else "minisblack"} | marks.arguments_for(shape, dtype, axes)
     # ImageJ has no BigTIFF. Of a large stack it stores the header of the first page, and then all values.
     arguments["truncate" if arguments.get("imagej") else "bigtiff"] = is_large
     place = tifffile.imwrite(
         tifffile.FileHandle(file, "wb", name="result.tif"),  # the file has no name of its own
         shape=shape,
         dtype=dtype,
-        photometric="rgb" if is_rgb else "minisblack",
         planarconfig=planes,
         returnoffset=True,
         **arguments,

@@ -5,9 +5,11 @@ In memory a picture is (h, w, c): uint8 or uint16 over the whole range of the ty
 """
 
 import contextlib
+import itertools
 import logging
 import math
-from collections.abc import Generator, Iterable, Iterator
+import re
+from collections.abc import Generator, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Literal, NamedTuple
@@ -21,13 +23,20 @@ from vsr.utils.text import amount
 log = logging.getLogger(__name__)
 
 _TIFF_LETTERS = {"Y": "h", "X": "w", "S": "c", "C": "c", "E": "c", "T": "t"}  # E: wavelengths
-_LAYOUTS = ("hw", "hwc", "chw", "thw", "thwc", "tchw")
+_LAYOUTS = ("hw", "hwc", "chw", "thw", "thwc", "tchw", "cthw")
 _SLICES = "Save each slice in its own file, for example with numpy.save"
 _PLANES = "Save the frames of each plane as a stack of their own, in Fiji with Image > Hyperstacks > Make Subset"
+_POSITIONS = (
+    "Save each position as a stack of its own: in Micro-Manager choose a separate file for each position, or in "
+    "Python write each of numpy.moveaxis(tifffile.imread(FILE), {axis}, 0) with "
+    "tifffile.imwrite(NEW, stack, metadata={{'axes': '{axes}'}})"
+)
 MOST_COLOURS = 4  # RGB and alpha: a last axis of up to this length is never the width of a frame
 
 Axes = Literal["hwc", "chw", "thw"]
 
+_LARGEST_MARK = 1e38  # programs print the limit of float32, a usual mark for missing data, with six digits or more
+_CHANNEL_IN_NAME = re.compile(r"(?<![a-z])(c|ch|chan|channel)_?\d+(?=.*\.tiff?$)", re.IGNORECASE)
 _NAMED = 3  # clipped pictures that a process names
 
 _counts: dict[str, int] = {}  # of clipped values, by picture, which may be read several times
@@ -41,7 +50,7 @@ class ArrayRules:
         range: The file values that become 0 and 1. None: uint8 and uint16 span their type, and other values must lie
             in [0, 1].
         axes: The order of axes in files that do not state it. None: (h, w, c), unless the shape makes that doubtful.
-            'thw': a stack is a clip, also if a TIFF calls its pages slices or channels.
+            'thw': a stack is a clip, also if a TIFF calls its pages slices, or more than four unnamed channels.
         clip: Whether values outside the range become its ends; else they are an error.
         unbounded: The range only scales: values outside it are neither an error nor clipped, in inputs and results.
         floats: Results are float32, whatever the type of their input.
@@ -87,7 +96,7 @@ class ArrayHeader:
     Attributes:
         frames: The number of frames; None for a single picture.
         dtype: The type of the values, in native byte order.
-        layout: The stored axes: hw, hwc, chw, thw, thwc or tchw.
+        layout: The stored axes: hw, hwc, chw, thw, thwc, tchw or cthw.
         tiff_axes: tifffile's letters for them; '' for .npy.
         marks: The place of a GeoTIFF, and the size of the pixels.
     """
@@ -215,6 +224,27 @@ def to_unit_range(values: Array, name: str | Path, rules: ArrayRules, *, no_data
     return mapped.astype(np.float32)
 
 
+def missing_values(values: Array, no_data: float | None) -> Array | None:
+    """Return where file values have GDAL's mark for missing data; None if nowhere."""
+    if no_data is None:
+        return None
+    is_largest = abs(no_data) > _LARGEST_MARK
+    is_rounded = values.dtype.kind == "f" and not is_largest
+    mark = np.array(no_data, values.dtype if is_rounded else np.float64)
+    missing = np.isclose(values, mark, rtol=1e-5 * is_largest, atol=0, equal_nan=True)
+    return missing if missing.any() else None
+
+
+def with_black_gaps(values: Array, name: str | Path, rules: ArrayRules, missing: Array | None) -> Array:
+    """Like ``to_unit_range``, but ``missing`` values become 0, whatever their mark is."""
+    if missing is None:
+        return to_unit_range(values, name, rules)
+    picture = np.zeros(values.shape, values.dtype if spans_type(values.dtype, rules) else np.float32)
+    if not missing.all():
+        picture[~missing] = to_unit_range(values[~missing], name, rules)
+    return picture
+
+
 def spans_type(dtype: np.dtype[Any], rules: ArrayRules) -> bool:
     """Return whether the range is that of uint8 or uint16, so that no value needs to be checked or mapped."""
     return dtype in (np.uint8, np.uint16) and rules.range_of(dtype) == (0, np.iinfo(dtype).max)
@@ -293,6 +323,10 @@ def _header(path: str | Path, file: ArrayFile, rules: ArrayRules) -> ArrayHeader
     if file.dtype.kind not in "buif":
         advice = "Save the real and imaginary parts as two bands" if file.dtype.kind == "c" else "Convert it"
         raise ValueError(f"{path}: expected integers or floats, got {file.dtype}. {advice}")
+    if "R" in file.axes and ("T" in file.axes or rules.axes == "thw"):
+        axis = file.axes.index("R")
+        advice = _POSITIONS.format(axis=axis, axes=file.axes.replace("R", ""))
+        raise ShapeError(f"{path}: expected one position of the stage, got {file.shape[axis]}. {advice}")
     if {"T", "Z"} <= set(file.axes):
         raise ShapeError(
             f"{path}: expected the frames of one plane, got a volume over time, {file.axes} {file.shape}. {_PLANES}"
@@ -320,7 +354,8 @@ def _layout(path: str | Path, file: ArrayFile, rules: ArrayRules) -> str:
         return "hw"
     stated = "".join(_TIFF_LETTERS.get(letter, "?") for letter in file.axes)
     if rules.axes == "thw" and _is_stack(file):
-        stated = "thw" if len(stated) == 3 else "t" + stated[1:]
+        place = file.axes.find("Z")
+        stated = "thw" if len(stated) == 3 else f"{stated[:place]}t{stated[place + 1 :]}"
     elif "Z" in file.axes:
         raise ShapeError(
             f"{path}: expected a picture or a clip, got a volume {file.axes} {file.shape}. If its slices are the "
@@ -357,10 +392,29 @@ def _layout(path: str | Path, file: ArrayFile, rules: ArrayRules) -> str:
 
 
 def _is_stack(file: ArrayFile) -> bool:
-    """Return whether the first axis of a file can count frames."""
+    """Return whether the pages of a file can be frames."""
     if len(file.shape) == 4:
-        return file.axes.startswith("Z")
+        return "Z" in file.axes[:2]
+    if file.axes.startswith("C"):  # tifffile calls any pages channels, unless it is given their axes
+        return file.shape[0] > MOST_COLOURS and "Channel" not in file.marks.calibration
     return file.axes.endswith("YX") or (set(file.axes) == {"Q"} and file.shape[-1] > MOST_COLOURS)
+
+
+def check_one_channel(folder: Path, names: Sequence[str]) -> None:
+    """Raise ValueError if the sorted TIFF files of a clip are several channels, as microscopes and Fiji name them."""
+    parts = {name: _CHANNEL_IN_NAME.split(name, maxsplit=1) for name in names}  # before, the word, after
+    frames = {name: (part[0], part[-1]) for name, part in parts.items() if len(part) > 1}
+    in_order = [name for name in names if name in frames]
+    # Only a longer word proves it if the channels do not take turns: c01 and c02 may be two cells.
+    by_frame = sorted((name for name in frames if len(parts[name][1]) > 1), key=frames.__getitem__)
+    if len(set(frames.values())) < 2:  # the number counts the frames
+        return
+    for name, other in itertools.chain(itertools.pairwise(in_order), itertools.pairwise(by_frame)):
+        if frames[name] == frames[other]:
+            raise ValueError(
+                f"{folder}: expected the frames of one channel, got one frame in two, {name} and {other}. Move each "
+                "channel to a folder of its own, or save all as one hyperstack in Fiji."
+            )
 
 
 # --- values that arrays.clip and --clip have changed -----------------------------------------------

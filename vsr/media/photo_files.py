@@ -90,6 +90,7 @@ class Photo:
         dpi: Pixels per inch, horizontally and vertically; None: unknown.
         array: The form of its file if the channels are bands: then the pixels are as ``read_array`` returns them.
         marks: The place on Earth or the calibration of an ordinary picture, which a TIFF keeps.
+        missing: Where its file has GDAL's mark for missing data, as from ``missing_values``.
     """
 
     pixels: Pixels
@@ -98,10 +99,16 @@ class Photo:
     dpi: tuple[float, float] | None = None
     array: ArrayHeader | None = None
     marks: TiffMarks | None = None
+    missing: Pixels | None = None
 
     @property
     def bits(self) -> int:
         return 8 * self.pixels.itemsize
+
+    @property
+    def present_values(self) -> Pixels:
+        """The values that are not ``missing``, in any shape."""
+        return self.pixels if self.missing is None else self.pixels[~self.missing]
 
     @property
     def has_alpha(self) -> bool:

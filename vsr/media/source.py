@@ -312,6 +312,11 @@ class VideoSource:
             )  # fmt: skip
         return times
 
+    @property
+    def is_transparent(self) -> bool:
+        """Whether the first frame shows transparent parts. A WebM only states that it may have some."""
+        return self.alpha and self.codec not in ("vp8", "vp9")
+
     def _set_times(self, times: Sequence[int]) -> None:
         """Set the times of the frames, and correct ``rate``, ``end`` and ``time_base``, which are estimates before."""
         self.frames = len(times)

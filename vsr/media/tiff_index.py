@@ -1,6 +1,7 @@
 """What a TIFF file holds, and where its pages lie. Its tags decide what it is, never its codec."""
 
 import contextlib
+import dataclasses
 import math
 import os
 from collections.abc import Iterator, Mapping
@@ -12,14 +13,15 @@ import numpy as np
 import tifffile
 
 from vsr.media.array_files import Array, Content
-from vsr.media.tiff_forms import GREY, RGB
+from vsr.media.tiff_forms import GREY, PALETTE, RGB, WHITE_IS_ZERO
 from vsr.media.tiff_marks import TiffMarks, marks_of
-from vsr.media.tiff_recordings import KIND, long_axes_of_ome, recording_in
+from vsr.media.tiff_recordings import KIND, channels_in_turn, joined_frames, long_axes_of_ome, recording_in
 
 MISSING = -1  # the byte count of each piece of a page that the file lacks
 _UNSIGNED = 1  # a value of the tag SampleFormat
 _MANY_PAGES = 16  # a file with fewer is parsed each time that it is opened
 _MOST_KEPT = 4096  # indexes of one process
+_SMOOTH = 0.05  # of black to white: the mean step between the colours of a table for intensities is smaller
 
 _kept: dict[tuple[Any, ...], "TiffIndex"] = {}
 
@@ -36,6 +38,7 @@ class TiffIndex:
         pieces: (pages, 2, pieces of a page): the offsets and the byte counts of the strips or tiles.
         elsewhere: The files of those pages that lie in another one, by their numbers.
         needs_picture_reader: The file is a picture that only ``vsr.media.image_decoding`` shows as it is meant.
+        palette: (256, 3) of uint8, if the values of a stack are no intensities, but the numbers of these colours.
     """
 
     shape: tuple[int, ...]
@@ -47,11 +50,15 @@ class TiffIndex:
     pieces: Array
     elsewhere: Mapping[int, str]
     needs_picture_reader: bool
+    palette: Array | None
 
 
 def open_tiff(file: str | Path | IO[bytes]) -> Any:
     """Return a ``TiffFile`` of this file alone: OME and Micro-Manager describe the pages of other files, too."""
-    return tifffile.TiffFile(file, _multifile=False, is_mmstack=False)
+    opened: Any = tifffile.TiffFile(file, _multifile=False, is_mmstack=False, is_scanimage=False)
+    # Only now: else tifffile computes where the pages of an older ScanImage lie, and misses the last one.
+    opened.is_scanimage = bool(opened.pages) and opened.pages.first.is_scanimage
+    return opened
 
 
 def is_picture(series: Any) -> bool:
@@ -60,11 +67,25 @@ def is_picture(series: Any) -> bool:
     if page.sampleformat != _UNSIGNED or not (page.bitspersample <= 8 or page.bitspersample == 16):
         return False
     if page.photometric not in (GREY, RGB):  # such as a palette; the reader of pictures refuses further pages
-        return True
+        return series.size == page.size or not _may_be_intensities(page)
     colours = 3 if page.photometric == RGB else 1
     may_be_alpha = page.photometric == RGB or all(page.extrasamples)  # 0 marks a further band
     has_alpha = page.samplesperpixel == colours + 1 and may_be_alpha
     return bool(series.size == page.size and (page.samplesperpixel == colours or has_alpha))
+
+
+def holds_one_picture(file: Any, *, as_stored: bool) -> bool:
+    """Return whether a file of tifffile is for the reader of pictures; with ``as_stored`` only if that refuses it."""
+    if file.pages.is_multipage and (file.is_micromanager or file.is_scanimage):
+        return False
+    series = (_arrays(file, file.series) or file.series)[0]
+    return is_picture(series) and not (as_stored and series.size == series.keyframe.size)
+
+
+def _may_be_intensities(page: Any) -> bool:
+    """Return whether a page has one value for each pixel, which a viewer only shows in other colours."""
+    is_plain = page.samplesperpixel == 1 and page.bitspersample >= 8
+    return bool(is_plain and (page.photometric == WHITE_IS_ZERO or _colour_table(page) is not None))
 
 
 def index_of(content: Content) -> TiffIndex:
@@ -81,8 +102,8 @@ def index_of(content: Content) -> TiffIndex:
         with library_errors(content.name):
             file = open_tiff(content.file)
             recording = other_files.enter_context(recording_in(file, content.name))
-            all_series = file.series if recording is None else [recording]
-        series = _only_series(content, all_series)
+            arrays = _arrays(file, file.series if recording is None else [recording])
+        series = _only_series(content, arrays)
         index = _index(content, file, series)
     if series.size >= _MANY_PAGES * series.keyframe.size:
         if len(_kept) >= _MOST_KEPT:
@@ -115,18 +136,45 @@ def _index(content: Content, file: Any, series: Any) -> TiffIndex:
         marks = marks_of(file, page)
     _check_complete(content, file, series, block)
     is_as_stored = page.photometric in (GREY, RGB) and bits >= 8 and not marks.is_turned
+    shape, axes = _dimensions(content, file, series)
     with library_errors(content.name):
+        needs_picture_reader = is_picture(series) and series.size == page.size and not is_as_stored
+        table = None if needs_picture_reader else _colour_table(page)
+        palette = None
+        if table is not None and page.photometric == PALETTE and not (marks.value_function or _is_smooth(table)):
+            palette, table = (table.T >> 8).astype(np.uint8), None
+        marks = dataclasses.replace(
+            marks,
+            colour_table=b"" if table is None else table.tobytes(),
+            is_inverted=page.photometric == WHITE_IS_ZERO and not needs_picture_reader,
+        )
         return TiffIndex(
-            shape=tuple(series.shape),
-            axes=_axes(file, series),
+            shape=shape,
+            axes=axes,
             dtype=np.dtype(page.dtype).newbyteorder(file.byteorder),
             marks=marks,
             keyframe=0 if series.kind == KIND else page.index,
             block=block,
             pieces=_pieces(series) if block is None else np.empty(0),
             elsewhere=_elsewhere(series) if series.kind == KIND else {},
-            needs_picture_reader=is_picture(series) and series.size == page.size and not is_as_stored,
+            needs_picture_reader=needs_picture_reader,
+            palette=palette,
         )
+
+
+def _colour_table(page: Any) -> Array | None:
+    """Return the table (3, 256) of uint16 of a page; ImageJ also stores one for 16 bits and floats."""
+    if page.colormap is None or np.shape(page.colormap) != (3, 256):
+        return None
+    table = np.asarray(page.colormap, np.uint16)
+    return table if table.max() > 255 else table * 257  # some programs store 8 bits
+
+
+def _is_smooth(table: Array) -> bool:
+    """Return whether close values have similar colours, as in Fiji's Green or Fire, and unlike in a GIF."""
+    used = table[:, : np.flatnonzero(table.any(0)).max(initial=1) + 1]  # a short palette is filled with black
+    steps = np.abs(np.diff(used / 65535))
+    return bool(steps.mean() < _SMOOTH)
 
 
 def _pieces(series: Any) -> Array:
@@ -143,13 +191,31 @@ def _elsewhere(series: Any) -> dict[int, str]:
     return {number: page.parent.filehandle.path for number, page in pages if page.parent is not series.parent}
 
 
-def _axes(file: Any, series: Any) -> str:
-    """Return the axes. The plain pages (I) of a part of an OME-TIFF get the only axis along which it has several."""
-    axes: str = series.axes
-    if not axes.startswith("I") or not file.is_ome:
-        return axes
-    long = long_axes_of_ome(file)
-    return long[0] + axes[1:] if len(long) == 1 else axes
+def _dimensions(content: Content, file: Any, series: Any) -> tuple[tuple[int, ...], str]:
+    """Return the shape and the axes. Plain pages (I) get those that the description of the file states.
+
+    Raises:
+        ValueError: The pages belong to several channels, but it is unclear to which.
+    """
+    shape, axes = tuple(series.shape), str(series.axes)
+    if len(shape) > 4 or {"T", "Z"} <= set(axes):  # such as TZCYX with one slice
+        kept = [place for place, axis in enumerate(axes) if shape[place] > 1 or axis in "YX"]
+        shape, axes = tuple(shape[place] for place in kept), "".join(axes[place] for place in kept)
+    if not axes.startswith("I") or "C" in axes:
+        return shape, axes
+    with library_errors(content.name):
+        long = long_axes_of_ome(file) if file.is_ome else []
+        channels = channels_in_turn(file)
+    if len(long) == 1:  # a part of an OME-TIFF
+        return shape, long[0] + axes[1:]
+    if channels > 1 and shape[0] % channels == 0:
+        return (shape[0] // channels, channels, *shape[1:]), "IC" + axes[1:]
+    if channels > 1 or "C" in long:
+        raise ValueError(
+            f"{content.name}: expected all pages of the channels that its description states, got {shape[0]} that do "
+            "not fit it. Mark the channels in Fiji, with Image > Hyperstacks > Stack to Hyperstack, and save it again"
+        )
+    return shape, axes
 
 
 def _check_complete(content: Content, file: Any, series: Any, block: int | None) -> None:
@@ -173,15 +239,20 @@ def _check_complete(content: Content, file: Any, series: Any, block: int | None)
         raise ValueError(f"{content.name}: expected all pages of ImageJ, got fewer. Copy the file again")
 
 
-def _only_series(content: Content, all_series: list[Any]) -> Any:
-    """Return the one array of a file. Previews and GDAL's overviews and masks do not count."""
+def _arrays(file: Any, all_series: list[Any]) -> list[Any]:
+    """Return the arrays of a file. Previews and GDAL's overviews and masks do not count."""
     arrays = [series for series in all_series if not series.keyframe.is_reduced and not series.keyframe.is_mask]
+    joined = joined_frames(file, arrays) if len(arrays) > 1 else None
+    return arrays if joined is None else [joined]
+
+
+def _only_series(content: Content, arrays: list[Any]) -> Any:
     if not arrays:
         raise ValueError(f"{content.name}: expected a TIFF with a picture, got none. It is truncated; copy it again")
     if len(arrays) > 1:
         shapes = ", ".join(str(series.shape) for series in arrays[:3])
         raise ValueError(
             f"{content.name}: expected one array, got {len(arrays)}, starting with {shapes}. "
-            "Stack them, or save each in its own file"
+            "Save each in its own file: in Python they are tifffile.imread(FILE, series=0), series=1 and so on"
         )
     return arrays[0]

@@ -1,10 +1,8 @@
-"""What a TIFF states about its pixels besides their values: their place on Earth, their size, and missing data."""
+"""What a TIFF states about its pixels besides their values: their place on Earth, their units, and missing data."""
 
 import contextlib
 import dataclasses
-import functools
 import html
-import logging
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -13,14 +11,18 @@ from typing import Any, Literal
 
 import numpy as np
 
-log = logging.getLogger(__name__)
-
 TIFF_SUFFIXES = (".tif", ".tiff")
 TIME_STEPS = ("finterval", "TimeIncrement")  # the entries of a calibration for the time between frames
 _NO_DATA = 42113  # GDAL's tag
 INCH, _CENTIMETRE = 2, 3
-_OF_IMAGEJ = ("unit", "yunit", "zunit", "tunit", "spacing", "finterval", "fps", "mode", "vunit", "cf", "c0", "c1")
-_SECONDS = {"s": 1, "ms": 1e-3, "µs": 1e-6, "min": 60, "h": 3600}  # by OME's units of time
+_OF_IMAGEJ = ("unit", "yunit", "zunit", "tunit", "spacing", "finterval", "fps", "mode", "vunit")
+_OF_VALUES = ("cf", "c0", "c1", "c2", "c3", "c4", "zeroclip")  # ImageJ's function from stored to shown values
+_STRAIGHT_LINE = 0  # a value of cf
+_SIGNED = 32768  # ImageJ adds it to int16, before it applies that function
+_SECONDS = {"s": 1, "ms": 1e-3, "µs": 1e-6, "ns": 1e-9, "min": 60, "h": 3600}  # by OME's units of time
+_JITTER = 0.5  # of the mean time between frames: a recording with larger deviations has no interval
+_PLANE_OF_OME = re.compile(r"<(?:\w+:)?Plane\s([^>]*)>")
+_ATTRIBUTE = re.compile(r"(\w+)=\"([^\"]*)\"")
 _OF_OME = re.compile(r"\b((?:PhysicalSize[XYZ]|TimeIncrement)(?:Unit)?)=\"([^\"]*)\"")
 _CHANNEL_OF_OME = re.compile(r"<(?:\w+:)?Channel\s[^>]*?\bName=\"([^\"]*)\"")
 _TYPES_OF_IMAGEJ = (np.uint8, np.uint16, np.int16, np.float32)
@@ -43,8 +45,14 @@ class TiffMarks:
         resolution_unit: The unit, as in the tag: 1 none, 2 inch, 3 centimetre.
         dialect: The kind of its description, if it has one of ImageJ or OME.
         calibration: The entries of that description that give units, distances in space and time, and OME's channels.
+        value_function: The entries of ImageJ's function from the stored integers to the values that it shows.
+        colour_table: The colours in which a viewer shows grey values: 3 x 256 of uint16.
+        is_inverted: Whether a viewer shows 0 as white.
+        times: OME's DeltaT in seconds, for each channel of each frame.
+        display_range: The values that ImageJ shows as black and white.
         no_data: The value of pixels without data, as GDAL states it.
         is_turned: Whether a viewer rotates or flips the stored pixels.
+        has_lost_place: Whether a GeoTIFF was turned upright, so that its place no longer holds.
     """
 
     size: tuple[int, int] = (1, 1)
@@ -53,13 +61,27 @@ class TiffMarks:
     resolution_unit: int = INCH
     dialect: Literal["", "imagej", "ome"] = ""
     calibration: Mapping[str, Any] = field(default_factory=dict)
-    no_data: float | None = None
+    value_function: Mapping[str, Any] = field(default_factory=dict)
+    colour_table: bytes = b""
+    is_inverted: bool = False
+    times: tuple[tuple[float, ...], ...] = field(default=(), compare=False)
+    display_range: tuple[float, float] | None = field(default=None, compare=False)
+    no_data: float | None = field(default=None, compare=False)  # NaN equals nothing
     is_turned: bool = False
+    has_lost_place: bool = False
 
     @property
     def is_stated(self) -> bool:
         """Whether the file has a place or a calibration, which only a TIFF can keep."""
         return bool(self.geo or self.calibration)
+
+    def shown_range(self, ends: tuple[float, float], dtype: np.dtype[Any]) -> tuple[float, float] | None:
+        """Return a range of stored values as ImageJ shows it; None unless ``value_function`` is a rising line."""
+        function = self.value_function
+        if function.get("cf") != _STRAIGHT_LINE or function.get("c1", 0) <= 0 or function.get("zeroclip"):
+            return None
+        low, high = (function.get("c0", 0) + function["c1"] * (end + _SIGNED * (dtype == np.int16)) for end in ends)
+        return low, high
 
     def cropped(self, height: int, width: int) -> "TiffMarks":
         """Return the marks of the upper left part of this size."""
@@ -73,7 +95,8 @@ class TiffMarks:
 
     def geo_tags_for(self, height: int, width: int) -> list[tuple[Any, ...]]:
         """Return tifffile's ``extratags`` for the same area with this size."""
-        return _resized_geo_tags(self.geo, width / self.size[1], height / self.size[0])
+        tags = _resized_geo_tags(self.geo, width / self.size[1], height / self.size[0])
+        return tags if self.no_data is None else [*tags, (_NO_DATA, "s", 0, f"{self.no_data:.17g}".encode(), True)]
 
     def arguments_for(self, shape: tuple[int, ...], dtype: np.dtype[Any], axes: str) -> dict[str, Any]:
         """Return the arguments of ``tifffile.imwrite`` for the same area in an array of this form."""
@@ -85,9 +108,16 @@ class TiffMarks:
         if self.resolution:
             arguments["resolution"] = self.resolution_for(height, width)
             arguments["resolutionunit"] = self.resolution_unit
-        if self.dialect == "imagej" and dtype in _TYPES_OF_IMAGEJ and ("S" not in axes or is_rgb24):
+        is_imagej = self.dialect == "imagej" and dtype in _TYPES_OF_IMAGEJ and ("S" not in axes or is_rgb24)
+        if "S" not in axes:
+            arguments |= self._colour_arguments(dtype, is_imagej=is_imagej)
+        if is_imagej:
             arguments["imagej"] = True
             metadata |= {key: _escaped(value) for key, value in self.calibration.items()}
+            if dtype.kind != "f":
+                metadata |= self.value_function
+            elif self.display_range:
+                metadata["min"], metadata["max"] = self.display_range
         elif self.dialect == "ome" and dtype in _TYPES_OF_OME:
             arguments["ome"] = True
             metadata |= self.calibration
@@ -97,7 +127,17 @@ class TiffMarks:
             channels = shape[axes.index("C")] if "C" in axes else 1
             if "Channel" in metadata and len(metadata["Channel"]["Name"]) != channels:  # the network has made others
                 del metadata["Channel"]
+            if "T" in axes and np.shape(self.times) == (shape[axes.index("T")], channels):
+                of_planes = np.ravel(self.times, order="F" if axes.startswith("C") else "C")
+                metadata["Plane"] = {"DeltaT": of_planes.tolist()}
         return arguments
+
+    def _colour_arguments(self, dtype: np.dtype[Any], *, is_imagej: bool) -> dict[str, Any]:
+        """Return the arguments with which a viewer shows grey values in the same colours."""
+        if self.colour_table and (dtype == np.uint8 or (is_imagej and dtype != np.int16)):
+            table = np.frombuffer(self.colour_table, np.uint16).reshape(3, -1)
+            return {"colormap": table, "photometric": "palette" if dtype == np.uint8 else "minisblack"}
+        return {"photometric": "miniswhite"} if self.is_inverted else {}
 
 
 def marks_of(file: Any, page: Any) -> TiffMarks:
@@ -113,9 +153,13 @@ def marks_of(file: Any, page: Any) -> TiffMarks:
     texts = dict(_OF_OME.findall(file.ome_metadata)) if file.is_ome else {}
     stated = {key: html.unescape(text) if key.endswith("Unit") else _number(text) for key, text in texts.items()}
     of_ome = {key: value for key, value in stated.items() if value}
+    times = _times_of_frames(file.ome_metadata) if file.is_ome else ()
+    if "TimeIncrement" not in of_ome and (step := _regular_step(times)):
+        of_ome |= {"TimeIncrement": step, "TimeIncrementUnit": "s"}
     # Micro-Manager writes both descriptions. Fiji opens the file by that of ImageJ, which lacks the time.
     if file.is_ome and not (file.is_imagej and file.is_micromanager):
-        return dataclasses.replace(marks, dialect="ome", calibration=of_ome | _channel_names(file.ome_metadata))
+        names = _channel_names(file.ome_metadata)
+        return dataclasses.replace(marks, dialect="ome", calibration=of_ome | names, times=times)
     settings = scanimage_settings(file)
     if not file.is_imagej and not settings:
         return marks
@@ -123,8 +167,38 @@ def marks_of(file: Any, page: Any) -> TiffMarks:
     calibration: dict[str, Any] = {"finterval": interval} if interval else {}
     if settings and marks.resolution_unit == _CENTIMETRE:  # in a file of its own, ImageJ ignores the tag for the unit
         calibration["unit"] = "cm"
-    calibration |= {key: value for key, value in (file.imagej_metadata or {}).items() if key in _OF_IMAGEJ}
-    return dataclasses.replace(marks, dialect="imagej", calibration=calibration)
+    of_imagej = file.imagej_metadata or {}
+    calibration |= {key: value for key, value in of_imagej.items() if key in _OF_IMAGEJ}
+    # As in ImageJ, the function needs a unit, and applies neither to floats nor to RGB.
+    has_function = "cf" in of_imagej and "vunit" in of_imagej and page.bitspersample <= 16 and page.samplesperpixel == 1
+    return dataclasses.replace(
+        marks,
+        dialect="imagej",
+        calibration=calibration,
+        value_function={key: of_imagej[key] for key in _OF_VALUES if has_function and key in of_imagej},
+        display_range=(of_imagej["min"], of_imagej["max"]) if {"min", "max"} <= of_imagej.keys() else None,
+    )
+
+
+def _times_of_frames(xml: str) -> tuple[tuple[float, ...], ...]:
+    """Return DeltaT in seconds for each channel of each frame of OME's only image; empty unless all have one."""
+    planes = [dict(_ATTRIBUTE.findall(plane)) for plane in _PLANE_OF_OME.findall(xml)]
+    frames: dict[int, dict[int, float]] = {}
+    try:
+        for plane in planes:
+            seconds = float(plane["DeltaT"]) * _SECONDS[html.unescape(plane.get("DeltaTUnit", "s"))]
+            frames.setdefault(int(plane["TheT"]), {})[int(plane["TheC"])] = seconds
+        times = tuple(tuple(frames[time][channel] for channel in sorted(frames[0])) for time in range(len(frames)))
+    except (KeyError, ValueError):
+        return ()
+    return times if np.size(times) == len(planes) else ()  # else it has several images or slices
+
+
+def _regular_step(times: tuple[tuple[float, ...], ...]) -> float:
+    """Return the seconds between two frames; 0 if they vary widely."""
+    steps = np.diff([of_channels[0] for of_channels in times])
+    is_regular = steps.size and np.all(np.abs(steps - steps.mean()) < _JITTER * steps.mean())
+    return float(f"{steps.mean():.9g}") if is_regular else 0
 
 
 def _channel_names(xml: str) -> dict[str, Any]:
@@ -152,29 +226,21 @@ def _frame_interval(of_ome: Mapping[str, Any], of_scanimage: Mapping[str, Any]) 
     return float(of_ome.get("TimeIncrement", 0) * _SECONDS.get(of_ome.get("TimeIncrementUnit", "s"), 0))
 
 
-def upright_marks(marks: TiffMarks, name: str | Path) -> TiffMarks:
+def upright_marks(marks: TiffMarks) -> TiffMarks:
     """Return the marks of a picture after it was turned upright: those of the stored pixels then no longer hold."""
-    if not marks.is_turned:
-        return marks
-    if marks.geo:
-        _warn_of_turned_place(str(name))
-    return TiffMarks()
-
-
-@functools.cache  # a file is opened several times
-def _warn_of_turned_place(name: str) -> None:
-    log.warning("%s: its result loses the georeferencing, since the tag Orientation turns the picture", name)
+    return TiffMarks(has_lost_place=bool(marks.geo)) if marks.is_turned else marks
 
 
 def marks_of_picture(path: str | Path) -> TiffMarks | None:
-    """Return the marks of an ordinary picture if it is a TIFF with a place, a calibration or a resolution."""
+    """Return the marks of an ordinary picture if it is a TIFF that has any."""
     if Path(path).suffix.lower() not in TIFF_SUFFIXES:
         return None
     import tifffile  # takes 0.1 s
 
     with contextlib.suppress(Exception), tifffile.TiffFile(path) as file:  # the reader of pictures reports damage
-        marks = upright_marks(marks_of(file, file.pages.first), path)
-        return marks if marks.is_stated or marks.resolution else None
+        marks = upright_marks(marks_of(file, file.pages.first))
+        has_any = marks.is_stated or marks.resolution or marks.has_lost_place or marks.no_data is not None
+        return marks if has_any else None
     return None
 
 

@@ -17,6 +17,9 @@ import tifffile
 from vsr.media.tiff_marks import scanimage_settings
 
 KIND = "recording"  # of the series that are made here
+_SAVED_CHANNELS = re.compile(r"\bchannels?Save *= *(.*)")  # a list of them, in ScanImage 4 and 5
+_CHANNEL_COUNT = re.compile(r"\bnumberOfChannelsSave *= *(\d+)")  # ScanImage 3
+_MOST_CHANNELS = 4  # a longer axis without a name may count frames
 
 
 @contextlib.contextmanager
@@ -29,6 +32,36 @@ def recording_in(file: Any, path: str | Path) -> Iterator[Any]:
             yield next(filter(None, (_own_frames(whole, series) for series in whole.series)), None)
     else:
         yield None
+
+
+def joined_frames(file: Any, all_series: list[Any]) -> Any:
+    """Return the one series of a file to which tifffile has appended frame after frame; None for other files.
+
+    Arrays of several frames are never joined: they may be channels, or the positions of a stage.
+    """
+    first = all_series[0]
+    if len({(series.kind, series.shape, series.axes, series.keyframe.hash) for series in all_series}) > 1:
+        return None
+    outer = zip(first.axes[: -first.keyframe.ndim], first.shape, strict=False)
+    within = {axis: length for axis, length in outer if length > 1}
+    count = first.size // first.keyframe.size
+    are_channels = set(within) == {"C"} or (set(within) == {"Q"} and count <= _MOST_CHANNELS)
+    if first.kind != "shaped" or (within and not are_channels) or first.is_truncated:
+        return None
+    file.pages.useframes = False
+    pages = [file.pages[series.keyframe.index + number] for series in all_series for number in range(count)]
+    time = "T" if "T" in first.axes else "I"
+    return _series(file, pages, (len(all_series), count), time + "".join(within or "C"))
+
+
+def channels_in_turn(file: Any) -> int:
+    """Return the channels that take turns in the pages of a file, as ImageJ or an older ScanImage describes them."""
+    description = file.pages.first.description
+    if saved := _SAVED_CHANNELS.search(description):
+        return len(re.findall(r"\d+", saved[1])) or 1
+    if count := _CHANNEL_COUNT.search(description):
+        return int(count[1]) or 1
+    return int((file.imagej_metadata or {}).get("channels", 1)) if file.pages.first.samplesperpixel == 1 else 1
 
 
 def long_axes_of_ome(file: Any) -> list[str]:
@@ -49,7 +82,7 @@ def _quiet() -> Iterator[None]:
     """Drop tifffile's warnings of missing pages, which vsr does not read, and of damaged settings for the display."""
 
     def is_error(record: logging.LogRecord) -> bool:
-        return record.levelno >= logging.ERROR
+        return record.levelno >= logging.ERROR and "is missing" not in record.getMessage()
 
     logging.getLogger("tifffile").addFilter(is_error)
     try:
@@ -101,5 +134,8 @@ def _own_frames(file: Any, series: Any) -> Any:
 
 
 def _series(file: Any, pages: list[Any], lengths: tuple[int, ...], axes: str) -> Any:
+    """Return a series without axes of length 1, which only some versions of tifffile drop."""
     form = file.pages.first
-    return tifffile.TiffPageSeries(pages, lengths + form.shape, form.dtype, axes + form.axes, parent=file, kind=KIND)
+    shape = (*(length for length in lengths if length > 1), *form.shape)
+    letters = "".join(axis for axis, length in zip(axes, lengths, strict=True) if length > 1) + form.axes
+    return tifffile.TiffPageSeries(pages, shape, form.dtype, letters, parent=file, kind=KIND)

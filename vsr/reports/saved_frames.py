@@ -9,11 +9,11 @@ import numpy as np
 from vsr.config.schema import ArrayOptions
 from vsr.data.files.picture_files import PicturesAndArrays, Source
 from vsr.data.files.reading import Reading
-from vsr.media.array_writing import from_unit_range, result_type, write_array
-from vsr.media.arrays import ArrayHeader
+from vsr.media.array_writing import from_unit_range, result_form, result_type, write_array
+from vsr.media.arrays import ArrayHeader, array_header
 from vsr.media.images import Array, checked_header, read_bytes
 from vsr.media.png_pixels import encode_png
-from vsr.media.tiff_marks import TiffMarks
+from vsr.media.tiff_marks import TIFF_SUFFIXES, TiffMarks
 from vsr.reports.file_names import FRAME_SUFFIXES, frame_file
 from vsr.utils.files import atomic_write
 from vsr.utils.levels import in_unit_range
@@ -29,8 +29,10 @@ def reading_of_results(color: str, arrays: ArrayOptions) -> Reading:
 def source_for_result(lq: Source, reading: Reading) -> Source | None:
     """Return the form for the result of an LQ file without GT: its own, unless that is too narrow for arrays.range."""
     of_lq, of_result = reading.rules(of_lq=True), reading.rules()
+    if of_lq.range == of_result.range:
+        return lq
     if lq.header is None:
-        return lq if of_lq.range == of_result.range else None
+        return None
     return lq._replace(header=dataclasses.replace(lq.header, dtype=result_type(lq.header.dtype, of_lq, of_result)))
 
 
@@ -49,6 +51,7 @@ def save_frame(path: Path, frame: Array, like: Source | None, reading: Reading, 
     """
     rules = reading.rules()
     header = like.header if like else None
+    marks = marks and dataclasses.replace(marks, no_data=None)  # a data set reads it as a value, and so it is measured
     if header is None and (pixels := _as_picture(frame, like, reading)) is not None:
         if marks is None:
             with atomic_write(path) as file:
@@ -65,7 +68,7 @@ def save_frame(path: Path, frame: Array, like: Source | None, reading: Reading, 
             height, width, bands, frames=None, dtype=kind, layout="chw" if rules.axes == "chw" else "hwc"
         )
     suffix = header.suffix if marks is None else ".tif"
-    header = dataclasses.replace(header, dtype=result_type(header.dtype, rules, rules), marks=marks or TiffMarks())
+    header, rules = result_form(dataclasses.replace(header, marks=marks or TiffMarks()), rules, rules)
     write_array(path.with_suffix(suffix), in_unit_range(frame), header, rules, same_area=True)
 
 
@@ -92,4 +95,7 @@ def saved_file(folder: Path, suffix: str | None, key: str) -> Path | None:
 
 def read_saved(path: Path, reading: Reading) -> Array:
     """Read a saved frame as (h, w, c): uint8, uint16 or float32 in [0, 1]; RGB unless the run has `color: bands`."""
+    is_float_tiff = reading.arrays.floats and path.suffix in TIFF_SUFFIXES
+    if is_float_tiff and (shown := array_header(path, reading.rules()).marks.display_range):  # see result_form
+        reading = dataclasses.replace(reading, arrays=dataclasses.replace(reading.arrays, range=list(shown)))
     return PicturesAndArrays(reading).read(str(path), None)

@@ -13,7 +13,7 @@ from vsr.data.files.folders import noted
 from vsr.data.files.picture_files import holds_array
 from vsr.data.files.reading import Reading
 from vsr.media.array_files import ARRAY_SUFFIXES
-from vsr.media.arrays import MOST_COLOURS, ArrayHeader, ArrayRules, Axes, ShapeError, array_header
+from vsr.media.arrays import MOST_COLOURS, ArrayHeader, ArrayRules, Axes, ShapeError, array_header, check_one_channel
 from vsr.tools.new_recipe.left_out import LeftOut
 from vsr.tools.new_recipe.parts import Part
 from vsr.utils.frame_indices import spread
@@ -39,6 +39,8 @@ def with_stacks(part: Part, axes: Axes | None, left_out: LeftOut) -> tuple[Part,
         if any(header.frames for header in found.values()):
             found = dict(_headers(files, rules, errors))
             beside_stacks += [file for file in files if file not in found or not found[file].frames]
+        else:
+            check_one_channel(files[0].parent, sorted(file.name for file in files))
         headers |= found
     if part.gt[0] in errors:
         raise errors[part.gt[0]]
@@ -94,7 +96,7 @@ def _ask_if_unmarked(file: Path, rules: ArrayRules) -> None:
     """Raise ShapeError if the pages of a file could be frames, but are not marked as time."""
     with contextlib.suppress(ValueError):
         header = array_header(file, rules)
-        is_marked = header.tiff_axes.startswith("T") or not header.tiff_axes  # a .npy file (t, h, w, c) is a clip
+        is_marked = "T" in header.tiff_axes or not header.tiff_axes  # a .npy file (t, h, w, c) is a clip
         is_picture = header.frames is None and header.bands <= MOST_COLOURS
         if is_marked or is_picture:
             return
