@@ -9,7 +9,7 @@ import os
 from collections.abc import Collection, Iterable
 from functools import cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from vsr.data.augment import Region
 from vsr.data.files.png_crops import decode_crop
@@ -184,14 +184,10 @@ def holds_array(path: str, *, as_stored: bool) -> bool:
     """
     if not path.lower().endswith(TIFF):
         return path.lower().endswith(NPY)
-    from vsr.media.tiff_index import is_picture, open_tiff  # tifffile takes 0.1 s, and few data sets need it
+    from vsr.media.tiff_index import holds_one_picture, open_tiff  # tifffile takes 0.1 s, and few sets need it
 
     try:
         with open_tiff(path) as file:
-            if file.pages.is_multipage and (file.is_micromanager or file.is_scanimage):  # see tiff_recordings.py
-                return True
-            series: Any = file.series[0]
-            has_one_page = series.size == series.keyframe.size
-            return not is_picture(series) or (as_stored and has_one_page)
+            return not holds_one_picture(file, as_stored=as_stored)
     except Exception:  # damaged files cause many kinds, and the reader of pictures reports them
         return False
