@@ -6,7 +6,6 @@ on (seed, step, rank), and so are the same after a resume.
 """
 
 import copy
-import logging
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
@@ -15,15 +14,15 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor
 
+from vsr.config.findings import found
 from vsr.data.checks import check_prob, check_range
 from vsr.data.files.reading import reading_as, require_rgb
 from vsr.interfaces import size_factor, with_defaults
 from vsr.interfaces.network_io import flows_among
 from vsr.registry import BATCH_AUGMENTS
 
-log = logging.getLogger(__name__)
-
 Rng = np.random.Generator
+CHECKED_STEPS = 20  # in which a run checks that maps move with the images: a random flip may skip some
 _POSITION_UNIT = 2**14  # pixels; so positions are exact, and in [0, 1] like the images that an augmentation expects
 
 
@@ -259,15 +258,21 @@ def build_batch_augments(
 
 
 def augment_batch(
-    augments: Sequence[BatchAugment], batch: Mapping[str, Any], seeds: Sequence[int], flows: Collection[str] = ()
+    augments: Sequence[BatchAugment],
+    batch: Mapping[str, Any],
+    seeds: Sequence[int],
+    flows: Collection[str] = (),
+    *,
+    maps: Collection[str] = (),
 ) -> dict[str, Any]:
     """Return a batch with new images, which depend only on ``seeds`` and the batch.
 
     Args:
         flows: Names of the entries that are flows, besides 'flow'.
+        maps: Names of the entries that must stay aligned with the images. Checking that waits for a GPU.
     """
     if augments and "gt" not in batch:
-        return _augmented_without_gt(augments, batch, seeds, flows)
+        return _augmented_without_gt(augments, batch, seeds, flows, maps)
     result = dict(batch)
     for number, augment in enumerate(augments):
         rng = np.random.default_rng([*seeds, number])
@@ -275,16 +280,28 @@ def augment_batch(
             result["real"] = result["gt"]
         if rng.random() >= with_attributes(augment).prob:
             continue
+        unmoved = [name for name in further_images(result) if name in maps] if maps and _is_silent(augment) else []
+        before = result["gt"].amax(-3) if unmoved else None
         if isinstance(augment, BatchAugment):
             augment.note_loaded(batch)
             result = _applied_with_flows(augment, result, rng, flows)
         else:  # a user's class need not inherit
             result["lq"], result["gt"] = augment.apply(result["lq"], result["gt"], rng)
+        if before is not None and _is_rearranged(before, result["gt"].amax(-3)):
+            found(
+                "unmoved_maps",
+                f"train.batch_augment: {type(augment).__name__} moves the pixels of LQ and GT, but not those of "
+                f"{', '.join(unmoved)}. Inherit from BatchAugment, and set moves_pixels = True",
+            )
     return result
 
 
 def _augmented_without_gt(
-    augments: Sequence[BatchAugment], batch: Mapping[str, Any], seeds: Sequence[int], flows: Collection[str]
+    augments: Sequence[BatchAugment],
+    batch: Mapping[str, Any],
+    seeds: Sequence[int],
+    flows: Collection[str],
+    maps: Collection[str],
 ) -> dict[str, Any]:
     for augment in augments:
         if with_attributes(augment).needs_gt:
@@ -292,7 +309,7 @@ def _augmented_without_gt(
                 f"train.batch_augment: expected ground truth for {type(augment).__name__}, got none in datasets.train. "
                 "Remove the augmentation, or set dataroot_gt."
             )
-    result = augment_batch(augments, {**batch, "gt": batch["lq"].clone()}, seeds, flows)
+    result = augment_batch(augments, {**batch, "gt": batch["lq"].clone()}, seeds, flows, maps=maps)
     del result["gt"]
     return result
 
@@ -339,19 +356,17 @@ def _turned(flow: Tensor, sources: Tensor) -> Tensor:
     return torch.stack(vectors, -3).flatten(-4, -3)
 
 
-def log_unknown_augments(augments: Sequence[BatchAugment], extra_inputs: Sequence[str]) -> None:
-    """Log augmentations of the user's that do not state whether the network's extra inputs have to change too."""
-    for augment in augments if extra_inputs else ():
-        classes = [kind for kind in type(augment).__mro__ if kind is not BatchAugment]
-        is_ours = any(kind.__module__.startswith("vsr.") for kind in classes)
-        states = any(name in vars(kind) for kind in classes for name in ("mixes", "moves_pixels", "apply_to_batch"))
-        if not (is_ours or (states and isinstance(augment, BatchAugment))):
-            log.info(
-                "train.batch_augment: %s changes LQ and GT, but not %s. Inherit from BatchAugment, and set "
-                "moves_pixels to True if they have to change too, or else to False",
-                type(augment).__name__,
-                ", ".join(extra_inputs),
-            )
+def _is_silent(augment: BatchAugment) -> bool:
+    """Return whether an augmentation is the user's, and does not state how further entries have to change."""
+    classes = [kind for kind in type(augment).__mro__ if kind is not BatchAugment]
+    is_ours = any(kind.__module__.startswith("vsr.") for kind in classes)
+    states = any(name in vars(kind) for kind in classes for name in ("mixes", "moves_pixels", "apply_to_batch"))
+    return not (is_ours or (states and isinstance(augment, BatchAugment)))
+
+
+def _is_rearranged(before: Tensor, after: Tensor) -> bool:
+    """Return whether two tensors have the same values in other places, as after a flip, a turn or a roll."""
+    return not torch.equal(before, after) and torch.equal(before.flatten().sort().values, after.flatten().sort().values)
 
 
 def check_same_channels(lq: Tensor, gt: Tensor, name: str) -> None:
@@ -406,3 +421,7 @@ def _reduced(gt: Tensor, lq: Tensor) -> Tensor:
 def _reordered(images: Tensor, order: Tensor) -> Tensor:
     """Permute channels (dimension -3) in groups of three."""
     return images.unflatten(-3, (-1, 3)).index_select(-3, order).flatten(-4, -3)
+
+
+def log_unknown_augments(augments: Sequence[BatchAugment], extra_inputs: Sequence[str]) -> None:
+    """Replaced by ``maps`` of ``augment_batch``; it goes with its last caller."""
