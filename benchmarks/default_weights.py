@@ -55,6 +55,7 @@ def main() -> None:
     parser.add_argument("clips", type=Path)
     parser.add_argument("weights", nargs="+", help="names or files, for x4")
     parser.add_argument("--frames", type=int, default=20)
+    parser.add_argument("--exact", action="store_true", help="measure the networks alone, without mixing or fading")
     parser.add_argument("--pictures", type=Path, help="folder for each middle frame: GT, Lanczos, and the columns")
     arguments = parser.parse_args()
     seconds = dict.fromkeys(arguments.weights, 0.0)
@@ -70,7 +71,7 @@ def main() -> None:
                 results = [truth, resized(small, SCALE, Image.Resampling.LANCZOS)]
                 for number, weights in enumerate(arguments.weights):
                     begun = time.process_time()
-                    vsr.restore(weights, source, f"{folder}/{number}/%04d.png")
+                    vsr.restore(weights, source, f"{folder}/{number}/%04d.png", exact=arguments.exact)
                     seconds[weights] += time.process_time() - begun
                     results.append(read(Path(folder, str(number)), len(truth)))
                     gains[weights].append(frame_gains(results[-1], results[1], truth).mean())
