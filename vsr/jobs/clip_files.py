@@ -20,9 +20,10 @@ from vsr.jobs.excerpts import Clip, cut_excerpt, find_excerpt
 from vsr.jobs.extra_inputs import check_count
 from vsr.jobs.extras import Extras
 from vsr.jobs.feed import Feed
+from vsr.jobs.file_values import SAMPLED, check_units
 from vsr.jobs.forecast import SAMPLE
 from vsr.jobs.found import COMPARED, Found, is_array_result
-from vsr.jobs.frame_files import FrameFolder, FrameSequence, FrameVideo, sequence_names
+from vsr.jobs.frame_files import FrameFolder, FrameSequence, FrameVideo, check_opaque, sequence_names
 from vsr.jobs.job import RestoreJob
 from vsr.jobs.mixing import bicubic_share
 from vsr.jobs.names import is_pattern, is_pipe
@@ -37,6 +38,7 @@ from vsr.jobs.suggestion import better_weights
 from vsr.jobs.video import DamagedSegmentError, Segments, remove_joined_parts
 from vsr.jobs.work_folder import has_segments
 from vsr.media.array_files import ARRAY_SUFFIXES
+from vsr.media.arrays import check_one_channel, to_unit_range
 from vsr.media.encoding.encoders import CONTAINERS
 from vsr.media.encoding.pipes import PipeSource, Y4mWriter
 from vsr.media.encoding.writer import plan_output
@@ -44,6 +46,7 @@ from vsr.media.photo_files import check_room
 from vsr.media.source import VideoSource
 from vsr.media.tiff_marks import TIFF_SUFFIXES
 from vsr.processes import dist
+from vsr.utils.frame_indices import spread
 from vsr.utils.memory import free_memory
 from vsr.utils.progress import size_text
 from vsr.weights.loaded_from import checkpoint_of
@@ -80,6 +83,9 @@ def restore_source(
                 clip, chain = _prediction(job, clip, feed, as_video=has_rate)
             else:
                 chain = chain_for(job, clip, feed)
+            keeps_alpha = isinstance(clip, FrameFolder) and not to_array
+            if not keeps_alpha and not (has_rate and options.pix_fmt):
+                check_opaque(clip, target, to_video=has_rate)
             size = result_size(clip, chain, options, step=2 if has_rate else 1)
             _check_memory(clip, options.size, *size)
             # Arrays keep all bands that the networks return.
@@ -175,11 +181,27 @@ def feed_of(job: RestoreJob, whole: Clip, among: Found) -> Feed:
     array = frames.array if isinstance(frames, FrameFolder) else None
     bands = job.bands_for(whole.path, array.bands if array else None)
     names = frames.names if isinstance(frames, FrameFolder) and whole.path.is_dir() else None
+    _check_meaning(job, frames)
     values = job.extras.values(whole.path, among.root, names, alone=len(among) == 1)
     if not isinstance(whole, PipeSource):
         check_count(values, whole.frames, whole.path)
     size = whole.height, whole.width
     return job.extras.with_numbers(Feed(size, bands, job.extras.of_files(values, size)))
+
+
+def _check_meaning(job: RestoreJob, clip: Clip) -> None:
+    """Raise ValueError if the frames of a clip are several channels, or in other units than those of the training."""
+    if isinstance(clip, FrameFolder) and job.leading_spec.temporal != "image":
+        check_one_channel(clip.path, clip.names)
+    networks = [each.network for each in job.networks]
+    if isinstance(clip, FrameFolder) and clip.array:
+        check_units(clip.sampled_values(SAMPLED), clip.path, job.options, networks)
+    elif _is_measured_video(job, clip) and not isinstance(clip, PipeSource):
+        levels = (
+            picture for number in spread(range(clip.frames), SAMPLED) for picture in clip.read(number, number + 1)
+        )
+        pictures = (to_unit_range(picture, clip.path, job.files.arrays.input_rules) for picture in levels)
+        check_units(pictures, clip.path, job.options, networks)
 
 
 def chain_for(job: RestoreJob, clip: Clip, feed: Feed) -> Chain:

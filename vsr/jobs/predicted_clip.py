@@ -16,6 +16,7 @@ from vsr.jobs.excerpts import Clip
 from vsr.jobs.feed import Extra, Feed
 from vsr.jobs.frame_files import FrameFolder
 from vsr.jobs.predicting import Predictor, extra_at
+from vsr.media.photo_files import Photo
 from vsr.media.tiff_marks import TIME_STEPS, TiffMarks
 from vsr.utils.records import names_ahead
 
@@ -67,6 +68,10 @@ class PredictedClip(FrameFolder):
             return None
         steps = {key: value * self._predictor.interval for key, value in marks.calibration.items() if key in TIME_STEPS}
         return dataclasses.replace(marks, calibration={**marks.calibration, **steps})
+
+    def with_gaps(self, number: int) -> Photo | None:
+        """Return the last frame: nothing can be predicted where that has no data."""
+        return self._past.with_gaps(self._past.frames - 1) if isinstance(self._past, FrameFolder) else None
 
     def read(self, first: int = 0, stop: int | None = None) -> Generator[Array]:
         yield from self._predicted[first:stop]

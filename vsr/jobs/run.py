@@ -20,7 +20,7 @@ from vsr.jobs.clip_files import restore_source
 from vsr.jobs.comparison import page_of_photos
 from vsr.jobs.extra_levels import checked_numbers_for_maps, with_maps
 from vsr.jobs.extras import Extras
-from vsr.jobs.file_values import OF_ARRAYS, with_file_values
+from vsr.jobs.file_values import OF_ARRAYS, check_units, with_file_values
 from vsr.jobs.found import COMPARED, Found
 from vsr.jobs.in_place import refuse_clips_in_place
 from vsr.jobs.inputs import Inputs
@@ -122,6 +122,8 @@ def restore(
         of_arrays = {name: more.pop(name) for name in OF_ARRAYS if name in more and name not in extra_inputs_of(loaded)}
         options = FileOptions(**of_arrays)
         options.log_other_ranges([loaded])
+        arrays = options.array_settings([loaded])
+        check = functools.partial(check_units, name="frames", options=options, networks=[loaded])
         numbers = checked_numbers_for_maps(loaded, more)
         if predicts(loaded):
             if tile or tiling or self_ensemble:
@@ -131,7 +133,7 @@ def restore(
             counts = (more.pop(name, None) for name in OF_PREDICTION)
             predictor = Predictor(loaded, Settings(device=device, precision=precision), *counts)
             predicting = functools.partial(predict_frames, predictor, **more)
-            return with_file_values(predicting, frames, options.array_settings([loaded]), predictor.frames_ahead)
+            return with_file_values(predicting, frames, arrays, predictor.frames_ahead, check)
         restoring = functools.partial(
             restore_frames, loaded, padding=padding, chunk=chunk, chunk_overlap=chunk_overlap, tile=tile,
             tile_overlap=tile_overlap, self_ensemble=self_ensemble, tiling=tiling, device=device, precision=precision,
@@ -140,7 +142,7 @@ def restore(
         if numbers:
             views = 2 if spec_of(loaded).is_stereo else 1
             restoring = functools.partial(with_maps, restoring, numbers, views)
-        return with_file_values(restoring, frames, options.array_settings([loaded]))
+        return with_file_values(restoring, frames, arrays, check=check)
     settings = Settings(
         padding=padding,
         chunk=chunk,
