@@ -66,14 +66,16 @@ def micro_manager(folder, frames, first_pages, planned=0):
     return paths
 
 
-def micro_manager_positions(folder, positions):
-    """One 'image stack file' with the recordings (p, t, c, h, w) of several positions of the stage."""
+def micro_manager_positions(folder, positions, *, separate=False):
+    """The recordings (p, t, c, h, w) of several positions of the stage: in one 'image stack file', or in one each."""
     count, frames, channels = positions.shape[:3]
     summary = {"MicroManagerVersion": "2.0", "Prefix": "a", "Frames": frames, "Channels": channels, "Positions": count}
     places = [(channel, 0, time, position) for time, position, channel in np.ndindex(frames, count, channels)]
-    path = Path(folder, "a_MMStack.ome.tif")
-    path.write_bytes(_image_stack_file(positions, places, json.dumps(summary).encode()))
-    return path
+    parts = [[place for place in places if place[3] == own] for own in range(count)] if separate else [places]
+    paths = [Path(folder, f"a_MMStack_Pos{number}.ome.tif") for number in range(len(parts))]
+    for path, part in zip(paths, parts, strict=True):
+        path.write_bytes(_image_stack_file(positions, part, json.dumps(summary).encode()))
+    return paths
 
 
 def _image_stack_file(positions, places, summary):

@@ -76,8 +76,11 @@ def is_picture(series: Any) -> bool:
 
 def holds_one_picture(file: Any, *, as_stored: bool) -> bool:
     """Return whether a file of tifffile is for the reader of pictures; with ``as_stored`` only if that refuses it."""
-    if file.pages.is_multipage and (file.is_micromanager or file.is_scanimage):
-        return False
+    if file.pages.is_multipage:  # spare the search for all pages of a long stack
+        first = file.pages.first
+        is_stack = first.photometric == GREY and file.pages[1].hash == first.hash
+        if is_stack or file.is_micromanager or file.is_scanimage:
+            return False
     series = (_arrays(file, file.series) or file.series)[0]
     return is_picture(series) and not (as_stored and series.size == series.keyframe.size)
 

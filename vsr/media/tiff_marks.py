@@ -254,7 +254,9 @@ def _resolution(page: Any) -> tuple[float, float] | None:
 
 def _escaped(value: Any) -> Any:
     """Return an entry of ImageJ's description in ASCII, with Java's escapes."""
-    if not isinstance(value, str):
+    import tifffile
+
+    if not isinstance(value, str) or tifffile.imagej_description((1, 1), unit="µ").isascii():  # newer ones escape it
         return value
     return "".join(letter if letter.isascii() else f"\\u{ord(letter):04X}" for letter in value)
 

@@ -35,23 +35,27 @@ def recording_in(file: Any, path: str | Path) -> Iterator[Any]:
 
 
 def joined_frames(file: Any, all_series: list[Any]) -> Any:
-    """Return the one series of a file to which tifffile has appended frame after frame; None for other files.
-
-    Arrays of several frames are never joined: they may be channels, or the positions of a stage.
-    """
+    """Return the one series of a file to which tifffile has appended frame after frame; None for other files."""
     first = all_series[0]
-    if len({(series.kind, series.shape, series.axes, series.keyframe.hash) for series in all_series}) > 1:
+    if len({(series.kind, series.axes, series.keyframe.hash) for series in all_series}) > 1:
         return None
+    counts = [series.size // first.keyframe.size for series in all_series]  # of pages
     outer = zip(first.axes[: -first.keyframe.ndim], first.shape, strict=False)
-    within = {axis: length for axis, length in outer if length > 1}
-    count = first.size // first.keyframe.size
-    are_channels = set(within) == {"C"} or (set(within) == {"Q"} and count <= _MOST_CHANNELS)
-    if first.kind != "shaped" or (within and not are_channels) or first.is_truncated:
+    within = "".join(axis for axis, length in outer if length > 1)
+    are_equal = len(set(counts)) == 1
+    are_channels = are_equal and (within == "C" or (within == "Q" and counts[0] <= _MOST_CHANNELS))
+    # A few clips of one length may be the channels of a recording.
+    are_batches = within in ("Q", "T") and not (are_equal and len(counts) <= _MOST_CHANNELS)
+    is_appended = first.kind == "shaped" and (are_channels or are_batches)
+    is_paged = first.kind in ("shaped", "ome") and max(counts) == 1
+    if not (is_appended or is_paged) or any(series.is_truncated for series in all_series):
         return None
     file.pages.useframes = False
-    pages = [file.pages[series.keyframe.index + number] for series in all_series for number in range(count)]
-    time = "T" if "T" in first.axes else "I"
-    return _series(file, pages, (len(all_series), count), time + "".join(within or "C"))
+    starts = [series.keyframe.index for series in all_series]
+    pages = [file.pages[start + number] for start, count in zip(starts, counts, strict=True) for number in range(count)]
+    if are_channels:
+        return _series(file, pages, (len(counts), counts[0]), ("T" if "T" in first.axes else "I") + within)
+    return _series(file, pages, (len(pages),), "T" if is_paged and "T" in first.axes else "I")
 
 
 def channels_in_turn(file: Any) -> int:
