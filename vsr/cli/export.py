@@ -96,7 +96,7 @@ def run(given: argparse.Namespace) -> int:
     from vsr.processes import logs
     from vsr.runs.weights.find import weights_to_hand_out
     from vsr.runs.weights.load import options_beside
-    from vsr.runs.weights.tested import names_weights, with_trained_network
+    from vsr.runs.weights.tested import check_chosen, names_weights, with_trained_network
     from vsr.utils.files import atomic_write, sha256
     from vsr.weights.files import ENTRY
     from vsr.weights.trained_with import TrainedWith
@@ -109,16 +109,17 @@ def run(given: argparse.Namespace) -> int:
         raise ValueError("checkpoint: expected a file, or an option file that names one. Add it.")
     param_key = given.param_key
     if checkpoint is None and options is not None:
-        path = for_test(options, named=names_weights(given.opt, given.overrides)).path
-        checkpoint = path.pretrain_network_g
-        param_key = param_key or path.param_key_g
+        chosen = for_test(options, named=names_weights(given.opt, given.overrides))
+        check_chosen(options, chosen)
+        checkpoint = chosen.path.pretrain_network_g
+        param_key = param_key or chosen.path.param_key_g
     source = weights_to_hand_out(checkpoint)
     target = Path(given.file)
     files = sorted(source.glob("*.pt")) if source.is_dir() else [source]  # FMA-Net has two
     weights = _digest("".join(map(sha256, files)).encode())
     if target.exists() and any(same_file(target, each) for each in files):
         raise ValueError(f"{target}: expected another file for the export, got its checkpoint. Name another one.")
-    if options is not None and given.checkpoint is None:
+    if options is not None:
         options = with_trained_network(options, source, given.overrides)
     options = options or options_beside(source)
     origin = _digest(_settings(given, options, param_key).encode()) + b" " + weights

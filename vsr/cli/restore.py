@@ -300,13 +300,14 @@ def _option_file(given: argparse.Namespace) -> "Options | None":
         return None
     from vsr.config import load_options
     from vsr.engine.stages import for_test
-    from vsr.runs.weights.tested import names_weights, with_trained_network
+    from vsr.runs.weights.tested import check_chosen, names_weights
 
     options = load_options(given.opt, given.overrides)
     if given.weights:
         return options
-    options = for_test(options, named=names_weights(given.opt, given.overrides))
-    return with_trained_network(options, Path(str(options.path.pretrain_network_g)), given.overrides)
+    chosen = for_test(options, named=names_weights(given.opt, given.overrides))
+    check_chosen(options, chosen)
+    return chosen
 
 
 def _load_networks(
@@ -316,6 +317,7 @@ def _load_networks(
     from vsr.jobs.pooling import set_pooling, training_crop
     from vsr.models.support.as_network import load_to_restore
     from vsr.runs.weights.find import weights_to_hand_out
+    from vsr.runs.weights.tested import with_trained_network
 
     networks, crops = {}, {}
     for name in dict.fromkeys([*names, *(given.then or [])]):
@@ -325,7 +327,7 @@ def _load_networks(
             if name != PHOTO_WEIGHTS:
                 raise
             raise RuntimeError(f"{error}\nSmaller weights for photos need no download: --weights builtin_x4") from error
-        options = option_file if name in names else None
+        options = with_trained_network(option_file, file, given.overrides) if option_file and name in names else None
         param_key = options.path.param_key_g if options and not given.weights else None
         networks[name] = load_to_restore(file, options, device, param_key=param_key, keep=given.keep, bare=given.bare)
         if given.pooling:

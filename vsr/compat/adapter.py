@@ -120,7 +120,7 @@ class PortedModel(BuiltModel):
 
     @property
     def inference_network(self) -> nn.Module:
-        return self.network_g if self._tests_without_average else super().inference_network
+        return self.network_g if self.tests_without_average() else super().inference_network
 
     def validate_set(self, dataset: Any, key: str, *, stop: Callable[[], bool], trial: bool = False) -> list[Record]:
         """Run the validation method of ``own``."""
@@ -132,6 +132,11 @@ class PortedModel(BuiltModel):
         self._report_unread()
         self._warn_of_unused_tiles()
         return records
+
+    def validated_result(self, batch: Batch) -> Any:
+        """Return what the validation method of ``own`` restores for a prepared batch; None if it shows nothing."""
+        with self._testing(), torch.no_grad():
+            return self._validation.first_visuals(as_basicsr_batch(batch)).get("result")
 
     def validate(self, loader: Iterable[Batch], **arguments: Any) -> list[Record]:  # type: ignore[override]
         """Run vsr's validation, for a class that has none."""

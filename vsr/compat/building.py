@@ -29,7 +29,7 @@ from vsr.config.steps import STRETCH
 from vsr.interfaces import Metric
 from vsr.models.restoration import RestorationModel
 from vsr.runs.weights.find import local_path
-from vsr.runs.weights.load import read_weights
+from vsr.runs.weights.load import averaged_entry, read_weights
 from vsr.utils.files import same_file
 from vsr.weights.files import read_file
 from vsr.weights.fill import fill
@@ -126,20 +126,19 @@ class BuiltModel(RestorationModel):
         yield
         train["total_iter"] = total
 
-    @property
-    def _tests_without_average(self) -> bool:
+    @classmethod
+    def tests_without_average(cls) -> bool:
         """Whether ``test`` runs net_g even if there is a net_g_ema, as that of BasicSR's recurrent models does."""
-        if self.code.defines("test"):
-            return self.code.tests_without_average
-        return issubclass(self.original, VideoRecurrentModel)
+        if cls.code.defines("test"):
+            return cls.code.tests_without_average
+        return issubclass(cls.original, VideoRecurrentModel)
 
     def _param_key(self) -> str | None:
         """Return path.param_key_g. The test of a training run loads the weights that its validation measured."""
         options = self.options
         if options.path.param_key_g or self.trains or options.train is None or self._source is None:
             return options.path.param_key_g
-        averaged = options.val.weights == "ema" and not self._tests_without_average
-        return "params_ema" if averaged and "params_ema" in read_file(Path(self._source)) else None
+        return averaged_entry(Path(self._source), options)
 
     def _trained(self) -> dict[str, nn.Module]:
         """Return the networks of ``own`` that an optimiser trains, by attribute."""

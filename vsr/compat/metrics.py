@@ -86,6 +86,7 @@ def reported_metrics(options: Options, model_name: str) -> dict[str, Metric]:
     for name, entry in options.val.metrics.items():
         kind = entry.metric.type
         metrics[name] = _Reported(f"{kind} in the validation of {model_name}")
-        if kind in METRICS.names():
-            metrics[name].higher_is_better = with_defaults(METRICS.get(kind), Metric).higher_is_better
+        measuring = METRICS.get(kind) if kind in METRICS.names() else None
+        if measuring and not hasattr(measuring, "function"):  # one of BasicSR's functions states no direction
+            metrics[name].higher_is_better = with_defaults(measuring, Metric).higher_is_better
     return metrics

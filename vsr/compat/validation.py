@@ -7,6 +7,7 @@ import os
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import astuple
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import torch
@@ -144,7 +145,24 @@ class OwnValidation:
         vars(self._model).clear()
         vars(self._model).update(attributes)
 
-    def _call(self, loader: "_Loader", step: int, board: Board, save_img: bool, on_value: Any) -> None:
+    def first_visuals(self, batch: Mapping[str, Any]) -> Mapping[str, Any]:
+        """Validate on one batch until ``get_current_visuals`` is called; return its result, or {} without a call."""
+        visuals: dict[str, Any] = {}
+        get_visuals = self._model.get_current_visuals
+
+        def leaving(*args: Any, **kwargs: Any) -> None:
+            visuals.update(get_visuals(*args, **kwargs))
+            raise _Interrupted
+
+        self._model.get_current_visuals = leaving
+        try:
+            with keeping_modes(self._model):
+                self._call(_OneBatch(batch), 0, Board(), False, lambda *_: None)
+        finally:
+            del self._model.get_current_visuals
+        return visuals
+
+    def _call(self, loader: "_Loader | _OneBatch", step: int, board: Board, save_img: bool, on_value: Any) -> None:
         val = self._opt["val"]
         known = {"tb_logger": board, "wandb_logger": None, "save_img": save_img}
         known |= {name: val.get(name, True) for name in ("rgb2bgr", "use_image")}  # of BasicSR 1.2 and NAFNet
@@ -214,6 +232,24 @@ class _Loader:
 
     def close(self) -> None:
         self._batches.close()
+
+
+class _OneBatch:
+    """A loader with one batch that comes from no data set."""
+
+    def __init__(self, batch: Mapping[str, Any]) -> None:
+        self.dataset = SimpleNamespace(opt={"name": "trial"})
+        self._batch = batch
+
+    def __len__(self) -> int:
+        return 1
+
+    def __iter__(self) -> Iterator[Any]:
+        yield self._batch
+        raise _Interrupted  # the method may save or remember its totals
+
+    def close(self) -> None:
+        """Do nothing: there are no workers."""
 
 
 def _gathered(values: list[Value]) -> list[Value]:

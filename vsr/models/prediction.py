@@ -17,6 +17,7 @@ from vsr.models.restoration import Batch, RestorationModel
 from vsr.models.support import prediction_verdict as verdict
 from vsr.models.support.batching import is_for_batches, takes_batches
 from vsr.models.support.inference_parts import OnFrame, Restore, Totals
+from vsr.models.support.measures import higher_is_better
 from vsr.models.support.prediction_checks import check_network, check_prediction, check_sequence
 from vsr.models.support.prediction_results import write_pictures, write_run_results
 from vsr.models.support.prediction_rollout import Forecast, Rollout, as_frame, with_time
@@ -295,13 +296,10 @@ class PredictionModel(RestorationModel):
         by_baseline = {COPY: of_copy, **others}
 
         metric = verdict.judging_metric(self.options)
-        stated = self.options.val.metrics.get(metric)
-        if stated is not None and stated.better:
-            higher = stated.better == "higher"
-        else:
-            higher = metric in self.metrics and self.metrics[metric].higher_is_better
+        higher = higher_is_better(self.options, self.metrics, metric) if metric in self.metrics else False
         is_blank = self._is_blank.pop(set_name, False)
-        verdict.log_verdict(set_name, totals, by_baseline, self.options, higher=higher, is_blank=is_blank)
+        if higher is not None:
+            verdict.log_verdict(set_name, totals, by_baseline, self.options, higher=higher, is_blank=is_blank)
 
         values = {}
         for baseline, its_totals in by_baseline.items():

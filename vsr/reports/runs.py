@@ -19,6 +19,7 @@ from vsr.utils.names import LOG, PICTURES, VALIDATION
 
 NOT_CURVES = ("step", "val", "keys", "samples", "origin", "best_again")
 LOWER = ("lpips", "dists", "niqe", "fid", "tof", "loss", "l1", "mae", "epe")  # lower is better, if a run does not say
+HIGHER = ("psnr", "ssim", "vmaf")
 
 
 @dataclass(frozen=True)
@@ -50,7 +51,7 @@ class StoredRun:
         measured: Values of each frame, by set, from the test or the newest validation.
         definitions: Exact definitions of metrics, by name; empty if the run does not have them.
         described: Description of each metric from the options, by name.
-        higher: Whether a higher value is better, by metric, as far as the run states it.
+        higher: Whether a higher value is better, by metric, as far as the run states it; None: it has no direction.
         samples: The samples per step; None: unknown.
         validations: Set and totals of every logged validation.
         course: The validations by set, without the ones that a return to an earlier step has replaced.
@@ -68,7 +69,7 @@ class StoredRun:
     measured: Mapping[str, Measured]
     definitions: Mapping[str, str]
     described: Mapping[str, str]
-    higher: Mapping[str, bool]
+    higher: Mapping[str, bool | None]
     samples: int | None
     validations: Sequence[tuple[str, Measured]] = ()
     course: Mapping[str, Sequence[Measured]] = field(default_factory=dict)
@@ -125,9 +126,11 @@ class StoredRun:
             hours.add(step, seconds / 3600)
         return hours
 
-    def higher_is_better(self, metric: str) -> bool:
-        """Return whether a higher value of a metric is better."""
-        return self.higher.get(metric, not any(word in metric.lower() for word in LOWER))
+    def higher_is_better(self, metric: str) -> bool | None:
+        """Return whether a higher value of a metric is better; None: unknown."""
+        if metric in self.higher:
+            return self.higher[metric]
+        return next((word in HIGHER for word in (*LOWER, *HIGHER) if word in metric.lower()), None)
 
     def latest(self, set_name: str, metric: str) -> Measured | None:
         """Return the newest results of a set that have this metric, from validation or else from the test."""
@@ -146,12 +149,12 @@ class StoredRun:
         """Return the best value of a metric on a set and its step; for a test its total. None: not measured.
 
         Only values with the definition of the newest one count. A run whose losses trade its metric for texture hands
-        out its last weights, so their value is returned.
+        out its last weights, so their value is returned. So is the last value of a metric without a direction.
         """
         last = self.latest(set_name, metric)
         if last is None:
             return None
-        if trades_metric_for_texture(self.options, None):
+        if trades_metric_for_texture(self.options, None) or self.higher_is_better(metric) is None:
             return last.totals[metric], last.step
         parts = [part for part in self.course.get(set_name, [last]) if _alike(part, last, metric)]
         known = [(part.totals[metric], part.step) for part in parts if metric in part.totals]
@@ -235,7 +238,7 @@ def read_run(root: Path, name: str | None = None) -> StoredRun:
         measured=measured,
         definitions=about.get("definitions", {}),
         described={key: _described(option) for key, option in metrics.items()},
-        higher={**_stated(metrics), **about.get("higher_is_better", {})},
+        higher={**about.get("higher_is_better", {}), **_stated(metrics)},
         samples=_samples(options, samples if type(samples) is int else None),
         validations=validations,
         course=course,

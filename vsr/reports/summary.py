@@ -42,14 +42,16 @@ class Example:
                 )
 
 
-def pick_examples(records: Sequence[Record], metric: str, higher_is_better: bool = True) -> list[tuple[str, str]]:
+def pick_examples(
+    records: Sequence[Record], metric: str, higher_is_better: bool | None = True
+) -> list[tuple[str, str]]:
     """Return the labels and keys of the best, the median and the worst frame, all distinct.
 
     Two frames are the best and the worst, one is the best. Without measurements, as without ground truth,
-    the first, the middle and the last frame are returned.
+    or without a direction, the first, the middle and the last frame are returned.
     """
     measured = [r for r in records if not math.isnan(r.metrics.get(metric, math.nan))]
-    if measured:
+    if measured and higher_is_better is not None:
         labels = ("best", "median", "worst")
         ranked = sorted(measured, key=lambda r: r.metrics[metric], reverse=higher_is_better)
     else:
@@ -72,7 +74,7 @@ class Results:
         alone_means: What the network got then.
         reference: Reference of disparity metrics, a key of ``vsr.reports.results.REFERENCES``.
         definitions: Each metric's exact definition, by its name, in the order of the columns.
-        higher_is_better: Whether higher values are better, by metric; missing: True.
+        higher_is_better: Whether higher values are better, by metric; None: the metric does not say; missing: True.
         seconds: The time per frame, to restore, measure and save it.
         examples: Pictures for the report.
         origin: The weights and the conditions of these values; only rank 0 knows it.
@@ -87,7 +89,7 @@ class Results:
     alone_means: str = ""
     reference: str | None = None
     definitions: Mapping[str, str] = field(default_factory=dict)
-    higher_is_better: Mapping[str, bool] = field(default_factory=dict)
+    higher_is_better: Mapping[str, bool | None] = field(default_factory=dict)
     seconds: float = 0.0
     examples: Sequence[Example] = ()
     origin: Origin | None = None
@@ -111,7 +113,7 @@ class Results:
     @property
     def lower(self) -> list[str]:
         """The metrics of which a lower value is better."""
-        return [name for name, is_higher in self.higher_is_better.items() if not is_higher]
+        return [name for name, is_higher in self.higher_is_better.items() if is_higher is False]
 
     @cached_property
     def row(self) -> Row:

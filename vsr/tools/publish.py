@@ -12,11 +12,13 @@ from typing import Any
 import yaml
 
 from vsr import __version__
+from vsr.config import Options, load_options
 from vsr.config.dump import TextDumper
+from vsr.models.support.as_network import ModelAsNetwork, load_to_restore
 from vsr.reports.ema_lag import decay_of_run, log_lagging_average
 from vsr.reports.private import STAND_IN, FileNames, without_folders, without_folders_within
 from vsr.runs.checkpoints import checkpoint_entries, step_of, weights_digest
-from vsr.runs.folder import has_started
+from vsr.runs.folder import has_started, is_of_run
 from vsr.runs.weights.find import weights_to_hand_out
 from vsr.runs.weights.load import convert
 from vsr.tools.comparing.checks import results_of
@@ -27,7 +29,8 @@ from vsr.utils.files import atomic_write, temporary_beside
 from vsr.utils.hub import CARD, EXAMPLE, WEIGHTS
 from vsr.utils.names import MODELS, OPTIONS, REPORT
 from vsr.utils.trash import remove_tree
-from vsr.weights.files import read_file
+from vsr.weights.files import ENTRY, read_file
+from vsr.weights.model_class import class_named, is_ported, measures_average
 from vsr.weights.trained_with import TrainedWith, stored_with
 
 log = logging.getLogger(__name__)
@@ -63,15 +66,16 @@ def publish(run: Run, folder: Path, *, licence: str, weights: Path | None = None
     is_own = source.parent.resolve() == (run.root / MODELS).resolve()
     step = step_of(source) if is_own else None
     entries = checkpoint_entries(source) if step is not None else {}
-    raw = run.option("val.weights") == "raw" and "params" in entries  # publish the weights that were validated
-    if "params_ema" in entries and not raw:
+    trained = load_options(run.root / OPTIONS)
+    _check_further_networks(source, trained)
+    if "params_ema" in entries and measures_average(trained):
         decay = decay_of_run(run.root, float(run.option("train.ema_decay") or 0))
         log_lagging_average(decay, step or 0, "the published weights are")
     part = temporary_beside(folder)
     remove_tree(part, ignore_errors=True)  # left by a killed command
     part.mkdir(parents=True)
     try:
-        convert(source, part / WEIGHTS, "params" if raw else None, options=run.root / OPTIONS)
+        convert(source, part / WEIGHTS, options=trained)
         names = FileNames()
         options = shared(run.options if pictures else names.hide_in_options(run.options))
         if not pictures:
@@ -94,6 +98,18 @@ def publish(run: Run, folder: Path, *, licence: str, weights: Path | None = None
         part.rename(folder)
     finally:
         remove_tree(part, ignore_errors=True)
+
+
+def _check_further_networks(source: Path, options: Options) -> None:
+    """Raise ValueError if a class for BasicSR restores with trained networks that the published file would lack."""
+    if not is_ported(class_named(options.model_type)) or not is_of_run(source):
+        return
+    further = [name for name in read_file(source, device="meta") if name not in ("params", "params_ema", ENTRY)]
+    if further and isinstance(load_to_restore(source, options), ModelAsNetwork):
+        raise ValueError(
+            f"{source}: expected one network, but {options.model_type} also has {', '.join(further)}, which {WEIGHTS} "
+            "would lack. Share this file with the options.yml of its run, or make them parts of network_g."
+        )
 
 
 def shared(options: Mapping[str, Any]) -> dict[str, Any]:

@@ -3,10 +3,12 @@
 import inspect
 from typing import Any
 
+from vsr.config import Options
 from vsr.registry import MODELS
 
 OF_SAMPLES = ("restored", "arranged", "prepare")  # methods of a model class that work on the samples of a data set
 _RESTORING = ("restore", "extra_inputs_of", *OF_SAMPLES)
+_RESTORING_IN_BASICSR = ("feed_data", "test", "get_current_visuals")
 
 
 def is_of_vsr(kind: type) -> bool:
@@ -35,6 +37,20 @@ def defines(kind: type, *methods: str) -> bool:
     return any(method in vars(base) for base in own_classes for method in methods)
 
 
+def is_ported(kind: Any) -> bool:
+    """Return whether a model class is the adapter of ``vsr.compat`` for a class that was written for BasicSR."""
+    return hasattr(kind, "original")
+
+
 def restores_in_own_way(model_type: str) -> bool:
     """Return whether the user's model class replaces a method on the way from a sample to its restored frames."""
-    return defines(class_named(model_type), *_RESTORING)
+    kind: Any = class_named(model_type)
+    if is_ported(kind):
+        return bool(kind.validates_itself or kind.defines(*_RESTORING_IN_BASICSR))
+    return defines(kind, *_RESTORING)
+
+
+def measures_average(options: Options) -> bool:
+    """Return whether the results of a run are those of the average of its weights, if it keeps one."""
+    kind: Any = class_named(options.model_type)
+    return options.val.weights == "ema" and not (is_ported(kind) and kind.tests_without_average())

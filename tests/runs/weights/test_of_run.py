@@ -1,5 +1,6 @@
 """Which checkpoint a run folder stands for, in which order of colours, and what a next stage may change."""
 
+import contextlib
 import json
 import logging
 import warnings
@@ -15,7 +16,8 @@ import vsr
 from vsr.compat.models import BaseModel
 from vsr.config import StageOptions, load_options
 from vsr.registry import NETWORKS
-from vsr.runs.weights.find import find_weights
+from vsr.runs.validations import BestCheckpoint, StartValue, ValidationState, write_state
+from vsr.runs.weights.find import find_weights, weights_to_hand_out
 from vsr.runs.weights.load import convert, read_weights
 from vsr.weights.fill import fill
 from vsr.weights.mismatch import compare
@@ -51,6 +53,31 @@ def run_folder(root, options, step, metric):
 def test_a_run_folder_stands_for_what_the_run_has_learned(tmp_path, options, step, metric, expected):
     run_folder(tmp_path, options, step, metric)
     assert find_weights(tmp_path).name == f"net_g_{expected}.pth"
+
+
+@pytest.mark.parametrize(
+    ("options", "metric", "start", "best", "is_refused"),
+    [
+        ({}, "psnr max", 30.0, 28.9, True),
+        ({}, "psnr max", 30.0, 29.1, False),
+        ({}, "psnr max", 20.0, 30.0, False),
+        ({}, "ssim max", 0.9, 0.85, True),
+        ({}, "ssim max", 0.9, 0.89, False),
+        ({}, "l1 min", 0.010, 0.012, True),
+        ({}, "l1 min", 0.010, 0.005, False),
+        (PERCEPTUAL, "psnr max", 30.0, 25.0, False),
+        ({"accept": ["undirected_metric"]}, "error max", 9.0, 3.0, False),
+    ],
+)
+def test_a_fine_tuning_far_below_its_start_is_refused(tmp_path, options, metric, start, best, is_refused):
+    name, direction = metric.split()
+    run_folder(tmp_path, {"path": {"pretrain_network_g": "start.pth"}, **options}, 10, name)
+    history_of = ["val", name, f"digest {direction}"]
+    state = ValidationState(best=BestCheckpoint(10, "val", name, best), history=[(10, best)], history_of=history_of)
+    state.start = StartValue(" ".join(history_of), start)
+    write_state(tmp_path, state)
+    with pytest.raises(ValueError, match="far worse") if is_refused else contextlib.nullcontext():
+        weights_to_hand_out(tmp_path)
 
 
 @pytest.mark.parametrize("step", [0, 5])

@@ -247,7 +247,7 @@ def test_the_caption_for_a_paper_names_what_limits_an_ablation(tmp_path, capsys,
 def test_the_caption_for_a_paper_names_a_single_seed_and_the_comments_keep_the_options(tmp_path, capsys):
     sweep_rows(tmp_path, capsys, {"idea1": {"options": {"accept": ["idle_steps"]}}})
     runs = read_runs(sorted(tmp_path.iterdir()))
-    assert "For idea (seed 1), the setup knowingly allows training steps after the end" in printed(runs)
+    assert "For idea (seed 1), the setup knowingly allows training steps that change nothing" in printed(runs)
     assert r"% idea1: accepts idle\_steps" in make_table(runs).text("latex")
 
 

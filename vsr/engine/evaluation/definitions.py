@@ -12,8 +12,8 @@ from vsr.config.sections.val import ValOptions
 from vsr.config.traits import top_level
 from vsr.engine.evaluation.sets import LoadedSet
 from vsr.interfaces import Metric, OwnMetric, spec_of, viewed
-from vsr.metrics.base import ImageMetric, OnHost
 from vsr.models.restoration import RestorationModel
+from vsr.models.support.measures import higher_is_better
 from vsr.models.support.own_code import replaces
 from vsr.registry import DATASETS, METRICS, parameters_of
 from vsr.reports.results import REFERENCES
@@ -183,32 +183,8 @@ def _arguments(options: Options, name: str) -> str:
     return f" ({listed(metric.args)})"
 
 
-def higher_is_better(options: Options, model: RestorationModel, name: str) -> bool:
-    """Return whether a higher value is better, from ``val.metrics.<name>.better`` or else from the metric."""
-    option = options.val.metrics.get(name)
-    if option is not None and option.better is not None:
-        return option.better == "higher"
-    return bool(model.metrics[name].higher_is_better)
-
-
 def check_directions(model: RestorationModel, selecting: str | None) -> None:
-    """Log the user's metrics that count as 'higher is better' only by default; refuse one that selects weights."""
-    for name, metric in model.metrics.items():
-        option = model.options.val.metrics.get(name)
-        is_stated = option is not None and (option.better is not None or option.metric.type in METRICS.table)
-        if is_stated or _states_direction(viewed(metric)):
-            continue
-        text = f"val.metrics.{name}: states no direction"
-        if name == selecting:
-            findings.found("undirected_metric", f"{text}, and selects the best weights. Add better: lower, or higher")
-        else:
-            log.info("%s, so a higher value counts as better. Add better: lower, or better: higher", text)
-
-
-def _states_direction(metric: object) -> bool:
-    """Return whether a metric sets ``higher_is_better`` itself, or inherits from a metric of vsr."""
-    if "higher_is_better" in getattr(metric, "__dict__", ()):
-        return True
-    classes = [kind for kind in type(metric).__mro__ if kind not in (Metric, ImageMetric, OnHost)]
-    of_vsr = ("vsr.metrics.", "vsr.models.")
-    return any("higher_is_better" in vars(kind) or kind.__module__.startswith(of_vsr) for kind in classes)
+    """Refuse to select the best weights by a metric without a direction. Any other one just gets no verdict."""
+    if selecting in model.metrics and higher_is_better(model.options, model.metrics, str(selecting)) is None:
+        text = f"val.metrics.{selecting}: states no direction, and selects the best weights"
+        findings.found("undirected_metric", f"{text}. Add better: lower, or higher")

@@ -11,7 +11,7 @@ The calls on the way of a frame:
 import time
 from collections.abc import Callable, Sequence
 
-from vsr.engine.evaluation.definitions import definitions, higher_is_better
+from vsr.engine.evaluation.definitions import definitions
 from vsr.engine.evaluation.frame_pictures import output_pictures, writing_in_thread
 from vsr.engine.evaluation.methods import INPUT, Method, alone_of, baselines_of
 from vsr.engine.evaluation.sets import LoadedSet
@@ -19,6 +19,7 @@ from vsr.engine.guards.stopping import StopRequest
 from vsr.models.restoration import RestorationModel
 from vsr.models.support.alone import describe_alone
 from vsr.models.support.inference_parts import OnFrame
+from vsr.models.support.measures import higher_is_better
 from vsr.processes import dist
 from vsr.reports.summary import Results
 
@@ -65,7 +66,7 @@ def evaluate(
         alone_means=describe_alone(model) if alone is not None else "",
         reference=eval_set.reference(model),
         definitions=definitions(model, among or [eval_set], legend=True),
-        higher_is_better={name: higher_is_better(model.options, model, name) for name in model.metrics},
+        higher_is_better={name: higher_is_better(model.options, model.metrics, name) for name in model.metrics},
         seconds=seconds_of_all_processes / max(len(records), 1),
     )
 

@@ -11,7 +11,7 @@ from torch import Tensor, nn
 
 from vsr.data.inventory import compare_inventories
 from vsr.engine import checkpoint
-from vsr.engine.evaluation.definitions import higher_is_better, origin_of
+from vsr.engine.evaluation.definitions import origin_of
 from vsr.engine.evaluation.evaluate import evaluate
 from vsr.engine.evaluation.methods import network_of
 from vsr.engine.evaluation.sets import LoadedSet
@@ -19,6 +19,7 @@ from vsr.engine.machines.folders import weights_of_rank_0
 from vsr.engine.run_folder import RunFolder
 from vsr.engine.states import abandoned
 from vsr.models.restoration import RestorationModel
+from vsr.models.support.measures import higher_is_better
 from vsr.processes import dist
 from vsr.reports.results import Best, format_bests
 from vsr.reports.summary import Results
@@ -92,8 +93,13 @@ class BestWeights:
         """Choose the metric for a run whose val.best names none."""
         self._default_metric = self.model.selecting_metric(state.best.metric if state.best else None)
 
+    def direction(self, metric: str) -> bool | None:
+        """Return whether a higher value is better; None: the metric does not say."""
+        return higher_is_better(self.model.options, self.model.metrics, metric)
+
     def higher_is_better(self, metric: str) -> bool:
-        return higher_is_better(self.model.options, self.model, metric)
+        """Return ``direction``. A run that accepts a selecting metric without one keeps its highest value."""
+        return self.direction(metric) is not False
 
     # ---------------------------------------------------------------- comparable values
 
@@ -240,6 +246,8 @@ class BestWeights:
                     self._update_checkpoint(state, results, metric, step)
                     if state.best:
                         bests[metric] = BestValue(state.best.step, state.best.value)
+                elif self.direction(metric) is None:
+                    bests.pop(metric, None)
                 elif beats(value, bests.get(metric), higher=self.higher_is_better(metric)):
                     bests[metric] = BestValue(step, value)
                 row = Best(results.name, metric, value, best=None, step=None, picks=selects)

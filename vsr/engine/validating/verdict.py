@@ -27,7 +27,7 @@ from vsr.reports.results import rows
 from vsr.reports.summary import Results
 from vsr.runs.checkpoints import checkpoint_entries
 from vsr.runs.validations import StartValue, ValidationState
-from vsr.runs.weights.of_run import SHARPEN_GT, source_of_texture, trades_metric_for_texture
+from vsr.runs.weights.of_run import SHARPEN_GT, definition_of_start, source_of_texture, trades_metric_for_texture
 from vsr.utils.files import atomic_write
 from vsr.utils.names import STARTING_WEIGHTS
 from vsr.utils.records import totals
@@ -65,9 +65,9 @@ def measure_start(best: BestWeights, state: ValidationState) -> bool:
     Every process calls it.
     """
     set_name, metric = best.selection
-    if metric is None or not state.history:
+    if metric is None or not state.history or best.direction(metric) is None:
         return False
-    definition = " ".join(map(str, state.history_of or ()))
+    definition = definition_of_start(state)
     if state.start is not None and state.start.definition == definition:
         return True
     log.info("measuring the weights that the run started from, on %s", set_name)

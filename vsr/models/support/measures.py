@@ -10,8 +10,8 @@ import torch
 from torch import Tensor
 
 from vsr.config import Component, Options
-from vsr.interfaces import Metric, OwnMetric, as_metric
-from vsr.metrics.base import ImageMetric
+from vsr.interfaces import Metric, OwnMetric, as_metric, viewed
+from vsr.metrics.base import ImageMetric, OnHost
 from vsr.registry import METRICS
 
 
@@ -111,3 +111,22 @@ def check_measurable(metrics: Mapping[str, Metric], where: str, height: int, wid
                 f"val.metrics.{name}: expected frames of {smallest}x{smallest} pixels or more in {where}, "
                 f"got {height}x{width}. Remove the metric: val.metrics.{name}=null."
             )
+
+
+def higher_is_better(options: Options, metrics: Mapping[str, Metric], name: str) -> bool | None:
+    """Return whether a higher value is better, by ``val.metrics.<name>.better`` or the metric; None: neither says."""
+    option = options.val.metrics.get(name)
+    if option is not None and option.better is not None:
+        return option.better == "higher"
+    metric = metrics[name]
+    is_built_in = option is not None and option.metric.type in METRICS.table
+    return bool(metric.higher_is_better) if is_built_in or _states_direction(viewed(metric)) else None
+
+
+def _states_direction(metric: object) -> bool:
+    """Return whether a metric sets ``higher_is_better`` itself, or inherits from a metric of vsr."""
+    if "higher_is_better" in getattr(metric, "__dict__", ()):
+        return True
+    classes = [kind for kind in type(metric).__mro__ if kind not in (Metric, ImageMetric, OnHost)]
+    of_vsr = ("vsr.metrics.", "vsr.models.")
+    return any("higher_is_better" in vars(kind) or kind.__module__.startswith(of_vsr) for kind in classes)

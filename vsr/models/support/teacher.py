@@ -17,6 +17,7 @@ from vsr.interfaces import has_frames, spec_of
 from vsr.media.array_settings import array_settings_of
 from vsr.models.support.extra_inputs import DefaultInputs, is_image, per_view, take_extra_inputs
 from vsr.runs.weights.edited_network import EditedNetworkError
+from vsr.runs.weights.find import local_path
 from vsr.runs.weights.load import load_network
 from vsr.utils.frame_indices import generate_frame_indices
 from vsr.weights.trained_with import TrainedWith, check_settings
@@ -43,9 +44,8 @@ class Teacher:
         network = train.teacher.network and train.teacher.network.as_option()
         with prefixed("train.teacher"):
             try:
-                self.network = load_network(
-                    train.teacher.weights, network or None, device, param_key=train.teacher.param_key
-                )
+                weights = local_path(train.teacher.weights)  # as starting weights: any run folder will do
+                self.network = load_network(weights, network or None, device, param_key=train.teacher.param_key)
             except EditedNetworkError as error:
                 advice = "To use the weights in the edited network, state that in train.teacher.network."
                 raise ValueError(f"{error.cause}\n{advice}") from error

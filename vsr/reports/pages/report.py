@@ -105,7 +105,7 @@ def _decimals(shown: Sequence[Row], metric: str) -> int:
 
 def _definitions(part: Results, names: Sequence[str]) -> list[str]:
     texts = [f"{name}: {part.definitions[name]}" for name in names if name in part.definitions]
-    texts += [f"{name}: lower is better" for name in names if not part.higher_is_better.get(name, True)]
+    texts += [f"{name}: lower is better" for name in names if name in part.lower]
     if part.baseline is not None:
         texts.append(f"{part.beside}: {BESIDE[part.beside]}; {gain_text(part.beside, names, part.lower)}")
     for baseline in part.others:

@@ -31,7 +31,10 @@ def find_weights(named: Named) -> Path:
         ValueError: A folder with several checkpoints.
         RuntimeError: The file could not be downloaded.
     """
-    path = local_path(named)
+    return _checkpoint_at(local_path(named), named)
+
+
+def _checkpoint_at(path: Path, named: Named) -> Path:
     if os.path.isdir(path):
         return _in_folder(path)
     if os.path.isfile(path):
@@ -44,9 +47,16 @@ def find_weights(named: Named) -> Path:
 
 def weights_to_hand_out(named: Named) -> Path:
     """Return ``find_weights`` for restoring, exporting or publishing, which refuse a run that has only done harm."""
-    weights = find_weights(named)
-    check_gain(os.fspath(named), weights)
-    return weights
+    return _checkpoint_at(path_to_hand_out(named), named)
+
+
+def path_to_hand_out(named: Named) -> Path:
+    """Return ``local_path``; refuse a run that has only done harm, unless ``named`` is one of its files."""
+    path = local_path(named)
+    is_result = not isinstance(named, str | Path)  # of ``vsr.train``
+    if is_result or os.path.isdir(os.path.expanduser(named)):
+        check_gain(path)
+    return path
 
 
 def find_checkpoint(named: Named) -> Path:

@@ -1,5 +1,6 @@
 """``load_network``: build the network of a checkpoint, with the options and the record of the run that has made it."""
 
+import contextlib
 import logging
 import os
 from collections.abc import Mapping
@@ -15,7 +16,7 @@ from vsr.interfaces import spec_of
 from vsr.media.array_settings import ArraySettings
 from vsr.registry import NETWORKS
 from vsr.runs.weights.edited_network import check_network
-from vsr.runs.weights.find import Named, find_checkpoint, local_path
+from vsr.runs.weights.find import Named, find_checkpoint, path_to_hand_out
 from vsr.runs.weights.of_run import warn_of_starting_weights
 from vsr.runs.weights.settings import trained_with
 from vsr.runs.weights.trained_network import log_other_network
@@ -24,11 +25,11 @@ from vsr.utils.names import OPTIONS
 from vsr.weights import fmanet_weights
 from vsr.weights.build import build_network
 from vsr.weights.detect import deduce
-from vsr.weights.files import holds, write_file
+from vsr.weights.files import holds, read_file, write_file
 from vsr.weights.fill import fill, fitting_option, in_own_names
 from vsr.weights.input_kind import state_size_multiple
 from vsr.weights.loaded_from import remember_checkpoint
-from vsr.weights.model_class import base_of_vsr, restores_in_own_way
+from vsr.weights.model_class import base_of_vsr, measures_average, restores_in_own_way
 from vsr.weights.read import read_network
 from vsr.weights.trained_with import PARTS_FROM, TrainedWith, stored_with
 
@@ -71,8 +72,9 @@ def load_network(
     Raises:
         FileNotFoundError: The checkpoint does not exist.
         ValueError: The file is not a checkpoint, or belongs to another network, or to one that was edited since.
+            Or a run folder holds a fine-tuning that ended far below its start.
     """
-    path = local_path(path)
+    path = path_to_hand_out(path)
     options = _found_options(path, options)
     option, weights = _with_option(path, options, param_key, bgr)
     network = build_network(option)
@@ -146,6 +148,19 @@ def options_beside(path: Path) -> Options | None:
     return None
 
 
+def _takes_average(path: Path, options: Options | Mapping[str, Any] | None) -> bool:
+    """Return whether params_ema comes before params: unless the results of the run are those of its raw weights."""
+    if options is None:
+        with contextlib.suppress(ValueError):  # a conversion does not need the run's code
+            options = options_beside(path)
+    return not isinstance(options, Options) or measures_average(options)
+
+
+def averaged_entry(path: Path, options: Options) -> str | None:
+    """Return 'params_ema' if a run with these options has measured that entry of a checkpoint; else None."""
+    return "params_ema" if measures_average(options) and "params_ema" in read_file(path, device="meta") else None
+
+
 def _settings(path: Path, options: Options | Mapping[str, Any] | None) -> TrainedWith:
     """Return how a checkpoint was trained. It knows best: its run may have been resumed with another range."""
     if not isinstance(options, Options):
@@ -167,9 +182,9 @@ def _with_option(
 ) -> tuple[dict[str, Any], Mapping[str, Tensor]]:
     """Return the option of a checkpoint's network, see ``load_network``, and its weights."""
     options = _found_options(path, options)
-    raw = isinstance(options, Options) and options.val.weights == "raw"  # the run's results are of these weights
+    averaged = _takes_average(path, options)
     stated = options.path.bgr_g if isinstance(options, Options) else None
-    weights: Mapping[str, Tensor] = read_weights(path, param_key, averaged=not raw, bgr=bgr, foreign_bgr=stated)
+    weights: Mapping[str, Tensor] = read_weights(path, param_key, averaged=averaged, bgr=bgr, foreign_bgr=stated)
     if options is None:
         weights = in_own_names(weights, str(path))
         options = trained_with(path).network
@@ -214,14 +229,15 @@ def convert(
         raise ValueError(f"{target}: expected a .pth or .safetensors file to write. `vsr export` exports programs.")
     if target.is_dir():
         raise FileExistsError(f"{target}: expected a .pth or .safetensors file to write, got a folder.")
-    path = local_path(path)
+    path = path_to_hand_out(path)
     sources = [path, *fmanet_weights.parts_beside(path), *([options] if isinstance(options, str | Path) else [])]
     if target.exists() and any(os.path.exists(source) and same_file(target, source) for source in sources):
         raise FileExistsError(f"{target}: expected a new file, got one that is converted. Choose another name.")
     if isinstance(options, str | Path):
         options = load_options(options)
     stated = options.path.bgr_g if isinstance(options, Options) else None
-    weights = in_own_names(read_weights(path, param_key, bgr=bgr, foreign_bgr=stated), str(path))
+    weights = read_weights(path, param_key, averaged=_takes_average(path, options), bgr=bgr, foreign_bgr=stated)
+    weights = in_own_names(weights, str(path))
     trained = _settings(path, options)
     weights = fitting_option(_network_option(options or trained.network, weights, str(path)), weights, str(path))
     if overwrite or not os.path.lexists(target):

@@ -9,12 +9,16 @@ from typing import Any
 
 import yaml
 
-from vsr.runs.folder import best_weights, is_of_run, numbered_weights, root_of
+from vsr.runs.folder import best_weights, is_of_run, newest_weights, numbered_weights, root_of
+from vsr.runs.validations import ValidationState, read_state
 from vsr.utils import names
 
 log = logging.getLogger(__name__)
 
 SHARPEN_GT = "SharpenGT"
+# The fall of a metric that ruins a fine-tuning: 1 dB, and about as much of others. Noise between steps is far smaller.
+_FAR_BELOW = {"psnr": 1.0, "ssim": 0.03}
+_FAR_SHARE = 0.12  # of the starting value of any other metric; an error grows by that with each dB
 # By their names, so that a user's own classes count, too, and nothing has to be imported.
 _TEXTURE_LOSS = re.compile(r"(?i:perceptual|lpips|dists|vgg|contextual)|GAN")
 _PERCEPTUAL_METRIC = re.compile(r"(?i:lpips|dists|niqe|musiq|iqa|brisque|ntire|(^|_)fid($|_))")
@@ -29,7 +33,7 @@ def run_weights(models: Path) -> Path | None:
     best = best_weights(models)
     step, newest = max(numbered_weights(models).items(), default=(0, None))
     if best is None or step == 0:
-        return best or newest
+        return best or newest_weights(models)
     root = models.absolute().parent
     selected = _selected(root)
     options = _read(root / names.OPTIONS)
@@ -60,17 +64,57 @@ def _has_outrun_validation(root: Path, options: Mapping[str, Any], step: int) ->
     return bool(sets) and not validates and _read(root / names.VALIDATION_STATE).get("step", step) < step
 
 
-def check_gain(named: str | Path, weights: Path) -> None:
-    """Raise ValueError if a run folder stands for weights that are worse than those that it has started from."""
+def check_gain(weights: Path) -> None:
+    """Raise ValueError if the weights that stand for a run are worse than those that it has started from.
+
+    That holds if no validation has reached the one before the first step, or if the best one is far below the start.
+    """
+    if not is_of_run(weights):
+        return
     root = root_of(weights)
-    selected = _selected(root) if Path(named).expanduser().is_dir() and is_of_run(weights) else {}
-    options = _read(root / names.OPTIONS) if selected.get("step") == 0 else {}
-    if _section(options, "path").get("pretrain_network_g") and not source_of_texture(options):
+    options = _read(root / names.OPTIONS)
+    start = _section(options, "path").get("pretrain_network_g")
+    if not start or source_of_texture(options) or "undirected_metric" in (options.get("accept") or ()):
+        return
+    selected = _selected(root)
+    if selected.get("step") == 0:
         raise ValueError(
-            f"{named}: expected a fine-tuning that has gained, but its starting weights have a better "
+            f"{root}: expected a fine-tuning that has gained, but its starting weights have a better "
             f"{selected.get('metric')} than all later ones. Try a lower train.optim_g.lr, or name a file: "
             f"{weights.with_name(names.BEST_WEIGHTS)} has the starting weights, and {weights} the last ones."
         )
+    if fall := _fall_from_start(root, options):
+        raise ValueError(
+            f"{root}: expected a fine-tuning that has gained, but it is far worse than its starting weights: {fall}. "
+            f"Try a lower train.optim_g.lr, or use the starting weights. To use its own, name their file: {weights}"
+        )
+
+
+def _fall_from_start(root: Path, options: Mapping[str, Any]) -> str:
+    """Return the values of the starting and of the best weights in words, if these are far worse; else ''."""
+    try:
+        state = read_state(root)
+    except (OSError, ValueError):
+        return ""
+    start = state.start
+    if start is None or start.definition != definition_of_start(state) or not state.history:
+        return ""
+    if state.history[-1][0] < max(numbered_weights(root / names.MODELS), default=0):  # later weights may be better
+        return ""
+    set_name, metric, *_ = state.history_of or ()
+    if state.best is None:
+        return f"{metric} on {set_name} was {start.value:.4f}, and has no finite value since"
+    loss = start.value - state.best.value if start.definition.endswith("max") else state.best.value - start.value
+    kind = str(_section(options, "val", "metrics", str(metric)).get("type", metric)).lower()
+    limit = next((fall for word, fall in _FAR_BELOW.items() if word in kind), _FAR_SHARE * abs(start.value))
+    if loss <= limit:
+        return ""
+    return f"{metric} on {set_name} was {start.value:.4f}, and is {state.best.value:.4f} at best"
+
+
+def definition_of_start(state: ValidationState) -> str:
+    """Return what the value of the starting weights must share with the later ones. It ends in 'max' or 'min'."""
+    return " ".join(map(str, state.history_of or ()))
 
 
 def trades_metric_for_texture(options: Mapping[str, Any], metric: str | None) -> bool:

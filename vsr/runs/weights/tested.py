@@ -6,6 +6,7 @@ import os
 import re
 import shlex
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -24,13 +25,20 @@ from vsr.runs.places import refuse_lost
 from vsr.runs.record import as_trained, read_record
 from vsr.runs.status import status_of
 from vsr.runs.weights.find import Named, find_weights
-from vsr.runs.weights.load import find_option, load_network, options_beside
-from vsr.runs.weights.trained_network import changes_since_run, described, log_other_network
+from vsr.runs.weights.load import averaged_entry, find_option, load_network, options_beside
+from vsr.runs.weights.of_run import check_gain
+from vsr.runs.weights.trained_network import (
+    changes_of_output,
+    changes_since_run,
+    described,
+    log_other_network,
+    refuse_other_arguments,
+)
 from vsr.utils.memory import on_meta
 from vsr.utils.names import MEASURED, MODELS, OPTIONS
 from vsr.utils.text import and_more
 from vsr.weights.build import build_network
-from vsr.weights.model_class import base_of_vsr, restores_in_own_way
+from vsr.weights.model_class import base_of_vsr, class_named, is_ported, restores_in_own_way
 
 log = logging.getLogger(__name__)
 
@@ -51,6 +59,7 @@ _OF_OTHER_WEIGHTS = (
     "path.pretrain_network_d",
 )
 MOST_NAMED_RUNS = 3
+TRIAL = "_other_options"  # ends the name of a test that gives the weights of a run other arguments than they had
 _NAMES_WEIGHTS = re.compile(r"pretrain_(network|model)_g\s*[=:]", re.IGNORECASE)
 _OF_NETWORK = re.compile(r"\s*network_g\s*[.:=]")
 
@@ -68,6 +77,13 @@ def names_weights(source: Source, overrides: Sequence[str]) -> bool:
     """Return whether the caller names the weights to test: by an override, or by the options of an earlier test."""
     repeats_a_test = isinstance(source, str | Path) and (Path(source).parent / MEASURED).is_file()
     return repeats_a_test or any(map(_NAMES_WEIGHTS.search, overrides))
+
+
+def check_chosen(stated: Options, chosen: Options) -> None:
+    """Call ``check_gain`` if the options of a run have led to its weights, without naming their file."""
+    weights = chosen.path.pretrain_network_g
+    if weights != stated.path.pretrain_network_g:
+        check_gain(Path(str(weights)))
 
 
 def options_for_weights(source: Source, overrides: Sequence[str], weights: Named) -> Options:
@@ -101,6 +117,7 @@ def options_for_weights(source: Source, overrides: Sequence[str], weights: Named
                 f"{of_run.scale}. Choose a test for that scale."
             )
         _take_from_run(data, of_run, keeps_class=has_own_class or overrides_class)
+        _take_entry(data, of_run, checkpoint)
     elif not any(map(_OF_NETWORK.match, overrides)):
         data["network_g"] = _fitting_network(stated, checkpoint)
     if data["network_g"] != stated:
@@ -128,9 +145,7 @@ def _log_choices(used: Options, of_test: Options, of_run: Options | None) -> Non
     if taken := _differences(used, of_test, sections):
         log.info("--weights: to fit these weights, the test takes %s", taken)
     if of_run and (kept := _differences(used, of_run, OF_THE_RUN)):
-        loses_own_way = used.model_type != of_run.model_type and restores_in_own_way(of_run.model_type)
-        level = logging.WARNING if loses_own_way else logging.INFO
-        log.log(level, "--weights: the test differs from the run of these weights: it has %s", kept)
+        log.info("--weights: the test differs from the run of these weights: it has %s", kept)
 
 
 def _differences(used: Options, other: Options, sections: Sequence[str]) -> str:
@@ -148,30 +163,88 @@ def with_trained_network(options: Options, weights: Path, overrides: Sequence[st
     """Return the options of a test with the network that a run's weights were trained in, and log what that changes.
 
     The file of the run itself gets all options of its training, but for what ``overrides`` set on purpose, and for a
-    model class of the user's with its options. Any other file keeps its own network, with a warning.
+    model class of the user's with its options. Any other file keeps its own network. What then gives other pictures
+    than the run is a trial: it does not keep the name of the run, whose results it would replace.
+
+    Raises:
+        ValueError: Another file has arguments of network_g that change the output, and no override has set them.
     """
-    if not is_of_run(weights):
-        return options
-    is_own_run = options.train is not None and root_of(weights).resolve() == run_root(options).resolve()
-    if not is_own_run:
-        log_other_network(weights, options)
-        return options
     of_result = [text for text in overrides if is_within(key_in(text), (*_OF_THE_RESULT, "manual_seed"))]
     asked = list(map(key_in, of_result))
     if registry.is_own(registry.MODELS, options.model_type):
         asked += _OF_THE_MODEL_CLASS
+    if not is_of_run(weights):
+        return options if "model_type" in asked else _with_own_way(options, weights)
+    root = root_of(weights)
+    if options.train is not None and root.resolve() == run_root(options).resolve():
+        options = _with_options_of_run(options, weights, of_result, asked)
+    else:
+        if not options.name.endswith(TRIAL) and not any(is_within(key, ["network_g"]) for key in asked):
+            refuse_other_arguments(weights, options)
+        if "model_type" not in asked:
+            options = _with_own_way(options, weights)
+    if not _is_trial(options, weights, asked):
+        return options
+    log_other_network(weights, options, _OF_THE_RESULT)
+    is_named_as_run = options.name in (root.resolve().name, read_options(root).get("name"))
+    return replace(options, name=options.name + TRIAL) if is_named_as_run else options
+
+
+def _with_options_of_run(options: Options, weights: Path, overrides: Sequence[str], asked: Sequence[str]) -> Options:
+    """Return the options of a run's own file as they were in its training, but for the ``asked`` keys."""
     changes = changes_since_run(weights, options, (*_OF_THE_RESULT, *_OF_THE_TRAINING))
     unasked = [change for change in changes if not is_within(change.key, asked)]
-    if unasked:
-        try:
-            options = _as_in_run(options, root_of(weights), of_result)
-        except ValueError as error:  # a class of the user's, or one of its arguments, may have been renamed
-            log.debug("the options of the run cannot be loaded: %s", error)
-            options = load_options(_without_training(to_data(options)))
-        else:
-            log.info("%s: using the options of this run, which has %s", root_of(weights), described(unasked))
-    log_other_network(weights, options, _OF_THE_RESULT)
+    if not unasked:
+        return options
+    try:
+        options = _as_in_run(options, root_of(weights), overrides)
+    except ValueError as error:  # a class of the user's, or one of its arguments, may have been renamed
+        log.debug("the options of the run cannot be loaded: %s", error)
+        return load_options(_without_training(to_data(options)))
+    log.info("%s: using the options of this run, which has %s", root_of(weights), described(unasked))
     return options
+
+
+def _with_own_way(options: Options, weights: Path) -> Options:
+    """Give options that have a model class of vsr the class of their weights, if that restores in its own way."""
+    stored = read_options(root_of(weights) if is_of_run(weights) else weights.parent)
+    if stored.get("model_type", options.model_type) in registry.MODELS.table and not stored.get("basicsr"):
+        return options
+    try:
+        of_run = _options_of_weights(weights)
+    except ValueError as error:  # without its code it is unknown what the class does
+        log.debug("the options of %s cannot be loaded: %s", weights, error)
+        return options
+    if of_run is None or not restores_in_own_way(of_run.model_type):
+        return options
+    run = to_data(of_run)
+    data = _without_training(to_data(options)) | {key: run[key] for key in _OF_THE_MODEL_CLASS}
+    data["imports"] = list(dict.fromkeys([*data["imports"], *run["imports"]]))
+    _take_entry(data, of_run, weights)
+    log.info(
+        "%s: using their model class %s. --set model_type=%s keeps yours",
+        weights,
+        run["model_type"],
+        options.model_type,
+    )
+    return load_options(data)
+
+
+def _take_entry(data: dict[str, Any], of_run: Options, checkpoint: Path) -> None:
+    """Name the entry of a checkpoint that its run has measured, for a class for BasicSR: that would load params."""
+    if is_ported(class_named(data["model_type"])) and checkpoint.is_file():
+        data["path"]["param_key_g"] = data["path"]["param_key_g"] or averaged_entry(checkpoint, of_run)
+
+
+def _is_trial(options: Options, weights: Path, asked: Sequence[str]) -> bool:
+    """Return whether options give the weights of a run other pictures than they had in it."""
+    changes = [each for each in changes_since_run(weights, options, _OF_THE_RESULT) if is_within(each.key, asked)]
+    classes = (options.model_type, str(read_record(root_of(weights)).options.get("model_type")))
+    if not any(map(restores_in_own_way, classes)):
+        changes = [each for each in changes if not is_within(each.key, _OF_THE_MODEL_CLASS)]
+    # An argument that is newer than the run, or a renamed class, may change nothing.
+    has_other_value = any(each.before is not None and each.key != "network_g.type" for each in changes)
+    return has_other_value or bool(changes_of_output(weights, options))
 
 
 def _without_training(data: dict[str, Any]) -> dict[str, Any]:

@@ -6,6 +6,7 @@ import shlex
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 from vsr.config import Options
 from vsr.config.dump import is_within, to_data
@@ -13,6 +14,7 @@ from vsr.runs.differences import Difference, differences
 from vsr.runs.folder import is_of_run, root_of
 from vsr.runs.origin import listed
 from vsr.runs.record import TRAINING, Record, read_record
+from vsr.runs.weights.noise_output import output_like
 from vsr.weights.trained_with import PARTS_FROM
 
 log = logging.getLogger(__name__)
@@ -36,11 +38,40 @@ def naming_other_network(weights: Path, options: Options) -> Iterator[None]:
         changes = changes_since_run(weights, options, ["network_g"]) if is_of_run(weights) else []
         if not changes:
             raise
-        run = shlex.quote(str(root_of(weights)))
         raise ValueError(
             f"{weights}: expected weights for network_g, got tensors of another shape or name: they were trained with "
-            f"{described(changes)}. To test them in their own network, use --weights {run} in place of these options."
+            f"{described(changes)}. {_to_use_own_network(weights)}"
         ) from error
+
+
+def refuse_other_arguments(weights: Path, options: Options) -> None:
+    """Raise ValueError if the weights of a run get arguments of network_g that change its output."""
+    if changes := changes_of_output(weights, options):
+        raise ValueError(
+            f"{weights}: expected weights for network_g, but they were trained with {described(changes)}. "
+            f"{_to_use_own_network(weights)} To try other arguments on purpose, give them by --set."
+        )
+
+
+def _to_use_own_network(weights: Path) -> str:
+    run = shlex.quote(str(root_of(weights)))
+    return f"To use them in their own network, give --weights {run} in place of these options."
+
+
+def changes_of_output(weights: Path, options: Options) -> list[Difference]:
+    """Return how network_g differs from that of a run, if that is the known cause of another output on noise."""
+    changes = changes_since_run(weights, options, ["network_g"])
+    if not changes:
+        return []
+    root = root_of(weights)
+    trained = replace(read_record(root), kept=())
+
+    def differs(option: Any) -> bool:
+        output = output_like(trained, root, options, option)
+        return bool(output and differences(trained, Record(options={}, output=output)))
+
+    # If the run's own arguments give another output, too, the code was edited: ``check_network`` reports that.
+    return changes if differs(None) and not differs(trained.options["network_g"]) else []
 
 
 def changes_since_run(weights: Path, options: Options, keys: Sequence[str]) -> list[Difference]:

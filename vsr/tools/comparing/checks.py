@@ -7,11 +7,13 @@ from dataclasses import replace
 from pathlib import Path, PureWindowsPath
 from statistics import fmean
 
+from vsr.config.traits import trait_at
 from vsr.reports.measured import Measured
-from vsr.runs.conflicts import edits_before_test
+from vsr.runs.conflicts import described, edits_before_test
 from vsr.runs.differences import STARTING_WEIGHTS
+from vsr.runs.differences import differences as record_differences
 from vsr.runs.folder import best_weights, newest_weights
-from vsr.runs.record import NO_WEIGHTS
+from vsr.runs.record import NO_WEIGHTS, TRAINING, Record
 from vsr.runs.weights.of_run import trades_metric_for_texture
 from vsr.tools.comparing.comparable import of_measurement, of_training, telling_pairs
 from vsr.tools.comparing.notes import Note, accepted_in_words, aspects, column_title
@@ -89,7 +91,8 @@ def below_baseline(runs: Sequence[Run]) -> list[str]:
     for run in runs:
         variant = run.membership.variant if run.membership else run.name
         for set_name, part in run.measured.items():
-            if metric := next((name for name in part.totals if name in part.baseline), None):
+            directed = (name for name in part.totals if higher_is_better(runs, name) is not None)
+            if metric := next((name for name in directed if name in part.baseline), None):
                 sign = 1 if higher_is_better(runs, metric) else -1
                 gain = sign * (part.totals[metric] - part.baseline[metric])
                 gains.setdefault((variant, part.beside, metric, set_name), []).append(gain)
@@ -123,6 +126,8 @@ def _remarks(run: Run, *, among_own_code: bool) -> Iterator[Note]:
     elif run.is_test and (edits := edits_before_test(run.record, trained)):
         text = f"{and_more(edits, 3)} between the training and the test"
         yield Note(text, "the implementation changed between training and testing")
+    if run.is_test and (tried := _other_arguments(run)):
+        yield Note(f"since the training, {tried}", "the network had other settings in the test than in training")
     if accepted := dict.fromkeys([*trained.accepted, *(() if run.is_of_edited_network else run.record.overruled)]):
         text = f"counted by --keep, although {and_more(accepted, 3)}"
         yield Note(text, "the results were obtained with another version of the code or the settings")
@@ -204,7 +209,20 @@ def _stored_test(run: Run) -> Run | None:
     if test.is_of_edited_network:
         log.info("%s: ignored, as the code of the network was edited between the training and this test", test.root)
         return None
+    # Until 0.5, a trial by --set took the folder of the run's test.
+    if test.options.get("train") and (tried := _other_arguments(test)):
+        log.info("%s: ignored, as it is a trial: %s", test.root, tried)
+        return None
     return test
+
+
+def _other_arguments(test: Run) -> str:
+    """Return the arguments of network_g to which a test has given other values than the training; '' without any."""
+    trained = replace(test.trained.record, kept=())
+    changes = record_differences(trained, Record(options=test.options), TRAINING) if trained.options else []
+    of_network = [each for each in changes if each.key.startswith("network_g.") and each.key != "network_g.type"]
+    stated = [each for each in of_network if None not in (each.before, each.now)]
+    return described([each for each in stated if not trait_at(each.key, test.options).locates])
 
 
 def _is_of_weights(part: Measured, digest: str, step: int) -> bool:

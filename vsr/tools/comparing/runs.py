@@ -178,18 +178,21 @@ def bests_of(runs: Sequence[Run], set_name: str, metric: str) -> tuple[list[tupl
     """Return each run's best value and step (see ``Run.best``), the best of all runs, and the decimals to print."""
     found = [run.best(set_name, metric) for run in runs]
     known = [value for value, _ in filter(None, found)]
-    choose = max if higher_is_better(runs, metric) else min
-    best = choose(filter(math.isfinite, known), default=None)
+    higher = higher_is_better(runs, metric)
+    choose = max if higher else min
+    best = None if higher is None else choose(filter(math.isfinite, known), default=None)
     return found, best, decimals_of(known)
 
 
-def higher_is_better(runs: Sequence[Run], metric: str) -> bool:
-    """Return whether a higher value of a metric is better, by the first run that states it."""
-    return next((run for run in runs if metric in run.higher), runs[0]).higher_is_better(metric)
+def higher_is_better(runs: Sequence[Run], metric: str) -> bool | None:
+    """Return whether a higher value of a metric is better, by the first run that states it; None: unknown."""
+    stating = [run for run in runs if metric in run.higher]
+    directions = (run.higher_is_better(metric) for run in stating or runs)
+    return next((higher for higher in directions if higher is not None), None)
 
 
 def worst_frames(runs: Sequence[Run], set_name: str, metric: str) -> list[str]:
-    """Return the keys of a set's measured frames, sorted by the worst value of any run."""
+    """Return the keys of a set's measured frames, sorted by the worst value of any run, if there is a worst."""
     values: dict[str, list[float]] = {}
     for part in (run.measured[set_name] for run in runs if set_name in run.measured):
         for record in part.records:
@@ -197,6 +200,8 @@ def worst_frames(runs: Sequence[Run], set_name: str, metric: str) -> list[str]:
                 values.setdefault(record.key, []).append(value)
     higher = higher_is_better(runs, metric)
     keys = sorted(values, key=natural_key)  # the order of equal values
+    if higher is None:
+        return keys
     if higher:
         return sorted(keys, key=lambda key: min(values[key]))
     return sorted(keys, key=lambda key: -max(values[key]))

@@ -103,7 +103,12 @@ def compare_variants(variants: Sequence[Variant]) -> Ablation:
         doubts += remarks
         for column in comparable:
             difference = paired_difference(values[number][column], values[0][column])
-            verdict = difference.verdict(higher_is_better=higher[column]) if difference else None
+            direction = higher[column]
+            if direction is None:
+                scores[number][column] = replace(scores[number][column], difference=difference)
+                doubts.append(Note(f"{column[1]}: no verdict, as it has no direction. Add better: lower, or higher"))
+                continue
+            verdict = difference.verdict(higher_is_better=direction) if difference else None
             scores[number][column] = replace(scores[number][column], difference=difference, verdict=verdict)
             if verdict is None:
                 text = f"{variant.name}: no verdict, as it shares fewer than two seeds with {measured[0].name}"

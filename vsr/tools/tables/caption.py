@@ -21,12 +21,12 @@ _INFERENCE = {  # by the option in val
 Rows = Mapping[str, Sequence[Run]]  # the runs of each row, by its name
 
 
-def measured(runs: Sequence[Run], columns: Sequence[Column], higher: Mapping[str, bool]) -> Iterator[str]:
+def measured(runs: Sequence[Run], columns: Sequence[Column], higher: Mapping[str, bool | None]) -> Iterator[str]:
     """Yield the sentences that name the metrics and the sets, and define the metrics."""
     directions = []
-    for is_higher, word in ((True, "higher"), (False, "lower")):
+    for is_higher, remark in ((True, " (higher is better)"), (False, " (lower is better)"), (None, "")):
         if titles := [metric_title(metric) for metric in higher if higher[metric] == is_higher]:
-            directions.append(f"{joined(titles)} ({word} is better)")
+            directions.append(joined(titles) + remark)
     sets = dict.fromkeys(set_title(set_name) for set_name, _ in columns)
     yield f"{joined(directions)} on {joined(list(sets))}"
 

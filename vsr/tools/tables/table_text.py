@@ -68,7 +68,7 @@ class Table:
     rows: Sequence[Row]
     costs: Sequence[str]
     metrics: Sequence[Column]
-    higher: Mapping[str, bool]
+    higher: Mapping[str, bool | None]
     caption: Sequence[str]
     paper_caption: Sequence[str] = ()
     unranked: Collection[Column] = ()
@@ -177,9 +177,9 @@ def _value_column(table: Table, column: Column) -> ShownColumn:
     places = _places(table, column)
     texts = [f"{row.values[column]:.{places}f}" if column in row.values else NONE for row in table.rows]
     finite = {text for text in texts if text != NONE and math.isfinite(float(text))}
-    order = sorted(finite, key=float, reverse=table.higher[metric])
+    order = sorted(finite, key=float, reverse=bool(table.higher[metric]))
     ranks = {}
-    if len(order) > 1 and column not in table.unranked:
+    if len(order) > 1 and column not in table.unranked and table.higher[metric] is not None:
         ranks = {order[0]: 1, order[1]: 2}
     return ShownColumn(metric_title(metric), [Cell(text, ranks.get(text, 0)) for text in texts], set_name)
 
