@@ -9,12 +9,13 @@ import second_device
 from kit import ROOT
 
 OWN = ("gpu/test_parts_on_gpu.py", "gpu/test_metrics_on_gpu.py", "gpu/test_runs_on_gpu.py")
+GRAPHS = ("gpu/test_graphs_on_gpu.py",)
 COMPILED = "ops/test_deform_conv_cuda.py"  # nvcc would build a kernel that cannot run here
 OTHERS = [
     file
     for path in sorted((ROOT / "tests").rglob("test_*.py"))
     if "pytest.mark." + "cuda" in path.read_text("utf-8")
-    and (file := path.relative_to(ROOT / "tests").as_posix()) not in (*OWN, COMPILED)
+    and (file := path.relative_to(ROOT / "tests").as_posix()) not in (*OWN, *GRAPHS, COMPILED)
 ]
 
 
@@ -22,10 +23,17 @@ OTHERS = [
 @pytest.mark.skipif(bool(second_device.misfit()), reason=second_device.misfit())
 @pytest.mark.parametrize(
     ("files", "kind", "least"),
-    [(OWN[:2], "not long", 100), (OWN[2:], "not long", 8), (OWN[2:], "long", 7), (OTHERS, "not long", 10)],
-    ids=["parts", "runs", "further runs", "others"],
+    [
+        (OWN[:2], "not long", 100),
+        (OWN[2:], "not long", 8),
+        (OWN[2:], "long", 7),
+        (GRAPHS, "not long", 25),
+        (GRAPHS, "long", 15),
+        (OTHERS, "not long", 10),
+    ],
+    ids=["parts", "runs", "further runs", "graphs", "further graphs", "others"],
 )
-@pytest.mark.long_cases("further runs")
+@pytest.mark.long_cases("further *")
 def test_the_tests_for_gpus_pass_on_the_simulated_one(files, kind, least):
     command = [sys.executable, "-m", "pytest", "--simulated-gpu", "--tb=short", "-m", f"cuda and not slow and {kind}"]
     run = subprocess.run(

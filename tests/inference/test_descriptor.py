@@ -133,7 +133,7 @@ def test_an_edit_that_weights_of_zero_would_hide_stops_the_shortcut() -> None:
 
 @pytest.mark.parametrize("hooked", [False, True])
 def test_a_runner_changes_no_class_attribute_mode_or_device(hooked: bool, monkeypatch: Any) -> None:
-    monkeypatch.setattr(nn.Module, "compile", lambda module, **_: setattr(module, "compiled", True))
+    monkeypatch.setattr(torch, "compile", lambda function, **_: function)
 
     def snapshot() -> list[Any]:
         layers = [(type(layer), layer.training, sorted(vars(layer))) for layer in network.modules()]

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 import torch
 import torch.nn.functional as F
-from torch import Tensor, nn
+from torch import Tensor
 
 import vsr
 from tests.inference.test_chunks import Numbers, Sums
@@ -69,17 +69,19 @@ def test_planned_tiles_cover_a_frame_with_little_overlap(monkeypatch: pytest.Mon
 @pytest.mark.parametrize(
     ("option", "compiled"),
     [
-        ({"type": "MSRResNet", "num_feat": 4, "num_block": 1}, {""}),
-        ({"type": "BasicVSR", "num_feat": 4, "num_block": 1}, {"spynet", "backward_trunk", "forward_trunk"}),
+        ({"type": "MSRResNet", "num_feat": 4, "num_block": 1}, {"body.0"}),
+        (
+            {"type": "BasicVSR", "num_feat": 4, "num_block": 1},
+            {"run_step", *(f"spynet.basic_module.{n}" for n in range(6))},
+        ),
     ],
 )
-def test_compile_takes_the_network_or_its_blocks(option: Any, compiled: set[str]) -> None:
+def test_compile_takes_the_blocks_that_training_takes(option: Any, compiled: set[str], monkeypatch: Any) -> None:
+    monkeypatch.setattr(torch, "compile", lambda function, **_: function)
     network = vsr.build_network(option)
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(nn.Module, "compile", lambda module, **_: setattr(module, "marked", True))
-        twin = Runner(network, Settings(compile=True)).network
-    assert {name for name, module in twin.named_modules() if "marked" in vars(module)} == compiled
-    assert not any("marked" in vars(module) for module in network.modules())
+    twin = Runner(network, Settings(compile=True)).network
+    assert {name for name, module in twin.named_modules() if "forward" in vars(module)} == compiled
+    assert not any("forward" in vars(module) for module in network.modules())
 
 
 @pytest.mark.slow

@@ -1,4 +1,4 @@
-"""How a training step runs: cuDNN's benchmark, deterministic algorithms, and one compiled graph."""
+"""How a training step runs: cuDNN's benchmark, deterministic algorithms, and compiled blocks."""
 
 import os
 from collections.abc import Iterator
@@ -8,17 +8,16 @@ from typing import Any
 import pytest
 import test_fmanet_model as fmanet
 import torch
-from prediction_sets import write_humaneva
 from test_combinations import SETTINGS, batch_for, built
-from test_restoration import make_model
+from tiny_networks import ClipNet, FrameNet
+from torch import nn
 
+from vsr import build_network
 from vsr.config import load_options
-from vsr.data.build import build_dataset
 from vsr.engine.train import train
-from vsr.models.restoration import RestorationModel
 from vsr.models.support.algorithms import MOST_SIZES, Benchmark, warn_of_atomics
+from vsr.ops.compiling import CACHE_VARIABLE, blocks_of, compile_blocks
 from vsr.ops.deform_conv import ModulatedDeformConv2d
-from vsr.registry import MODELS
 
 PLAIN = {name: next(iter(values)) for name, values in SETTINGS.items()}
 
@@ -110,40 +109,36 @@ def test_a_step_is_one_graph_that_is_compiled_once(tiny: Path, graphs: list[str]
         totals.append(float(terms["total"]))
     assert totals[1] == pytest.approx(totals[0], rel=1e-3)
     model.validate([batch_for(row, 0)])
-    assert graphs == ["reduce-overhead"]
+    assert graphs == ["default"] * {"EDVR": 3}.get(row["network"], 1)  # vsr records the CUDA graph of reduce-overhead
 
 
-@pytest.mark.slow
-def test_losses_that_use_the_step_are_not_compiled_for_each(
-    tiny: Path, graphs: list[str], monkeypatch: pytest.MonkeyPatch
-) -> None:
-    def losses(self: RestorationModel, outputs: Any, batch: Any, step: int) -> dict[str, torch.Tensor]:
-        return {"pixel": outputs["restored"].mean() * 0 + step / 2}
+@pytest.mark.parametrize(
+    ("network", "blocks"),
+    [
+        (lambda: build_network({"type": "EDSR", "num_feat": 4, "num_block": 2}), ["body.0", "body.1"]),
+        (lambda: nn.Sequential(nn.ReLU(), nn.Sequential(FrameNet(), FrameNet())), ["1.0", "1.1"]),  # they repeat
+        (ClipNet, [""]),
+    ],
+)
+def test_the_blocks_are_the_declared_ones_or_those_that_repeat_or_the_network(network, blocks) -> None:
+    built = network()
+    assert blocks_of(built) == [built.get_submodule(name) for name in blocks]
 
-    monkeypatch.setattr(MODELS.get("VideoModel"), "losses", losses)
-    model = make_model(tiny, "train.compile=true")
-    batch = {"lq": torch.rand(1, 3, 3, 8, 8), "gt": torch.rand(1, 3, 16, 16)}
-    assert [float(model.train_step([batch], step)["total"]) for step in range(1, 6)] == [0.5, 1, 1.5, 2, 2.5]
-    assert len(graphs) <= 2  # PyTorch treats the number 1 separately
+
+@pytest.mark.parametrize(("stated", "taken"), [("/tmp/torchinductor_me", "cache/compiled"), ("mine", "mine")])
+def test_compiled_code_stays_in_the_cache_of_vsr_unless_another_is_stated(stated, taken, monkeypatch) -> None:
+    monkeypatch.setenv("VSR_CACHE", "cache")
+    monkeypatch.setenv(CACHE_VARIABLE, stated)
+    monkeypatch.setattr(torch, "compile", lambda function, **_: function)
+    compile_blocks(FrameNet(), None)
+    assert Path(os.environ[CACHE_VARIABLE]).is_relative_to(taken)
 
 
 @pytest.mark.slow
 @pytest.mark.long
-def test_a_step_of_fma_net_is_one_graph(tmp_path: Path, graphs: list[str]) -> None:
+def test_the_blocks_of_fma_net_are_compiled_once(tmp_path: Path, graphs: list[str]) -> None:
     model = fmanet.build(fmanet.write_options(tmp_path, 1, fmanet.TINY, "train.compile=true"))
-    for step in (1, 2):
-        model.train_step([fmanet.made_batch(key=f"a/{step}")], step)
-    assert graphs == [None]
-
-
-@pytest.mark.slow
-@pytest.mark.long
-def test_a_step_of_frame_prediction_is_one_graph(tmp_path: Path, graphs: list[str]) -> None:
-    overrides = ["train.compile=true", "prediction.test_type=opticalflow", "prediction.wsupervised=0.1"]
-    overrides += ["network_g.num_out_ch=2", "datasets.train.with_flow=true", "datasets.val=null"]
-    options = load_options(write_humaneva(tmp_path), overrides)
-    model = MODELS.build({"type": "PredictionModel"}, options=options, device=torch.device("cpu"))
-    samples = build_dataset(options.datasets["train"], key="train", scale=1, seed=0)
-    for step in (1, 2):
-        model.train_step([torch.utils.data.default_collate([samples[step, 0]])], step)
-    assert graphs == [None]
+    model.train_step([fmanet.made_batch(key="a/1")], 1)
+    of_first_step = len(graphs)
+    model.train_step([fmanet.made_batch(key="a/2")], 2)
+    assert 0 < of_first_step == len(graphs)

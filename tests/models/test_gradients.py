@@ -103,5 +103,6 @@ def test_a_loss_that_overflows_on_any_process_keeps_the_loss_scale(
     monkeypatch.setattr("vsr.processes.dist.mean", lambda loss: (loss + of_another_process) / 2)
     half = Gradients("float16", None, CPU)
     half.scaled(torch.tensor(own))
+    half.share_loss()
     half.finish([torch.tensor([math.nan])])
     assert half.scale == 65536

@@ -58,6 +58,7 @@ OF_TRAIN: Hints = {
     "lr learning_rate": 'Write overrides={{"train.optim_g.lr": VALUE}}',
     "steps epochs max_steps iterations total_iter": 'A run counts steps: overrides={{"train.total_iter": N}}',
     "batch_size": 'Write overrides={{"datasets.train.batch_size_per_gpu": N}}',
+    "fast": 'Write overrides={{"train.fast": True}}',
     "fit_batch": 'Write overrides={{"train.fit_batch": True}}',
     "model network": 'Write overrides={{"network_g": {{"type": CLASS}}}}',
     "weights pretrained checkpoint": 'Write overrides={{"path.pretrain_network_g": WEIGHTS}}',

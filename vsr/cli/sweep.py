@@ -75,6 +75,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--fit-batch", action="store_true",
         help="fit the recipe's batch into the VRAM of your GPU by gradient accumulation (train.fit_batch)",
     )  # fmt: skip
+    parser.add_argument("--fast", action="store_true", help="train each run as `vsr train --fast` does (train.fast)")
     parser.add_argument("--all-stages", action="store_true", help="train the earlier stages of each run, too")
     parser.add_argument("--test", action="store_true", help="test each run when it has finished, and print the table")
     how = parser.add_mutually_exclusive_group()

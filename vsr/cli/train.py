@@ -33,6 +33,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="fit the recipe's batch into the VRAM of your GPUs by gradient accumulation (train.fit_batch)",
     )  # fmt: skip
     parser.add_argument(
+        "--fast", action="store_true",
+        help="take all that your GPU and the network can use: a CUDA graph, compiled blocks, channels-last and "
+        "bfloat16 (train.fast)",
+    )  # fmt: skip
+    parser.add_argument(
         "--all-stages", action="store_true",
         help="first train the earlier stages that are not finished; all stages share the budget of --hours or "
         "--fraction",
@@ -80,4 +85,5 @@ def overrides_of_flags(given: argparse.Namespace) -> list[str]:
     from vsr.config.from_python import budget_overrides
 
     fitting = ["train.fit_batch=true"] if given.fit_batch else []
-    return [*fitting, *budget_overrides(given.hours, given.fraction)]
+    fast = ["train.fast=true"] if given.fast else []
+    return [*fitting, *fast, *budget_overrides(given.hours, given.fraction)]

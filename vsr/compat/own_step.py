@@ -21,7 +21,6 @@ from vsr.compat.saved_attributes import networks_of
 from vsr.compat.validation import modes_of, set_modes
 from vsr.data.batch_augment import augment_batch
 from vsr.models.restoration import Batch
-from vsr.models.support.algorithms import compile_arguments
 from vsr.models.support.gradients import check_gradients
 from vsr.ops.recompute import checkpoint_activations
 from vsr.optim.optional import ScheduleFree
@@ -51,7 +50,7 @@ class SteppingModel(PortedModel):
         if train.checkpoint_activations:
             checkpoint_activations(self.network_g)
         if train.compile:
-            self.network_g.compile(**compile_arguments(train.compile))
+            self._compile_blocks(self.network_g, None)
         for optimizer in self.optimizers:
             optimizer.register_step_pre_hook(self._before_step)
         self._known: dict[str, Any] = {"tb_logger": Board() if options.logger.use_tb_logger else None}
@@ -80,8 +79,9 @@ class SteppingModel(PortedModel):
         self.skipped = torch.zeros((), device=self.device)
         self._updates = True
         try:
-            with self._undoing_statistics():
+            with self._keeping_statistics() as statistics:
                 terms = self.accumulate(batches, step)
+                statistics.undo(self.skipped)
         finally:
             self._updates = False
         if dist.world_size() > 1 and self.code.defines("reduce_loss_dict"):

@@ -39,10 +39,16 @@ class Saver:
         self._step = run.plan.start  # the last complete one
         self._updating = False  # an optimiser has begun to change the weights of that step
         self._saving = False
+        self._replayed = self._replayed_updates()  # until that step
         model = run.model
         self._hooks = [model.optimizer.register_step_pre_hook(self._note_update)]
         if model.adversary:
             self._hooks.append(model.adversary.optimizer.register_step_pre_hook(self._note_update))
+
+    def _replayed_updates(self) -> int:
+        """Return the number of updates that may have been replayed, which call no hook."""
+        replay = self._run.model.cuda_graphs
+        return 0 if replay is None else replay.updates
 
     def _note_update(self, *_: Any) -> None:
         self._updating = True
@@ -100,6 +106,7 @@ class Saver:
         """Record a step as complete: its values are finite, and its state, if one was due, is saved."""
         self._step = step
         self._updating = False
+        self._replayed = self._replayed_updates()
 
     def __enter__(self) -> Self:
         return self
@@ -107,7 +114,8 @@ class Saver:
     def __exit__(self, _: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
         for hook in self._hooks:  # they keep the model in a reference cycle
             hook.remove()
-        if not isinstance(error, Exception) or self._updating or self._saving:
+        is_updating = self._updating or self._replayed != self._replayed_updates()
+        if not isinstance(error, Exception) or is_updating or self._saving:
             return
         if self._step == self._run.plan.start or self.has_saved(self._step):
             return

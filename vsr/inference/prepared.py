@@ -13,7 +13,7 @@ from torch import Tensor, nn
 from vsr.inference.complexity import macs_per_pixel
 from vsr.inference.inputs import evaluating, explain_channels, frames_first
 from vsr.inference.settings import AnyNetwork, Settings, computing, fast_precision
-from vsr.interfaces import RecurrentNetwork, WindowNetwork
+from vsr.ops.compiling import compile_blocks
 from vsr.ops.folding import folded
 from vsr.ops.twins import accelerated, synchronized, with_weights
 from vsr.utils.memory import without_spilling
@@ -33,13 +33,10 @@ class PreparedNetwork:
     def __init__(self, network: AnyNetwork, settings: Settings) -> None:
         self._settings = settings
         self._logged_precision = "float32"
-        compiles = settings.compile and isinstance(network, nn.Module)
-        if compiles and isinstance(network, nn.Module) and (own := _copy_of(network)) is not None:
-            network = own  # a twin shares the layers that have hooks, and these must not stay compiled
         self._base = frames_first(folded(network))
         self.twin = accelerated(self._base)
-        if compiles and isinstance(self.twin, nn.Module):
-            _compile(self.twin)
+        if settings.compile and isinstance(self.twin, nn.Module) and isinstance(self._base, nn.Module):
+            compile_blocks(self.twin, self._base)
 
     @contextlib.contextmanager
     def computing(self, x: Tensor) -> Iterator[None]:
@@ -101,12 +98,3 @@ def _copy_of(network: nn.Module) -> nn.Module | None:
         return with_weights(network, Tensor.detach)
     except (TypeError, RuntimeError):  # it holds a lock or an open file
         return None
-
-
-def _compile(network: nn.Module, *, top: bool = True) -> None:
-    """Compile a network; of one that inference runs in steps, the blocks, so that its output layers stay in tiles."""
-    if isinstance(network, RecurrentNetwork | WindowNetwork | nn.ModuleDict | nn.ModuleList):
-        for block in network.children():
-            _compile(block, top=False)
-    elif top or any(network.children()):
-        network.compile(dynamic=False)  # dynamic sizes make Inductor fail for some networks

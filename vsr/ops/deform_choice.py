@@ -64,12 +64,19 @@ def _run(direction: str, x: Tensor, *arguments: Any) -> Any:
     has_choice = precision in PRECISIONS and library.mode() != "off"
     names = rankings(x.device)[direction, precision] if has_choice else ["definition"]
     for name in names:
+        if name == "torchvision" and _is_on_other_stream(x.device):
+            continue
         try:
             return IMPLEMENTATIONS[name]._asdict()[direction](x, *arguments)
         except RuntimeError as error:
             if BEYOND_LIMITS not in str(error):
                 raise
     raise AssertionError("the definition takes every shape")
+
+
+def _is_on_other_stream(device: torch.device) -> bool:
+    """Return whether work goes to another stream than the default one, which torchvision's kernels always take."""
+    return device.type == "cuda" and torch.cuda.current_stream(device) != torch.cuda.default_stream(device)
 
 
 @functools.cache

@@ -12,6 +12,7 @@ from torch.utils.module_tracker import ModuleTracker
 
 from vsr.ops.replaceable import is_hooked
 from vsr.utils import torch_private
+from vsr.utils.cuda_graphs import is_capturing
 
 
 def checkpoint_activations(network: nn.Module) -> None:
@@ -39,7 +40,9 @@ def recomputed(forward: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
     """Call ``forward`` and keep, for the backward pass, only its arguments: it is called again there."""
     if not torch.is_grad_enabled() or torch.compiler.is_exporting():
         return forward(*args, **kwargs)
-    return checkpoint(forward, *args, use_reentrant=False, **kwargs)
+    # A capture cannot ask for the state of the generator. Its comparison notices a block that needs that.
+    keeps_draws = torch.compiler.is_compiling() or not is_capturing()
+    return checkpoint(forward, *args, use_reentrant=False, preserve_rng_state=keeps_draws, **kwargs)
 
 
 def may_recompute_on_cpu(block: nn.Module, x: Tensor, *_: Any) -> bool:

@@ -8,6 +8,7 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor
 
+from vsr.utils.cuda_graphs import cached_constants
 from vsr.utils.torch_private import is_fake
 
 log = logging.getLogger(__name__)
@@ -102,7 +103,7 @@ def _grid(height: int, width: int, at_corners: bool, dtype: torch.dtype, device:
     return torch.stack((axes[0].expand(height, width), axes[1][:, None].expand(height, width))), torch.stack(steps)
 
 
-@functools.lru_cache(maxsize=16)  # the levels of SpyNet, and the features, in training and validation
+@cached_constants(16)  # the levels of SpyNet, and the features, in training and validation
 def _kept_grid(
     height: int, width: int, at_corners: bool, dtype: torch.dtype, device: torch.device
 ) -> tuple[Tensor, Tensor]:

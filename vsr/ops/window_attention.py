@@ -9,7 +9,7 @@ as queries and u as keys: 1 in an image, one per frame in a video. A window's p 
 """
 
 from collections.abc import Callable, Sequence
-from functools import lru_cache, partial
+from functools import partial
 from typing import Any
 
 import torch
@@ -18,6 +18,7 @@ from torch import Tensor
 from torch.nn.attention import SDPBackend, sdpa_kernel
 
 from vsr.ops import library, replaceable
+from vsr.utils.cuda_graphs import cached_constants
 from vsr.utils.torch_private import is_fake
 
 MOST_BIASES = 2**26  # values of a bias with a mask for each window, which is as large as the attention weights
@@ -98,7 +99,7 @@ def shifted_window_mask(rows: int, columns: int, size: int, shift: int, device: 
     return torch.where(windows[:, None] == windows[:, :, None], 0.0, -100.0)
 
 
-_cached_mask = lru_cache(maxsize=4)(shifted_window_mask)
+_cached_mask = cached_constants(4)(shifted_window_mask)
 
 
 def attend(q: Tensor, k: Tensor, v: Tensor, bias: Tensor, scale: float | None, dropout: float) -> Tensor:

@@ -145,7 +145,7 @@ def Lion(  # noqa: N802
         raise ValueError(f"betas: expected two numbers from 0 to below 1, got {list(betas)}")
     if not weight_decay >= 0:
         raise ValueError(f"weight_decay: expected a number >= 0, got {weight_decay}")
-    return _Lion(copied_groups(params), {"lr": lr, "betas": tuple(betas), "weight_decay": weight_decay})
+    return _Lion(copied_groups(params), {"lr": lr, "betas": tuple(betas), "weight_decay": weight_decay, "fused": True})
 
 
 @OPTIMIZERS.register

@@ -255,12 +255,12 @@ def import_compiler() -> None:
         pkgutil.resolve_name("torch._dynamo:")
 
 
-def mark_static_address(tensor: Tensor) -> None:
-    """Promise the compiler that a tensor keeps its address."""
-    slower = "a compiled network with deformable convolutions gets no CUDA graph"
-    mark = _take("torch._dynamo:mark_static_address", otherwise=slower, substitute=lambda tensor: None)
+def compiler_settings(**settings: Any) -> contextlib.AbstractContextManager[Any]:
+    """Return a block in which the compiler has these settings."""
+    fewer = "a network with blocks of many sizes is compiled only in part"
+    patch = _take("torch._dynamo:config.patch", otherwise=fewer, substitute=lambda **_: contextlib.nullcontext())
     warn_of_missing()
-    mark(tensor)
+    return patch(**settings)  # type: ignore[no-any-return]
 
 
 def expressions_of(size_node: Any) -> tuple[Any, ...]:

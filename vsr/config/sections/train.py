@@ -135,21 +135,29 @@ class TrainOptions:
     # Multiply all numbers of steps (iterations) by reference_batch / actual samples per step. A smaller batch then
     # trains for more steps.
     scale_iterations: bool = option(False, "rates", decides="batch")
-    # Mixed precision (AMP, autocast). float32: no mixed precision.
-    precision: Literal["float32", "bfloat16", "float16"] = option("float32", "result")
+    # Take all that this GPU and this network can use: a CUDA graph, compiled blocks, channels-last and bfloat16. It
+    # sets precision, channels_last and compile to auto, unless they are stated.
+    fast: bool = option(False, "speed")
+    # Mixed precision (AMP, autocast). float32: no mixed precision. auto: bfloat16 on a GPU that has it, else float32;
+    # the run stores the choice.
+    precision: Literal["float32", "bfloat16", "float16", "auto"] = option("float32", "result")
     # Use TF32 for matrix products on GPUs. TF32 has a mantissa of 10 bits, and is several times as fast as full
     # float32.
     tf32: bool = option(True, "result")
-    # Use the NHWC memory format. It is faster on GPUs in half precision, and usually slower on CPUs.
-    channels_last: bool = option(False, "speed", in_step=True)
+    # Use the NHWC memory format. It is faster on GPUs in half precision, and usually slower on CPUs. auto: on a GPU in
+    # half precision, for vsr's networks and for a class that sets channels_last = True.
+    channels_last: bool | Literal["auto"] = option(False, "speed", in_step=True)
     # Activation checkpointing (gradient checkpointing): recompute the activations in the backward pass. Training then
     # needs less memory (VRAM), and about a third more time.
     checkpoint_activations: bool = option(False, "speed")
-    # Compile network_g and the losses with torch.compile, which takes minutes at the start. The value is true, or the
-    # name of a mode of torch.compile.
-    compile: bool | Literal["default", "reduce-overhead", "max-autotune", "max-autotune-no-cudagraphs"] = option(
-        False, "speed"
+    # Compile the repeated blocks of network_g with torch.compile, which takes a while at the first start. The value is
+    # true, or the name of a mode of torch.compile. auto: on a GPU with Triton, for the networks that cuda_graph takes.
+    compile: bool | Literal["auto", "default", "reduce-overhead", "max-autotune", "max-autotune-no-cudagraphs"] = (
+        option(False, "speed")
     )
+    # Replay the passes and the update as CUDA graphs, with the same result. A class of your own, or from an edited file
+    # of vsr, needs replayable = True. null: with fast, and with the modes reduce-overhead and max-autotune of compile.
+    cuda_graph: bool | None = option(None, "speed")
     # Let cuDNN time its algorithms for each size of the training crops, and use the fastest. null: on, unless
     # deterministic is set or the batches come in more than 16 sizes.
     cudnn_benchmark: bool | None = option(None, "speed")

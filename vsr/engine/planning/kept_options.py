@@ -18,6 +18,7 @@ from vsr.runs.differences import Difference
 DRAWS = f"network_g.{PER_SAMPLE}"
 ACCEPT = "accept"
 FIT_BATCH = "train.fit_batch"
+PRECISION = "train.precision"
 MIXED_NOISE = {"gaussian_noise_prob": 0.5, "gray_noise_prob": 0.4}  # before 0.5.0, also where a file stated one kind
 
 
@@ -30,6 +31,9 @@ def kept_values(options: Options, stored: Mapping[str, Any]) -> dict[str, Any]:
         kept[FIT_BATCH] = False
         # Only runs from before 0.5.0 store a false that their file lacks.
         kept |= _mixed_noise(options, stored) | _long_average(options)
+    precision = (stored.get("train") or {}).get("precision")
+    if options.training.precision == "auto" and precision:
+        kept[PRECISION] = precision
     arguments = options.network_g.args
     draws_per_batch = arguments.get("drop_path_rate") and arguments.get(PER_SAMPLE) is False
     if draws_per_batch and (stored.get("network_g") or {}).get(PER_SAMPLE):
@@ -67,6 +71,8 @@ def with_kept(options: Options, kept: Mapping[str, Any]) -> Options:
         network = replace(network, args={**network.args, PER_SAMPLE: kept[DRAWS]})
     if FIT_BATCH in kept:
         options = replace(options, train=replace(options.training, fit_batch=False))
+    if PRECISION in kept:
+        options = replace(options, train=replace(options.training, precision=kept[PRECISION]))
     sets = dict(options.datasets)
     for key, section in options.datasets.items():
         if stages := kept.get(f"datasets.{key}.degradations"):

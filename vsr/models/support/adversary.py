@@ -15,6 +15,7 @@ from vsr.models.support.gradients import Gradients
 from vsr.models.support.parallel import averaging, finds_unused, parallel
 from vsr.ops import accelerate
 from vsr.optim import build_optimizer, build_schedule, load_by_name, take_step
+from vsr.optim.optimizers import rate_on
 from vsr.processes import dist
 from vsr.runs.weights.find import find_checkpoint
 from vsr.weights.build import build_network
@@ -93,9 +94,15 @@ class Adversary:
         """Return whether network_g is trained in step ``step``; otherwise only the discriminator is."""
         return step > self.options.net_d_init_iters and step % self.options.net_d_iters == 0
 
+    def penalties(self, step: int) -> tuple[str, ...]:
+        """Return the names of the penalties that are due in step ``step``."""
+        due = {"r1": self.options.r1_reg_weight > 0 and step % self.options.net_d_reg_every == 0}
+        due["gp"] = self.options.gp_weight > 0
+        return tuple(name for name, now in due.items() if now)
+
     def set_rate(self, step: int, factor: float) -> None:
         for group in self.optimizer.param_groups:
-            group["lr"] = self.schedule(step) * factor
+            group["lr"] = rate_on(self.gradients.device, self.schedule(step) * factor)
 
     def start_step(self) -> None:
         self.network.train()
@@ -110,9 +117,6 @@ class Adversary:
     @contextlib.contextmanager
     def frozen(self) -> Iterator[None]:
         """Keep gradients from the discriminator in this block: its own come from its own loss."""
-        if torch.compiler.is_compiling():  # which cannot trace this; the compiled function is called in such a block
-            yield
-            return
         self.network.requires_grad_(False)
         try:
             yield
@@ -145,9 +149,7 @@ class Adversary:
             also r1 and gp, the unweighted penalties, in steps that compute them.
         """
         restored, real = self._images(restored).detach(), self._images(real)
-        due = {"r1": self.options.r1_reg_weight > 0 and step % self.options.net_d_reg_every == 0}
-        due["gp"] = self.options.gp_weight > 0
-        penalties = [name for name, now in due.items() if now]
+        penalties = self.penalties(step)
         terms: dict[str, Tensor] = {}
         other: Tensor | float = 0.0  # mean output for the other kind of images, for the relativistic form
         if self.options.relativistic:

@@ -1,11 +1,11 @@
-"""How a training step runs on a GPU: cuDNN's benchmark, deterministic algorithms, and torch.compile."""
+"""How a training step runs on a GPU: cuDNN's benchmark, deterministic algorithms, and the faults of some."""
 
 import contextlib
 import functools
 import logging
 import os
-from collections.abc import Callable, Iterator, Mapping
-from typing import Any, ParamSpec, TypeVar
+from collections.abc import Iterator, Mapping
+from typing import Any
 
 import torch
 from torch import Tensor, nn
@@ -19,11 +19,7 @@ from vsr.ops.pooling import on_wrong_gradient
 
 log = logging.getLogger(__name__)
 
-Arguments = ParamSpec("Arguments")
-Result = TypeVar("Result")
-
 MOST_SIZES = 16  # of batches in a run with fixed sizes: progressive schedules have a few
-MOST_GRAPHS = 2 * MOST_SIZES  # compiled for one function: for each size, and after parameters are unfrozen
 
 
 class Benchmark:
@@ -107,32 +103,10 @@ def warn_of_atomics(network: nn.Module, device: torch.device) -> None:
         )
 
 
-def compile_arguments(mode: bool | str) -> dict[str, Any]:
-    """Return the arguments of torch.compile for train.compile; raise ValueError if there is no compiler."""
+def check_compiler() -> None:
+    """Raise ValueError if there is no compiler for train.compile."""
     try:
         find_compiler("cpu")
     except BuildError as error:
         text = f"train.compile: expected a compiler for torch.compile, got none: {error}. Or set it to false."
         raise ValueError(text) from error
-    # Compile each crop size of a progressive schedule separately: dynamic sizes make Inductor fail for some networks.
-    return {"mode": None if mode is True else mode, "dynamic": False}
-
-
-def compiled(function: Callable[Arguments, Result], mode: bool | str) -> Callable[Arguments, Result]:
-    """Compile a function of each micro-batch; a new value of an argument ``step`` does not compile it again."""
-    inner = torch.compile(function, **compile_arguments(mode))
-    config: Any = torch.compiler.config  # Any, because its type stubs are incomplete
-
-    def call(*arguments: Arguments.args, **named: Arguments.kwargs) -> Result:
-        torch.compiler.cudagraph_mark_step_begin()  # type: ignore[no-untyped-call]
-        with config.patch(dynamic_sources="L['step']", recompile_limit=MOST_GRAPHS):
-            return inner(*arguments, **named)
-
-    return call
-
-
-def own_gradients(parameters: Iterator[nn.Parameter]) -> None:
-    """Copy gradients out of the memory of a CUDA graph, which its next replay overwrites."""
-    for parameter in parameters:
-        if isinstance(parameter.grad, Tensor):
-            parameter.grad = parameter.grad.clone()

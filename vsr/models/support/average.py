@@ -1,4 +1,6 @@
-"""The exponential moving average of the weights (EMA)."""
+"""The moving averages of a training: that of the weights (EMA), and the running statistics of batch norms."""
+
+from collections.abc import Iterable
 
 import torch
 from torch import Tensor, nn
@@ -32,3 +34,23 @@ def take_average(average: nn.Module, network: nn.Module, optimizer: ScheduleFree
 def _copy_buffers(average: nn.Module, network: nn.Module) -> None:
     for mine, theirs in zip(average.buffers(), network.buffers(), strict=True):
         mine.copy_(theirs)
+
+
+class Statistics:
+    """Undoes what a step has done to the buffers of some networks, such as their running statistics."""
+
+    def __init__(self, networks: Iterable[nn.Module]) -> None:
+        self.buffers = [buffer for network in networks for buffer in network.buffers()]
+        self._before = [torch.empty_like(buffer) for buffer in self.buffers]
+
+    @torch.no_grad()
+    def keep(self) -> None:
+        """Remember the values before a step."""
+        if self.buffers:
+            torch_private.foreach_copy_(self._before, self.buffers)
+
+    @torch.no_grad()
+    def undo(self, skipped: Tensor) -> None:
+        """Return to these values if ``skipped``, a scalar on the device, is 1."""
+        for buffer, before in zip(self.buffers, self._before, strict=True):
+            buffer.copy_(torch.where(skipped > 0, before, buffer))

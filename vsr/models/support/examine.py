@@ -13,6 +13,7 @@ import torch
 from torch import Tensor, nn
 
 from vsr.models.restoration import Batch, RestorationModel
+from vsr.models.support.training_parts import computing_alone
 from vsr.ops.recompute import is_in_backward_pass
 from vsr.utils import torch_private
 
@@ -34,7 +35,7 @@ def examine(model: RestorationModel, batches: Sequence[Batch], step: int) -> dic
     """
     bad_inputs = [bad for batch in batches for bad in _bad_samples(model.prepare(batch))]
     watch = _Watch(model)
-    with watch, _alone(model):
+    with watch, computing_alone(model):
         terms = model.accumulate(list(batches), step)
     gradients = [p.grad for network in watch.networks.values() for p in network.parameters() if p.grad is not None]
     gradients_finite = not gradients or _finite(torch.stack(torch_private.foreach_norm(gradients)).norm())
@@ -113,27 +114,6 @@ class _Watch:
     def _came_back(self, where: str, what: str, gradient: Tensor) -> None:
         if self.backward is None and not _finite(gradient):
             self.backward = {"pass": "backward", "where": where, "what": what}
-
-
-@contextlib.contextmanager
-def _alone(model: RestorationModel) -> Iterator[None]:
-    """Let this process compute alone and uncompiled; afterwards restore all state that a step changes."""
-    networks: list[tuple[Any, Any]] = [(model, model.network_g)]
-    if model.adversary:
-        networks.append((model.adversary, model.adversary.network))
-    kept = [(buffer, buffer.clone()) for _, network in networks for buffer in network.buffers()]
-    wrapped = [(owner, owner.parallel) for owner, _ in networks]
-    for owner, network in networks:
-        owner.parallel = network
-    try:
-        with model.uncompiled():
-            yield
-    finally:
-        for owner, parallel in wrapped:
-            owner.parallel = parallel
-        for buffer, before in kept:
-            buffer.copy_(before)
-        model.offsets.forget()
 
 
 def _bad_samples(batch: Mapping[str, Any]) -> list[dict[str, str]]:

@@ -45,10 +45,10 @@ class Gradients:
             if bound is not None and not bound > 0:
                 raise ValueError(f"train.clip_grad.{name}: expected a number above 0, got {bound}. Raise it.")
         self.scale: Tensor | None = None
-        self._losses: list[Tensor] = []  # of this step, in float16
         if self.dtype == torch.float16:
             self.scale = torch.full((), FIRST_SCALE, device=device)
             self._finite_steps = torch.zeros((), dtype=torch.int32, device=device)
+            self._loss = torch.zeros((), device=device)  # the sum of this step
 
     def autocast(self) -> contextlib.AbstractContextManager[object]:
         """Return the context of the forward pass."""
@@ -56,14 +56,20 @@ class Gradients:
 
     def start_step(self) -> None:
         """Forget the losses of a pass that no update has followed."""
-        self._losses.clear()
+        if self.scale is not None:
+            self._loss.zero_()
 
     def scaled(self, loss: Tensor) -> Tensor:
         """Return the scaled loss, on which to call ``backward``."""
         if self.scale is None:
             return loss
-        self._losses.append(loss.detach().sum())
+        self._loss.add_(loss.detach().sum())
         return loss * self.scale
+
+    def share_loss(self) -> None:
+        """Before ``finish``, let each process know whether the loss of any process has overflowed."""
+        if self.scale is not None:
+            self._loss.copy_(dist.mean(self._loss))
 
     def finish(self, gradients: list[Tensor]) -> Tensor:
         """Undo the loss scale and clip, in place; return the norm before clipping, not finite if any value is not.
@@ -88,10 +94,13 @@ class Gradients:
 
     def _adjust(self, scale: Tensor, norm: Tensor) -> None:
         """Lower the loss scale if only the backward pass has overflowed, and raise it after many finite steps."""
-        loss = dist.mean(sum(self._losses, torch.zeros_like(scale)))  # not finite if that of any process is not
-        self._losses.clear()
-        overflow = torch.isfinite(loss) & ~torch.isfinite(norm)
+        overflow = torch.isfinite(self._loss) & ~torch.isfinite(norm)
+        self._loss.zero_()
         torch_private.amp_update_scale_(scale, self._finite_steps, overflow.float(), 2.0, 0.5, _GROWTH_INTERVAL)
+
+    def tensors(self) -> list[Tensor]:
+        """Return the tensors that a step changes in place."""
+        return [] if self.scale is None else [self.scale, self._finite_steps, self._loss]
 
     def state_dict(self) -> dict[str, Tensor]:
         return {} if self.scale is None else {"scale": self.scale, "finite_steps": self._finite_steps}

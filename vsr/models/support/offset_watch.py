@@ -24,18 +24,13 @@ class OffsetWatch:
         modules = network.named_modules() if options else ()
         layers = {name: module for name, module in modules if isinstance(module, ModulatedDeformConv2d)}
         self.names = list(layers)
-        self._sums: list[Tensor] = []
+        self.sums: list[Tensor] = []  # to which the layers add, in place
         for layer in layers.values():
             layer.offset_sum = torch.zeros(2, device=layer.weight.device)
-            self._sums.append(layer.offset_sum)
-        device = self._sums[0].device if layers else None
+            self.sums.append(layer.offset_sum)
+        device = self.sums[0].device if layers else None
         self._peaks = torch.zeros(len(layers), device=device)
         self._first = torch.zeros((), device=device)  # first step, from 1, above the limit
-
-    def keep_in_place(self) -> None:
-        """Promise that the layers' sums keep their addresses: else a network that adds to them gets no CUDA graph."""
-        for sums in self._sums:
-            torch_private.mark_static_address(sums)
 
     def read(self, step: int) -> tuple[dict[str, Tensor], Tensor | None]:
         """Read and reset the layers' offsets of a step, over all its micro-batches; call once per step.
@@ -46,8 +41,8 @@ class OffsetWatch:
         """
         if self.options is None or not self.names:
             return {}, None
-        totals, counts = torch.stack(self._sums).unbind(1)
-        torch_private.foreach_zero_(self._sums)
+        totals, counts = torch.stack(self.sums).unbind(1)
+        torch_private.foreach_zero_(self.sums)
         means = totals / counts.clamp(min=1)  # 0 for a layer that was not called
         self._peaks = torch.maximum(self._peaks, means)  # keeps NaN
         exceeded = ~(means <= self.options.limit).all()  # NaN exceeds every limit
@@ -62,8 +57,8 @@ class OffsetWatch:
 
     def forget(self) -> None:
         """Discard the offsets recorded since the last ``read``."""
-        if self._sums:
-            torch_private.foreach_zero_(self._sums)
+        if self.sums:
+            torch_private.foreach_zero_(self.sums)
 
     def exceeded(self) -> tuple[dict[str, float], int]:
         """Return the layers that exceeded the limit since the last call, and the first step above it.

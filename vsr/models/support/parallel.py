@@ -62,7 +62,13 @@ def averaging_afterwards(network: nn.Module, *, now: bool) -> Iterator[None]:
     with averaging(network, now=False):
         yield
     if now and isinstance(network, DistributedDataParallel):
-        _average_gradients(network, find_unused=network.find_unused_parameters)
+        exchange(network, find_unused=network.find_unused_parameters)
+
+
+def exchange(network: nn.Module, *, find_unused: bool = False) -> None:
+    """After the backward passes of a step, do what DDP would have done in them."""
+    if dist.world_size() > 1:
+        _average_gradients(network, find_unused=find_unused)
         share_buffers(network)
 
 
@@ -90,7 +96,13 @@ def share_buffers(network: nn.Module) -> None:
         for name, buffer in module.named_buffers(recurse=False)
         if name not in module._non_persistent_buffers_set
     ]
-    for group in _by_dtype(buffers):
+    share(buffers)
+
+
+@torch.no_grad()
+def share(tensors: list[Tensor]) -> None:
+    """Give these tensors the values that they have on rank 0."""
+    for group in _by_dtype(tensors):
         flat = _flatten(group)
         torch_dist.broadcast(flat, src=0)
         _copy_from_flat(group, flat)

@@ -1,0 +1,33 @@
+"""Mark the present code of vsr's networks, losses and model classes as fit for CUDA graphs.
+
+    python scripts/mark_replayable.py
+
+Run it after you have changed one of these files, and checked that the change does the same in every training step.
+Until then train.cuda_graph leaves the classes of that file eager.
+"""
+
+import importlib
+import json
+import sys
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[1]
+sys.path.insert(0, str(ROOT))
+replay = importlib.import_module("vsr.models.support.replay")
+
+PACKAGES = ("archs", "losses", "models")
+BASES = ("training_parts", "inference_parts", "showing")  # of the model classes, in models/support
+LAYERS = ("deform_conv", "folding", "recompute", "winograd", "conv3d")  # in ops
+
+
+def digests() -> dict[str, str]:
+    """Return the digest of each file that a replay may record, by its path."""
+    files = [file for package in PACKAGES for file in (ROOT / "vsr" / package).glob("*.py")]
+    files += [ROOT / f"vsr/models/support/{name}.py" for name in BASES]
+    files += [ROOT / f"vsr/ops/{name}.py" for name in LAYERS]
+    files += [ROOT / f"{module.replace('.', '/')}.py" for module in replay.OF_EVERY_STEP]
+    return {file.relative_to(ROOT).as_posix(): replay.digest_of(file.read_text("utf-8")) for file in sorted(files)}
+
+
+if __name__ == "__main__":
+    replay.RELEASED.write_text(json.dumps(digests(), indent=1) + "\n", encoding="utf-8")

@@ -1,0 +1,336 @@
+"""Replay a function of tensors as a CUDA graph: one launch instead of thousands, and no Python.
+
+A graph repeats the recorded operators, with the recorded numbers, on the recorded memory. So the function must take
+all that changes as a tensor or as part of the key, change its state in place, and never wait for the device.
+"""
+
+import contextlib
+import functools
+import gc
+import logging
+import random
+import warnings
+from collections.abc import Callable, Hashable, Iterator, Sequence
+from contextvars import ContextVar
+from dataclasses import dataclass, field
+from typing import Any, TypeVar
+
+import numpy as np
+import torch
+from torch import Tensor
+
+from vsr.utils.torch_private import foreach_copy_, tree_flatten, tree_leaves, tree_unflatten
+
+log = logging.getLogger(__name__)
+
+Inputs = TypeVar("Inputs")
+Outputs = TypeVar("Outputs")
+Constants = dict[Hashable, Any]
+
+MOST_KEYS = 64  # a function that is called in more ways would spend its time on captures
+MARGIN = 10  # a replay may differ from an eager call so many times as much as a second eager call does
+ROUNDING = 1e-5  # of a tensor's norm: two sums in any order may be equal by chance, and a third one not
+
+_constants: ContextVar[Constants | None] = ContextVar("constants", default=None)
+
+
+def cached_constants(size: int) -> Callable[[Callable[..., Outputs]], Callable[..., Outputs]]:
+    """Decorate a function of tensors like ``lru_cache``. A graph that reads them keeps them, also after eviction."""
+
+    def decorate(make: Callable[..., Outputs]) -> Callable[..., Outputs]:
+        cached = functools.lru_cache(size)(make)
+
+        @functools.wraps(cached, assigned=(*functools.WRAPPER_ASSIGNMENTS, "cache_clear"))
+        def constant(*arguments: Hashable) -> Any:
+            kept = _constants.get()
+            if kept is None:
+                return cached(*arguments)
+            if (make, arguments) not in kept:
+                kept[make, arguments] = cached(*arguments)
+            return kept[make, arguments]
+
+        return constant
+
+    return decorate
+
+
+def is_capturing() -> bool:
+    """Return whether operators are only recorded now."""
+    return torch.cuda.is_available() and torch.cuda.is_current_stream_capturing()
+
+
+@dataclass(frozen=True)
+class _Recording:
+    """A graph, with the tensors that it reads and those that it returns."""
+
+    graph: torch.cuda.CUDAGraph
+    inputs: list[Tensor]
+    outputs: Any
+
+    def replay(self, inputs: Any) -> Any:
+        if self.inputs:
+            foreach_copy_(self.inputs, _tensors_in(inputs))
+        self.graph.replay()
+        return _copy(self.outputs)  # the next replay of any graph in the pool may overwrite them
+
+
+@dataclass
+class _Way:
+    """One way of calling a function: a key, and the shapes of the inputs."""
+
+    constants: Constants = field(default_factory=dict)
+    is_compared: bool = False
+    recording: _Recording | None = None
+
+
+class Graphs:
+    """Calls functions eagerly at first, and then by a graph for each way of calling them. All graphs share one pool.
+
+    The first call lets PyTorch choose its algorithms and make its state. The second one captures a graph, and compares
+    its replay with two eager calls. If anything fails, all further calls are eager, and one line says why.
+
+    Args:
+        option: The option that has asked for graphs, for that line.
+    """
+
+    def __init__(self, device: torch.device, option: str) -> None:
+        self.is_on = True
+        self._device = device
+        self._option = option
+        self._stream = torch.cuda.Stream(device)  # type: ignore[no-untyped-call]
+        self._pool = torch.cuda.graph_pool_handle()
+        self._ways: dict[Hashable, _Way] = {}
+
+    def call(
+        self,
+        function: Callable[[Inputs], Outputs],
+        inputs: Inputs,
+        *,
+        key: Hashable = (),
+        state: Callable[[], Sequence[Tensor]] = tuple,
+    ) -> Outputs:
+        """Return ``function(inputs)``.
+
+        Args:
+            inputs: Tensors on the device and hashable values, in any lists, tuples and dicts; so are the outputs.
+            key: All else that decides which operators the function calls.
+            state: Returns the tensors that the function changes in place.
+        """
+        if not self.is_on:
+            return function(inputs)
+        leaves, layout = tree_flatten(inputs)
+        key = (key, repr(layout), *map(_kind_of, leaves))
+        way = self._ways.get(key)
+        if way is None:
+            return self._first_call(function, inputs, key)
+        if not way.is_compared:
+            return self._compared_call(function, inputs, way, state())
+        if way.recording is None:
+            try:
+                way.recording = self._capture(function, inputs, way)
+            except RuntimeError as error:  # a capture has changed nothing
+                self.give_up(_cause_of(error))
+        return function(inputs) if way.recording is None else way.recording.replay(inputs)
+
+    def free(self) -> None:
+        """Give the memory of the graphs to eager work. Each is captured again at its next call."""
+        if not any(way.recording for way in self._ways.values()):
+            return
+        for way in self._ways.values():
+            way.recording = None
+        self._pool = torch.cuda.graph_pool_handle()  # a pool ends with its last graph
+        torch.cuda.empty_cache()
+
+    def forget(self) -> None:
+        """Begin anew, because the functions will use other tensors than before."""
+        self.free()
+        self._ways.clear()
+
+    def give_up(self, cause: str) -> None:
+        """Call all functions eagerly from now on."""
+        if self.is_on:
+            log.warning("%s: goes on without a CUDA graph, because %s", self._option, cause)
+        self.is_on = False
+        self.forget()
+
+    def _first_call(self, function: Callable[[Inputs], Outputs], inputs: Inputs, key: Hashable) -> Outputs:
+        if len(self._ways) == MOST_KEYS:
+            self.give_up(f"it would need more than {MOST_KEYS}: do the sizes change all the time?")
+            return function(inputs)
+        self.free()
+        way = _Way()
+        with self._aside(way):
+            outputs = function(inputs)
+        self._ways[key] = way
+        return outputs
+
+    def _compared_call(
+        self, function: Callable[[Inputs], Outputs], inputs: Inputs, way: _Way, state: Sequence[Tensor]
+    ) -> Outputs:
+        """Capture a graph, and keep it if its replay agrees with eager calls; the function takes effect only once."""
+        self.free()
+        before: _Snapshot | None = None
+        try:
+            before = _Snapshot(state, self._device)
+            return self._try(function, inputs, way, before)
+        except Exception as error:  # if it is the function's own, the eager call raises it again
+            cause = _cause_of(error)
+        self.give_up(cause)
+        if before is not None:
+            before.restore()
+        return function(inputs)
+
+    def _try(self, function: Callable[[Inputs], Outputs], inputs: Inputs, way: _Way, before: "_Snapshot") -> Outputs:
+        """Raise RuntimeError unless a replay does what an eager call does."""
+        with self._aside(way), _without_waiting():
+            outputs = function(_copy(inputs))
+        if _random_state_of_host() != before.of_host:
+            raise _UnfitError("its code draws random numbers on the host, which a replay would repeat")
+        eager = _copy([*_tensors_in(outputs), *before.state])
+        if not _are_finite(eager):  # nothing can be compared with an overflow; the next call tries again
+            return outputs
+        drawn = torch.cuda.get_rng_state(self._device)
+
+        before.restore()
+        with self._aside(way):
+            again = function(_copy(inputs))
+        spread = _distances([*_tensors_in(again), *before.state], eager)
+
+        before.restore()
+        recording = self._capture(function, inputs, way)
+        replayed: Outputs = recording.replay(inputs)
+        distances = _distances([*_tensors_in(replayed), *before.state], eager)
+        allowed = MARGIN * spread.clamp(min=spread.quantile(0.9)) + ROUNDING
+        if not torch.equal(torch.cuda.get_rng_state(self._device), drawn):
+            raise _UnfitError("a replay draws other random numbers, as it does for dropout in a recomputed block")
+        if not (distances <= allowed).all():
+            raise _UnfitError(f"a replay differs from the eager result, by {distances.max():.2g} of a tensor's norm")
+        way.is_compared = True
+        way.recording = recording
+        return replayed
+
+    def _capture(self, function: Callable[[Any], Any], inputs: Any, way: _Way) -> _Recording:
+        fixed_inputs = _copy(inputs)
+        given = _tensors_in(fixed_inputs)
+        graph = torch.cuda.CUDAGraph()
+        gc.collect()  # a graph that is destroyed during a capture would spoil it
+        with self._aside(way):
+            try:
+                with self._capturing(graph, self._pool), _without_waiting():
+                    outputs = function(fixed_inputs)
+            except Exception:
+                self._recover()
+                raise
+        return _Recording(graph, given, outputs)
+
+    def _capturing(self, graph: torch.cuda.CUDAGraph, pool: Any) -> contextlib.AbstractContextManager[None]:
+        # Other threads, such as the one that pins a loader's batches, go on calling CUDA.
+        return torch.cuda.graph(graph, pool=pool, stream=self._stream, capture_error_mode="thread_local")
+
+    def _recover(self) -> None:
+        """After a failed capture, take the error that CUDA has kept, and let the generator draw eagerly again."""
+        with contextlib.suppress(RuntimeError):
+            torch.zeros((), device=self._device)
+        with contextlib.suppress(RuntimeError), self._capturing(torch.cuda.CUDAGraph(), None):
+            torch.zeros((), device=self._device)
+
+    @contextlib.contextmanager
+    def _aside(self, way: _Way) -> Iterator[None]:
+        """Compute on the stream of the captures, whose workspaces and autograd nodes they need."""
+        usual = torch.cuda.current_stream(self._device)
+        self._stream.wait_stream(usual)
+        token = _constants.set(way.constants)
+        try:
+            with torch.cuda.stream(self._stream):
+                yield
+        finally:
+            _constants.reset(token)
+            usual.wait_stream(self._stream)
+
+
+class _UnfitError(RuntimeError):
+    """A function runs, but its replay would not do the same."""
+
+
+def _cause_of(error: BaseException) -> str:
+    if isinstance(error, _UnfitError):
+        return str(error)
+    while error.__context__ is not None:  # the end of a spoilt capture fails, too
+        error = error.__context__
+    if isinstance(error, torch.OutOfMemoryError):
+        return "the memory does not suffice for one"
+    first_line = str(error).partition("\n")[0]
+    if "synchroniz" in first_line:
+        return "its code waits for the GPU, as item(), cpu() and an upload do"
+    return f"its capture has failed: {first_line}"
+
+
+@contextlib.contextmanager
+def _without_waiting() -> Iterator[None]:
+    """Let PyTorch raise an error at a wait for the device, before CUDA does: that would spoil a capture."""
+    before = torch.cuda.get_sync_debug_mode()
+    with warnings.catch_warnings(action="ignore"):  # that this mode is a prototype
+        torch.cuda.set_sync_debug_mode("error")
+    try:
+        yield
+    finally:
+        torch.cuda.set_sync_debug_mode(before)
+
+
+class _Snapshot:
+    """The values of some tensors and the states of the generators, at one moment."""
+
+    def __init__(self, state: Sequence[Tensor], device: torch.device) -> None:
+        self.state = [tensor.detach() for tensor in state]
+        self.of_host = _random_state_of_host()
+        self._values = _copy(self.state)
+        self._device = device
+        self._of_device = torch.cuda.get_rng_state(device)
+        self._generators = random.getstate(), np.random.get_state(), torch.get_rng_state()  # noqa: NPY002
+
+    def restore(self) -> None:
+        if self.state:
+            foreach_copy_(self.state, self._values)
+        torch.cuda.set_rng_state(self._of_device, self._device)
+        of_python, of_numpy, of_torch = self._generators
+        random.setstate(of_python)
+        np.random.set_state(of_numpy)  # noqa: NPY002
+        torch.set_rng_state(of_torch)
+
+
+def _random_state_of_host() -> Hashable:
+    _, keys, *position = np.random.get_state()  # noqa: NPY002
+    return random.getstate(), np.asarray(keys).tobytes(), *position, torch.get_rng_state().numpy().tobytes()
+
+
+def _kind_of(leaf: Any) -> Hashable:
+    return (leaf.shape, leaf.stride(), leaf.dtype) if isinstance(leaf, Tensor) else leaf
+
+
+def _tensors_in(tree: Any) -> list[Tensor]:
+    return [leaf for leaf in tree_leaves(tree) if isinstance(leaf, Tensor)]
+
+
+def _copy(tree: Any) -> Any:
+    """Return lists, tuples and dicts with copies of their tensors, which take one call."""
+    leaves, layout = tree_flatten(tree)
+    copies = [torch.empty_like(leaf) if isinstance(leaf, Tensor) else leaf for leaf in leaves]
+    if tensors := _tensors_in(leaves):
+        foreach_copy_(_tensors_in(copies), tensors)
+    return tree_unflatten(copies, layout)
+
+
+def _are_finite(tensors: Sequence[Tensor]) -> bool:
+    """Return whether no value has overflowed; -inf is the constant of attention masks."""
+    largest = [tensor.max().float() for tensor in tensors if tensor.is_floating_point() and tensor.numel()]
+    return not largest or bool(torch.stack(largest).max() < torch.inf)
+
+
+def _distances(tensors: Sequence[Tensor], references: Sequence[Tensor]) -> Tensor:
+    """Return how far each tensor is from its reference, relative to the reference's norm; on the CPU."""
+    distances = []
+    for tensor, reference in zip(tensors, references, strict=True):
+        exact = torch.promote_types(reference.dtype, torch.float32)
+        value, wanted = (torch.where(each == -torch.inf, 0, each).to(exact) for each in (tensor, reference))
+        distances.append(((value - wanted).norm() / (wanted.norm() + 1e-30)).float())
+    return torch.stack(distances).cpu()
