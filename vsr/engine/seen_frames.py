@@ -26,6 +26,7 @@ from vsr.engine.evaluation.sets import LoadedSet
 from vsr.engine.records import data_record, record_of_state
 from vsr.processes import logs
 from vsr.processes.transfer import on_rank_0
+from vsr.registry import DATASETS
 from vsr.runs.checkpoints import step_of
 from vsr.runs.folder import by_step, is_of_run, root_of
 from vsr.runs.places import Place
@@ -53,6 +54,12 @@ class _Training:
     def section(self) -> Mapping[str, Any]:
         return (self.record.options.get("datasets") or {}).get("train") or {}
 
+    @property
+    def lists_files(self) -> bool:
+        """Whether the set can be compared. If not, building it would run a user's code for nothing."""
+        recorded = self.record.data.get("train")
+        return bool(recorded.sized) if recorded else self.section.get("type") in DATASETS.table
+
 
 def check_unseen(options: Options, weights: Path, test_sets: Sequence[LoadedSet]) -> None:
     """Refuse a test set that shares frames with the training of these weights. All processes call it."""
@@ -70,7 +77,8 @@ def check_unseen(options: Options, weights: Path, test_sets: Sequence[LoadedSet]
 
 def _first_seen(weights: Path, sets: Mapping[str, Any], *, with_copies: bool) -> str:
     """Return the message for the first of these sets that the weights were trained on; '' if there is none."""
-    for training in _trainings(weights) if sets else ():
+    trainings = _trainings(weights) if sets else ()
+    for training in (each for each in trainings if each.lists_files):
         for key, shared in _shared(training, sets, with_copies=with_copies):
             if shared:
                 return (
