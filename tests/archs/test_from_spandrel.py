@@ -85,9 +85,13 @@ def test_the_pre_and_postprocessing_of_spandrel_is_part_of_the_network(spandrel:
     network = Spandrel(arch="DRUNet", arguments={"in_nc": 4, "nc": [4, 8, 8, 8], "nb": 2}).eval()
     torch.save(network.state_dict(), tmp_path / "net.pth")
     x = torch.rand(1, 3, 16, 24)
+    plain = spandrel.ModelLoader().load_from_file(tmp_path / "net.pth")
+    loaded = vsr.load_network(tmp_path / "net.pth")
+    measured = from_spandrel.measure_noise(x).expand(1, 1, 16, 24)
     with torch.no_grad():
-        restored = vsr.load_network(tmp_path / "net.pth")(x)  # given the level of noise as a fourth channel
-    assert torch.equal(restored.clamp(0, 1), spandrel.ModelLoader().load_from_file(tmp_path / "net.pth")(x))
+        assert torch.equal(network(x).clamp(0, 1), plain(x))  # given the level 15 as a fourth channel
+        assert torch.equal(loaded(x), plain.model(torch.cat((x, measured), 1)))
+    export_program(loaded, (16, 24))
 
 
 def test_networks_of_spandrel_that_do_not_restore_are_refused_by_name(spandrel: Any) -> None:
