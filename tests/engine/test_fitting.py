@@ -98,17 +98,17 @@ def test_a_resumed_run_keeps_its_batch_although_more_memory_is_free(tiny, tmp_pa
 def test_the_sizes_are_tried_uncompiled(tiny, memory, monkeypatch, mode, compiled_sizes):
     sizes = []
 
-    def compiled(function, _):
-        def call(model, batch, *more):
+    def compiled(function, **_):
+        def call(forward, x):
             if torch._dynamo.eval_frame._stance.stance != "force_eager":
-                sizes.append(len(batch["lq"]))
+                sizes.append(len(x))
                 if sizes[-1] > 2:
                     raise torch.OutOfMemoryError("out of memory")
-            return function(model, batch, *more)
+            return function(forward, x)
 
         return call
 
-    monkeypatch.setattr("vsr.models.restoration.compiled", compiled)
+    monkeypatch.setattr(torch, "compile", compiled)
     memory.most = 2 if mode == "true" else 4
     train(load_options(tiny, [*FIT, f"train.compile={mode}", "train.total_iter=1", "datasets.val=null"]))
     assert list(dict.fromkeys(sizes)) == compiled_sizes

@@ -93,6 +93,7 @@ def read_options(
     _expand_protocol(root)
     use_noise_alone(root)
     _fill_schedule_length(root)
+    _expand_fast(root)
 
     options = checker.options(root)
     check_rules(options, root, checker)
@@ -180,6 +181,15 @@ def _expand_protocol(root: Node) -> None:
     val.put("metrics", metrics, val.where("metrics"))
     if "totals" not in val:
         val.put("totals", protocol["totals"], mark)
+
+
+def _expand_fast(root: Node) -> None:
+    """Leave to train.fast the options that it chooses, unless they are stated."""
+    if root.at("train", "fast") is True:
+        train = root.section("train")
+        for key in ("precision", "channels_last", "compile"):
+            if key not in train:
+                train.put(key, "auto", train.where("fast"))
 
 
 def _fill_schedule_length(root: Node) -> None:

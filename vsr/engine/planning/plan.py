@@ -20,6 +20,7 @@ from vsr.engine.planning.reference_batch import batch_factor, check_stated_batch
 from vsr.engine.planning.scaling import budget_by_fraction, describe_scaling, scaled
 from vsr.engine.stages import check_stage
 from vsr.engine.validating.callback import CallbackFunction
+from vsr.models.support.fast import with_chosen_precision
 from vsr.processes import dist
 from vsr.processes.transfer import on_rank_0
 from vsr.registry import SCHEDULERS
@@ -99,6 +100,7 @@ def plan_run(stated: Options, root: Path, state: State | None, launch: Launch) -
         with refusing(["stale_stage"] if launch.keep else stated.accept):
             on_rank_0(lambda: check_stage(stated, launch.overrides))
     check_stated_batch(stated, stored_options(state) if state is not None and start else None)
+    stated = with_chosen_precision(stated, launch.device)
     report_batch(stated)
     budget = _choose_budget(stated, root, state, launch)
     budget = _end_on_request(stated, budget, root, start)
