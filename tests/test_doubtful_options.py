@@ -54,9 +54,15 @@ def test_doubtful_degradations_get_a_warning(tiny, log, stage, warning):
     assert len(log.records) == bool(warning)
 
 
-def test_a_momentum_as_ema_decay_gets_a_warning(tiny, log):
-    vsr.load_options(tiny, {"train.ema_decay": 0.001})
-    assert "If it is a momentum, write 0.999" in log.text
+def test_a_momentum_as_ema_decay_is_refused(tiny):
+    with pytest.raises(ValueError, match=r"If it is a momentum, write 0.999.* accept: \[wrong_unit\]"):
+        vsr.train(tiny, {"train.ema_decay": 0.001})
+
+
+@pytest.mark.parametrize(("kind", "is_doubted"), [(np.uint8, True), (np.uint16, False)])
+def test_less_than_a_level_of_noise_may_be_meant_for_16_bits(log, kind, is_doubted):
+    degrade(np.full((8, 8, 3), 99, kind), [{"type": "Noise", "noise_range": [0.1, 0.5]}], scale=1)
+    assert ("is tiny" in log.text) == is_doubted
 
 
 def test_no_recipe_gets_a_warning(log):

@@ -11,7 +11,8 @@ from skimage import data
 from vsr.config import load_options
 from vsr.data import build_dataset
 from vsr.data.files.names import gaps
-from vsr.data.inspect.pairing.noisy_truth import noise_level, noise_warning
+from vsr.data.inspect.pairing.noisy_truth import NOISY, noise_level
+from vsr.tools.new_recipe.forecast import refusal_of
 from vsr.tools.new_recipe.option_file import write_recipe
 from vsr.tools.prepare.check import check_data
 
@@ -54,22 +55,22 @@ def test_the_noise_of_a_photo_is_estimated_within_a_fifth(sigma):
     noisy = (photo + np.random.default_rng(0).normal(0, sigma, photo.shape)).clip(0, 255).round().astype(np.uint8)
     noisy[:60] = 0  # a black bar
     assert noise_level(noisy) == pytest.approx(sigma, rel=0.2)
-    assert not noise_warning([photo, data.astronaut(), data.coffee()])
+    assert max(map(noise_level, [photo, data.astronaut(), data.coffee()])) < NOISY / 2
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("sigma", [0, 20])
-def test_a_new_recipe_and_the_data_check_warn_of_noisy_gt_for_a_denoiser(tmp_path, monkeypatch, sigma):
+def test_a_new_recipe_and_the_data_check_refuse_noisy_gt_for_a_denoiser(tmp_path, monkeypatch, sigma):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "photos").mkdir()
     rng = np.random.default_rng(0)
     for number in range(12):
         scene = cv2.resize(rng.uniform(60, 200, (4, 4, 3)), (128, 128), interpolation=cv2.INTER_CUBIC)
         cv2.imwrite(f"photos/{number}.png", rng.normal(scene, sigma).clip(0, 255).round().astype(np.uint8))
-    lines = write_recipe(tmp_path / "mine.yml", data="photos", task="denoise", device=torch.device("cpu"))
-    notes = check_data(load_options("mine.yml"))[0].notes
-    for printed in (lines, notes):
-        assert any("GT seems to be noisy" in line for line in printed) == bool(sigma)
+    write_recipe(tmp_path / "mine.yml", data="photos", task="denoise", device=torch.device("cpu"))
+    problems = check_data(load_options("mine.yml"))[0].problems
+    for printed in (refusal_of(tmp_path / "mine.yml"), " ".join(problems)):
+        assert ("accept: [noisy_gt]" in printed) == bool(sigma)
 
 
 def test_a_test_file_of_moving_mnist_with_its_sequences_first_is_refused(tmp_path):

@@ -51,8 +51,9 @@ def test_a_step_of_minutes_does_not_keep_the_log_silent(monkeypatch):
 
 def test_the_device_comes_first_warnings_are_marked_and_the_file_keeps_its_interval(tiny, capsys, monkeypatch):
     monkeypatch.setattr(logging.getLogger("vsr"), "handlers", [])
-    run = vsr.train(tiny, {"logger.print_freq": 100, "train.ema_decay": 0.001})
+    blur = {"type": "RandomBlur", "blur_sigma": [2, 2]}
+    run = vsr.train(tiny, {"logger.print_freq": 100, "datasets.train.degradations": [blur, {"type": "Resize"}]})
     shown = capsys.readouterr().err
-    assert shown.index("training on the CPU") < shown.index("datasets.train") < shown.index("step 1/8  lr")
-    assert re.search(r"(?m)^[\d:]+ warning: .* averages almost nothing", shown)
+    assert shown.index("training on the CPU") < shown.index("datasets.train: ") < shown.index("step 1/8  lr")
+    assert re.search(r"(?m)^[\d:]+ warning: .* blur_sigma has no effect", shown)
     assert [entry["step"] for entry in run.history if "pixel" in entry] == [8]

@@ -1,7 +1,7 @@
 """Valid options that hardly anybody means: a number in another unit, or a default that dilutes a value."""
 
 import logging
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any, NamedTuple
 
 from vsr.config.findings import found
@@ -45,13 +45,6 @@ def warn_of_doubtful(root: Node) -> None:
     for mark, component in _components(root, root.mark):
         for doubt in doubts_about(component):
             log.warning("%s: %s", mark, doubt)
-    train = root.section("train")
-    decay = train.get("ema_decay")
-    if isinstance(decay, float) and 0 < decay < LEAST_EMA_DECAY:
-        log.warning(
-            "%s: %g averages almost nothing: it is the share that the average keeps in a step. If it is a momentum, "
-            "write %g", train.where("ema_decay"), decay, 1 - decay,
-        )  # fmt: skip
 
 
 def doubts_about(component: Mapping[str, Any]) -> Iterator[str]:
@@ -62,25 +55,39 @@ def doubts_about(component: Mapping[str, Any]) -> Iterator[str]:
             "RandomBlur also draws kernels of other shapes, and sinc filters, on which blur_sigma has no effect. For "
             "one Gaussian blur use GaussianBlur with sigma. To keep the mixture, add sinc_prob: 0.1"
         )
-    crf = component.get("crf_range") if kind == "VideoCompression" else None
-    if isinstance(crf, list | tuple) and list(crf) != DEFAULT_CRF and component.get("bitrate"):
-        yield "crf_range has no effect, as bitrate replaces it. Remove one of them"
 
 
-def check_units(options: Any, color: str) -> None:
-    """Refuse a number that is in another unit, at any depth of plain options."""
+def check_ema_decay(decay: float) -> None:
+    """Refuse a decay that is a momentum."""
+    if 0 < decay < LEAST_EMA_DECAY:
+        found(
+            "wrong_unit",
+            f"train.ema_decay: {decay:g} averages almost nothing: it is the share that the average keeps in a step. "
+            f"If it is a momentum, write {1 - decay:g}",
+        )
+
+
+def check_units(options: Any, color: str, is_deep: Callable[[], bool] = lambda: False) -> None:
+    """Refuse a number that is in another unit or has no effect, at any depth of plain options.
+
+    Args:
+        is_deep: Returns whether the images have more than 8 bits, so that less than one level may be meant.
+    """
     entries = options.items() if isinstance(options, Mapping) else enumerate(options if type(options) is list else ())
     kind = options.get("type") if isinstance(options, Mapping) else None
+    has_bitrate = kind == "VideoCompression" and options.get("bitrate")
+    if has_bitrate and options.get("crf_range") not in (None, DEFAULT_CRF, tuple(DEFAULT_CRF)):
+        found("unapplied_option", "crf_range has no effect in VideoCompression, as bitrate replaces it. Remove one")
     for name, value in entries:
-        check_units(value, color)
+        check_units(value, color, is_deep)
         unit = _UNITS.get((str(kind), str(name)))
         largest = _largest(value)
-        is_faint_on_purpose = unit is _LEVELS and color == "bands"  # such data have more than 8 bits
-        if unit and 0 < largest < unit.least and not is_faint_on_purpose:
-            meant = largest * unit.factor
-            found(
-                "wrong_unit", f"{name} of {kind} is in {unit.words}, so {largest:g} is tiny. Did you mean {meant:.10g}?"
-            )
+        if unit is None or not 0 < largest < unit.least:
+            continue
+        if unit is _LEVELS and (color == "bands" or is_deep()):
+            continue
+        meant = largest * unit.factor
+        found("wrong_unit", f"{name} of {kind} is in {unit.words}, so {largest:g} is tiny. Did you mean {meant:.10g}?")
 
 
 def of_noise_alone(component: Mapping[str, Any]) -> dict[str, float]:

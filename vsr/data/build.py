@@ -11,7 +11,7 @@ from vsr.data.file_list import note_places
 from vsr.data.files.index import index_of, parts_of
 from vsr.data.files.reading import reading_as
 from vsr.data.files.scenes import splitting_scenes
-from vsr.data.fingerprint import check_fingerprint, fingerprint
+from vsr.data.fingerprint import check_fingerprint, fingerprint, has_deep_gt
 from vsr.data.grey import GreyDataset, with_grey_noise
 from vsr.data.loading.bad_samples import ReplacingDataset
 from vsr.data.worker_status import prefixed
@@ -49,11 +49,8 @@ def build_dataset(
     Raises:
         ValueError, FileNotFoundError: The data set's constructor has failed. The message names the section.
     """
+    plain_stages = options.get("degradations") if isinstance(options, Mapping) else None
     if isinstance(options, Mapping):
-        if options.get("degradations"):
-            from vsr.data.degradations.building import check_stages
-
-            check_stages(options["degradations"], color)
         with prefixed(f"datasets.{key}"):
             options = section_of(options)
     try:
@@ -84,6 +81,10 @@ def build_dataset(
 
         kind = FileNotFoundError if isinstance(error, FileNotFoundError) else ValueError
         raise kind(f"datasets.{key}: {with_advice(error, options.dataset)}") from error
+    if plain_stages:
+        from vsr.data.degradations.building import check_stages
+
+        check_stages(plain_stages, color, lambda: has_deep_gt(dataset))
     for_training = key == "train"
     if with_defaults(dataset, DataSet, is_train=for_training).is_train != for_training:
         kinds = ("a training set (random samples)", "a test set (whole frames, in order)")

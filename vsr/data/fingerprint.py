@@ -23,7 +23,7 @@ import numpy as np
 
 from vsr.config import findings
 from vsr.data.augment import Region
-from vsr.data.files.array_parts import strips
+from vsr.data.files.array_parts import glimpse, strips
 from vsr.data.files.images import Storage
 from vsr.data.files.index import Index, Row, index_of, parts_of
 from vsr.data.files.pairs import Pair
@@ -75,6 +75,15 @@ def some_images(dataset: Any, count: int) -> list[Row]:
         else:
             found += spread(images_of(part), count)
     return found
+
+
+def has_deep_gt(dataset: Any) -> bool:
+    """Return whether the GT of a data set has more than 8 bits; False if that is unknown."""
+    try:
+        rows = some_images(dataset, 1)
+        return any(glimpse(row.reader.storage, row.gt).itemsize > 1 for row in rows if row.gt)
+    except (TypeError, ValueError, OSError):  # it lists no files; damaged ones are reported elsewhere
+        return False
 
 
 def _some_pairs(index: Index, count: int) -> Iterator[Pair]:

@@ -7,6 +7,7 @@ import numpy as np
 import pytest
 
 from vsr.cli.main import main
+from vsr.config.findings import refusing
 from vsr.data.degradations.archives import AnalogTape, Interlace, Telecine
 from vsr.data.degradations.pipeline import Degradations
 from vsr.data.degradations.video_compression import DV, MPEG2, WebVideo
@@ -127,8 +128,10 @@ def test_lines_stay_lines_in_training(tmp_path: Path) -> None:
         write_image(tmp_path / "a" / f"{i}.png", np.full((64, 64, 3), 80 * i, np.uint8))
     option = {"type": "VideoRecurrentTrainDataset", "dataroot_gt": str(tmp_path), "num_frame": 2, "gt_size": 64}
     option |= {"scale": 2, "degradations": [{"type": "Resize"}, {"type": "Interlace", "method": ["weave"]}]}
-    with pytest.raises(ValueError, match="use_rot: expected false with Interlace, whose lines would become columns"):
+    with refusing([]), pytest.raises(ValueError, match=r"lines would become columns.* accept: \[turned_lines\]"):
         DATASETS.build(option)
+    with refusing(["turned_lines"]):
+        assert DATASETS.build(option)[0, 0]["lq"].shape == (2, 3, 32, 32)
     lq = DATASETS.build({**option, "use_rot": False})[0, 0]["lq"]
     assert sorted(np.unique(lq[0, 0].numpy())) == [0, 80]
     assert (lq[0, 0] == lq[0, 0, :, :1]).all()

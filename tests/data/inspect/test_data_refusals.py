@@ -9,6 +9,7 @@ import numpy as np
 import pytest
 from scenes import halved, moved, shot, to_bytes, write_folder
 
+from vsr.cli.main import main
 from vsr.config import load_options
 from vsr.config.findings import refusing
 from vsr.config.sections.datasets import validation_keys
@@ -112,8 +113,46 @@ def with_range_of_12_bits(photos):
     return ["arrays.range=[0, 4095]"]
 
 
+def with_other_pictures(count):
+    photos = [shot(seed)[0] for seed in range(9)]
+    write("gt", photos)
+    write("lq", (halved(shot(20 + at)[0] if at % 3 == 0 and at < 3 * count else photos[at]) for at in range(9)))
+    return ["datasets.train.dataroot_lq=lq"]
+
+
+def with_folder_lr(photos):
+    write("both/HR", PHOTOS)
+    write("both/LR", map(halved, photos))
+    return ["datasets.train.dataroot_gt=both"]
+
+
+def with_noise(photos, most):
+    write("gt", photos)
+    noise = f"datasets.train.degradations=[{{type: Noise, noise_range: [0, {most}]}}]"
+    return ["scale=1", "network_g.upscale=1", noise]
+
+
+def noisy(sigma):
+    return [to_bytes(np.random.default_rng(0).normal(photo, sigma)) for photo in PHOTOS]
+
+
+def with_test_set(photos):
+    write("test", photos)
+    return ["datasets.test={type: PairedImageDataset, dataroot_gt: test, test_only: true}"]
+
+
 TWINS = {  # by finding: what makes the faulty data, and the healthy data
     "exchanged_pairs": (lambda: pairs(np.copy, blurred), lambda: pairs(blurred)),
+    "unrelated_pairs": (lambda: with_other_pictures(3), lambda: with_other_pictures(2)),
+    "misread_colours": (lambda: pairs(lambda photo: to_bytes(photo * (219 / 255) + 16)), lambda: pairs(hazy)),
+    "lq_as_gt": (lambda: with_folder_lr(PHOTOS), lambda: with_folder_lr(shot(seed)[0] for seed in (5, 6, 7))),
+    "noisy_gt": (lambda: with_noise(noisy(15), 25), lambda: with_noise(noisy(4), 25)),
+    "wrong_unit": (
+        lambda: with_noise(PHOTOS, 0.5),
+        lambda: with_noise(257 * np.uint16(PHOTOS), 0.5),
+    ),
+    "validated_training_clips": (lambda: validated(PHOTOS[:1]), lambda: validated(shot(7)[:1])),
+    "trained_test_set": (lambda: with_test_set(PHOTOS[:1]), lambda: with_test_set(shot(7)[:1])),
     "identical_pairs": (lambda: stored_again(np.copy), lambda: stored_again(jpeg)),
     "other_fingerprint": (lambda: fingerprint_of(PHOTOS[::-1]), lambda: fingerprint_of(PHOTOS)),
     "no_split_list": (lambda: septuplets(has_list=False), lambda: septuplets(has_list=True)),
@@ -156,8 +195,36 @@ def test_later_frames_of_a_fixed_camera_are_no_copies(caplog):
     assert_healthy(validated(frames[3:]), caplog)
 
 
-def test_allow_val_overlap_allows_copies(caplog):
-    assert_healthy([*validated([jpeg(PHOTOS[0])]), "datasets.val.allow_val_overlap=true"], caplog)
+@pytest.mark.parametrize("copy", [np.copy, jpeg])
+def test_allow_val_overlap_allows_training_photos_and_their_copies(copy, caplog):
+    assert_healthy([*validated([copy(PHOTOS[0])]), "datasets.val.allow_val_overlap=true"], caplog)
+
+
+@pytest.mark.parametrize("key", ["val", "test"])
+def test_either_set_may_allow_that_the_test_set_is_validated_on(key, caplog):
+    changes = [*validated(shot(7)[:1]), *with_test_set(shot(7)[:1])]
+    assert "accept: [validated_test_set]" in problems(changes)[0]
+    assert_healthy([*changes, f"datasets.{key}.allow_val_overlap=true"], caplog)
+
+
+def test_damage_in_few_pairs_is_something_to_restore(caplog):
+    photos = [shot(seed)[0] for seed in range(12)]
+    changes = pairs(np.copy)
+    write("gt", photos)
+    write("lq", (blurred(photo) if at == 5 else photo for at, photo in enumerate(photos)))
+    assert_healthy(changes, caplog)
+
+
+@pytest.mark.parametrize("shift", [0, 4])
+def test_a_new_recipe_says_whether_the_training_will_refuse_it(shift, capsys, monkeypatch):
+    monkeypatch.setattr("vsr.tools.new_recipe.forecast.training_time", lambda *_: "")
+    photos = [shot(seed)[0] for seed in range(8)]
+    write("gt", photos)
+    write("lq", (halved(moved(photo, shift)) for photo in photos))
+    assert main(["recipes", "new", "mine.yml", "--data", "gt", "--lq", "lq", "--task", "x2"]) == 0
+    printed = capsys.readouterr().out
+    assert ("accept: [shifted_pairs]" in printed) == bool(shift)
+    assert ("start with: vsr train" in printed) != bool(shift)
 
 
 def test_the_check_lists_all_findings():

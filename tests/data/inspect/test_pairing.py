@@ -1,5 +1,6 @@
 """Expected values are the distortions that the tests apply themselves."""
 
+import contextlib
 import logging
 from collections.abc import Callable, Sequence
 from pathlib import Path
@@ -10,6 +11,7 @@ import pytest
 from scenes import halved, moved, shot, to_bytes, write_folder
 
 from vsr.cli.main import main
+from vsr.config.findings import RefusalError, refusing
 from vsr.config.schema import Component, DatasetOptions, Options
 from vsr.data.inspect.pairing import pictures, report
 from vsr.data.inspect.pairing.faults import find_faults
@@ -37,8 +39,9 @@ def noisy(frame: np.ndarray, sigma: float = 50) -> np.ndarray:
     return to_bytes(frame + np.random.default_rng(int(frame.sum())).normal(0, sigma, frame.shape))
 
 
-def jpeg(frame: np.ndarray) -> np.ndarray:
-    return cv2.imdecode(cv2.imencode(".jpg", frame, [cv2.IMWRITE_JPEG_QUALITY, 10])[1], cv2.IMREAD_COLOR)
+def jpeg(frame: np.ndarray, quality: int = 10) -> np.ndarray:
+    _, encoded = cv2.imencode(".jpg", frame[..., ::-1], [cv2.IMWRITE_JPEG_QUALITY, quality])
+    return cv2.imdecode(encoded, cv2.IMREAD_COLOR)[..., ::-1]
 
 
 def blurred(frame: np.ndarray) -> np.ndarray:
@@ -78,7 +81,7 @@ def test_flat_tiny_drowned_and_still_pictures_are_not_judged() -> None:
     flat, tiny, still = np.full((64, 64, 3), 90, np.uint8), shot(0)[0][:16, :16], shot(0)[0]
     assert judged([noisy(flat)] * 9, [flat] * 9) is None
     assert judged([tiny] * 9, [tiny] * 9) is None
-    assert judged([noisy(still // 4 + 90, 75)] * 9, [still // 4 + 90] * 9) is None
+    assert not judged([noisy(still // 4 + 90, 75)] * 9, [still // 4 + 90] * 9)
     assert judged([noisy(still, 2 if at == 5 else 20) for at in range(9)], [still] * 9) is None  # as with a key frame
 
 
@@ -108,9 +111,90 @@ def test_an_offset_in_time_is_not_taken_for_the_shift_of_a_pan_and_is_found_besi
     assert both == {"time": (2,), "shift": pytest.approx((0, 2), abs=0.1)}
 
 
-@pytest.mark.parametrize(("change", "kind"), [(blurred, "sharper"), (lambda frame: noisy(frame, 15), "cleaner")])
-def test_exchanged_lq_and_gt_are_found(change: Change, kind: str) -> None:
-    assert list(faults(shot(0), list(map(change, shot(0))))) == [kind]
+def down_and_up(frame: np.ndarray) -> np.ndarray:
+    return cv2.resize(halved(halved(frame)), frame.shape[1::-1], interpolation=cv2.INTER_CUBIC)
+
+
+@pytest.mark.parametrize(
+    ("change", "kind"),
+    [
+        (blurred, "blur"),
+        (lambda frame: cv2.blur(frame, (9, 1)), "blur"),
+        (down_and_up, "blur"),
+        (lambda frame: jpeg(frame, 40), "JPEG"),
+        (lambda frame: noisy(frame, 15), "noise"),
+    ],
+)
+def test_an_exchange_is_shown_by_the_degradation_that_gives_gt(change: Change, kind: str) -> None:
+    assert list(faults(shot(0), list(map(change, shot(0))))) == [f"GT with {kind}"]
+
+
+def grainy(frame: np.ndarray, sigma: float = 4) -> np.ndarray:
+    return to_bytes(frame + np.random.default_rng(0).normal(0, sigma, (*frame.shape[:2], 1)))
+
+
+def sharpened(frame: np.ndarray) -> np.ndarray:
+    return to_bytes(2.0 * frame - blurred(frame))
+
+
+def painted(frame: np.ndarray, where: object) -> np.ndarray:
+    frame = frame.copy()
+    frame[where] = 255
+    return frame
+
+
+SHARPER_OR_CLEANER: dict[str, Callable[[np.ndarray], tuple[np.ndarray, np.ndarray]]] = {
+    "a grainy master": lambda frame: (jpeg(grainy(frame), 40), grainy(frame)),
+    "strong grain to learn": lambda frame: (frame, grainy(frame, 12)),
+    "two noisy takes": lambda frame: (noisy(frame, 5), noisy(frame + 1, 20)),
+    "snow": lambda frame: (painted(frame, np.random.default_rng(0).random(frame.shape[:2]) < 0.05), frame),
+    "scratches": lambda frame: (painted(frame, np.s_[:, ::17]), frame),
+    "a large hole": lambda frame: (painted(frame, np.s_[15:-15, 20:-20]), frame),
+    "overexposure": lambda frame: (to_bytes(1.8 * frame), frame),
+    "sharpening": lambda frame: (sharpened(frame), frame),
+    "sharpening and noise": lambda frame: (noisy(sharpened(frame), 2), frame),
+    "GT with bokeh": lambda frame: (frame, np.hstack([frame[:, :50], blurred(frame)[:, 50:]])),
+    "faint noise on a JPEG": lambda frame: (noisy(jpeg(frame, 40), 1.5), jpeg(frame, 40)),
+}
+
+
+@pytest.mark.parametrize("name", SHARPER_OR_CLEANER)
+def test_lq_may_be_the_sharper_or_the_cleaner_one(name: str) -> None:
+    lq, gt = SHARPER_OR_CLEANER[name](shot(0)[0])
+    assert faults([lq] * 9, [gt] * 9).keys() <= {"colour"}
+
+
+def test_a_limited_range_is_found_after_compression() -> None:
+    assert list(faults([jpeg(to_bytes(frame * (219 / 255) + 16), 70) for frame in shot(0)])) == ["limited range"]
+
+
+def shifts(*distances: float) -> list[Fault]:
+    return [Fault("shift", (distance, 0)) for distance in distances]
+
+
+@pytest.mark.parametrize(
+    ("wrong", "healthy", "finding"),
+    [
+        (shifts(2, 2), 0, None),
+        (shifts(2, 2), 2, None),
+        (shifts(2, 2, 2), 0, "shifted_pairs"),
+        (shifts(1, -2, 3, -1, 2, -3), 6, None),  # as two cameras give
+        (shifts(1, -2, 3, -1, 2, -3), 1, "shifted_pairs"),
+        (shifts(2, 2.1, 2, 1.9), 8, "shifted_pairs"),  # as a wrong crop of some gives
+        (2 * [Fault("unrelated")], 2, None),
+        (3 * [Fault("unrelated")], 45, None),
+        (4 * [Fault("unrelated")], 8, "unrelated_pairs"),
+        (12 * [Fault("limited range")], 0, "misread_colours"),
+        (12 * [Fault("colour", (9, 9, 9, 1, 1))], 0, None),
+    ],
+)
+def test_enough_pairs_must_show_a_fault(monkeypatch, caplog, wrong, healthy, finding) -> None:
+    compared = [report.Compared("a", [fault]) for fault in wrong] + healthy * [report.Compared("b", [])]
+    monkeypatch.setattr(report, "compare_pairs", lambda *_, pixels: iter(compared))
+    refusal = pytest.raises(RefusalError, match=rf"accept: \[{finding}\]") if finding else contextlib.nullcontext()
+    with caplog.at_level(logging.INFO), refusing([]), refusal:
+        report.check_pairs("val", object())
+    assert not caplog.messages
 
 
 @pytest.mark.parametrize(
@@ -135,18 +219,11 @@ def test_data_check_names_the_clip_that_is_late_and_what_to_do(tmp_path: Path) -
     (result,) = check_data(
         Options(name="x", model_type="VideoModel", scale=2, datasets=sets, network_g=Component(type="BasicVSR"))
     )
-    (warning,) = (note for note in result.notes if note.startswith("warning: "))
-    assert warning.startswith("warning: LQ is offset in time: frame n of GT is frame n+2 of LQ")
-    assert "late/000" in warning
-    assert "vsr data align" in warning
-    assert "good/" not in warning
-
-
-def test_a_rare_fault_is_a_note_and_one_of_most_of_a_clip_a_warning() -> None:
-    good = [report.Compared("a", "a/0", [])] * 20
-    bad = [report.Compared("b", "b/0", [Fault("shift", (1, 0))])]
-    assert list(map(len, report.describe(good + bad))) == [0, 1]
-    assert list(map(len, report.describe(good + 2 * bad))) == [1, 0]
+    (problem,) = result.problems
+    assert "LQ is offset in time: frame n of GT is frame n+2 of LQ" in problem
+    assert "late/000" in problem
+    assert "vsr data align" in problem
+    assert "good/" not in problem
 
 
 def test_a_run_warns_of_faulty_pairs_and_survives_a_failure_of_the_check(
@@ -170,8 +247,8 @@ def test_a_run_warns_of_faulty_pairs_and_survives_a_failure_of_the_check(
 def test_training_and_testing_refuse_faulty_pairs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     for seed, key in enumerate(("train", "val")):
-        write_folder(tmp_path / key / "gt", shot(seed)[:2])
-        write_folder(tmp_path / key / "lq", (halved(frame)[..., ::-1] for frame in shot(seed)[:2]))
+        write_folder(tmp_path / key / "gt", shot(seed)[:3])
+        write_folder(tmp_path / key / "lq", (halved(frame)[..., ::-1] for frame in shot(seed)[:3]))
     Path("x.yml").write_text(
         """
         name: x
@@ -202,8 +279,7 @@ def test_the_lq_of_duf_is_named(tmp_path, caplog) -> None:
         report.check_pairs("test", dataset)
     assert "UDM10's blur4" in caplog.text
     assert report.keeps_first_pixel(dataset)
-    problems, (note,) = report.describe(list(report.compare_pairs(dataset, None)))
-    assert not problems
+    (note,) = report.describe(list(report.compare_pairs(dataset, None)))
     assert "BlurDown" in note
 
 

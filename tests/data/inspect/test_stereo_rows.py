@@ -1,13 +1,13 @@
 """Expected values are the distortions that the tests apply to a rectified, photographed pair."""
 
 import functools
-import logging
 
 import cv2
 import numpy as np
 import pytest
 from stereo_pairs import photographed_pair
 
+from vsr.config.findings import refusing
 from vsr.config.schema import Component, DatasetOptions, Options
 from vsr.data.inspect.pairing.report import check_pairs
 from vsr.data.inspect.pairing.rows import row_faults
@@ -86,7 +86,7 @@ def test_views_with_nothing_in_common_are_not_judged(sigma):
 
 
 def write_pairs(root, down):
-    for name in ("a", "b"):
+    for name in "abc":
         write_image(root / f"{name}_L.png", pair()[0])
         write_image(root / f"{name}_R.png", moved(pair()[1], down=down))
 
@@ -101,9 +101,9 @@ def checked(**arguments):
 @pytest.mark.parametrize(("root", "distance"), [("dataroot_gt", "+8.0 LQ pixels"), ("dataroot_lq", "+16.0 LQ pixels")])
 def test_data_check_says_how_far_apart_the_rows_are_and_what_to_do(tmp_path, root, distance):
     write_pairs(tmp_path, 16)
-    problem = checked(**{root: str(tmp_path)}).notes[-1].removeprefix("warning: ")
+    problem = checked(**{root: str(tmp_path)}).notes[-1]
     assert problem.startswith(f"the rows of the two views do not correspond: the right view is shifted by y {distance}")
-    assert "(2 of 2 compared pairs: a, b)" in problem
+    assert "(3 of 3 compared pairs: a, b, c)" in problem
     assert "Rectify" in problem
 
 
@@ -111,12 +111,13 @@ def test_data_check_says_that_rows_correspond(tmp_path):
     write_pairs(tmp_path, 0)
     result = checked(dataroot_gt=str(tmp_path))
     assert result.ok
-    assert result.notes[-1] == "the rows of the two views correspond in all 2 compared pairs"
+    assert result.notes[-1] == "the rows of the two views correspond in all 3 compared pairs"
 
 
-def test_a_run_warns_of_rows_that_do_not_correspond(tmp_path, caplog):
+def test_rows_that_do_not_correspond_stop_a_training_but_no_test(tmp_path):
     write_pairs(tmp_path, 6)
-    with caplog.at_level(logging.WARNING):
-        check_pairs("train", PairedStereoImageDataset(dataroot_gt=str(tmp_path), scale=2, gt_size=32))
-    [message] = caplog.messages
-    assert message.startswith("datasets.train: the rows of the two views do not correspond")
+    dataset = PairedStereoImageDataset(dataroot_gt=str(tmp_path), scale=2, gt_size=32)
+    with refusing([]):
+        check_pairs("test", dataset)
+        with pytest.raises(ValueError, match=r"the rows of the two views do not .* accept: \[unrectified_views\]"):
+            check_pairs("train", dataset)

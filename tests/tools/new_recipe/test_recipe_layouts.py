@@ -191,19 +191,19 @@ def hand_written(kind, root="data"):
 
 @pytest.mark.parametrize("kind", ["PairedImageDataset", "VideoTrainDataset"])
 def test_the_check_of_a_hand_written_file_names_lq_among_its_gt(kind):
-    for seed, folder in enumerate(("train/input", "train/target", "test/target")):
+    for seed, folder in ((0, "train/input"), (0, "train/target"), (1, "test/target")):
         write(f"{folder}/{{frame}}", [seed])
-    notes = " ".join(check_data(hand_written(kind))[0].notes)
-    assert "train/input is named like the LQ of train/target" in notes
-    assert "named like" not in " ".join(check_data(hand_written(kind, "data/train/target"))[0].notes)
+    assert "train/input is named like the LQ of train/target" in check_data(hand_written(kind))[0].problems[0]
+    assert check_data(hand_written(kind, "data/train/target"))[0].ok
 
 
-def test_cutting_lq_together_with_its_gt_warns(caplog):
+def test_lq_is_cut_together_with_its_gt_only_if_both_have_one_size():
     write("HR/{frame}", [0])
     write("LR/{frame}", [0])
-    with caplog.at_level(logging.WARNING):
-        extract_subimages(["data"], ["crops"], grid=Grid(32, 32, 0), dry_run=True)
-    assert "LR is named like the LQ of HR" in caplog.text
+    extract_subimages(["data"], ["crops"], grid=Grid(16, 16, 0), dry_run=True)
+    write("LR/{frame}", [0], reduced=2)
+    with pytest.raises(ValueError, match="LR is named like the LQ of HR"):
+        extract_subimages(["data"], ["crops"], grid=Grid(16, 16, 0), dry_run=True)
 
 
 def test_scenes_in_one_folder_share_no_window():
@@ -232,11 +232,12 @@ def test_the_inputs_of_kaggle_are_no_lq():
 
 
 @pytest.mark.slow
-def test_a_run_warns_of_lq_as_gt_and_of_metrics_without_a_validation_set(caplog):
+def test_a_run_logs_accepted_lq_as_gt_and_metrics_without_a_validation_set(caplog):
     write("blur/{frame}", [0])
     write("sharp/{frame}", [0])
     train = {"total_iter": 1, "losses": {"pixel": {"type": "L1Loss"}}, "optim_g": {"type": "Adam", "lr": 1e-4}}
     changes = {"train": train, "val.metrics.psnr.type": "calculate_psnr", "model_type": "ImageModel"}
+    changes["accept"] = ["lq_as_gt"]
     with caplog.at_level(logging.INFO, "vsr"):
         vsr.train(hand_written("PairedImageDataset"), {**changes, "datasets.train.num_worker_per_gpu": 0})
     assert "blur is named like the LQ of sharp" in caplog.text

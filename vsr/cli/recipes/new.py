@@ -77,7 +77,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 @printing
 def run(given: argparse.Namespace) -> Iterator[str]:
-    from vsr.tools.new_recipe.forecast import training_time
+    from vsr.tools.new_recipe.forecast import refusal_of, training_time
     from vsr.tools.new_recipe.noisy import write_noisy_recipe
     from vsr.tools.new_recipe.option_file import write_recipe
     from vsr.utils.devices import choose_device
@@ -96,6 +96,9 @@ def run(given: argparse.Namespace) -> Iterator[str]:
             given.file, data=given.data, task=given.task, device=device, lq=given.lq, weights=given.weights,
             steps=given.steps, kind=given.kind, force=given.force, new_network=given.new_network,
         )  # fmt: skip
+    if refusal := refusal_of(given.file):  # the file stays: it is the place to accept a finding
+        yield f"warning: wrote {given.file}, but `vsr train` will refuse it: {refusal}"
+        return
     yield f"wrote {given.file}; start with: vsr train -opt {shlex.quote(str(given.file))}"
     yield training_time(given.file, device)
 

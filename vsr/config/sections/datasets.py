@@ -61,7 +61,7 @@ class DatasetOptions:
     name: str = option("", "measurement", compared="never")
     # Use this set only in `vsr test`. Training does not validate on it, and does not select the best weights by it.
     test_only: bool = option(False, "measurement")
-    # Allow that this set has copies of training photos, and with test_only that a validation set shares its frames.
+    # Allow that this set shares frames or photos with the training, or with another set.
     allow_val_overlap: bool = option(False, "logs")
     # Train or test without this validation or test set, with a warning, if its dataroot does not exist.
     skip_if_missing: bool = option(False, "place")

@@ -2,7 +2,7 @@
 
 import functools
 import logging
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
 from vsr.config.doubtful import advice_on_noise, check_units, doubts_about, of_noise_alone
@@ -23,11 +23,11 @@ def build_stage(option: Mapping[str, Any]) -> Stage:
     return stage
 
 
-def check_stages(options: Iterable[Any], color: str) -> None:
+def check_stages(options: Iterable[Any], color: str, is_deep: Callable[[], bool]) -> None:
     """Give a program that passes degradations as dicts the notes that an option file gets."""
     for option in options:
         if isinstance(option, Mapping):
-            check_units(option, color)
+            check_units(option, color, is_deep)
             for doubt in doubts_about(option):
                 _log_once(doubt)
 

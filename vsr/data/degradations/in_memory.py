@@ -45,7 +45,7 @@ def degrade(
     keeps_bands = color == "bands"
     frames = _as_frames(images, scale, keeps_bands=keeps_bands)
     is_grey = frames.shape[1] == 1 and not keeps_bands
-    check_stages(stages, "gray" if is_grey else color)
+    check_stages(stages, "gray" if is_grey else color, lambda: frames.dtype == torch.uint16)
     with reading_as(color):
         degradations = Degradations(with_grey_noise(stages) if is_grey else stages, scale=scale)
     planes = _as_they_are(frames) if keeps_bands else _rgb_levels(frames)

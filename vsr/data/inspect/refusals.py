@@ -1,22 +1,24 @@
 """The checks of the data, which a training, a test and `vsr data check` run for each set. Each raises or logs."""
 
 import logging
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any
 
 from vsr.config import Options
-from vsr.config.doubtful import check_units
+from vsr.config.doubtful import check_ema_decay, check_units
 from vsr.config.dump import to_data
 from vsr.config.findings import found
 from vsr.config.sections.datasets import validation_keys
 from vsr.config.traits import keys_that_decide
 from vsr.data.build import dataset_of
-from vsr.data.files.folders import note_change
+from vsr.data.files.array_parts import glimpse
 from vsr.data.files.index import index_of, indexes_of, parts_of
+from vsr.data.fingerprint import has_deep_gt
 from vsr.data.inspect.overlap import shared_frames
-from vsr.data.inspect.pairing.misnamed import lq_among
+from vsr.data.inspect.pairing.misnamed import is_at, lq_among
 from vsr.data.inspect.pairing.report import check_pairs
 from vsr.interfaces import EvaluationSet, with_defaults
+from vsr.media.images import Frame
 from vsr.processes.transfer import on_rank_0
 from vsr.registry import LOSSES, MODELS, NETWORKS
 
@@ -28,7 +30,9 @@ Check = Callable[[Options, str, Sets], None]  # of the set with this key
 
 def _units(options: Options, key: str, sets: Sets) -> None:
     of_steps = [options.network_g, options.train] if key == "train" else []
-    check_units(to_data([*of_steps, options.datasets[key]]), options.color)
+    check_units(to_data([*of_steps, options.datasets[key]]), options.color, lambda: has_deep_gt(sets[key]))
+    if key == "train" and options.train:
+        check_ema_decay(options.training.ema_decay)
 
 
 def _ldl(options: Options, key: str, sets: Sets) -> None:
@@ -43,17 +47,19 @@ def _ldl(options: Options, key: str, sets: Sets) -> None:
 
 def _untrained(options: Options, key: str, sets: Sets) -> None:
     """Refuse a measured set that shares frames with the training, or has copies of its photos."""
-    if key == "train" or "train" not in sets:
+    section = options.datasets[key]
+    if key == "train" or "train" not in sets or section.allow_val_overlap:
         return
     if shared := shared_frames(sets["train"], sets[key]):
         advice = "Keep them in the folders of only one set"
         if keys := [each.rpartition(".")[2] for each in keys_that_decide("files", options)]:
             advice += f", or select others in datasets.train by {', '.join(keys)}"
-        raise ValueError(
-            f"datasets.{key}: expected frames that datasets.train does not hold, but they share {shared}. {advice}."
+        found(
+            "trained_test_set" if section.test_only else "validated_training_clips",
+            f"datasets.{key}: expected frames that datasets.train does not hold, but they share {shared}. {advice}",
         )
-    has_photos = any(index.pictures for index in indexes_of(sets[key]).values())
-    if options.datasets[key].allow_val_overlap or not has_photos:
+        return
+    if not any(index.pictures for index in indexes_of(sets[key]).values()):
         return
     from vsr.data.inspect.copies import copied_photo
 
@@ -71,7 +77,8 @@ def _unvalidated(options: Options, key: str, sets: Sets) -> None:
     if not section.test_only or section.allow_val_overlap or "train" not in sets:
         return
     for val_key in validation_keys(options.datasets):
-        if val_key in sets and (shared := shared_frames(sets[val_key], sets[key])):
+        is_checked = val_key in sets and not options.datasets[val_key].allow_val_overlap
+        if is_checked and (shared := shared_frames(sets[val_key], sets[key])):
             found(
                 "validated_test_set",
                 f"datasets.{key}: has test_only, but the run validates on its frames: it and datasets.{val_key} "
@@ -112,46 +119,42 @@ def _clean_truth(options: Options, key: str, sets: Sets) -> None:
     if key == "train" and options.scale == 1:
         from vsr.data.inspect.pairing.noisy_truth import noisy_truth
 
-        if text := noisy_truth(options, key, sets[key]):
-            note_change(f"datasets.train: {text}", is_warning=True)
+        if text := on_rank_0(lambda: noisy_truth(options, key, sets[key])):
+            found("noisy_gt", f"datasets.train: {text}")
 
 
 def _only_truth(options: Options, key: str, sets: Sets) -> None:
-    if key == "train" and (text := _lq_among_truth(sets[key])):
-        note_change(f"datasets.train: {text}", is_warning=True)
+    for part in parts_of(sets[key]).values() if key == "train" else ():
+        if text := _lq_among_truth(part):
+            advice = "Name the two in dataroot_gt and dataroot_lq, or let `vsr recipes new` find the pairs"
+            found("lq_as_gt", f"datasets.train: expected only GT in dataroot_gt, but {text}. {advice}")
 
 
-OF_THE_DATA: tuple[Check, ...] = (
-    _units,
-    _ldl,
-    _untrained,
-    _unvalidated,
-    _held_out,
-    _own_lq,
-    _pairs,
-    _clean_truth,
-    _only_truth,
-)
+OF_ONE_SET: tuple[Check, ...] = (_own_lq, _pairs, _clean_truth, _only_truth)  # of its pictures, whatever others hold
+OF_THE_DATA: tuple[Check, ...] = (_units, _ldl, _untrained, _unvalidated, _held_out, *OF_ONE_SET)
 
 
-def check_sets(options: Options, sets: Sets) -> None:
+def check_sets(options: Options, sets: Sets, checks: Sequence[Check] = OF_THE_DATA) -> None:
     """Run the checks of the data."""
-    for check in OF_THE_DATA:
+    for check in checks:
         for key in sets:
             check(options, key, sets)
 
 
-def _lq_among_truth(dataset: Any) -> str:
-    """Return ``lq_among`` for the GT of a data set."""
-    for part in parts_of(dataset).values():
-        index = index_of(part)
-        if index and index.clips:
-            folders = [clip.source or clip.name for clip in index.clips]
-            files = (f"{clip.name}/{file}" for clip in index.clips for file in clip.main.files)
-        else:
-            keys = with_defaults(part, EvaluationSet, keys=()).keys
-            folders = [key.rpartition("/")[0] for key in keys]
-            files = (f"{key}.png" for key in keys)
-        if text := lq_among(folders, files):
-            return text
-    return ""
+def _lq_among_truth(part: Any) -> str:
+    """Return ``lq_among`` for the GT of a data set that is no mix."""
+    index = index_of(part)
+    if index is None:
+        return ""
+    if index.clips:
+        folders = [clip.source or clip.name for clip in index.clips]
+        files = (f"{clip.name}/{file}" for clip in index.clips for file in clip.main.files)
+    else:
+        keys = with_defaults(part, EvaluationSet, keys=()).keys
+        folders = [key.rpartition("/")[0] for key in keys]
+        files = (f"{key}.png" for key in keys)
+
+    def pictures(path: str) -> Iterator[Frame]:
+        return (glimpse(row.reader.storage, row.gt) for row in index.rows() if row.gt and is_at(row.key, path))
+
+    return lq_among(folders, files, pictures)

@@ -11,6 +11,7 @@ import cv2
 import numpy as np
 import numpy.typing as npt
 
+from vsr.config.findings import found
 from vsr.data.augment import Flips, Flow, Planes, Region, draw_flips, draw_region
 from vsr.data.channels import OPENCV_CHANNELS, in_groups
 from vsr.data.checks import check_at_least, check_prob, check_range
@@ -161,7 +162,7 @@ class MadeOfPhotos(IndexedSet):
         self, *, dataroot_gt: str | list[str], scale: int, is_degraded: bool, seed: int, **of_photos: Any
     ) -> None:
         if scale == 1 and not is_degraded:
-            raise ValueError("degradations: expected at least one at scale 1, got none. LQ would equal GT.")
+            found("identical_pairs", "degradations: expected at least one at scale 1, got none. LQ would equal GT")
         dataroot_lq = dataroot_gt if scale == 1 else None
         self.photos = Photos(dataroot_gt=dataroot_gt, dataroot_lq=dataroot_lq, scale=scale, seed=seed, **of_photos)
         if self.photos.crop is None:

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from vsr.config.findings import found
 from vsr.data.augment import Flips, GtSize, Planes, Region, crop_fits, crop_size, draw_flips, draw_region
 from vsr.data.checks import check_at_least, check_seed
 from vsr.data.files.clips import ClipSet, Deinterlace
@@ -263,14 +264,15 @@ class TrainClips(IndexedSet):
         return ClipSet(**arguments)
 
     def _check_degradations(self) -> None:
-        """Raise ValueError if samples may be transposed, although a degradation works on the lines of a frame."""
+        """Refuse samples that may be transposed, although a degradation works on the lines of a frame."""
         if self.degradations is None or not self.degradations.of_lines:
             return
         may_be_square = self.crop is None or self.crop[0] == self.crop[1]
         if self.use_rot and may_be_square:
-            raise ValueError(
+            found(
+                "turned_lines",
                 f"use_rot: expected false with {self.degradations.of_lines}, whose lines would become columns, "
-                "got true. Set it to false."
+                "got true. Set it to false.",
             )
 
     def _check_size(self, clip: ClipPair) -> None:

@@ -1,4 +1,4 @@
-"""Estimate how long a file of `vsr recipes new` will train, without decoding its training set."""
+"""Foresee whether a file of `vsr recipes new` will train, and how long, without decoding its training videos."""
 
 import logging
 import tempfile
@@ -8,15 +8,36 @@ from pathlib import Path
 import torch
 
 from vsr.config import Options, load_options
+from vsr.config.findings import refusing
 from vsr.config.traits import trait_at
+from vsr.data.build import dataset_of
+from vsr.data.fingerprint import some_images
+from vsr.data.inspect.refusals import OF_ONE_SET, OF_THE_DATA, check_sets
 from vsr.engine.planning.hours_to_steps import run_seconds
 from vsr.engine.planning.speed_trial import measure_speed
 from vsr.ops import library
+from vsr.processes import logs
 from vsr.utils.progress import duration_text
 
 log = logging.getLogger(__name__)
 
 TRIAL = 4.0  # seconds
+
+
+def refusal_of(file: Path) -> str:
+    """Return the error with which a training would refuse the data; '' if none."""
+    try:
+        options = load_options(file)
+        with refusing(options.accept), logs.muted(logging.INFO):
+            val_set = dataset_of(options, "val")
+            has_videos = any(row.reader.storage.video_of(row.files[0]) for row in some_images(val_set, 1))
+            if has_videos:
+                options = _on_validation_files(options)
+            sets = {"train": dataset_of(options, "train"), "val": val_set}
+            check_sets(options, sets, OF_ONE_SET if has_videos else OF_THE_DATA)
+    except (ValueError, OSError) as error:
+        return str(error)
+    return ""
 
 
 @library.job()

@@ -1,20 +1,16 @@
 """The clips or photos that `vsr recipes new` has found for a data set, and their pictures."""
 
-import contextlib
-import os
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
 from vsr.data.files.images import Storage
-from vsr.data.files.roots import Clip, absolute, existing, holds_lmdb, list_roots
+from vsr.data.files.roots import Clip, absolute, holds_lmdb, list_roots
 from vsr.data.files.shots import Shot
 from vsr.data.files.video_decoding import video_pictures
-from vsr.data.inspect.pairing.noisy_truth import SAMPLED, reduced
 from vsr.data.inspect.pairing.roles import TRAIN
 from vsr.media.images import Frame
-from vsr.utils.frame_indices import spread
 
 Size = tuple[int, int]  # height, width
 
@@ -115,16 +111,3 @@ def picture_at(storage: Storage, clip: Clip, position: int, deinterlace: str | N
     for picture in video_pictures(clip.folder, position, position, False, deinterlace):
         return picture[..., ::-1].copy()  # it is decoded as BGR
     raise ValueError(f"{clip.folder}: expected a frame number {position}, got none. Copy the video again.")
-
-
-def sample_pictures(material: Material) -> Iterator[Frame]:
-    """Yield GT from all over the material, as the data set reduces it; damaged files are skipped."""
-    arguments = material.arguments
-    for item in spread(material.items, SAMPLED):
-        with contextlib.suppress(ValueError):
-            if item.clip is None or item.shot is None:
-                picture = material.storage.read(os.path.join(existing(arguments["dataroot_gt"], "--data"), item.name))
-            else:
-                middle = item.shot.frames[len(item.shot.frames) // 2]
-                picture = material.picture(item.clip, middle)
-            yield reduced(picture, arguments.get("gt_downscale", 1))

@@ -17,9 +17,8 @@ import torch
 from vsr.config.rules import plain_name
 from vsr.data.files.roots import list_roots
 from vsr.data.files.shots import scanned_line
-from vsr.data.inspect.pairing.noisy_truth import noise_warning
 from vsr.data.inspect.pairing.roles import TEST, TRAIN, VAL
-from vsr.tools.new_recipe.items import Item, Material, sample_pictures
+from vsr.tools.new_recipe.items import Item, Material
 from vsr.tools.new_recipe.left_out import LeftOut
 from vsr.tools.new_recipe.material import find_material
 from vsr.tools.new_recipe.network import (
@@ -243,8 +242,6 @@ def _advice(whole: Material, chosen: Chosen, task: str, frames: int) -> Iterator
             f"takes the {'photos' if whole.kind == 'photos' else 'frames'} as clean, and adds noise to them. If you "
             "have only noisy video, add --noisy: the network then learns from the video alone"
         )
-        if text := noise_warning(sample_pictures(whole)):
-            yield f"warning: {text}"
     if chosen.option["type"] == "LKVSR" and changes_colours(whole):
         yield "warning: GT has another brightness or other colours than LQ, which LKVSR cannot learn. Remove --from"
     needed = frames_for_stability(chosen.network)

@@ -11,13 +11,11 @@ from pathlib import Path, PurePosixPath
 
 from vsr.data.files.folders import kind_of
 from vsr.data.files.roots import Clip, Roots, absolute, stem
-from vsr.data.inspect.pairing.own_lq import COMPARED, OWN_LQ, same_file
 from vsr.data.inspect.pairing.roles import TEST, TRAIN, VAL, mentions_a_split, role_of
 from vsr.tools.new_recipe.items import Item, Material
 from vsr.tools.new_recipe.left_out import LeftOut
 from vsr.tools.new_recipe.parts import shared_length
 from vsr.tools.new_recipe.split import Split
-from vsr.utils.frame_indices import spread
 from vsr.utils.own_files import is_own_folder
 from vsr.utils.text import amount, and_more
 
@@ -37,22 +35,6 @@ def taken_lines(split: Split, *, noisy: bool = False) -> Iterator[str]:
     for key, title in TITLES.items():
         material = split.sets.get(key)
         yield set_line(title, material, split.frames_of(key)) if material else f"{title}: none"
-    if any(_is_its_own_lq(material) for material in split.sets.values()):
-        yield f"warning: {OWN_LQ}. Leave out --lq, or let it name the degraded files"
-
-
-def _is_its_own_lq(material: Material) -> bool:
-    def are_same(item: Item) -> bool:
-        if item.clip and item.lq_clip:
-            return same_file(_middle_file(item.clip), _middle_file(item.lq_clip))
-        gt, lq = (material.arguments[key] for key in ("dataroot_gt", "dataroot_lq"))
-        return bool(item.partners) and same_file(os.path.join(gt, item.name), os.path.join(lq, item.partners[0]))
-
-    return all(map(are_same, spread(material.items, COMPARED)))
-
-
-def _middle_file(clip: Clip) -> str:
-    return str(clip.folder) if clip.is_video else clip.path(len(clip.files) // 2)
 
 
 def _set_line(title: str, material: Material, frames: int) -> str:

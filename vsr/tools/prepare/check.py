@@ -134,7 +134,7 @@ def _check_set(key: str, section: DatasetOptions, options: Options, *, full: boo
             check_fingerprint(result.fingerprint, expected, key)
     if dataset is not None and images:
         _check_extras(dataset, result, full=full)
-        _note_pairs(dataset, result, options, full=full)
+        _note_pairs(dataset, result, full=full)
     return result, dataset
 
 
@@ -180,8 +180,8 @@ def _check_extras(dataset: Any, result: SetCheck, *, full: bool) -> None:
             result.notes.append(f"extra.{extra.name}: read {len(chosen)} of {len(places)} files")
 
 
-def _note_pairs(dataset: Any, result: SetCheck, options: Options, *, full: bool) -> None:
-    """Compare LQ with GT, and the rows of stereo views, in more pairs than a training has time for, or in all."""
+def _note_pairs(dataset: Any, result: SetCheck, *, full: bool) -> None:
+    """Note what is measured in single pairs, or in all. Whether a run is refused for it, ``OF_THE_DATA`` decide."""
     count = None if full else DECODED // 2
     for pairs, verdict in (
         (compare_pairs(dataset, count, reach=REACH), "LQ matches GT"),
@@ -192,10 +192,8 @@ def _note_pairs(dataset: Any, result: SetCheck, options: Options, *, full: bool)
         for pair in pairs:
             compared.append(pair)
             progress.step()
-        warnings, notes = describe(compared, options.accept)
-        result.notes += [*(f"warning: {text}" for text in warnings), *notes]
-        if compared and not warnings and not notes:
-            result.notes.append(f"{verdict} in all {len(compared)} compared pairs")
+        if compared:
+            result.notes += describe(compared) or [f"{verdict} in all {len(compared)} compared pairs"]
 
 
 def _storage(section: DatasetOptions) -> str:

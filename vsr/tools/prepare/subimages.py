@@ -23,7 +23,7 @@ from vsr.data.augment import Region
 from vsr.data.files.images import DiskStorage
 from vsr.data.files.names import check_template, first_duplicate
 from vsr.data.files.roots import existing, stem
-from vsr.data.inspect.pairing.misnamed import warn_of_lq_among
+from vsr.data.inspect.pairing.misnamed import check_before_cutting
 from vsr.media.images import Frame, image_size, read_image
 from vsr.tools.prepare.estimates import announce_images
 from vsr.tools.prepare.jobs import target_folder
@@ -229,7 +229,7 @@ def extract_subimages(
     folders = [existing(root, "root") for root in roots]
     places = [Path(os.path.expanduser(target)) for target in targets or [f"{folder}_sub" for folder in folders]]
     found = [_images(folder, places) for folder in folders]
-    warn_of_lq_among(folders[0], [f"{name}.png" for name in found[0]])
+    check_before_cutting(folders[0], [name + path.suffix for name, path in found[0].items()], keeps_names=True)
     ends = {name[-2:] for name in found[0]}
     mark = ends.pop() if len(roots) == 1 and len(ends) == 1 and ends <= {"x2", "x3", "x4", "x8"} else ""
     images = {name.removesuffix(mark): [path] for name, path in found[0].items()}  # as in BasicSR, 0001x4 becomes 0001

@@ -12,6 +12,7 @@ import cv2
 import numpy as np
 
 from vsr.data.inspect.pairing.colour import colour_samples
+from vsr.data.inspect.pairing.exchange import made_gt
 from vsr.data.inspect.pairing.geometry import (
     UNRELATED,
     find_geometry,
@@ -33,7 +34,7 @@ SMALLEST = 24  # side of LQ below which nothing can be measured
 FLAT = 4  # standard deviation, in levels, below which a picture shows too little
 SHIFT, STRETCH = 0.3, 0.5  # LQ pixels that count: in the centre, and further at the edges
 WHOLE = 0.85  # LQ pixels from which a displacement is a whole pixel, as far as it can be measured
-UNLIKE = 0.8  # ``mismatch`` of their details above which two pictures have none in common
+SHARED = 6.5  # ``_likeness`` from which two pictures share a part; few pairs of other pictures reach it
 LEVELS = 4  # mean difference of colour that counts if it has no known cause
 REMOVES = 0.6  # share of the mismatch that may be left after a fault is undone
 _SAME, _COARSE = np.eye(3), (16, 16)
@@ -64,20 +65,26 @@ def find_faults(lq_at: Frames, gt_at: Frames, other_view: Frame | None = None, *
     contrast = resized(target, _COARSE).std()
     if min(size) < SMALLEST or contrast < FLAT:
         return None
+    if lq.shape == gt.shape and (degradation := made_gt(lq, gt)):
+        return [Fault(f"GT with {degradation}")]
+    faults = []
     if other_view is not None:
         if mismatch(small(other_view), target, _SAME) < REMOVES * mismatch(small_at(0), target, _SAME):
             return [Fault("views")]
         if _crossed(levels(lq, size), levels(other_view, size)):
-            return [Fault("crossed")]
+            faults.append(Fault("crossed"))
     offset, geometry, error = _best_frame(small_at, target, reach)
     own = small_at(offset)
     frame = lq_at(offset)
     assert frame is not None
     if error > UNRELATED:
-        coarse = min(mismatch(resized(own, _COARSE), resized(target, _COARSE), each) for each in (geometry, _SAME))
-        noise = _noise(own, 0.5) * _COARSE[0] / min(size)  # what is left of it at that size
-        details = [each - smooth(each, 6) for each in (own, target)]  # haze and shadows are no tone curve
-        is_unrelated = coarse > UNRELATED and noise < contrast / 4 and mismatch(details[0], details[1], _SAME) > UNLIKE
+        if _likeness(small_at(0), target) > SHARED:  # as beside the holes for inpainting
+            return faults
+        is_near = np.abs(geometry - _SAME).max() < 0.1  # some small parts of any two pictures fit by chance
+        geometries = (geometry, _SAME) if is_near else (_SAME,)
+        coarse = min(mismatch(resized(own, _COARSE), resized(target, _COARSE), each) for each in geometries)
+        noise = _noise(own) * _COARSE[0] / min(size)  # what is left of it at that size
+        is_unrelated = coarse > UNRELATED and noise < contrast / 4 and own.std() > FLAT
         return [Fault("unrelated")] if is_unrelated else None
     if offset and error > REMOVES * mismatch(own, small(gt_at(offset)), geometry):
         return None  # that frame fits its own GT as well: nothing moves, and it is only less degraded
@@ -85,13 +92,24 @@ def find_faults(lq_at: Frames, gt_at: Frames, other_view: Frame | None = None, *
     if error < REMOVES * mismatch(own, target, _SAME):
         blur = _blur(own, warp(target, geometry, size)) * lq.shape[0] / size[0]
         moved = _displacement(geometry, lq.shape[:2], gt.shape[0] / lq.shape[0], blur)
-    faults = [Fault("time", (offset,))] if offset else []
+    faults += [Fault("time", (offset,))] if offset else []
     faults += moved
     gt_in_place = warp(levels(gt, size), geometry if moved else _SAME, size)
-    faults += _colour(levels(frame, size), gt_in_place, lq.shape[0])
-    if not moved and lq.shape == gt.shape:
-        faults += _exchanged(frame, gt)
-    return faults
+    return faults + _colour(levels(frame, size), gt_in_place, lq.shape[0])
+
+
+def _likeness(lq: Array, gt: Array) -> float:
+    """Return how far two grey pictures agree in their details, or in the places of their edges; by chance about 1."""
+    of_details = _details(lq) * _details(gt)
+    lq_edges, gt_edges = (np.hypot(*np.gradient(smooth(picture, 0.8))) for picture in (lq, gt))
+    of_edges = _details(lq_edges) * _details(gt_edges)
+    return float(max(abs(of_details.mean()), of_edges.mean()) * np.sqrt(lq.size))
+
+
+def _details(picture: Array) -> Array:
+    """Return the fine details with the same contrast everywhere, so that strong damage hides no faint part."""
+    fine = smooth(picture, 0.8) - smooth(picture, 2)
+    return np.asarray(fine / np.sqrt(smooth(fine * fine, 3) + 0.1))
 
 
 class _Fit(NamedTuple):
@@ -176,7 +194,7 @@ _CAUSES: dict[str, Callable[[Array], Array]] = {  # what makes the colours of LQ
 def _colour(lq_picture: Array, gt_picture: Array, height: int) -> list[Fault]:
     """Return the difference of colour, by its cause if that is known; the pictures are reduced from ``height``."""
     # Clipped noise lifts black and dims white.
-    noise = _noise(np.nan_to_num(lq_picture - gt_picture), 0.5) * min(3, height / len(lq_picture))
+    noise = _noise(np.nan_to_num(lq_picture - gt_picture)) * min(3, height / len(lq_picture))
     lq, gt = colour_samples(lq_picture, gt_picture, margin=2 + 1.5 * noise)
     if len(gt) < 32:
         return []
@@ -184,11 +202,12 @@ def _colour(lq_picture: Array, gt_picture: Array, height: int) -> list[Fault]:
     left = {cause: float(np.abs(lq - change(gt)).mean()) for cause, change in _CAUSES.items()}
     cause = min(left, key=left.__getitem__)
     fits = left[cause] < 0.4 * error + min(0.5, error / 5)
-    is_exact = left[cause] < 1 + noise / 10 or cause == "red and blue"  # thin haze resembles a limited range
+    terms = np.c_[gt, gt * gt / 255, np.ones(len(gt))]
+    explained = terms @ np.linalg.lstsq(terms, lq - gt, rcond=None)[0]  # without the scatter that a codec adds
+    apart = np.abs(gt + explained - _CAUSES[cause](gt)).mean()
+    is_exact = apart < 1 + noise / 10 or cause == "red and blue"  # thin haze resembles a limited range
     if error > 1 + noise / 10 and fits and is_exact:
         return [Fault(cause)]
-    terms = np.c_[gt, gt * gt / 255, np.ones(len(gt))]
-    explained = terms @ np.linalg.lstsq(terms, lq - gt, rcond=None)[0]
     if error < LEVELS + noise / 5 or np.abs(lq - gt - explained).mean() > 0.4 * error:
         return []
     of_power_law = np.c_[np.log(gt.mean(1) / 255 + 1e-3), terms[:, -1]]
@@ -196,52 +215,10 @@ def _colour(lq_picture: Array, gt_picture: Array, height: int) -> list[Fault]:
     return [Fault("colour", (*(lq - gt).mean(0), np.exp(gain), gamma))]
 
 
-def _exchanged(lq_frame: Frame, gt_frame: Frame) -> list[Fault]:
-    """Return a fault if, of two frames of one size, GT is the one that is blurred, noisy or in blocks."""
-    lq, gt = (levels(_centre(frame)) for frame in (lq_frame, gt_frame))
-    lq_noise, gt_noise = _noise(lq, 0.1), _noise(gt, 0.1)
-    if lq_noise > 2 + 3 * gt_noise:  # that adds slopes, and hides what looks like blocks in GT
-        return []
-    noisier = gt_noise > 2 + 3 * lq_noise
-    lq = grey(lq)
-    gt = grey(gt)
-    lq *= _contrast(gt) / _contrast(lq)
-    slopes = np.array([np.gradient(smooth(picture, 0.7)) for picture in (lq, gt)]).reshape(2, 2, -1)
-    order = np.argsort(np.square(slopes.sum(0)).sum(0))
-    power = np.square(slopes).sum(1)
-    edges = power[:, order[-len(order) // 20 :]].mean(1)
-    flat = power[:, order[: len(order) // 2]].mean(1)
-    lq_edges, gt_edges = edges - 16 * (flat - flat.min())  # less what noise may add to the strongest slopes
-    if lq_edges > 1.25 * gt_edges and edges[0] > edges[1]:  # a dense texture in GT counts as noise above
-        return [Fault("sharper")]
-    lq_is_blurred = lq_edges < 0.9 * gt_edges
-    gt_has_blocks = _blocks(gt) > 1.3 * max(1, _blocks(lq))
-    if (gt_has_blocks or noisier) and not lq_is_blurred:  # blur also removes the noise and the blocks of true GT
-        return [Fault("cleaner")]
-    return []
-
-
-def _contrast(picture: Array) -> float:
-    """Return the deviation of coarse shapes, without the slow changes of the brightness that haze adds."""
-    return float((smooth(picture, 4) - smooth(picture, 16)).std()) + 0.5
-
-
-def _centre(frame: Frame) -> Frame:
-    """Return the middle of a frame, up to 384 pixels a side, on the grid of a codec's blocks."""
-    top, left = (max(0, side - 384) // 32 * 16 for side in frame.shape[:2])
-    return frame[top : top + 384, left : left + 384]
-
-
-def _noise(picture: Array, share: float) -> float:
-    """Return the standard deviation of noise, from the flattest ``share`` of a picture (Immerkaer, CVIU 1996)."""
+def _noise(picture: Array) -> float:
+    """Return the standard deviation of noise, from the flatter half of a picture (Immerkaer, CVIU 1996)."""
     rough = np.abs(cv2.sepFilter2D(picture, -1, np.array([1.0, -2, 1]), np.array([1.0, -2, 1])))
-    return float(np.quantile(np.atleast_3d(resized(rough, (12, 12))).mean(2), share)) / 4.8
-
-
-def _blocks(picture: Array) -> float:
-    """Return how much larger the steps between pixels are at the edges of 8 x 8 blocks than in their middle."""
-    steps = [np.abs(np.diff(each, axis=0)) for each in (picture, picture.T)]
-    return min(float((step[7::8].mean() + 0.1) / (step[3::8].mean() + 0.1)) for step in steps)
+    return float(np.median(np.atleast_3d(resized(rough, (12, 12))).mean(2))) / 4.8
 
 
 def _crossed(left: Array, right: Array) -> bool:

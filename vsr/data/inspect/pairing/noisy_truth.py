@@ -1,8 +1,6 @@
 """Detect ground truth that is noisy itself: a denoiser that is trained on it learns to keep that noise."""
 
-import contextlib
 import statistics
-from collections.abc import Iterable
 from typing import Any
 
 import cv2
@@ -14,10 +12,11 @@ from vsr.data.channels import in_groups
 from vsr.data.files.array_parts import glimpse
 from vsr.data.files.index import Row
 from vsr.data.fingerprint import some_images
+from vsr.data.inspect.pairing.report import FEWEST
 from vsr.media.images import Frame
 from vsr.utils.levels import in_unit_range
 
-NOISY = 4.5  # levels of 255; the median is below 1 for Set5, and about 2 for the fine textures of T91
+NOISY = 8  # levels of 255; the median is below 1 for Set5, about 2 for the textures of T91, and 4 for film grain
 SAMPLED = 16  # pictures
 BLOCK = 16  # side in pixels
 CALM_SHARE = 0.1  # of the blocks: those with the least detail, in which noise is all that varies
@@ -41,25 +40,27 @@ def noise_level(picture: Frame) -> float:
     return 0.0 if is_mostly_flat else float(np.quantile(varying, CALM_SHARE))
 
 
-def noise_warning(pictures: Iterable[Frame]) -> str:
-    """Return a warning if most of these pictures of a denoiser's GT are noisy; else ''."""
-    level = statistics.median([*map(noise_level, pictures)] or [0])
-    if level < NOISY:
+def noisy_truth(options: Options, key: str, dataset: Any) -> str:
+    """Return the cause and the remedy if a data set at scale 1 adds noise to GT that is noisy itself; else ''."""
+    if not _has_noise(to_data(options.datasets[key])):
+        return ""
+    try:
+        pictures = [_truth(image) for image in some_images(dataset, SAMPLED) if image.gt]
+    except (TypeError, ValueError, OSError):  # it lists no files; damaged ones are reported elsewhere
+        return ""
+    measured = [noise_level(picture) for picture in pictures if _shows_a_scene(picture)]
+    if len(measured) < max(FEWEST, len(pictures) / 2) or (level := statistics.median(measured)) < NOISY:
         return ""
     return (
-        f"GT seems to be noisy itself, with about {level:.0f} levels of 255. A denoiser learns to keep the noise of "
-        "its GT, and to remove only what is added. Train on clean material, on pairs of noisy and clean frames, or on "
-        "frames that gt_downscale has reduced. For noisy video, `vsr recipes new --noisy` needs no clean frames"
+        f"GT is noisy itself, with about {level:.0f} levels of 255. A denoiser learns to keep the noise of its GT, and "
+        "to remove only what is added. Train on clean material, on pairs of noisy and clean frames, or on frames that "
+        "gt_downscale has reduced. For noisy video, `vsr recipes new --noisy` needs no clean frames"
     )
 
 
-def noisy_truth(options: Options, key: str, dataset: Any) -> str:
-    """Return ``noise_warning`` for a data set at scale 1 that adds noise to its GT; '' for other sets."""
-    if not _has_noise(to_data(options.datasets[key])):
-        return ""
-    with contextlib.suppress(TypeError, ValueError, OSError):  # it lists no files; damaged ones are reported elsewhere
-        return noise_warning(_truth(image) for image in some_images(dataset, SAMPLED) if image.gt)
-    return ""
+def _shows_a_scene(picture: Frame) -> bool:
+    """Return whether a picture has more than noise; else that may be its content, such as a speckle pattern."""
+    return noise_level(picture) < 0.8 * 255 * float(in_unit_range(picture).std())
 
 
 def _truth(image: Row) -> Frame:

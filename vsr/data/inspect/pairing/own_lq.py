@@ -13,11 +13,11 @@ from vsr.data.files.index import Row, index_of, parts_of
 from vsr.data.fingerprint import some_images
 from vsr.registry import DATASETS
 
-COMPARED = 4  # pairs of a set
+COMPARED = 64  # pairs of a set: subtitles or scratches may be in few frames, and the first difference ends the search
 OWN_LQ = "the LQ files are the GT files, and nothing degrades them, so there is nothing to restore"
 
 
-def same_file(one: str, other: str) -> bool:
+def _are_copies(one: str, other: str) -> bool:
     """Return whether two paths lead to the same file, or to equal copies."""
     if os.path.realpath(one) == os.path.realpath(other):
         return True
@@ -51,4 +51,5 @@ def _is_one_picture(image: Row) -> bool:
     gt, lq = image.gt, image.lq
     if not gt or not lq:
         return False
-    return same_file(gt, lq) or np.array_equal(glimpse(image.reader.storage, gt), glimpse(image.reader.lq_storage, lq))
+    reader = image.reader
+    return _are_copies(gt, lq) or np.array_equal(glimpse(reader.storage, gt), glimpse(reader.lq_storage, lq))

@@ -2,8 +2,7 @@
 
 import itertools
 import logging
-import time
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
@@ -15,15 +14,17 @@ from vsr.utils.text import some
 
 log = logging.getLogger(__name__)
 
-AT_START, AT_START_MOST = 3, 12  # pairs of a set that a run compares, and if one of them has a fault
-SECONDS = 0.3  # of processor time, after which a run compares no further pair of a set without faults
+AT_START, AT_START_MOST = 12, 48  # pairs of a set that a run compares, and if they leave a doubt
+FEWEST = 3  # pairs that must show a fault: two decide nothing
+SOME, HALF, NEARLY_ALL = 1 / 6, 0.5, 0.8  # shares of the compared pairs
+ALIKE = 0.2  # difference within which two values of a fault are the same: in pixels, degrees or per cent
 HALF_PIXEL = 0.45  # LQ pixels; two cameras displace some pairs so far, a wrong crop displaces all
 PIXELS = 16e6  # that a run decodes for one pair, at most
 FIRST_PIXEL = "first pixel"  # a kind of LQ, which is a fault only for weights that were trained on another
 SUBPIXEL = "subpixel"  # a displacement that two cameras leave, however well they are aligned
 _ALIGN = "Make true pairs with: vsr data align LQ GT OUT"
 _EXTRACT = "Extract the frames again with the right {}, or use: vsr data align LQ GT OUT"
-_EXCHANGE = "Exchange dataroot_gt and dataroot_lq, unless this is intended."
+_EXCHANGE = "Exchange dataroot_gt and dataroot_lq."
 _ROWS = "the rows of the two views do not correspond: "
 _RECTIFY = "Stereo networks compare only equal rows. Rectify the pairs, for example with OpenCV's stereoRectify"
 FAULTS = {  # what was found, with the values of the fault, and what to do
@@ -46,10 +47,11 @@ FAULTS = {  # what was found, with the values of the fault, and what to do
         "LQ has other colours than GT: red {:+.0f}, green {:+.0f}, blue {:+.0f} levels, gain {:.2f}, gamma {:.2f}",
         "Unless the network is to learn this, remove it with: vsr data align LQ GT OUT",
     ),
-    "sharper": ("LQ and GT seem to be exchanged: LQ is sharper than GT", _EXCHANGE),
-    "cleaner": ("LQ and GT seem to be exchanged: GT has noise or blocks that LQ has not", _EXCHANGE),
+    "GT with blur": ("LQ and GT are exchanged: a blur of LQ gives GT", _EXCHANGE),
+    "GT with JPEG": ("LQ and GT are exchanged: JPEG compression of LQ gives GT", _EXCHANGE),
+    "GT with noise": ("LQ and GT are exchanged: GT is LQ plus white noise", _EXCHANGE),
     "views": ("left and right are exchanged between LQ and GT", "Exchange the two views in one of them."),
-    "crossed": ("left and right seem to be exchanged: disparities are negative", "Exchange the views in LQ and GT."),
+    "crossed": ("disparities are negative", "Unless the cameras converge, exchange the views in LQ and GT."),
     "unrelated": ("LQ and GT show different pictures", f"Check that the roots belong together. {_ALIGN}"),
     "row offset": (
         _ROWS + "the right view is shifted by y {:+.1f} LQ pixels, {:+.1f} in GT",
@@ -59,15 +61,24 @@ FAULTS = {  # what was found, with the values of the fault, and what to do
     "row scale": (_ROWS + "the right view's content has {:.1f}% of the left one's height", f"{_RECTIFY}."),
     "row keystone": (_ROWS + "they are {:.1f} LQ pixels apart in the corners, as if cameras converge", f"{_RECTIFY}."),
 }  # fmt: skip
-# The faults that no training is meant to learn, unlike other colours.
-FINDINGS: Mapping[findings.Finding, Sequence[str]] = {
-    "unrelated_pairs": ("unrelated",),
-    "shifted_pairs": ("time", "shift", "scale", "rotation"),
-    "exchanged_pairs": ("sharper", "cleaner", "views"),
-    "swapped_colours": ("red and blue",),
+
+
+class Proof(NamedTuple):
+    """The kinds of faults that make a finding, and the share of the compared pairs that must have one of them."""
+
+    kinds: Sequence[str]
+    share: float
+
+
+# Healthy pairs have the other kinds: those of two cameras, of low light, of a reduction by nearest neighbours.
+PROOFS: Mapping[findings.Finding, Proof] = {
+    "unrelated_pairs": Proof(("unrelated",), SOME),
+    "shifted_pairs": Proof(("time", "shift", "scale", "rotation"), NEARLY_ALL),
+    "exchanged_pairs": Proof(("GT with blur", "GT with JPEG", "GT with noise", "views"), HALF),
+    "swapped_colours": Proof(("red and blue",), HALF),  # these do not show in pale pictures
+    "misread_colours": Proof(("limited range", "full range", "BT.601", "BT.709"), HALF),
+    "unrectified_views": Proof(("row offset", "row rotation", "row scale", "row keystone"), NEARLY_ALL),
 }
-# Healthy pairs have these: those of two cameras, of low light, of a reduction by nearest neighbours.
-HARMLESS = ("colour", SUBPIXEL, FIRST_PIXEL)
 # The other faults need RGB.
 OF_ANY_BANDS = ("time", "shift", FIRST_PIXEL, SUBPIXEL, "scale", "rotation", "views", "crossed", "unrelated")
 
@@ -80,9 +91,8 @@ class Fault(NamedTuple):
 
 
 class Compared(NamedTuple):
-    """The faults of a pair that could be judged; ``clip`` is its clip or its part of a mix, or ''."""
+    """The faults of a pair that could be judged."""
 
-    clip: str
     name: str
     faults: Sequence[Fault]
 
@@ -97,7 +107,7 @@ def compare_pairs(dataset: Any, count: int | None, *, reach: int = 1, pixels: fl
         reach: See ``find_faults``.
         pixels: Skip pairs for which more pixels would have to be decoded.
     """
-    for name, index in indexes_of(dataset).items():
+    for index in indexes_of(dataset).values():
         if not index.has_pairs:
             continue
         from vsr.data.inspect.pairing.pictures import pair_faults
@@ -108,21 +118,19 @@ def compare_pairs(dataset: Any, count: int | None, *, reach: int = 1, pixels: fl
                     clip, at = index.locate(item)
                     at = len(clip) // 2 if clip.main.files[0] == clip.main.files[-1] else at  # GT of the centre only
                     faults = pair_faults(index.reader, lambda i: [clip.pair(i)], at, len(clip), reach, pixels)  # noqa: B023
-                    group = name + clip.name
                     key = clip.key(at)
                 else:
                     faults = pair_faults(index.reader, index.pairs, item, len(index), reach, pixels)
-                    group = name
                     key = str(index.pair(item).lq)
                 if faults is not None:
-                    yield Compared(group, key, faults)
+                    yield Compared(key, faults)
             except (ValueError, OSError) as error:
                 log.debug("pair %d was not compared: %s", item, error)
 
 
 def compare_rows(dataset: Any, count: int | None, *, pixels: float = np.inf) -> Iterator[Compared]:
     """Yield whether the rows of the two views correspond, for stereo pairs that are chosen as in ``compare_pairs``."""
-    for name, index in indexes_of(dataset).items():
+    for index in indexes_of(dataset).values():
         if index.views == 1:
             continue
         from vsr.data.inspect.pairing.pictures import view_faults
@@ -132,67 +140,89 @@ def compare_rows(dataset: Any, count: int | None, *, pixels: float = np.inf) -> 
                 left, right = index.pairs(item)
                 faults = view_faults(index.reader, left, right, pixels)
                 if faults is not None:
-                    yield Compared(name, index.key(item), faults)
+                    yield Compared(index.key(item), faults)
             except (ValueError, OSError) as error:
                 log.debug("the views of pair %d were not compared: %s", item, error)
 
 
 def _scattered(length: int, count: int | None) -> Sequence[int]:
     """Return ``count`` indices, in an order of which every beginning is spread over the whole length."""
-    if count is None or count >= length:
+    if count is None:
         return range(length)
-    return list(dict.fromkeys(int((0.5 + 0.618034 * number) % 1 * length) for number in range(count)))
+    # Twice as many draws hit nearly all places of a small set.
+    drawn = (int((0.5 + 0.618034 * number) % 1 * length) for number in range(2 * count))
+    return list(dict.fromkeys(itertools.chain(drawn, range(min(count, length)))))[:count]
 
 
-def describe(compared: Sequence[Compared], accepted: Collection[findings.Finding] = ()) -> tuple[list[str], list[str]]:
-    """Return warnings, of the faults of a quarter of the pairs or of most of a clip, and notes on the others."""
-    harmless = {*HARMLESS, *(kind for finding in accepted for kind in FINDINGS.get(finding, ()))}
-    by_kind: dict[str, list[tuple[Compared, Fault]]] = defaultdict(list)
+def describe(compared: Sequence[Compared]) -> list[str]:
+    """Return a line for each kind of fault, with its typical values, its pairs and what to do."""
+    by_kind: dict[str, list[tuple[str, Fault]]] = defaultdict(list)
     for pair in compared:
         for fault in pair.faults:
-            by_kind[fault.kind].append((pair, fault))
-    warnings: list[str] = []
-    notes: list[str] = []
-    in_clip = Counter(pair.clip for pair in compared)
+            by_kind[fault.kind].append((pair.name, fault))
+    lines = []
     for kind, found in sorted(by_kind.items(), key=lambda item: -len(item[1])):
         values = np.array([fault.values for _, fault in found])
         typical = values[np.abs(values - np.median(values, 0)).sum(1).argmin()]
         text, advice = FAULTS[kind]
-        names = some([pair.name for pair, _ in found])
-        share = 0.75 if kind == "crossed" else 0.25  # cameras that converge give negative disparities, too
-        clips = Counter(pair.clip for pair, _ in found if pair.clip)
-        common = len(found) >= max(min(2, len(compared)), share * len(compared))
-        common = common or any(count > max(1, in_clip[clip] / 2) for clip, count in clips.items())
-        line = f"{text.format(*typical)} ({len(found)} of {len(compared)} compared pairs: {names}). {advice}"
-        (warnings if common and kind not in harmless else notes).append(line)
-    return warnings, notes
+        names = some(sorted(name for name, _ in found))
+        lines.append(f"{text.format(*typical)} ({len(found)} of {len(compared)} compared pairs: {names}). {advice}")
+    return lines
 
 
 def check_pairs(key: str, dataset: Any) -> None:
-    """Compare a few pairs of ``datasets.<key>``. Refuse a fault that half of them have; a rarer one is a suspicion."""
-    begun = time.process_time()
-    for part, compare in itertools.product(parts_of(dataset).values(), (compare_pairs, compare_rows)):
+    """Compare some pairs of ``datasets.<key>``, and refuse the faults that enough of them prove; see ``PROOFS``."""
+    # A network cannot learn from rows that differ, but it is rightly measured on them.
+    comparisons = (compare_pairs, compare_rows) if key == "train" else (compare_pairs,)
+    for part, compare in itertools.product(parts_of(dataset).values(), comparisons):
         try:
-            compared = _first_few(compare(part, AT_START_MOST, pixels=PIXELS), begun)
+            pairs = compare(part, AT_START_MOST, pixels=PIXELS)
+            compared = list(itertools.islice(pairs, AT_START))
+            if _leave_doubt(compared):
+                compared += pairs
         except Exception as error:  # a check must not stop a run that could train
             log.info("datasets.%s: could not compare LQ with GT: %r. The run continues", key, error)
             continue
-        kinds_of = dict(FINDINGS)
-        if any(Fault("unrelated") in pair.faults for pair in compared):
-            kinds_of["unrelated_pairs"] = ("unrelated", "time")  # of names that are off by one, the last has no partner
-        if all(map(_is_displaced, compared)):
-            kinds_of["shifted_pairs"] = (*FINDINGS["shifted_pairs"], SUBPIXEL)
-        for finding, kinds in kinds_of.items():
-            of_kinds = _with_faults(compared, kinds)
-            if sum(bool(pair.faults) for pair in of_kinds) >= max(2, len(compared) / 2):
-                lines = itertools.chain(*describe(of_kinds))
-                findings.found(finding, f"datasets.{key}: the pairs do not match: {' '.join(lines)}")
-                compared = _with_faults(compared, FAULTS.keys() - kinds)
-        warnings, notes = describe(compared)
-        for warning in warnings:
-            log.warning("datasets.%s: %s", key, warning)
-        for note in notes:
-            log.info("datasets.%s: %s", key, note)
+        for finding, of_kinds in _proven(compared):
+            findings.found(finding, f"datasets.{key}: the pairs do not match: {' '.join(describe(of_kinds))}")
+        if key != "train" and _mostly_first_pixel(compared):
+            log.info("datasets.%s: %s. %s", key, *FAULTS[FIRST_PIXEL])
+
+
+def _leave_doubt(compared: Sequence[Compared]) -> bool:
+    """Return whether some of the pairs have a fault that can be refused, but not all."""
+    kinds = [kind for proof in PROOFS.values() for kind in proof.kinds]
+    return 0 < _faulty(_with_faults(compared, kinds)) < len(compared)
+
+
+def _proven(compared: Sequence[Compared]) -> Iterator[tuple[findings.Finding, list[Compared]]]:
+    """Yield each finding that the pairs prove, and the pairs with only the faults of that finding."""
+    for finding, (kinds, share) in PROOFS.items():
+        if finding == "unrelated_pairs" and _faulty(_with_faults(compared, kinds)):
+            kinds = (*kinds, "time")  # of names that are off by one, only the last has no partner beside it
+        if finding == "shifted_pairs" and all(map(_is_displaced, compared)):
+            kinds = (*kinds, SUBPIXEL)
+        of_kinds = _with_faults(compared, kinds)
+        is_common = _faulty(of_kinds) >= max(FEWEST, share * len(compared))
+        # Two cameras displace each pair in another way; a wrong crop or a late clip displaces its pairs alike.
+        is_repeated = finding == "shifted_pairs" and _most_alike(of_kinds) >= max(FEWEST, SOME * len(compared))
+        if is_common or is_repeated:
+            yield finding, of_kinds
+            compared = _with_faults(compared, FAULTS.keys() - kinds)
+
+
+def _faulty(compared: Sequence[Compared]) -> int:
+    return sum(bool(pair.faults) for pair in compared)
+
+
+def _most_alike(compared: Sequence[Compared]) -> int:
+    """Return the largest number of pairs that have one fault with the same values."""
+    faults = [fault for pair in compared for fault in pair.faults]
+
+    def are_alike(one: Fault, other: Fault) -> bool:
+        return one.kind == other.kind and np.allclose(one.values, other.values, rtol=0, atol=ALIKE)
+
+    return max((sum(are_alike(one, other) for other in faults) for one in faults), default=0)
 
 
 def _is_displaced(pair: Compared) -> bool:
@@ -207,18 +237,8 @@ def _with_faults(compared: Sequence[Compared], kinds: Collection[str]) -> list[C
 
 def keeps_first_pixel(dataset: Any) -> bool:
     """Return whether the LQ files of a data set keep the first pixel of each block of GT, not its centre."""
-    compared = list(compare_pairs(dataset, AT_START, pixels=PIXELS))
+    return _mostly_first_pixel(list(compare_pairs(dataset, FEWEST, pixels=PIXELS)))
+
+
+def _mostly_first_pixel(compared: Sequence[Compared]) -> bool:
     return 2 * sum(Fault(FIRST_PIXEL) in pair.faults for pair in compared) > len(compared)
-
-
-def _first_few(pairs: Iterator[Compared], begun: float) -> list[Compared]:
-    """Take as many results as the start of a run has time for; ``begun`` is the processor time of the first."""
-    compared = []
-    for pair in pairs:
-        compared.append(pair)
-        is_faulty = any(fault.kind not in HARMLESS for each in compared for fault in each.faults)
-        is_faulty = is_faulty or all(map(_is_displaced, compared))
-        enough = len(compared) >= AT_START or time.process_time() - begun > SECONDS
-        if enough and not is_faulty:  # a fault needs confirmation
-            break
-    return compared
