@@ -31,7 +31,7 @@ def here(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def train_in_parts(name: str, monkeypatch: pytest.MonkeyPatch) -> Path:
-    options = load_options(f"options/demo/{name}.yml", SHORT)
+    options = load_options(f"options/demo/{name}.yml", [*SHORT, "accept=[never_thawed]"])
     interrupted(monkeypatch, options, before=4)
     train(options)
     assert logged_steps(Path("experiments") / name) == [1, 2, 3, 3, 4, 5, 6]

@@ -118,7 +118,7 @@ def test_scratch_trains_everything(root: Path) -> None:
 
 
 def test_a_run_continued_within_the_phase_of_tsa_stays_in_it(root: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    phase = options(root, "train.mode=scratch", "train.tsa_iter=10", "accept=[random_frozen]")
+    phase = options(root, "train.mode=scratch", "train.tsa_iter=10", "accept=[random_frozen, never_thawed]")
     interrupted(monkeypatch, phase, before=2)
     train(phase)
     weights, states = left(root)

@@ -337,6 +337,8 @@ def reduced(options: Options) -> list[str]:
     overrides += ["datasets.train.batch_size_per_gpu=1", "datasets.train.dataset_enlarge_ratio=1"]
     if options.network_d is not None:
         overrides.append("network_d={type: UNetDiscriminatorSN, num_in_ch: 3, num_feat: 4}")  # for images of any size
+    if options.train.freeze is not None:
+        overrides.append("train.freeze.until=null")  # the run ends before that step
     if "perceptual" in options.train.losses:
         overrides.append("train.losses.perceptual=null")  # needs weights of half a gigabyte
     return [

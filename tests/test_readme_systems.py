@@ -24,7 +24,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.posix]
 
 SHORT = {
     "train.total_iter": 2, "datasets.train.batch_size_per_gpu": 1, "datasets.train.num_worker_per_gpu": 0,
-    "logger.use_tb_logger": False,
+    "logger.use_tb_logger": False, "accept": ["never_thawed"],
 }  # fmt: skip
 EDVR = {"num_feat": 8, "deformable_groups": 2, "num_extract_block": 1, "num_reconstruct_block": 1}
 NETWORKS = {  # by the folder of the recipes

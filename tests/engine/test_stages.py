@@ -93,15 +93,15 @@ def test_a_stage_that_was_not_trained_as_its_file_says_is_refused(tiny, tmp_path
     train(load_options(tiny))
     options = load_options(tiny, second(tiny))  # it keeps what the first stage was trained with
     with refusing([]):
-        check_stage(options)
+        check_stage(options, [])
 
     edit_window_net(monkeypatch)
     tiny.write_text(tiny.read_text().replace("manual_seed: 3", "manual_seed: 4"))
     with pytest.raises(ValueError, match=r"was 3 and is 4 now; the code of tiny_networks\.WindowNet.*\[stale_stage\]"):
-        train(options)
+        train(options, overrides=[])
     (tmp_path / "experiments/tiny/identity.json").unlink()  # as in earlier versions
     with pytest.raises(ValueError, match=r"manual_seed was 3 and is 4 now\. Train both"):
-        train(options)
+        train(options, overrides=[])
     assert train(replace(options, accept=["stale_stage"])) is Outcome.FINISHED
 
 
@@ -126,3 +126,5 @@ def test_a_stage_may_have_the_overrides_of_the_next_one(tiny, of_first, of_secon
     overrides = second(tiny, *of_second)
     with refusing([]), pytest.raises(ValueError, match=cause) if cause else contextlib.nullcontext():
         check_stage(load_options(tiny, overrides), overrides)
+    with refusing([]), pytest.raises(ValueError, match=cause) if cause else contextlib.nullcontext():
+        check_stage(load_options(tiny, overrides), None)  # a program has loaded the options itself

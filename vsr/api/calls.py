@@ -112,7 +112,8 @@ def train(
             stages = read_stages(RecipeStage(file, loaded, source=options), texts)
             outcome = train_all_stages(stages, fresh=fresh, keep=keep, began=began, callback=callback)
         else:
-            outcome = training.train(loaded, fresh=fresh, keep=keep, began=began, overrides=texts, callback=callback)
+            known = None if isinstance(options, Options) else texts  # loaded options may have had others
+            outcome = training.train(loaded, fresh=fresh, keep=keep, began=began, overrides=known, callback=callback)
         if outcome is not training.Outcome.FINISHED:
             raise InterruptedError(f"{run_root(loaded)}: a signal has stopped the run. The same call resumes it")
         with logs.muted(logging.WARNING):  # the training has logged the same

@@ -74,11 +74,12 @@ def log_lag_of_run(root: Path, step: int, what: str) -> None:
     log_lagging_average(decay_of_run(root, stated), step, what)
 
 
-def check_stage(options: Options, overrides: Sequence[str] = ()) -> None:
+def check_stage(options: Options, overrides: Sequence[str] | None) -> None:
     """Refuse a new run whose earlier stage is unfinished, or was not trained as its option file says now.
 
     Args:
-        overrides: Those of this run. The stage may have been trained with some of them.
+        overrides: Those of this run. The stage may have been trained with some of them. None: they are unknown,
+            so any option of this run may be one.
     """
     named = options.path.pretrain_network_g
     if not isinstance(named, StageOptions):
@@ -100,17 +101,18 @@ def check_stage(options: Options, overrides: Sequence[str] = ()) -> None:
 
 
 def _log_changes(named: StageOptions, before: Options, options: Options) -> None:
-    if changes := _changes_of_stage(before, options):
+    if changes := _changes_of_stage(before, options, ()):
         log.info("%s was not trained as %s says: %s", run_root(before), named.stage, described(changes))
 
 
-def _changes_of_stage(before: Options, options: Options, overrides: Sequence[str] = ()) -> list[Difference]:
+def _changes_of_stage(before: Options, options: Options, overrides: Sequence[str] | None) -> list[Difference]:
     """Return how the run of a stage differs from its file ``before``, in what the later run does not ask for, too."""
     trained = read_record(run_root(before))
     before = with_kept(before, kept_values(before, trained.options))
     files = files_of_run(before)
-    unlike_this_run = [change.key for change in differences(trained, Record(options=to_data(options)))]
-    overridden = [key_in(override) for override in overrides]
+    this_run = to_data(options)
+    unlike_this_run = [change.key for change in differences(trained, Record(options=this_run))]
+    overridden = list(this_run if overrides is None else map(key_in, overrides))
 
     def changes_from(asked: Options) -> list[Difference]:
         now = replace(record_of(asked, files, {}), samples=samples_a_step(asked))

@@ -37,7 +37,7 @@ def train(
     keep: bool = False,
     began: float | None = None,
     earlier_stage: Options | None = None,
-    overrides: Sequence[str] = (),
+    overrides: Sequence[str] | None = None,
     callback: CallbackFunction | None = None,
 ) -> Outcome:
     """Train with these options; if a run of that name was interrupted, continue it.
@@ -48,7 +48,7 @@ def train(
         keep: Go on with the run of that name although it was trained in another way; see docs/resume.md.
         began: ``time.monotonic()`` from which train.hours count; None: now.
         earlier_stage: The options of the stage in path.pretrain_network_g, if they differ from those in its file.
-        overrides: Those that ``options`` were loaded with. That stage may have been trained with them, too.
+        overrides: Those that ``options`` were loaded with, which that stage may have had, too; None: unknown.
         callback: Called after each validation, see ``vsr.train``.
 
     Returns:

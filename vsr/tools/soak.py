@@ -85,7 +85,7 @@ def overrides(options: Options, steps: int, workers: int | None, folder: Path) -
     changes = [
         f"path.experiments_root={folder}", f"train.total_iter={steps}", "train.scale_iterations=false",
         f"val.val_freq={every}", f"logger.save_checkpoint_freq={every}", f"logger.print_freq={max(1, steps // 200)}",
-        "val.early_stop=null",
+        "val.early_stop=null", f"accept=[{', '.join([*options.accept, 'never_thawed'])}]",  # nobody keeps its weights
     ]  # fmt: skip
     if workers is not None:
         changes += [f"datasets.{key}.num_worker_per_gpu={workers}" for key in options.datasets]

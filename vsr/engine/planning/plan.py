@@ -40,7 +40,7 @@ class Launch:
     keep: bool
     began: float
     earlier_stage: Options | None
-    overrides: Sequence[str] = ()
+    overrides: Sequence[str] | None = None
     callback: CallbackFunction | None = None
 
 
