@@ -31,6 +31,7 @@ Finding = Literal[
     "wrong_unit",
     "turned_lines",
     "sharpened_twice",
+    "unmoved_maps",
     "clamped_gt",
     "missing_flow",
     "unfitting_weights",

@@ -24,6 +24,7 @@ _ACCEPTED: dict[Finding, str] = {
     "never_thawed": "parameters that stay frozen to the end of the training",
     "unused_parameters": "parameters without a gradient",
     "sharpened_twice": "ground truth that is sharpened twice",
+    "unmoved_maps": "an augmentation that moves the images, but not their maps",
     "turned_lines": "line artefacts that are rotated into columns",
     "wrong_unit": "a setting far outside its usual range",
     "clamped_gt": "ground truth that the metrics clamp to the unit range",
