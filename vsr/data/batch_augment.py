@@ -421,7 +421,3 @@ def _reduced(gt: Tensor, lq: Tensor) -> Tensor:
 def _reordered(images: Tensor, order: Tensor) -> Tensor:
     """Permute channels (dimension -3) in groups of three."""
     return images.unflatten(-3, (-1, 3)).index_select(-3, order).flatten(-4, -3)
-
-
-def log_unknown_augments(augments: Sequence[BatchAugment], extra_inputs: Sequence[str]) -> None:
-    """Replaced by ``maps`` of ``augment_batch``; it goes with its last caller."""
