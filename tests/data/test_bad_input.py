@@ -136,7 +136,7 @@ def test_a_value_of_an_lmdb_that_is_cut_short_is_named(roots: Path, encoding: st
 def test_a_tile_that_asks_for_more_pixels_than_it_has_is_not_decoded(
     roots: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    make_lmdb(Recipe(str(roots / "gt"), str(roots / "gt.lmdb"), "tiles", tile=16))
+    make_lmdb(Recipe(str(roots / "gt"), str(roots / "gt.lmdb"), "tiles", level=1, tile=16))
     with lmdb.open(str(roots / "gt.lmdb")) as database, database.begin(write=True) as transaction:
         value = bytearray(transaction.get(b"a/00000000"))
         at = value.index(b"IHDR") + 4

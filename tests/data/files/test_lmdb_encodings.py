@@ -1,10 +1,12 @@
 import struct
+import zlib
 from typing import Any
 
 import cv2
 import numpy as np
 import numpy.typing as npt
 import pytest
+from imagecodecs import zstd_encode
 
 from vsr.data.augment import Region
 from vsr.data.files.lmdb_encodings import ENCODINGS, Picture, encode
@@ -45,20 +47,33 @@ def test_png_is_a_file_that_others_read(level: int | None) -> None:
     np.testing.assert_array_equal(decode_image(value, "x"), image)
 
 
-def test_a_crop_decodes_only_the_tiles_that_it_touches(monkeypatch: pytest.MonkeyPatch) -> None:
-    found = picture(noise(128, 192), "tiles", tile=32)  # 4 x 6 tiles
-    decoded: list[int] = []
-    decode = cv2.imdecode
-    monkeypatch.setattr(cv2, "imdecode", lambda *a: decoded.append(1) or decode(*a))
+@pytest.mark.parametrize("level", [None, 1])
+def test_a_crop_reads_only_the_tiles_that_it_touches(level: int | None) -> None:
+    value = memoryview(encode(noise(128, 192), "tiles", tile=32, level=level))  # 4 x 6 tiles of about one size
+    slices: list[slice] = []
+    found = Picture(value, "x", prefetch=slices.extend)
     for region, tiles in (
         (Region(0, 0, 32, 32), 1),
         (Region(32, 64, 64, 32), 2),
         (Region(31, 31, 2, 2), 4),
         (Region(0, 0, 128, 192), 24),
     ):
-        decoded.clear()
+        slices.clear()
         found.read(region)
-        assert len(decoded) == tiles
+        assert round(24 * sum(len(value[part]) for part in slices) / len(value)) == tiles
+
+
+def test_tiles_of_differences_are_stored_as_the_module_describes() -> None:
+    """The value is written by hand, so that a change of the format fails here."""
+    image = np.array([[[10, 20, 30], [0, 255, 1], [7, 7, 7]], [[11, 22, 33], [5, 0, 1], [9, 7, 5]]], np.uint8)
+    left = [246, 1, 20, 255, 10, 2, 255, 4, 2, 1, 1, 255]  # R - G, G and B - G of two columns; then the steps down
+    right = [0, 0, 7, 7, 0, 0, 2, 2, 0, 0, 254, 254]  # the last column, twice
+    frames = [zstd_encode(bytes(tile), level=1) for tile in (left, right)]
+    tiles = [struct.pack("<I", zlib.crc32(frame)) + frame for frame in frames]
+    head = b"\x89VSR\1\3\0\0" + struct.pack("<6I", 2, 3, 2, 2, len(tiles[0]), len(tiles[0] + tiles[1]))
+    value = head + b"".join(tiles)
+    np.testing.assert_array_equal(Picture(memoryview(value), "x").read(), image)
+    assert encode(image, "tiles", tile=2) == value
 
 
 def test_raw_images_are_views_of_the_stored_bytes() -> None:
@@ -102,8 +117,9 @@ def test_damage_is_named(encoding: str, change: Any, message: str) -> None:
         Picture(damaged(encoding, change), "x").read()
 
 
-def test_a_tile_that_cannot_be_decoded_is_named() -> None:
-    value = bytearray(encode(noise(40, 40), "tiles", tile=20))
+@pytest.mark.parametrize("level", [None, 1])
+def test_a_tile_that_cannot_be_decoded_is_named(level: int | None) -> None:
+    value = bytearray(encode(noise(40, 40), "tiles", tile=20, level=level))
     end = struct.unpack_from("<I", value, 24)[0]
     value[40 : 40 + end] = bytes(end)  # the first of the four
     found = Picture(memoryview(bytes(value)), "x.lmdb/a.png")

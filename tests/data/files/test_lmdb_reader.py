@@ -19,6 +19,7 @@ import numpy.typing as npt
 import pytest
 
 from vsr.data.augment import Region
+from vsr.data.files import lmdb_reader
 from vsr.data.files.images import DiskStorage, open_storage
 from vsr.data.files.lmdb_reader import LmdbStorage, check_whole
 from vsr.data.files.problems import collecting
@@ -430,3 +431,17 @@ def test_a_set_of_lmdbs_made_by_basicsr_tests_as_one_of_files(tmp_path: Path) ->
         assert first["key"] == second["key"]
         assert bool((first["lq"] == second["lq"]).all() and (first["gt"] == second["gt"]).all())
     assert json.dumps(sets[1].gt_files)  # plain text
+
+
+@pytest.mark.parametrize(
+    ("value_bytes", "memory", "reads_ahead"), [(100, 0, False), (100, 2**40, True), (2**18, 0, True)]
+)
+def test_only_small_values_that_exceed_the_memory_are_not_read_ahead(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, value_bytes: int, memory: int, reads_ahead: bool
+) -> None:
+    with lmdb.open(str(tmp_path)) as environment, environment.begin(write=True) as transaction:
+        transaction.put(b"a", bytes(value_bytes))
+    monkeypatch.setattr(lmdb_reader, "_memory", lambda: memory)
+    database = lmdb_reader.Database(tmp_path)
+    assert database._environment.flags()["readahead"] == reads_ahead
+    assert database.get("a") == bytes(value_bytes)

@@ -1,27 +1,33 @@
 """Encode images as values of an LMDB, and read them back, whole or in part.
 
 png    an unchanged image file, as in BasicSR; any format supported by ``vsr.media.images`` can be read
-tiles  PNGs of small tiles: reading a crop only decodes the tiles that it touches
+tiles  small compressed tiles: reading a crop only decodes the tiles that it touches
 raw    the pixels, plane by plane: a crop is a view of the memory map
 
 tiles and raw start with a header, little-endian:
 
     4 bytes  magic, 89 'VSR' (no image format starts like this)
     1        version: 1 with 8 bits per channel, 2 with 16, little-endian in raw
-    1        kind: 1 raw, 2 tiles
+    1        kind: 1 raw, 2 tiles as PNGs, 3 tiles as differences
     2        zero
     4 + 4    height, width
     raw      3 planes R, G, B of height x width values
-    tiles    4 + 4 height, width of a tile (those of the last row and column may be smaller);
-             4 for each tile, row by row: the end of its PNG, relative to the end of this list; the PNGs
+    tiles    4 + 4 height, width of a tile; 4 for each tile, row by row: its end, relative to the end of this list;
+             the tiles
+
+PNGs in the last row and column may be smaller. Tiles of differences are padded to one size, and read several times as
+fast. Each has 4 bytes, the CRC-32 of the rest, and a frame of Zstandard with the values (row, channel, column):
+R - G, G and B - G, each less the one above it in the tile, modulo 2 ** bits.
 """
 
+import itertools
 import struct
 from collections.abc import Callable
-from typing import Any
+from typing import Any, Protocol
 
 import cv2
 import numpy as np
+from imagecodecs import ZstdError, deflate_crc32, zstd_decode, zstd_encode
 
 from vsr.data.augment import Region
 from vsr.data.files.png_crops import decode_crop
@@ -35,7 +41,8 @@ _MAGIC = b"\x89VSR"
 _HEAD = struct.Struct("<4sBBHII")
 _GRID = struct.Struct("<II")
 _SIDES = struct.Struct(">II")  # width and height in a PNG header
-_RAW, _TILES = 1, 2
+_CHECKSUM = struct.Struct("<I")
+_RAW, _PNG_TILES, _DIFFERENCES = 1, 2, 3
 _DEPTHS: dict[int, np.dtype[Any]] = {1: np.dtype(np.uint8), 2: np.dtype("<u2")}  # by version
 # Without searching for matches, decoding a PNG takes half the time; the average filter compensates for the size.
 _QUICK = [cv2.IMWRITE_PNG_STRATEGY, cv2.IMWRITE_PNG_STRATEGY_RLE]
@@ -52,9 +59,8 @@ def encode(image: Frame, encoding: str, *, tile: int = TILE, level: int | None =
         image: RGB (h, w, 3), uint8 or uint16.
         encoding: png, tiles or raw.
         tile: Approximate side of a tile: the image is divided into equal ones.
-        level: zlib's compression level, 0 to 9; None: only run lengths and Huffman codes, which has about the
-            size of level 1 and takes half the time to read.
-        small: Without a level, use a filter that saves about a seventh of the size, and takes a quarter longer to read.
+        level: zlib's compression level of PNGs, 0 to 9; None: what is fastest to read, with about the size of level 1.
+        small: Without a level, write PNGs with the filter that suits decoded video best.
     """
     height, width = image.shape[:2]
     version = image.dtype.itemsize
@@ -66,14 +72,22 @@ def encode(image: Frame, encoding: str, *, tile: int = TILE, level: int | None =
         return _HEAD.pack(_MAGIC, version, _RAW, 0, height, width) + planes.tobytes()
     assert encoding == "tiles", encoding
     tall, wide = _even(height, tile), _even(width, tile)
-    pngs = [
-        _png(image[top : top + tall, left : left + wide], options)
-        for top in range(0, height, tall)
-        for left in range(0, width, wide)
-    ]
-    ends = np.cumsum([len(png) for png in pngs]).astype("<u4")
-    head = _HEAD.pack(_MAGIC, version, _TILES, 0, height, width) + _GRID.pack(tall, wide)
-    return b"".join([head, ends.tobytes(), *pngs])
+    if level is None and not small:
+        kind, tiles = _DIFFERENCES, _tiles_of_differences(image, tall, wide)
+    else:
+        corners = itertools.product(range(0, height, tall), range(0, width, wide))
+        kind, tiles = _PNG_TILES, [_png(image[top : top + tall, left : left + wide], options) for top, left in corners]
+    ends = np.cumsum([len(each) for each in tiles]).astype("<u4")
+    head = _HEAD.pack(_MAGIC, version, kind, 0, height, width) + _GRID.pack(tall, wide)
+    return b"".join([head, ends.tobytes(), *tiles])
+
+
+class Value(Protocol):
+    """The bytes of an encoded image: in memory, or in a file that is read slice by slice."""
+
+    def __len__(self) -> int: ...
+
+    def __getitem__(self, part: slice, /) -> memoryview: ...
 
 
 class Picture:
@@ -84,6 +98,7 @@ class Picture:
         name: Name of the image for error messages.
         shape: (height, width, channels) of raw BGR pixels; None: the value has a header.
         array: Function that makes a numpy array of ``data``, for example a view of the memory map.
+        prefetch: Function that is given the slices of ``data`` that will be read next.
 
     Raises:
         ValueError: The value is damaged, or in an unknown format.
@@ -91,13 +106,14 @@ class Picture:
 
     def __init__(
         self,
-        data: memoryview,
+        data: Value,
         name: str,
         *,
         shape: tuple[int, int, int] | None = None,
         array: Callable[[memoryview], Array] = lambda data: np.frombuffer(data, np.uint8),
+        prefetch: Callable[[list[slice]], None] = lambda slices: None,
     ) -> None:
-        self._data, self._name, self._array = data, name, array
+        self._data, self._name, self._array, self._prefetch = data, name, array, prefetch
         if shape is not None:
             self.kind, (height, width, channels) = "bgr", shape
             self._expect(height * width * channels, f"{height}x{width}x{channels} pixels according to the LMDB")
@@ -107,7 +123,7 @@ class Picture:
         else:
             self.kind = "png"
             size = encoded_size(bytes(data[:HEADER_BYTES]), name, most_bits=16, end=bytes(data[-END_BYTES:]))
-            self.size = whole_size(bytes(data), name, most_bits=16) if size is None else size
+            self.size = whole_size(bytes(data[:]), name, most_bits=16) if size is None else size
 
     @property
     def has_fast_crops(self) -> bool:
@@ -125,16 +141,16 @@ class Picture:
             planes = self._array(self._data[_HEAD.size :]).view(self._depth).reshape(3, height, width)
             return planes[:, rows, columns].transpose(1, 2, 0)
         if self.kind == "bgr":
-            pixels = self._array(self._data).reshape(height, width, self._channels)[rows, columns]
+            pixels = self._array(self._data[:]).reshape(height, width, self._channels)[rows, columns]
             return pixels[..., ::-1] if self._channels == 3 else np.repeat(pixels, 3, axis=2)
         if self.kind == "tiles":
-            return self._tiles(region)
-        return decode_crop(bytes(self._data), self._name, region)
+            return self._from_differences(region) if self._has_differences else self._from_pngs(region)
+        return decode_crop(bytes(self._data[:]), self._name, region)
 
     def _read_head(self) -> None:
         self._expect(_HEAD.size, "a header", at_least=True)
-        _, version, kind, _, height, width = _HEAD.unpack_from(self._data)
-        if version not in _DEPTHS or kind not in (_RAW, _TILES):
+        _, version, kind, _, height, width = _HEAD.unpack(self._data[: _HEAD.size])
+        if version not in _DEPTHS or kind not in (_RAW, _PNG_TILES, _DIFFERENCES):
             raise ValueError(
                 f"{self._name}: expected an image of format version 1 or 2, got version {version}, kind {kind}. "
                 "It was made by a newer vsr; update, or make the LMDB again."
@@ -150,46 +166,89 @@ class Picture:
             self._expect(_HEAD.size + 3 * height * width * self._depth.itemsize, f"{height}x{width} pixels")
             return
         self._expect(_HEAD.size + _GRID.size, "a header", at_least=True)
-        self._tile = _GRID.unpack_from(self._data, _HEAD.size)
-        if min(self._tile) < 1:
-            raise ValueError(f"{self._name}: expected tiles of 1 pixel or more, got {self._tile}. It is damaged.")
+        self._has_differences = kind == _DIFFERENCES
+        self._tile = _GRID.unpack(self._data[_HEAD.size : _HEAD.size + _GRID.size])
+        exceeds_image = self._tile[0] > height or self._tile[1] > width
+        if min(self._tile) < 1 or (self._has_differences and exceeds_image):
+            raise ValueError(
+                f"{self._name}: expected tiles of 1 pixel or more within the image, got {self._tile}. It is damaged."
+            )
         self._grid = tuple(-(-side // step) for side, step in zip(self.size, self._tile, strict=True))
         count = self._grid[0] * self._grid[1]
         self._first = _HEAD.size + _GRID.size + 4 * count
         self._expect(self._first, f"{count} tiles", at_least=True)
-        self._ends = np.frombuffer(self._data[self._first - 4 * count : self._first], "<u4").astype(np.int64)
-        self._expect(self._first + int(self._ends[-1]), f"{count} tiles")
+        self._bounds = (0, *struct.unpack(f"<{count}I", self._data[self._first - 4 * count : self._first]))
+        self._expect(self._first + self._bounds[-1], f"{count} tiles")
 
-    def _tiles(self, region: Region) -> Frame:
+    def _touched(self, region: Region) -> tuple[range, range]:
+        """Return the rows and the columns of the tiles that a region touches."""
         tall, wide = self._tile
+        return range(region.top // tall, -(-region.bottom // tall)), range(
+            region.left // wide, -(-region.right // wide)
+        )
+
+    def _stored(self, rows: range, columns: range) -> list[memoryview]:
+        """Return the bytes of tiles, row by row. Those of a row are neighbours, and are read as one slice."""
+        firsts = (row * self._grid[1] + columns.start for row in rows)
+        bounds = [self._bounds[first : first + len(columns) + 1] for first in firsts]
+        slices = [slice(self._first + of_row[0], self._first + of_row[-1]) for of_row in bounds]
+        self._prefetch(slices)
+        tiles = []
+        for part, of_row in zip(slices, bounds, strict=True):
+            band = self._data[part]
+            tiles += [band[start - of_row[0] : end - of_row[0]] for start, end in itertools.pairwise(of_row)]
+        return tiles
+
+    def _from_differences(self, region: Region) -> Frame:
+        tall, wide = self._tile
+        rows, columns = self._touched(region)
+        frames: list[Any] = []  # the types of imagecodecs name only bytes, but it takes any buffer
+        for place, stored in zip(itertools.product(rows, columns), self._stored(rows, columns), strict=True):
+            frames.append(stored[_CHECKSUM.size :])
+            if not frames[-1] or stored[: _CHECKSUM.size] != _CHECKSUM.pack(deflate_crc32(frames[-1])):
+                raise self._undecodable(*place, self._tile)
+        tiles = np.empty((len(rows), len(columns), tall, 3, wide), self._depth)
+        if not _decompress(b"".join(frames), tiles):  # in one call, whose start takes as long as a tile
+            raise self._undecodable(rows[0], columns[0], self._tile)
+
+        # With the lines of all tiles side by side, each sum is one long run: np.cumsum takes three times as long.
+        lines = np.ascontiguousarray(tiles.transpose(2, 3, 0, 1, 4))
+        for above, line in itertools.pairwise(lines):
+            line += above
+        planes = lines.transpose(1, 2, 0, 3, 4).reshape(3, len(rows) * tall, len(columns) * wide)
+        planes[::2] += planes[1]
+        corner = Region(rows.start * tall, columns.start * wide, *planes.shape[1:])
+        return region.within(corner).of(planes).transpose(1, 2, 0)
+
+    def _from_pngs(self, region: Region) -> Frame:
+        tall, wide = self._tile
+        rows, columns = self._touched(region)
         result = np.empty((region.height, region.width, 3), self._depth)
-        for row in range(region.top // tall, -(-(region.top + region.height) // tall)):
-            for column in range(region.left // wide, -(-(region.left + region.width) // wide)):
-                # position of the tile relative to the region's corner
-                top, left = row * tall - region.top, column * wide - region.left
-                tile = self._decoded(row, column)
-                inside = tile[max(0, -top) : region.height - top, max(0, -left) : region.width - left]
-                result[max(0, top) : top + tall, max(0, left) : left + wide] = inside
+        for (row, column), stored in zip(itertools.product(rows, columns), self._stored(rows, columns), strict=True):
+            # position of the tile relative to the region's corner
+            top, left = row * tall - region.top, column * wide - region.left
+            tile = self._decoded(stored, row, column)
+            inside = tile[max(0, -top) : region.height - top, max(0, -left) : region.width - left]
+            result[max(0, top) : top + tall, max(0, left) : left + wide] = inside
         return cv2.cvtColor(result, cv2.COLOR_BGR2RGB, dst=result)  # type: ignore[return-value]
 
-    def _decoded(self, row: int, column: int) -> Array:
+    def _decoded(self, png: memoryview, row: int, column: int) -> Array:
         """Decode a tile in OpenCV's channel order."""
-        number = row * self._grid[1] + column
-        start, end = int(self._ends[number - 1]) if number else 0, int(self._ends[number])
         shape = tuple(
             min(step, side - i * step) for i, side, step in zip((row, column), self.size, self._tile, strict=True)
         )
         tile = None
-        if 0 <= start < end <= int(self._ends[-1]):
-            png = np.frombuffer(self._data[self._first + start : self._first + end], np.uint8)
-            if png[16:24].tobytes() == _SIDES.pack(shape[1], shape[0]):  # check the header before decoding
-                tile = cv2.imdecode(png, cv2.IMREAD_COLOR | cv2.IMREAD_ANYDEPTH)
+        if png[16:24] == _SIDES.pack(shape[1], shape[0]):  # check the header before decoding
+            tile = cv2.imdecode(np.frombuffer(png, np.uint8), cv2.IMREAD_COLOR | cv2.IMREAD_ANYDEPTH)
         if tile is None or tile.shape[:2] != shape or tile.dtype != self._depth:
-            raise ValueError(
-                f"{self._name}: expected {shape[0]}x{shape[1]} pixels in the tile of row {row}, column {column}, "
-                "but it cannot be decoded. The LMDB is damaged; copy or make it again."
-            )
+            raise self._undecodable(row, column, shape)
         return tile
+
+    def _undecodable(self, row: int, column: int, shape: tuple[int, ...]) -> ValueError:
+        return ValueError(
+            f"{self._name}: expected {shape[0]}x{shape[1]} pixels in the tile of row {row}, column {column}, "
+            "but it cannot be decoded. The LMDB is damaged; copy or make it again."
+        )
 
     def _expect(self, size: int, what: str, *, at_least: bool = False) -> None:
         got = len(self._data)
@@ -203,6 +262,26 @@ class Picture:
 def _even(side: int, tile: int) -> int:
     """Return the side of equal tiles of approximately ``tile`` pixels."""
     return -(-side // max(1, round(side / tile)))
+
+
+def _tiles_of_differences(image: Frame, tall: int, wide: int) -> list[bytes]:
+    """Return the stored tiles of an image (h, w, 3), row by row."""
+    height, width = image.shape[:2]
+    padded = np.pad(image, ((0, -height % tall), (0, -width % wide), (0, 0)), "edge")
+    grid = padded.reshape(-1, tall, padded.shape[1] // wide, wide, 3).transpose(0, 2, 1, 4, 3)
+    tiles = np.ascontiguousarray(grid, _DEPTHS[image.dtype.itemsize]).reshape(-1, tall, 3, wide)
+    tiles[:, :, ::2] -= tiles[:, :, 1:2]
+    tiles[:, 1:] = np.diff(tiles, axis=1)
+    frames = (zstd_encode(tile.tobytes(), level=1) for tile in tiles)  # higher levels make photos no smaller
+    return [_CHECKSUM.pack(deflate_crc32(frame)) + frame for frame in frames]
+
+
+def _decompress(frames: bytes, tiles: Array) -> bool:
+    """Fill tiles with their differences; return False if the frames have another number of them."""
+    try:
+        return len(zstd_decode(frames, out=tiles.data.cast("B"))) == tiles.nbytes
+    except ZstdError:
+        return False
 
 
 def _png(image: Frame, options: list[int]) -> bytes:

@@ -40,6 +40,7 @@ log = logging.getLogger(__name__)
 
 CHECKED_AT_START = 1000  # evenly spaced keys of the list that are looked up before training starts
 SEARCHED = 20000  # keys to search for suggestions if one is missing
+LARGE_VALUE = 128 << 10  # bytes, as many as Linux usually reads ahead
 
 _NO_KEY = "{}: expected the key '{}', listed in its meta_info, got none in data.mdb."
 _META = ".meta"  # suffix of keys with shapes in an LMDB of 2018
@@ -193,10 +194,13 @@ class Database:
         file = path / "data.mdb"
         check_whole(file)
         try:
-            # If the file is larger than the memory, reading ahead would fill it with data that is not needed.
-            self._environment = lmdb.open(
-                str(path), readonly=True, lock=False, readahead=file.stat().st_size < _memory() // 2
-            )
+            self._environment = lmdb.open(str(path), readonly=True, lock=False)
+            # Reading ahead fills the memory with the neighbours of small values. Large ones need it, since py-lmdb
+            # touches all pages of a value, and would wait for the disk at each.
+            size = file.stat().st_size
+            if size >= _memory() // 2 and size < LARGE_VALUE * len(self):
+                self._environment.close()
+                self._environment = lmdb.open(str(path), readonly=True, lock=False, readahead=False)
             self._transaction = self._environment.begin(buffers=True)
         except _DAMAGE as error:
             raise ValueError(f"{path}: expected an LMDB, but it cannot be opened: {error}. Make it again.") from error
