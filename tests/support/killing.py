@@ -89,6 +89,8 @@ def tree(folder: Path) -> dict[str, str]:
         name = path.relative_to(folder).as_posix()
         if path.is_symlink():
             found[name] = f"-> {os.readlink(path)}"
+        elif path.name.endswith(".png.tiles"):  # its first 36 bytes have the inode and the dates of its picture
+            found[name] = hashlib.sha256(path.read_bytes()[36:]).hexdigest()
         else:
             found[name] = hashlib.sha256(path.read_bytes()).hexdigest() if path.is_file() else ""
     return found

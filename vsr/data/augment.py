@@ -97,13 +97,13 @@ class StereoFlips(NamedTuple):
 
     def apply(self, left: Planes, right: Planes) -> tuple[Planes, Planes]:
         """Return (left, right), each (..., c, h, w), as views unless the colours are permuted."""
+        if self.order != RGB:  # first, because numpy copies flipped rows pixel by pixel
+            channels = list(self.order)
+            left, right = left[..., channels, :, :], right[..., channels, :, :]
         if self.horizontal:
             left, right = right[..., ::-1], left[..., ::-1]
         if self.vertical:
             left, right = left[..., ::-1, :], right[..., ::-1, :]
-        if self.order != RGB:
-            channels = list(self.order)
-            left, right = left[..., channels, :, :], right[..., channels, :, :]
         return left, right
 
     def apply_flow(self, left: Flow, right: Flow) -> tuple[Flow, Flow]:

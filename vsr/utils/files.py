@@ -304,12 +304,12 @@ def decode_text(data: bytes, name: str | Path) -> str:
     return text.replace("\r\n", "\n").replace("\r", "\n")
 
 
-def file_version(path: Path) -> tuple[int, ...]:
+def file_version(path: str | Path) -> tuple[int, ...]:
     """Return numbers that change when a file is written or replaced.
 
     They include ctime, which programs cannot set: this detects a new file with the old size and date.
     """
-    status = path.stat()
+    status = os.stat(path)
     return status.st_ino, status.st_size, status.st_mtime_ns, status.st_ctime_ns
 
 

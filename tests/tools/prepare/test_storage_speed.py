@@ -99,6 +99,14 @@ def test_tiles_are_advised_where_raw_does_not_fit(memory: float) -> None:
     assert "4 workers on 2 cores prepare a batch of 8 in about 16 ms" in text
 
 
+def test_no_tiles_are_advised_for_a_set_that_has_them(tmp_path: Path) -> None:
+    (tmp_path / "GT.tiles").mkdir()
+    found = comparison([20, 20, 4, 0.5], [30, 30, 30, 66], dataroot_gt=str(tmp_path / "GT"))
+    text = "\n".join(advice(found, free_memory=int(8e9), cores=2))
+    assert "no LMDB is needed" in text
+    assert "vsr data lmdb" not in text
+
+
 def test_nothing_is_advised_without_a_gain() -> None:
     text = "\n".join(advice(comparison([20, 20, 18, 19], [30, 30, 30, 66]), free_memory=int(200e9), cores=16))
     assert "no LMDB is needed" in text

@@ -8,6 +8,7 @@ import argparse
 import inspect
 import sys
 from collections.abc import Callable, Iterable, Sequence
+from pathlib import Path
 from typing import Any, TypeVar
 
 from vsr.utils.cores import processors
@@ -28,6 +29,23 @@ def add_work(parser: argparse.ArgumentParser) -> None:
         help="parallel processes; 0: work in this process (default: one per core, %(default)s)",
     )
     parser.add_argument("--dry_run", "--dry-run", action="store_true", help="print the plan, write nothing")
+
+
+def add_no_tiles(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
+        "--no_tiles", action="store_true",
+        help="skip FOLDER.tiles, a copy of the training pictures from which crops are read several times as fast",
+    )  # fmt: skip
+
+
+def copy_as_tiles(given: argparse.Namespace, folders: Iterable[Path]) -> None:
+    """Copy folders of training pictures as tiles, unless the flags ask for another form."""
+    from vsr.tools.prepare.tile_copies import make_copy
+
+    if given.no_tiles or given.lmdb:
+        return
+    for folder in folders:
+        make_copy(folder, workers=given.workers, dry_run=given.dry_run)
 
 
 def work_of(given: argparse.Namespace) -> dict[str, Any]:

@@ -20,6 +20,7 @@ from vsr.data.files.picture_files import PicturesAndArrays, Source, file_and_fra
 from vsr.data.files.reading import Reading, current_reading
 from vsr.data.files.roots import Clip, absolute, existing, holds_lmdb, in_order, named_clips, stem
 from vsr.data.files.stored_video import StoredVideo
+from vsr.data.files.tile_copies import TileCopies
 from vsr.data.files.video_cache import read_cached
 from vsr.data.worker_status import note_file
 from vsr.media.images import IMAGE_SUFFIXES, VIDEO_SUFFIXES, Frame
@@ -97,8 +98,9 @@ class DiskStorage:
     def __init__(self, reading: Reading | None = None) -> None:
         self.videos: dict[str, StoredVideo] = {}  # by the folder in the paths of their frames; shared with ``for_lq``
         self._reading = repr(reading)  # what is found in a root depends on it
-        self._files = PicturesAndArrays(reading)
-        self._lq_files = PicturesAndArrays(reading, of_lq=True)
+        self._copies = TileCopies()
+        self._files = PicturesAndArrays(reading, self._copies)
+        self._lq_files = PicturesAndArrays(reading, self._copies, of_lq=True)
 
     @property
     def for_lq(self) -> "DiskStorage":
@@ -142,7 +144,8 @@ class DiskStorage:
                 raise ValueError(f"{argument}: expected a folder or a video file, got the file '{root}'.{advice}")
             return {path.stem: clip}
         found = once(("clips", path, self._reading), partial(self._clips_in, path, root, argument))
-        firsts = (str(clip.folder) if clip.is_video else clip.path(0) for clip in found.values())
+        firsts = [str(clip.folder) if clip.is_video else clip.path(0) for clip in found.values()]
+        self._copies.add(path, firsts[0])
         self.check_range_applies(firsts, argument)
         return dict(found)
 
@@ -182,6 +185,7 @@ class DiskStorage:
             raise ValueError(
                 f"{argument}: expected images ({' '.join(IMAGE_SUFFIXES)}) in '{root}', got none.{skipped.reasons()}"
             )
+        self._copies.add(path, str(path / found[0]))
         self.check_range_applies((str(path / name) for name in found), argument)
         return list(found)
 

@@ -15,6 +15,7 @@ from vsr.data.augment import Region
 from vsr.data.files.png_crops import decode_crop
 from vsr.data.files.reading import Reading
 from vsr.data.files.roots import Clip
+from vsr.data.files.tile_copies import TileCopies
 from vsr.media.array_files import ARRAY_SUFFIXES
 from vsr.media.images import (
     Frame,
@@ -72,9 +73,11 @@ class PicturesAndArrays:
 
     Args:
         reading: The options of a data set; None: all files are ordinary pictures of 8 or 16 bits, and read as RGB.
+        copies: Where crops of pictures are read faster.
     """
 
-    def __init__(self, reading: Reading | None, *, of_lq: bool = False) -> None:
+    def __init__(self, reading: Reading | None, copies: TileCopies | None = None, *, of_lq: bool = False) -> None:
+        self._copies = copies or TileCopies()
         self.reads_arrays = reading is not None
         self._reading = reading or Reading()
         self._of_lq = of_lq
@@ -100,7 +103,7 @@ class PicturesAndArrays:
         try:
             if self.keeps_bands:
                 return self._values.read_picture(path, region)
-            pixels = read_image(path, most_bits=16) if region is None else decode_crop(read_bytes(path), path, region)
+            pixels = read_image(path, most_bits=16) if region is None else self._crop(path, region)
             return self._values.scaled(pixels, path) if self._reading.scales_pictures else pixels
         except ValueError as error:
             self._raise_unless_array(path, error)
@@ -113,7 +116,7 @@ class PicturesAndArrays:
         try:
             if self.keeps_bands:
                 return self._values.picture_size(path)
-            return image_size(path, most_bits=16)
+            return self._copies.size(path) or image_size(path, most_bits=16)
         except ValueError as error:
             self._raise_unless_array(path, error)
         return self._values.array_size(path)
@@ -155,6 +158,10 @@ class PicturesAndArrays:
         options = self._reading.arrays
         if not self._reading.scales_pictures and (options.range or options.lq_range):
             self._values.check_range_applies(files, argument)
+
+    def _crop(self, path: str, region: Region) -> Frame:
+        crop = self._copies.crop(path, region)
+        return decode_crop(read_bytes(path), path, region) if crop is None else crop
 
     def _opens_as_array(self, path: str) -> bool:
         if not self.reads_arrays or not path.lower().endswith(TIFF):

@@ -156,6 +156,11 @@ def _split(folder: Path, source: Path) -> tuple[str, str]:
     raise ValueError(f"{folder}: expected a parent folder train or test, got neither. Move it into one.")
 
 
+def gopro_crops(root: str | Path) -> list[Path]:
+    """Return the folders of the sharp and the blurred training crops."""
+    return [absolute(root) / "train" / name for name in ("sharp_crops", "blur_crops")]
+
+
 def prepare_gopro(
     sources: Sequence[str], root: str | Path, *, grid: Grid, gamma: bool = False, **how: Any
 ) -> list[str]:
@@ -173,8 +178,7 @@ def prepare_gopro(
         common = Path(os.path.commonpath(found.folders))
         if split == "train":
             plan = plan_cuts(found.pairs, grid)
-            places = (root / "train" / "sharp_crops", root / "train" / "blur_crops")
-            outputs = [Output(cuts, place, common) for cuts, place in zip(plan, places, strict=True)]
+            outputs = [Output(cuts, place, common) for cuts, place in zip(plan, gopro_crops(root), strict=True)]
             lines += write_cuts(outputs, asdict(grid) | made_with, work)
             continue
         for number, name in enumerate(("target", "input")):

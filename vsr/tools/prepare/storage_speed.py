@@ -17,7 +17,8 @@ from vsr.config.schema import Component, DatasetOptions, Options
 from vsr.data.build import dataset_of
 from vsr.data.files.clips import clips_of
 from vsr.data.files.index import Row
-from vsr.data.files.roots import list_roots, stem
+from vsr.data.files.roots import absolute, list_roots, stem
+from vsr.data.files.tile_copies import folder_of_copies
 from vsr.data.fingerprint import images_of
 from vsr.data.loading.worker_count import worker_count
 from vsr.media.images import write_image
@@ -141,7 +142,9 @@ def advice(found: Comparison, *, free_memory: int, cores: int) -> list[str]:
             f"No form of the set fits into the memory ({free} free): the disk is the limit; "
             "the speeds above, measured from memory, are upper bounds. Choose the smallest form."
         )
-    if disk.seconds / best.seconds < WORTH:
+    if best.storage == "lmdb tiles" and _has_tile_copies(found.section):  # the measured files have none
+        lines.append("The set's copies in FOLDER.tiles are read like lmdb tiles: no LMDB is needed.")
+    elif disk.seconds / best.seconds < WORTH:
         best = disk
         lines.append("Files are as fast as anything else: no LMDB is needed.")
     else:
@@ -157,6 +160,10 @@ def advice(found: Comparison, *, free_memory: int, cores: int) -> list[str]:
         f"about {1000 * batch * best.seconds / workers:.0f} ms: training steps that take longer never wait for data."
     )
     return lines
+
+
+def _has_tile_copies(section: DatasetOptions) -> bool:
+    return all(folder_of_copies(absolute(root)).is_dir() for root in list_roots(section.dataset.args["dataroot_gt"]))
 
 
 def _builder(section: DatasetOptions, options: Options) -> Callable[[Mapping[str, Any]], Any]:

@@ -16,8 +16,19 @@ to continue.
 """
 
 import argparse
+from collections.abc import Iterator
+from pathlib import Path
 
-from vsr.cli.data.shared import CONTINUES, ENCODINGS, PATCH_SCALES, add_work, printing, work_of
+from vsr.cli.data.shared import (
+    CONTINUES,
+    ENCODINGS,
+    PATCH_SCALES,
+    add_no_tiles,
+    add_work,
+    copy_as_tiles,
+    printing,
+    work_of,
+)
 
 PARTS = ("train", "val", "test")
 STOPPED = CONTINUES
@@ -30,13 +41,16 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--scale", type=int, nargs="+", choices=PATCH_SCALES, default=[4], help="patch scales (4)")
     parser.add_argument("--parts", nargs="+", choices=PARTS, default=[], help="default: all that exist")
     parser.add_argument("--lmdb", choices=ENCODINGS, help="write LMDBs in this encoding instead of files")
+    add_no_tiles(parser)
     add_work(parser)
 
 
 @printing
-def run(given: argparse.Namespace) -> list[str]:
+def run(given: argparse.Namespace) -> Iterator[str]:
     from vsr.tools.prepare.stereo_sets import prepare_flickr1024
 
-    return prepare_flickr1024(
+    yield from prepare_flickr1024(
         given.root, given.output, middlebury=given.middlebury, scales=given.scale, parts=given.parts, **work_of(given)
     )
+    if not given.parts or "train" in given.parts:
+        copy_as_tiles(given, [Path(given.output) / f"patches_x{scale}" for scale in given.scale])

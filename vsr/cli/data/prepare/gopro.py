@@ -10,8 +10,19 @@ test/input, whole images; --lmdb writes LMDBs of these names. The same command c
 """
 
 import argparse
+from collections.abc import Iterator
 
-from vsr.cli.data.shared import CONTINUES, ENCODINGS, add_grid, add_work, options_of, printing, work_of
+from vsr.cli.data.shared import (
+    CONTINUES,
+    ENCODINGS,
+    add_grid,
+    add_no_tiles,
+    add_work,
+    copy_as_tiles,
+    options_of,
+    printing,
+    work_of,
+)
 
 STOPPED = CONTINUES
 
@@ -22,13 +33,15 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--gamma", action="store_true", help="use blur_gamma instead of blur")
     parser.add_argument("--lmdb", choices=ENCODINGS, help="write LMDBs in this encoding instead of files")
     add_grid(parser, crop_size=512, step=256)
+    add_no_tiles(parser)
     add_work(parser)
 
 
 @printing
-def run(given: argparse.Namespace) -> list[str]:
-    from vsr.tools.prepare.gopro_sidd import prepare_gopro
+def run(given: argparse.Namespace) -> Iterator[str]:
+    from vsr.tools.prepare.gopro_sidd import gopro_crops, prepare_gopro
     from vsr.tools.prepare.subimages import Grid
 
     grid = options_of(Grid, given)
-    return prepare_gopro(given.sources or [given.root], given.root, grid=grid, gamma=given.gamma, **work_of(given))
+    yield from prepare_gopro(given.sources or [given.root], given.root, grid=grid, gamma=given.gamma, **work_of(given))
+    copy_as_tiles(given, gopro_crops(given.root))

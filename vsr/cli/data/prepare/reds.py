@@ -14,7 +14,16 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from vsr.cli.data.shared import CONTINUES, ENCODINGS, FLOW_METHODS, add_work, options_of, printing
+from vsr.cli.data.shared import (
+    CONTINUES,
+    ENCODINGS,
+    FLOW_METHODS,
+    add_no_tiles,
+    add_work,
+    copy_as_tiles,
+    options_of,
+    printing,
+)
 
 if TYPE_CHECKING:
     from vsr.tools.prepare.reds_files import Reds
@@ -60,6 +69,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument("--flow_weights", metavar="FILE", help="raft: path of raft-sintel.pth or raft-small.pth")
     parser.add_argument("--allow_incomplete", action="store_true", help="if clips are missing, use the complete ones")
+    add_no_tiles(parser)
     add_work(parser)
 
 
@@ -89,6 +99,8 @@ def run(given: argparse.Namespace) -> Iterator[str]:
         raise argparse.ArgumentError(None, "--flow raft and --flow_weights must be given together")
     options = options_of(RedsOptions, given, needed=("train_sharp_bicubic",) if given.flow else ())
     reds = prepare_reds(options, workers=given.workers, dry_run=given.dry_run)
+    flows = make_flows(reds, given) if given.flow and not given.dry_run else {}
+    # after the flows, which a training cannot do without if the disk has room for only one of the two
+    copy_as_tiles(given, [reds.folder / name for name in reds.sets if name.startswith("train_")])
     if not given.dry_run:
-        flows = make_flows(reds, given) if given.flow else {}
         yield from write_option_lines(reds, flows.get("train_sharp_bicubic/X4"))
