@@ -1,11 +1,15 @@
 """Build, test and measure vsr on a GPU: one command for the first day with one.
 
     python benchmarks/gpu.py                        all parts, under nine minutes; so does `vsr doctor --gpu`
+    python benchmarks/gpu.py --official FOLDER      beside the authors' code, with the time to compile all: an hour
     python benchmarks/gpu.py --parts deform edvr    some parts
     python benchmarks/gpu.py --reduced              tiny sizes; the default without a GPU, on the CPU
 
+FOLDER holds checkouts of XPixelGroup/BasicSR, megvii-research/NAFNet and KAIST-VICLab/FMA-Net, by these names. They
+need torchvision and einops. Goal: `--fast` trains four times as fast as they do, and twice as fast as when tuned.
+
 Each part runs in a separate process with a time limit. A failed part does not affect the others: its last lines are in
-the report, all of its lines in FOLDER/PART.log. The report is FOLDER/gpu.json, and FOLDER/gpu.md with one table.
+the report, all of its lines in PART.log. The report is gpu.json, and gpu.md with one table; see --out.
 
 It downloads nothing. Install before, beside the PyTorch for the GPU:
 
@@ -37,7 +41,8 @@ from typing import Any, NamedTuple
 import torch
 
 ROOT = Path(__file__).resolve().parent.parent
-SECONDS, REDUCED_SECONDS = 520.0, 3600.0  # for all parts together; a slow CPU may take long for the small sizes
+SECONDS, LONG_SECONDS = 520.0, 3600.0  # for all parts together; a slow CPU may take long for the small sizes
+CHECKOUTS = ("BasicSR", "NAFNet", "FMA-Net")
 LAST_LINES = 12  # of a part that fails, in the report
 
 
@@ -52,17 +57,20 @@ class Part(NamedTuple):
 PARTS = {
     "kernels": Part("gpu_parts:kernels", 200, "build the compiled kernels"),  # much: each later part needs them
     "tests": Part("gpu_parts:gpu_tests", 70, "pytest -m cuda"),
+    "edvr": Part("gpu_training:edvr", 40, "training steps of EDVR, beside a peer as the next ones"),
+    "nafnet": Part("gpu_training:nafnet", 40, "training steps of NAFNet"),
+    "nafssr": Part("gpu_training:nafssr", 30, "training steps of NAFSSR"),
+    "fmanet": Part("gpu_training:fmanet", 50, "training steps of FMA-Net"),
+    "basicvsrpp": Part("gpu_training:basicvsrpp", 80, "training steps of BasicVSR++"),
+    "demo": Part("gpu_runs:demo", 90, "the demo, with and without --fast"),
     "deform": Part("gpu_parts:deform", 30, "deformable convolution beside torchvision's"),
-    "edvr": Part("gpu_training:edvr", 30, "training steps of EDVR, beside plain PyTorch as the next ones"),
-    "basicvsrpp": Part("gpu_training:basicvsrpp", 40, "training steps of BasicVSR++"),
-    "nafnet": Part("gpu_training:nafnet", 30, "training steps of NAFNet"),
-    "nafssr": Part("gpu_training:nafssr", 25, "training steps of NAFSSR"),
-    "fmanet": Part("gpu_training:fmanet", 40, "training steps of FMA-Net"),
     "syncs": Part("gpu_training:syncs", 20, "host synchronisations of a training step"),
     "restore": Part("gpu_parts:restore", 30, "vsr restore to 720p and 1080p"),
     "resume": Part("gpu_runs:resume", 50, "a killed run continues bit for bit"),
     "ranks": Part("gpu_runs:ranks", 100, "NCCL; a killed rank, a rank that hangs"),
-    "compile": Part("gpu_training:compiled", 60, "training steps with torch.compile"),  # last: takes what time is left
+    # These two take what time is left.
+    "compile": Part("gpu_training:compiled", 40, "training steps with --fast, beside the authors' code when tuned"),
+    "loaded": Part("gpu_runs:loaded", 20, "whole runs with the loader, with and without --fast"),
 }
 COLUMNS = ("part", "what", "result", "of the peer", "memory, MB", "more")
 
@@ -159,15 +167,20 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser.add_argument("--parts", nargs="+", choices=PARTS, default=list(PARTS), metavar="PART", help="default: all")
     parser.add_argument("--out", type=Path, default=Path("results/gpu"), metavar="FOLDER", help="default: %(default)s")
     parser.add_argument("--reduced", action="store_true", default=not torch.cuda.is_available(), help="tiny sizes")
-    limits = f"for all parts together (default: {SECONDS:.0f}, with --reduced {REDUCED_SECONDS:.0f})"
+    limits = f"for all parts together (default: {SECONDS:.0f}, with --reduced or --official {LONG_SECONDS:.0f})"
     parser.add_argument("--seconds", type=float, help=limits)
+    parser.add_argument("--official", type=Path, metavar="FOLDER", help="the authors' checkouts; else plain PyTorch")
     parser.add_argument("--run", nargs=2, help=argparse.SUPPRESS)
     given = parser.parse_args(arguments)
     if given.run:
         write_rows(given.run[0], Path(given.run[1]), reduced=given.reduced)
         return 0
+    if given.official:
+        if missing := [name for name in CHECKOUTS if not (given.official / name).is_dir()]:
+            parser.error(f"--official: expected {missing[0]} in {given.official}. See --help for what to check out.")
+        os.environ["VSR_OFFICIAL"] = str(given.official.resolve())  # for the parts
     given.out.mkdir(parents=True, exist_ok=True)
-    seconds = given.seconds or (REDUCED_SECONDS if given.reduced else SECONDS)
+    seconds = given.seconds or (LONG_SECONDS if given.reduced or given.official else SECONDS)
     about, rows, stop = machine(reduced=given.reduced), [], time.monotonic() + seconds
     print(", ".join(about.values()), flush=True)
     for number, name in enumerate(given.parts):

@@ -1,7 +1,11 @@
-"""Parts of gpu.py that start whole runs: one that is killed and continued, and several processes that lose one."""
+"""Parts of gpu.py that start whole runs: the demo, recipes with their loader, a killed run, and lost processes."""
 
+import contextlib
+import itertools
+import json
 import os
 import re
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -9,12 +13,15 @@ import time
 from collections.abc import Iterator
 from datetime import timedelta
 from pathlib import Path
+from typing import Any
 
+import av
+import cv2
 import torch
 from conftest import TINY
 from faultkit import run_ranks
 from gpu_parts import ROOT, Row, failure
-from gpu_training import build
+from gpu_training import TRAININGS, build
 from kit import assert_same_run, write_frames
 from torch.distributed import HashStore
 from torch.nn.parallel import DistributedDataParallel
@@ -24,6 +31,9 @@ from vsr.processes import dist
 # Some of PyTorch's sums on GPUs have a random order unless deterministic algorithms are enabled.
 DETERMINISTIC = "import torch\ntorch.use_deterministic_algorithms(True, warn_only=True)\n"
 ENDLESS = ("train.total_iter=100000", "logger.save_checkpoint_freq=100000", "val.val_freq=null")
+FLAGS = {"vsr": (), "vsr --fast": ("--fast",)}
+LOADED_STEPS = 60  # of which the second half counts
+LOADED = ("path.pretrain_network_g=null", "train.freeze=null", "datasets.val=null", "logger.use_tb_logger=false")
 RUN_SECONDS = 240  # of two ranks, their start on a slow machine included
 STUCK = """
 from datetime import timedelta
@@ -46,6 +56,62 @@ def option_file(folder: Path) -> Path:
     path = folder / "tiny.yml"
     path.write_text(TINY.format(clips=folder / "clips", root=folder), encoding="utf-8")
     return path
+
+
+def demo(device: torch.device, *, reduced: bool) -> Iterator[Row]:
+    """Time the whole command of the demo, and report its result."""
+    settings = ["--fraction", "0.004", "--set", "datasets.val.frames=[127,131]"] if reduced else []
+    seconds = {}
+    with tempfile.TemporaryDirectory() as name:
+        for form, flags in FLAGS.items():
+            began = time.perf_counter()
+            lines = train(Path(name), "demo/edvr_bunny_x4", *flags, *settings)
+            seconds[form] = time.perf_counter() - began
+            last = [line for line in lines if "val" in line][-1]
+            row: Row = {"what": f"the demo, {form}", "value": seconds[form], "unit": "s"}
+            row["more"] = {"PSNR": f"{last['psnr']:.2f} dB", "a step": f"{1000 * steady(lines)['time']:.1f} ms"}
+            yield row | ({"ratio": seconds["vsr"] / seconds[form]} if flags else {})
+
+
+def loaded(device: torch.device, *, reduced: bool) -> Iterator[Row]:
+    """Train recipes with their loader and their whole batch, on small prepared sets of the real frame size."""
+    import loader_rates
+
+    steps = 2 if reduced else LOADED_STEPS
+    with tempfile.TemporaryDirectory() as name, contextlib.chdir(name):
+        with av.open(str(ROOT / "datasets/demo/bigbuckbunny.mp4")) as film:
+            for number, frame in enumerate(itertools.islice(film.decode(video=0), 0, None, 20)):
+                cv2.imwrite(f"{number}.png", frame.to_ndarray(format="bgr24"))
+        loader_rates.write_downloads(Path(name))
+        loader_rates.prepare()
+        for network in ("NAFSSR-T",) if reduced else TRAININGS:
+            training = TRAININGS[network]
+            settings = [*training.settings, *LOADED, f"train.total_iter={steps}", f"logger.print_freq={steps // 2}"]
+            settings += [f"train.reference_batch={4 if reduced else training.lq[0]}"]
+            for form, flags in FLAGS.items():
+                row: Row = {"what": f"{network} with its loader, {form}"}
+                try:
+                    line = steady(train(Path(name), f"train/{training.recipe}", *flags, "--set", *settings))
+                except subprocess.CalledProcessError as error:
+                    yield row | {"problem": failure(error)}
+                    continue
+                row |= {"value": line["samples"] / line["time"], "unit": "samples/s", "memory": line["memory"]}
+                yield row | {"more": {"waits for data": f"{100 * line['data_time'] / line['time']:.0f} %"}}
+
+
+def train(folder: Path, recipe: str, *arguments: str) -> list[dict[str, Any]]:
+    """Start a new run of a recipe in a folder; return the lines of its log."""
+    shutil.rmtree(folder / "experiments", ignore_errors=True)
+    environment = {**os.environ, "PYTHONPATH": os.pathsep.join([str(ROOT), os.environ.get("PYTHONPATH", "")])}
+    command = [sys.executable, "-m", "vsr", "train", "-opt", recipe, *arguments]
+    subprocess.run(command, cwd=folder, env=environment | visible_gpus(), check=True)
+    (log,) = folder.glob("experiments/*/log.jsonl")
+    return [json.loads(line) for line in log.read_text(encoding="utf-8").splitlines()]
+
+
+def steady(lines: list[dict[str, Any]]) -> dict[str, Any]:
+    """Return the last line of a log that is about training steps."""
+    return [line for line in lines if "val" not in line][-1]
 
 
 def visible_gpus() -> dict[str, str]:

@@ -1,15 +1,15 @@
-"""Parts of gpu.py: training steps of vsr beside plain PyTorch, and how often a step makes the host wait.
+"""Parts of gpu.py: training steps of vsr beside those of the authors, and how often a step makes the host wait.
 
-The plain form is the published one: the same layers and weights with torchvision's deformable convolution (else one by
-grid_sample), layer norms and attention written out, FMA-Net as in naive_fmanet.py; and BasicSR's loop, which
-keeps the average parameter by parameter and reads the loss in each step. vsr's is ``train_step`` of the recipe's model
-class. Both allow TF32, as recipes do.
+Each network takes the batch of its recipe, and an eighth of it. vsr's step is ``train_step`` of the recipe's model
+class, and gpu_authors.py has the authors'. Without their checkouts, the peer is a plain form of vsr's network: the same
+layers with torchvision's deformable convolution (else one by grid_sample), layer norms and attention written out, and
+FMA-Net as in naive_fmanet.py.
 """
 
 import contextlib
 import gc
-import os
 import tempfile
+import time
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
@@ -18,6 +18,7 @@ from unittest import mock
 
 import torch
 import torch.nn.functional as F
+from gpu_authors import has_checkouts, step_of_basicsr, their_step
 from gpu_parts import ROOT, Row, failure, layer, peak_memory, rate
 from naive_fmanet import Naive
 from networks import plain_block
@@ -36,7 +37,7 @@ from vsr.utils.precision import half_precision, set_tf32
 
 
 class Training(NamedTuple):
-    """A recipe, and the shape of its batches: LQ, and GT of one frame or of all."""
+    """A recipe, and the shape of its whole batch: LQ, and GT of one frame or of all."""
 
     recipe: str
     lq: tuple[int, ...]
@@ -50,14 +51,14 @@ SMALL_FMANET = (
     "num_FRMA=1", "num_transformer_block=1", "num_heads=2",
 )  # fmt: skip
 TRAININGS = {
-    "EDVR-M": Training("EDVR/edvr_m_x4_reds", (4, 5, 3, 64, 64)),
+    "EDVR-M": Training("EDVR/edvr_m_x4_reds", (32, 5, 3, 64, 64)),
     "BasicVSR++": Training(
-        "BasicVSR/basicvsrpp_reds", (1, 10, 3, 64, 64), all_frames=True, settings=("network_g.spynet_path=null",)
+        "BasicVSR/basicvsrpp_reds", (8, 30, 3, 64, 64), all_frames=True, settings=("network_g.spynet_path=null",)
     ),
-    "NAFNet": Training("NAFNet/nafnet_w32_gopro", (4, 3, 256, 256)),
-    "NAFSSR-T": Training("NAFSSR/nafssr_t_x4", (4, 6, 30, 90)),
+    "NAFNet": Training("NAFNet/nafnet_w32_gopro", (32, 3, 256, 256)),
+    "NAFSSR-T": Training("NAFSSR/nafssr_t_x4", (32, 6, 30, 90)),
     "FMA-Net": Training(
-        "FMANet/stage2_reds_x4", (4, 3, 3, 64, 64), all_frames=True, settings=("train.losses.flow=null",)
+        "FMANet/stage2_reds_x4", (8, 3, 3, 64, 64), all_frames=True, settings=("train.losses.flow=null",)
     ),
 }
 REDUCED = {  # the same with small networks and batches
@@ -67,22 +68,27 @@ REDUCED = {  # the same with small networks and batches
     "NAFSSR-T": ((1, 6, 12, 24), ("width=8", "num_blks=1")),
     "FMA-Net": ((1, 3, 3, 16, 16), SMALL_FMANET),
 }
-FORMS: dict[str, tuple[str, ...]] = {  # of vsr, by the options that make them
+PEER, TUNED = "peer", "authors, tuned"
+FAST = "train.fast=true"
+FORMS: dict[str, tuple[str, ...]] = {  # those of vsr by the options that make them
+    PEER: (),
     "vsr": (),
-    "vsr, channels last": ("train.channels_last=true",),
-    "vsr, float16, channels last": ("train.channels_last=true", "train.precision=float16"),
-    "vsr, bfloat16, channels last": ("train.channels_last=true", "train.precision=bfloat16"),
-    "vsr, CUDA graph": (),
+    "vsr, CUDA graph": ("train.cuda_graph=true",),
+    "vsr --fast, not compiled": (FAST, "train.compile=false"),
 }
-COMPILED = {"vsr, torch.compile": ("train.compile=true",)}
+COMPILED = {PEER: (), TUNED: (), "vsr --fast": (FAST,)}
+PARTS_OF_BATCH = (8, 1)
 
 
-def build(name: str, device: torch.device, *settings: str, reduced: bool) -> tuple[RestorationModel, dict[str, Any]]:
+def build(
+    name: str, device: torch.device, *settings: str, reduced: bool, part: int = 1
+) -> tuple[RestorationModel, dict[str, Any]]:
     """Return the model of a recipe, everything trained from the first step on, and a batch as the loader gives it."""
-    training, shape = TRAININGS[name], TRAININGS[name].lq
+    training = TRAININGS[name]
+    shape = shape_of(name, part, reduced=reduced)
     settings = (*training.settings, "path.pretrain_network_g=null", "train.freeze=null", *settings)
     if reduced:
-        shape, small = REDUCED[name]
+        _, small = REDUCED[name]
         settings = (*settings, *(f"network_g.{setting}" for setting in small))
     options = load_options(ROOT / "options" / "train" / f"{training.recipe}.yml", settings)
     set_tf32(options.training.tf32)
@@ -93,6 +99,12 @@ def build(name: str, device: torch.device, *settings: str, reduced: bool) -> tup
     if name == "FMA-Net":
         batch["lq_sharp"] = noise(*shape, device=device)
     return model, batch
+
+
+def shape_of(name: str, part: int, *, reduced: bool) -> tuple[int, ...]:
+    """Return the shape of LQ in this part of a recipe's batch."""
+    samples, *sample = REDUCED[name][0] if reduced else TRAININGS[name].lq
+    return max(1, samples // part), *sample
 
 
 def noise(*shape: int, device: torch.device) -> Tensor:
@@ -139,85 +151,64 @@ def plain_forward(model: RestorationModel) -> Callable[[dict[str, Any]], dict[st
     return forward
 
 
-def plain_step(model: RestorationModel, batch: dict[str, Any]) -> Callable[[], None]:
-    """Return a step of BasicSR's loop on the model's network, with its losses."""
-    forward, parameters = plain_forward(model), list(model.network_g.parameters())
-    optimizer = torch.optim.Adam(parameters, lr=1e-4)
-    average = [parameter.detach().clone() for parameter in parameters]
-    model.network_ema = None  # the loop has its own
-
-    def step() -> None:
-        prepared = model.prepare(batch)
-        optimizer.zero_grad()
-        loss = torch.stack(list(model.losses(forward(prepared), prepared, 1).values())).sum()
-        loss.backward()
-        optimizer.step()
-        for kept, parameter in zip(average, parameters, strict=True):
-            kept.mul_(0.999).add_(parameter.detach(), alpha=0.001)
-        loss.item()
-
-    return step
-
-
 # ---- training steps
 
 
 def measure(
     name: str, device: torch.device, *, reduced: bool, forms: Mapping[str, tuple[str, ...]] = FORMS
 ) -> Iterator[Row]:
-    """Yield steps a second, memory and utilisation of the plain form and of vsr's."""
-    shape = "x".join(map(str, REDUCED[name][0] if reduced else TRAININGS[name].lq))
-    plain: float | None = None
-    for form, settings in {"plain": (), **forms}.items():
-        what = f"{name}, LQ {shape}, {form}"
-        if device.type != "cuda" and "graph" in form:
-            continue
-        if "float16" in form and name == "BasicVSR++" and device.type == "cpu":  # many CPUs emulate both, for minutes
-            continue
-        if "bfloat16" in form and half_precision(device) != "bfloat16":  # emulated, it would use up the part's time
-            continue
-        try:
-            speed, busy, memory = steps(name, form, device, *settings, reduced=reduced)
-        except Exception as error:  # whatever a compiler or a driver raises costs one line
-            yield {"what": what, "problem": failure(error)}
-            continue
-        finally:
+    """Yield the samples a second, the memory and the utilisation of each form, for each batch."""
+    for part in PARTS_OF_BATCH[: 1 if reduced else None]:
+        shape = shape_of(name, part, reduced=reduced)
+        speeds: dict[str, float] = {}
+        for form, settings in forms.items():
+            if form == TUNED and not (has_checkouts() and half_precision(device) == "bfloat16"):
+                continue
+            title = form if form != PEER else "authors" if has_checkouts() else "plain"
+            row: Row = {"what": f"{name}, LQ {'x'.join(map(str, shape))}, {title}"}
+            try:
+                speeds[form], measured = steps(name, form, device, *settings, reduced=reduced, part=part)
+            except torch.OutOfMemoryError:
+                row["value"] = "does not fit"
+            except Exception as error:  # whatever a compiler or a driver raises costs one line
+                row["problem"] = failure(error)
+            else:
+                row |= {"value": shape[0] * speeds[form], "unit": "samples/s", **measured}
+                if form != PEER and PEER in speeds:
+                    row["ratio"] = speeds[form] / speeds[PEER]
+                if form != TUNED and TUNED in speeds:
+                    row["more"]["of the tuned authors"] = f"{speeds[form] / speeds[TUNED]:.2f} times as fast"
+            yield row
             gc.collect()
+            torch.compiler.reset()
             if device.type == "cuda":
                 torch.cuda.empty_cache()
-        plain = speed if form == "plain" else plain
-        row: Row = {"what": what, "value": speed, "unit": "steps/s", "memory": memory}
-        row["more"] = {} if busy is None else {"utilisation": f"{busy:.0f} %"}
-        yield row | ({"ratio": speed / plain} if plain and form != "plain" else {})
 
 
-def steps(
-    name: str, form: str, device: torch.device, *settings: str, reduced: bool
-) -> tuple[float, float | None, float | None]:
-    """Return steps a second, utilisation and memory of one form."""
+def steps(name: str, form: str, device: torch.device, *settings: str, reduced: bool, part: int) -> tuple[float, Row]:
+    """Return the steps a second of one form, and the cells of its row on the memory and the utilisation."""
     gpu = device.type == "cuda"
     if gpu:
         torch.cuda.reset_peak_memory_stats(device)
-    model, batch = build(name, device, *settings, reduced=reduced)
-    if form == "plain":
-        work = plain_step(model, batch)
+    model, batch = build(name, device, *settings, reduced=reduced, part=part)
+    if form in (PEER, TUNED) and has_checkouts():
+        work = their_step(model, batch, tuned=form == TUNED)
+    elif form == PEER:
+        work = step_of_basicsr(model, batch, plain_forward(model), list(model.network_g.parameters()))
     else:
-        if "graph" in form:
-            record_graph(model, batch)
         work = lambda: model.train_step([{**batch, "key": [""]}], 1)  # noqa: E731
-    speed, busy = rate(work, device, 0.1 if reduced else 1.5)
+    began = time.perf_counter()
+    for _ in range(2):  # which compile and capture
+        work()
+    more = {"start": f"{time.perf_counter() - began:.0f} s"}
+    speed, busy = rate(work, device, 0.1 if reduced else 1.0)
+    if busy is not None:
+        more["utilisation"] = f"{busy:.0f} %"
+    if settings:
+        more["graph"] = "yes" if model.cuda_graphs and model.cuda_graphs.graphs.is_on else "no"
     # On a GPU all that PyTorch has taken, weights included: a graph's tensors are not counted as allocated.
-    return speed, busy, torch.cuda.max_memory_reserved(device) / 1e6 if gpu else peak_memory(work, device)
-
-
-def record_graph(model: RestorationModel, batch: dict[str, Any]) -> None:
-    """Let the network's forward and backward pass replay a CUDA graph each: one launch instead of thousands."""
-    prepared = model.prepare(batch)
-    inputs = [prepared["lq"]]
-    if "gt_frames" in prepared:  # FMA-Net's layout
-        inputs = [prepared["lq"].transpose(1, 2), prepared["gt_frames"].transpose(1, 2)]
-    model.network_g.train()
-    torch.cuda.make_graphed_callables(model.network_g, tuple(inputs), allow_unused_input=True)
+    memory = torch.cuda.max_memory_reserved(device) / 1e6 if gpu else peak_memory(work, device)
+    return speed, {"memory": memory, "more": more}
 
 
 def edvr(device: torch.device, *, reduced: bool) -> Iterator[Row]:
@@ -241,13 +232,9 @@ def fmanet(device: torch.device, *, reduced: bool) -> Iterator[Row]:
 
 
 def compiled(device: torch.device, *, reduced: bool) -> Iterator[Row]:
-    """Measure steps with torch.compile. Its cache is a temporary folder: compilers that are stopped leave broken files.
-
-    Not BasicVSR++, whose loop over the frames is unrolled, which takes minutes.
-    """
-    with tempfile.TemporaryDirectory() as folder, mock.patch.dict(os.environ, TORCHINDUCTOR_CACHE_DIR=folder):
-        for name in ("NAFNet",) if reduced else ("NAFNet", "EDVR-M"):
-            yield from measure(name, device, reduced=reduced, forms=COMPILED)
+    """Measure the forms with compiled blocks. The networks that compile soonest come first."""
+    for name in ("NAFNet",) if reduced else ("NAFSSR-T", "NAFNet", "EDVR-M", "FMA-Net", "BasicVSR++"):
+        yield from measure(name, device, reduced=reduced, forms=COMPILED)
 
 
 # ---- host synchronisations

@@ -12,8 +12,9 @@ from kit import ROOT
 import vsr
 from vsr.cli.main import run_command
 
-TRAININGS = ["edvr", "basicvsrpp", "nafnet", "nafssr", "fmanet"]
-PART_NAMES = ["kernels", "tests", "deform", *TRAININGS, "syncs", "restore", "resume", "ranks", "compile"]
+TRAININGS = ["edvr", "nafnet", "nafssr", "fmanet", "basicvsrpp"]
+OTHERS = ["demo", "deform", "syncs", "restore", "resume", "ranks", "compile", "loaded"]
+PART_NAMES = ["kernels", "tests", *TRAININGS, *OTHERS]
 PARTS = """
 def fails(device, *, reduced):
     yield {"what": "before", "value": 1.0}
@@ -61,14 +62,15 @@ def test_every_part_has_a_test_and_names_a_function(gpu: Any) -> None:
         )
 
 
-@pytest.mark.parametrize(("capability", "halves"), [((7, 5), ["float16"]), ((8, 0), ["float16", "bfloat16"])])
-def test_training_is_measured_in_the_half_precisions_of_the_gpu(gpu, monkeypatch, capability, halves):
+def test_each_batch_has_its_ratios_to_the_authors_as_they_are_and_tuned(gpu, monkeypatch):
     training = importlib.import_module("gpu_training")
-    settings = []
-    monkeypatch.setattr(torch.cuda, "get_device_capability", lambda device: capability)
-    monkeypatch.setattr(training, "steps", lambda *given, reduced: settings.extend(given[3:]) or (1.0, None, None))
-    list(training.nafnet(torch.device("cuda"), reduced=True))
-    assert [text.partition("=")[2] for text in settings if text.startswith("train.precision")] == halves
+    speeds = {training.PEER: 1.0, training.TUNED: 2.0, "vsr --fast": 5.0}
+    monkeypatch.setenv("VSR_OFFICIAL", "checkouts")
+    monkeypatch.setattr(training, "steps", lambda name, form, *_, **__: (speeds[form], {"more": {}}))
+    rows = list(training.measure("NAFNet", torch.device("cpu"), reduced=False, forms=training.COMPILED))
+    assert [row["value"] for row in rows] == [4, 8, 20, 32, 64, 160]
+    assert [row.get("ratio") for row in rows[3:]] == [None, 2, 5]
+    assert rows[-1]["more"] == {"of the tuned authors": "2.50 times as fast"}
 
 
 def test_doctor_asks_for_a_checkout(
