@@ -65,6 +65,8 @@ def test_a_pipe_takes_an_excerpt_and_replaces_no_file(tmp_path, monkeypatch):
         piped(monkeypatch, y4m, Doubled(), "-", "out.mp4")
     with pytest.raises(ValueError, match="--compare: expected files"):
         piped(monkeypatch, y4m, Doubled(), "-", "-", compare=True)
+    piped(monkeypatch, y4m, Doubled(), "-", "exact.mp4", exact=True)  # only a recurrent network reads twice
+    assert numbers(frames_of("exact.mp4")) == list(range(2, 9))
 
 
 def test_a_preview_shows_the_middle_with_each_network_and_restores_only_what_it_shows(tmp_path, monkeypatch):

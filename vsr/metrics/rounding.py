@@ -15,7 +15,7 @@ from vsr.utils.levels import to_levels
 
 TOLERANCE = 1e-6  # in [0, 1]: a few roundings of float32
 OVERSHOOT = 0.25  # beyond [0, 1], which resizing or sharpening may explain
-MEAN_OVERSHOOT = 0.02  # over a frame: those overshoot only at edges
+MEAN_OVERSHOOT = 0.01  # over a frame: those overshoot only at edges
 MANY_LEVELS = 16  # a frame with fewer values, such as a black one, may lie on the grid of 8 bits by chance
 
 
