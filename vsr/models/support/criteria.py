@@ -187,13 +187,6 @@ def check_parameters(criteria: Mapping[str, nn.Module]) -> None:
             )
 
 
-def log_unused_losses(criteria: Collection[str], terms: Collection[str], model: str) -> None:
-    """Log the losses of the option file that have no term in the result of a model class's own ``losses``."""
-    unused = [name for name in criteria if not any(term == name or term.startswith(f"{name}_") for term in terms)]
-    if unused:  # it may have renamed them, or use them later
-        log.info("train.losses: losses of %s returns no term named %s in this step", model, ", ".join(unused))
-
-
 def log_unused_outputs(
     output_names: Collection[str], criteria: Mapping[str, nn.Module], routes: Mapping[str, Route]
 ) -> None:
