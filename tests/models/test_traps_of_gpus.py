@@ -1,6 +1,8 @@
 """Faults and costs of PyTorch on CUDA that vsr avoids or reports. The CPU stands in for the GPU."""
 
 import contextlib
+import functools
+from types import SimpleNamespace
 
 import pytest
 import torch
@@ -11,7 +13,7 @@ import vsr
 from vsr.archs.matching_flow import shifted_copies
 from vsr.config.findings import RefusalError, refusing
 from vsr.models.support.algorithms import attention_kernels
-from vsr.ops import pooling
+from vsr.ops import deform_choice, deform_trial, pooling
 
 
 @pytest.mark.parametrize(
@@ -28,6 +30,31 @@ def test_a_padded_pooling_in_channels_last_format_is_refused(tiny, monkeypatch, 
     refusal = pytest.raises(RefusalError, match="wrong_gradient") if is_wrong else contextlib.nullcontext()
     with refusing([]), refusal:
         assert model.train_step([batch], 1)["total"] > 0
+
+
+@pytest.mark.slow
+def test_a_compiled_block_does_not_hide_that_pooling(tiny, monkeypatch):
+    monkeypatch.setattr(pooling, "is_affected", lambda device: True)
+    monkeypatch.setattr(torch, "compile", functools.partial(torch.compile, backend="aot_eager"))
+    model = vsr.build_model(vsr.load_options(tiny, ["train.compile=true"]), "cpu")
+    last = torch.channels_last
+    model.network_g.drop = torch.nn.Dropout2d(0)
+    model.network_g.drop.forward = lambda x: F.avg_pool2d(x.contiguous(memory_format=last), 3, 1, 1)
+    model.network_g.checkpointed = ()  # so the whole network is one block
+    with refusing([]), pytest.raises(RefusalError, match="wrong_gradient"):
+        model.train_step([{"lq": torch.rand(2, 3, 3, 8, 8), "gt": torch.rand(2, 3, 16, 16)}], 1)
+
+
+@pytest.mark.parametrize(("stream", "taken"), [("default", "torchvision"), ("of a capture", "definition")])
+def test_torchvision_convolves_only_on_the_default_stream(stream, taken, monkeypatch):
+    names = ["torchvision", "definition"]
+    implementations = {name: deform_trial.Implementation(lambda x, name=name: name, None) for name in names}
+    monkeypatch.setattr(deform_choice, "IMPLEMENTATIONS", implementations)
+    monkeypatch.setattr(deform_choice, "rankings", lambda device: {("forward", "float16"): names})
+    monkeypatch.setattr(deform_choice.library, "mode", lambda: "auto")
+    monkeypatch.setattr(torch.cuda, "current_stream", lambda device: stream)
+    monkeypatch.setattr(torch.cuda, "default_stream", lambda device: "default")
+    assert deform_choice.forward(SimpleNamespace(dtype=torch.float16, device=torch.device("cuda"))) == taken
 
 
 @pytest.mark.parametrize("channels", [1, 4])
