@@ -12,7 +12,7 @@ from vsr.data.files.folders import is_litter
 from vsr.data.files.name_lists import read_image_list
 from vsr.data.files.names import log_left_out, pick
 from vsr.data.files.roots import absolute, existing
-from vsr.data.inspect.pairing.misnamed import warn_of_lq_among
+from vsr.data.inspect.pairing.misnamed import check_before_cutting
 from vsr.data.inspect.pairing.roles import GT, LQ, role_of
 from vsr.tools.prepare.downloads import NOT_UNPACKED, unpacked_name
 from vsr.tools.prepare.jobs import images_in
@@ -150,7 +150,7 @@ def prepare_stereo(
     multiple = KITTI_MULTIPLE if kind in KITTI else MULTIPLE
     pairs = PairSet(folder, found, halved=train and kind == "middlebury", multiple=multiple)
     if train:
-        warn_of_lq_among(folder, [files.left.relative_to(folder).as_posix() for files in found])
+        check_before_cutting(folder, [files.left.relative_to(folder).as_posix() for files in found])
         return [make_patches([pairs], Path(output) / f"patches_x{scale}", scale, work) for scale in scales or (4,)]
     _refuse_lq_beside_gt(folder)
     name = name or TEST_NAMES.get(kind) or unpacked_name(absolute(root))
