@@ -114,7 +114,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )  # fmt: skip
     network.add_argument(
         "--exact", action="store_true",
-        help="for recurrent networks: process the whole clip at once, and offload its features to disk",
+        help="give the network's own result: no mixing or fading; a recurrent one offloads its features to disk",
     )  # fmt: skip
     network.add_argument(
         "--extra", type=named_value, metavar="NAME=PATH", action="append",

@@ -19,6 +19,7 @@ from vsr.compat.own_code import call
 from vsr.compat.saved_attributes import SavedAttributes, bare, networks_of
 from vsr.compat.validation import OwnValidation, keeping_modes
 from vsr.config import Options
+from vsr.config.findings import found
 from vsr.config.sections.datasets import validation_keys
 from vsr.interfaces import spec_of
 from vsr.models.restoration import Batch
@@ -210,7 +211,10 @@ class PortedModel(BuiltModel):
 
     def _warn_of_unused_tiles(self) -> None:
         val = self.options.val
-        for option in ("tile", "chunk", "self_ensemble") if not self._used_tiles else ():
+        if val.self_ensemble and not self._used_tiles:
+            reason = f"the methods of {type(self).__name__} call the network themselves"
+            found("unapplied_option", f"val.self_ensemble: not applied, because {reason}. Remove the option")
+        for option in ("tile", "chunk") if not self._used_tiles else ():
             if getattr(val, option):
                 self._does_not_apply(f"val.{option}", "its own methods call the network")
         self._used_tiles = True

@@ -109,19 +109,21 @@ def restores_itself(model: RestorationModel) -> bool:
 
 
 def warn_of_unapplied_methods(model: RestorationModel, eval_set: LoadedSet) -> None:
-    """Warn once of ``unapplied_methods``, after the model has restored a sample of this set."""
+    """Report once the ``unapplied_methods``, after the model has restored a sample of this set."""
     if eval_set.methods_checked:
         return
     eval_set.methods_checked = True
-    keys = ", ".join(f"val.{name}" for name in unapplied_methods(model))
+    unapplied = unapplied_methods(model)
+    keys = ", ".join(f"val.{name}" for name in unapplied)
     if keys and restores_itself(model):
-        log.warning(
-            "%s: not applied by vsr on %s, because %s replaces restore; the results do not name it. Call "
-            "super().restore(batch) there, or remove the option",
-            keys,
-            eval_set.name,
-            type(model).__name__,
+        text = (
+            f"{keys}: not applied by vsr on {eval_set.name}, because {type(model).__name__} replaces restore. Call "
+            "super().restore(batch) there, or remove the option"
         )
+        if {"self_ensemble", "flip_seq"}.intersection(unapplied):
+            findings.found("unapplied_option", text)
+        else:  # tiles and chunks only save memory
+            log.warning("%s", text)
     elif keys:
         log.info("ignored on %s: %s, as network_g is not a clip network", eval_set.name, keys)
 
