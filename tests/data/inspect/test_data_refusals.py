@@ -189,6 +189,16 @@ def test_unusual_pairs_are_healthy(name, caplog):
     assert_healthy(UNUSUAL[name](), caplog)
 
 
+def test_a_shaken_camera_shifts_each_pair_in_its_own_way_and_a_wrong_crop_all_alike(caplog):
+    def shaken(photo, x, y):
+        return to_bytes(np.mean([moved(photo, x * share, y * share) for share in np.linspace(0, 1, 15)], 0))
+
+    changes = pairs(lambda photo: moved(shaken(photo, 12, 0), 0, 6))
+    assert "accept: [shifted_pairs]" in problems(changes)[0]
+    write("lq", map(shaken, PHOTOS, (12, -12, 0), (0, 4, 12)))
+    assert_healthy(changes, caplog)
+
+
 def test_later_frames_of_a_fixed_camera_are_no_copies(caplog):
     frames = [to_bytes(np.random.default_rng(seed).normal(PHOTOS[0], 2)) for seed in range(4)]
     write("gt", frames[:3])

@@ -112,7 +112,8 @@ class ArrayOptions:
     # Value range of the LQ files, if it differs from that of the GT files. null: the same as range.
     lq_range: list[float] | None = option(None, "result")
     # Order of the axes of an image. In a clip, the axis of the frames comes first. thw: a stack of grey frames is a
-    # clip, even if a TIFF file calls its pages slices or channels. null: hwc, or the order that a TIFF file states.
+    # clip, even if a TIFF file calls its pages slices, or more than four channels.
+    # null: hwc, or the order that a TIFF file states.
     axes: Literal["hwc", "chw", "thw"] | None = option(None, "result")
     # Clip values outside the range, such as hot pixels, to its ends, and log their number. false: such a value is an
     # error.

@@ -25,7 +25,7 @@ from vsr.data.inspect.pairing.geometry import (
     warp,
     within,
 )
-from vsr.data.inspect.pairing.report import FIRST_PIXEL, SUBPIXEL, Fault
+from vsr.data.inspect.pairing.report import FIRST_PIXEL, SMEARED, SUBPIXEL, Fault
 from vsr.media.images import Array, Frame
 from vsr.media.optical_flow import dis_flow
 
@@ -34,6 +34,7 @@ SMALLEST = 24  # side of LQ below which nothing can be measured
 FLAT = 4  # standard deviation, in levels, below which a picture shows too little
 SHIFT, STRETCH = 0.3, 0.5  # LQ pixels that count: in the centre, and further at the edges
 WHOLE = 0.85  # LQ pixels from which a displacement is a whole pixel, as far as it can be measured
+SHAKEN = 1.0  # ``_blur`` in LQ pixels from which the blur itself may shift a picture by any distance
 SHARED = 6.5  # ``_likeness`` from which two pictures share a part; few pairs of other pictures reach it
 LEVELS = 4  # mean difference of colour that counts if it has no known cause
 REMOVES = 0.6  # share of the mismatch that may be left after a fault is undone
@@ -163,8 +164,9 @@ def _displacement(geometry: Array, size: tuple[int, ...], scale: float, blur: fl
     turn = np.arctan2(inverse[1, 0] * half[1] / half[0] - inverse[0, 1] * half[0] / half[1], zoom.sum())
     first_pixel = (scale - 1) / (2 * scale)  # DUF's BD samples the first pixel of each block, not its centre
     is_first_pixel = first_pixel > SHIFT / 2 and np.abs(shift - first_pixel).max() <= SHIFT / 2
+    shift_kind = SMEARED if blur > SHAKEN else "shift"
     measured = (  # with the LQ pixels that each displaces, and those that count
-        (Fault("shift", tuple(shift)), 0 if is_first_pixel else np.abs(shift).max(), SHIFT),
+        (Fault(shift_kind, tuple(shift)), 0 if is_first_pixel else np.abs(shift).max(), SHIFT),
         (Fault("scale", tuple(100 * zoom)), np.abs((zoom - 1) * half).max(), STRETCH),
         (Fault("rotation", (np.degrees(turn),)), abs(turn) * half.max(), STRETCH),
     )

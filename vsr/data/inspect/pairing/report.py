@@ -22,6 +22,7 @@ HALF_PIXEL = 0.45  # LQ pixels; two cameras displace some pairs so far, a wrong 
 PIXELS = 16e6  # that a run decodes for one pair, at most
 FIRST_PIXEL = "first pixel"  # a kind of LQ, which is a fault only for weights that were trained on another
 SUBPIXEL = "subpixel"  # a displacement that two cameras leave, however well they are aligned
+SMEARED = "smeared"  # a shift of a blurred picture, which a shaken camera leaves
 _ALIGN = "Make true pairs with: vsr data align LQ GT OUT"
 _EXTRACT = "Extract the frames again with the right {}, or use: vsr data align LQ GT OUT"
 _EXCHANGE = "Exchange dataroot_gt and dataroot_lq."
@@ -30,6 +31,7 @@ _RECTIFY = "Stereo networks compare only equal rows. Rectify the pairs, for exam
 FAULTS = {  # what was found, with the values of the fault, and what to do
     "time": ("LQ is offset in time: frame n of GT is frame n{:+.0f} of LQ", _ALIGN),
     "shift": ("LQ is shifted against GT by x {:+.1f}, y {:+.1f} LQ pixels", _ALIGN),
+    SMEARED: ("LQ is blurred, and shifted against GT by x {:+.1f}, y {:+.1f} LQ pixels", _ALIGN),
     FIRST_PIXEL: (
         "LQ is shifted: it keeps the first pixel of each block of GT, as DUF and UDM10's blur4 do, not its centre",
         "Weights that were trained on other LQ lose many dB. The published results for BD need dataroot_lq: null and "
@@ -80,7 +82,7 @@ PROOFS: Mapping[findings.Finding, Proof] = {
     "unrectified_views": Proof(("row offset", "row rotation", "row scale", "row keystone"), NEARLY_ALL),
 }
 # The other faults need RGB.
-OF_ANY_BANDS = ("time", "shift", FIRST_PIXEL, SUBPIXEL, "scale", "rotation", "views", "crossed", "unrelated")
+OF_ANY_BANDS = (*PROOFS["shifted_pairs"].kinds, SMEARED, FIRST_PIXEL, SUBPIXEL, "views", "crossed", "unrelated")
 
 
 class Fault(NamedTuple):
@@ -192,7 +194,7 @@ def check_pairs(key: str, dataset: Any) -> None:
 def _leave_doubt(compared: Sequence[Compared]) -> bool:
     """Return whether some of the pairs have a fault that can be refused, but not all."""
     kinds = [kind for proof in PROOFS.values() for kind in proof.kinds]
-    return 0 < _faulty(_with_faults(compared, kinds)) < len(compared)
+    return 0 < _faulty(_with_faults(compared, [*kinds, SMEARED])) < len(compared)
 
 
 def _proven(compared: Sequence[Compared]) -> Iterator[tuple[findings.Finding, list[Compared]]]:
@@ -202,12 +204,13 @@ def _proven(compared: Sequence[Compared]) -> Iterator[tuple[findings.Finding, li
             kinds = (*kinds, "time")  # of names that are off by one, only the last has no partner beside it
         if finding == "shifted_pairs" and all(map(_is_displaced, compared)):
             kinds = (*kinds, SUBPIXEL)
-        of_kinds = _with_faults(compared, kinds)
-        is_common = _faulty(of_kinds) >= max(FEWEST, share * len(compared))
-        # Two cameras displace each pair in another way; a wrong crop or a late clip displaces its pairs alike.
-        is_repeated = finding == "shifted_pairs" and _most_alike(of_kinds) >= max(FEWEST, SOME * len(compared))
-        if is_common or is_repeated:
-            yield finding, of_kinds
+        is_proven = _faulty(_with_faults(compared, kinds)) >= max(FEWEST, share * len(compared))
+        if finding == "shifted_pairs":
+            # Two cameras or a shaken one displace each pair in another way; a wrong crop or a late clip, alike.
+            kinds = (*kinds, SMEARED)
+            is_proven |= _most_alike(_with_faults(compared, kinds)) >= max(FEWEST, SOME * len(compared))
+        if is_proven:
+            yield finding, _with_faults(compared, kinds)
             compared = _with_faults(compared, FAULTS.keys() - kinds)
 
 
