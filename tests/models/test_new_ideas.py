@@ -218,8 +218,12 @@ def test_grey_stereo_pairs_are_measured_and_shown(file, monkeypatch) -> None:
 
 
 def test_results_name_no_method_that_a_restore_of_the_users_has_not_applied(file, caplog) -> None:
-    options = load_options(file, [STAGES, "model_type=OwnRestore", "val.self_ensemble=true", "train.ema_decay=0.5"])
-    train(options)
+    caplog.set_level("INFO", "vsr")
+    overrides = [STAGES, "model_type=OwnRestore", "val.self_ensemble=true", "train.ema_decay=0.5"]
+    with pytest.raises(ValueError, match=r"val.self_ensemble: not applied .* accept: \[unapplied_option\]"):
+        train(load_options(file, overrides))
+    caplog.clear()
+    train(load_options(file, [*overrides, "accept=[unapplied_option]"]))
     assert caplog.text.count("val.self_ensemble: not applied by vsr on val, because OwnRestore replaces restore") == 1
     assert validations(file.parent / "run")[2, "val"]["origin"]["method"] == ""
 
