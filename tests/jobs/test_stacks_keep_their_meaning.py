@@ -268,7 +268,7 @@ def test_values_in_other_units_are_refused_and_the_advice_scales_them(factor, of
             list(vsr.restore(network, *source))
     assert not Path("out.tif").exists()
     ends = [float(end) for end in re.search(r"--range (\S+) (\S+)\. ", str(error.value)).groups()]
-    assert ends == pytest.approx([values.min(), values.max()], abs=0.05 * float(np.ptp(values)))
+    assert ends == pytest.approx([values.min(), values.max()], abs=0.1 * float(np.ptp(values)))
     vsr.restore(network, "a.tif", "out.tif", range=ends)
     np.testing.assert_allclose(tifffile.imread("out.tif"), values, atol=1e-4 * np.ptp(values))
 

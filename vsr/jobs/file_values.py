@@ -50,8 +50,7 @@ def check_units(pictures: Iterable[Array], name: str | Path, options: FileOption
 
     start, width = rules.range[0], rules.range[1] - rules.range[0]
     low, high = start + least * width, start + most * width
-    values = start + unit_values * width
-    has_fractions = bool(np.mean(np.abs(values - values.round()) > 0.05) > 0.1) or high - low < 0.5
+    has_fractions = len(np.unique(unit_values.clip(least, most))) > high - low + 2  # more than whole numbers fit there
     is_normalised = has_fractions and max(-low, high) <= _NORMALISED and width * _NARROWEST >= 1
     is_far = abs(median - 0.5) > _FARTHEST or upper - lower > _WIDEST
     # A single picture may be an empty tile. A clip that varies less than the noise of the training is in other units.
@@ -59,13 +58,15 @@ def check_units(pictures: Iterable[Array], name: str | Path, options: FileOption
     narrowest = max(_NARROWEST, float(noise.min())) if isinstance(noise, Tensor) else _NARROWEST
     is_flat = rules.unbounded and len(samples) > 1 and most - least < narrowest
     if is_normalised or is_far or is_flat:
+        if not rules.unbounded:  # all values have to lie within it
+            low, high = start + unit_values.min() * width, start + unit_values.max() * width
         digits = 1 - math.floor(math.log10(high - low))
-        ends = " ".join(np.format_float_positional(round(end, digits), trim="-") for end in (low, high))
-        clipping = "" if rules.unbounded else " --clip"
+        wider = (round(end, digits) for end in (low - 0.5 / 10**digits, high + 0.5 / 10**digits))
+        ends = " ".join(np.format_float_positional(end, trim="-") for end in wider)
         raise ValueError(
             f"{name}: expected values like those of the training, in {range_text(rules.range)}, got {low:.6g} to "
-            f"{high:.6g}. For the same kind of data in other units, state their range: {rules.range_option} {ends}"
-            f"{clipping}. Other data need weights of their own."
+            f"{high:.6g}. For the same kind of data in other units, state their range: {rules.range_option} {ends}. "
+            "Other data need weights of their own."
         )
 
 

@@ -88,7 +88,7 @@ def with_no_data(values: Array, missing: Array | None, no_data: float | None) ->
     if missing is None:
         return values
     if missing.shape[2] != values.shape[2]:
-        missing = missing.any(2, keepdims=True)
+        missing = np.asarray(missing.any(2, keepdims=True))
     for axis in (0, 1):
         old, new = missing.shape[axis], values.shape[axis]
         missing = missing.take((2 * np.arange(new) + 1) * old // (2 * new), axis)  # the pixel below each centre

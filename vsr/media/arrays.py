@@ -35,7 +35,7 @@ MOST_COLOURS = 4  # RGB and alpha: a last axis of up to this length is never the
 
 Axes = Literal["hwc", "chw", "thw"]
 
-_LARGEST_MARK = 1e38  # programs print the limit of float32, a usual mark for missing data, with six digits or more
+_LARGEST_MARK = 1e38  # the limit of float32 is a usual mark for missing data, which programs round differently
 _CHANNEL_IN_NAME = re.compile(r"(?<![a-z])(c|ch|chan|channel)_?\d+(?=.*\.tiff?$)", re.IGNORECASE)
 _NAMED = 3  # clipped pictures that a process names
 
@@ -228,10 +228,12 @@ def missing_values(values: Array, no_data: float | None) -> Array | None:
     """Return where file values have GDAL's mark for missing data; None if nowhere."""
     if no_data is None:
         return None
-    is_largest = abs(no_data) > _LARGEST_MARK
-    is_rounded = values.dtype.kind == "f" and not is_largest
-    mark = np.array(no_data, values.dtype if is_rounded else np.float64)
-    missing = np.isclose(values, mark, rtol=1e-5 * is_largest, atol=0, equal_nan=True)
+    if math.isnan(no_data):
+        missing = np.isnan(values)
+    elif abs(no_data) > _LARGEST_MARK:
+        missing = np.sign(no_data) * values > _LARGEST_MARK
+    else:
+        missing = values == no_data  # NumPy rounds the mark to the type of floats
     return missing if missing.any() else None
 
 
