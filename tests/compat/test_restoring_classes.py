@@ -14,7 +14,9 @@ from torch import Tensor, nn
 import vsr
 from vsr.cli.main import main
 from vsr.compat.basicsr import ARCH_REGISTRY, MODEL_REGISTRY, SRModel
+from vsr.compat.metrics import reported_metrics
 from vsr.models.support.as_network import ModelAsNetwork, load_to_restore
+from vsr.models.support.measures import higher_is_better
 from vsr.registry import MODELS, NETWORKS
 
 pytestmark = pytest.mark.slow
@@ -146,6 +148,17 @@ def test_a_run_and_its_published_folder_restore_the_picture_of_its_test(model_ty
     assert isinstance(load_to_restore(run.weights), ModelAsNetwork) == (model_type != "OnlyCalls")
 
 
+def test_tiles_and_onnx_run_the_class_too() -> None:
+    runtime = pytest.importorskip("onnxruntime")
+    _, expected = trained("AddsInput")
+    np.testing.assert_allclose(restored("--weights", "experiments/own", "--tile", "24"), expected, atol=1)
+    assert main(["export", "experiments/own", "own.onnx", "--size", "16", "16", "--dynamic", "size"]) == 0
+    session = runtime.InferenceSession("own.onnx")
+    lq = (cv2.imread("lq/a.png")[..., ::-1] / 255).astype(np.float32).transpose(2, 0, 1)
+    (result,) = session.run(None, {session.get_inputs()[0].name: lq[None]})
+    np.testing.assert_allclose(255 * result[0].clip(0, 1).transpose(1, 2, 0)[..., ::-1], expected, atol=1)
+
+
 def test_another_option_file_takes_the_class_and_the_average_of_the_run() -> None:
     run, expected = trained("AddsToInherited", **WITH_AVERAGE)
     plain = {**OPTIONS, "name": "other", "model_type": "ImageModel", "train": None, "datasets": {"val": SET}}
@@ -179,6 +192,14 @@ def test_a_class_that_needs_more_than_frames_is_refused(model_type: str, cause: 
     with pytest.raises(ValueError, match=f"{model_type} .*{cause}"):
         vsr.restore(run, "lq/a.png", "out.png")
     assert isinstance(load_to_restore(run.weights, bare=True), Correction)
+
+
+def test_the_metrics_of_an_own_validation_have_their_direction_or_none() -> None:
+    kinds = ("calculate_psnr", "calculate_niqe", "calculate_lpips", "own_score")
+    changes = {"model_type": "OnlyValidates", "val": {"metrics": {kind: {"type": kind} for kind in kinds}}}
+    options = vsr.load_options(OPTIONS | changes)
+    metrics = reported_metrics(options, "OnlyValidates")
+    assert [higher_is_better(options, metrics, kind) for kind in kinds] == [True, False, False, None]
 
 
 def test_a_validation_that_only_calls_the_network_is_no_obstacle() -> None:

@@ -11,8 +11,9 @@ from torch import Tensor
 
 from vsr.compat.images import tensor2img
 from vsr.config import Options
-from vsr.interfaces import Array, Metric, as_metric, with_defaults
+from vsr.interfaces import Array, Metric, as_metric
 from vsr.registry import METRICS
+from vsr.reports.runs import usual_direction
 
 
 class FunctionMetric(Metric):
@@ -86,7 +87,10 @@ def reported_metrics(options: Options, model_name: str) -> dict[str, Metric]:
     for name, entry in options.val.metrics.items():
         kind = entry.metric.type
         metrics[name] = _Reported(f"{kind} in the validation of {model_name}")
-        measuring = METRICS.get(kind) if kind in METRICS.names() else None
-        if measuring and not hasattr(measuring, "function"):  # one of BasicSR's functions states no direction
-            metrics[name].higher_is_better = with_defaults(measuring, Metric).higher_is_better
+        # The metric is not built, since that may download a network: only its class or its name can tell.
+        classes = getattr(METRICS.get(kind), "__mro__", ()) if kind in METRICS.names() else ()
+        stated = (vars(each).get("higher_is_better") for each in classes if each is not Metric)
+        higher = next((each for each in stated if each is not None), usual_direction(kind))
+        if higher is not None:
+            metrics[name].higher_is_better = higher
     return metrics

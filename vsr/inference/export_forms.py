@@ -179,6 +179,9 @@ class Form:
         ]
         try:
             torch.func.functional_call(network, shadow, positional, keywords)
+        except RuntimeError:  # after the first layer it is harmless: a class for BasicSR moves its result to the CPU
+            if not heights:
+                raise
         finally:
             for hook in hooks:
                 hook.remove()

@@ -128,9 +128,7 @@ class StoredRun:
 
     def higher_is_better(self, metric: str) -> bool | None:
         """Return whether a higher value of a metric is better; None: unknown."""
-        if metric in self.higher:
-            return self.higher[metric]
-        return next((word in HIGHER for word in (*LOWER, *HIGHER) if word in metric.lower()), None)
+        return self.higher.get(metric, usual_direction(metric))
 
     def latest(self, set_name: str, metric: str) -> Measured | None:
         """Return the newest results of a set that have this metric, from validation or else from the test."""
@@ -183,6 +181,11 @@ class StoredRun:
             logged = max((curve.steps[-1] for curve in curves), default=0)
             return {step: folder / str(step) for step in steps if step <= logged}
         return {None: folder} if folder.is_dir() else {}
+
+
+def usual_direction(metric: str) -> bool | None:
+    """Return whether a higher value is better, for the name of a well-known metric; None for any other."""
+    return next((word in HIGHER for word in (*LOWER, *HIGHER) if word in metric.lower()), None)
 
 
 def read_run(root: Path, name: str | None = None) -> StoredRun:

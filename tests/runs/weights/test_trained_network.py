@@ -68,6 +68,12 @@ def test_a_trial_leaves_the_results_of_the_run(of_images):
     assert own_test(read_compared(run.folder)) is None
 
 
+@pytest.mark.parametrize(("decay", "name"), [(0.1, "tiny_other_options"), (0, "tiny")])
+def test_the_raw_weights_of_an_averaged_run_are_a_trial(of_images, decay, name):
+    run = vsr.train(of_images, SHORT | {"train.ema_decay": decay, "accept": ["long_average"]})
+    assert vsr.test(run, {"val.weights": "raw"}).folder.name == name
+
+
 def test_another_file_is_refused_only_if_its_arguments_change_the_output(of_images):
     run = vsr.train(of_images, SHORT)
     other = of_images | {"name": "other", "train": None, "datasets": {"val": of_images["datasets"]["val"]}}

@@ -89,9 +89,10 @@ class PortedAsNetwork(ModelAsNetwork):
         vars(model.own).update(self.further.items(), **dict.fromkeys(self._names_of_network, self.network))
         vars(model.own)["device"] = model.own.opt.device = x.device
         model.own.opt.host = model
-        restored = super().forward(x, **extras)
-        self.eval()  # BasicSR's ``test`` ends with net_g.train()
-        return restored
+        try:
+            return super().forward(x, **extras)
+        finally:
+            self.eval()  # BasicSR's ``test`` ends with net_g.train()
 
     def batch_of(self, x: Tensor, extras: Mapping[str, Tensor]) -> Batch:
         frames = x[:, 0] if spec_of(self).temporal == "window" else x

@@ -19,6 +19,7 @@ from vsr.config.received import refuse_code
 from vsr.config.schema import ArrayOptions
 from vsr.interfaces import spec_of
 from vsr.processes import logs
+from vsr.runs.checkpoints import checkpoint_entries
 from vsr.runs.folder import has_started, is_of_run, is_test, newest_weights, read_options, root_of, run_root
 from vsr.runs.origin import listed
 from vsr.runs.places import refuse_lost
@@ -244,7 +245,15 @@ def _is_trial(options: Options, weights: Path, asked: Sequence[str]) -> bool:
         changes = [each for each in changes if not is_within(each.key, _OF_THE_MODEL_CLASS)]
     # An argument that is newer than the run, or a renamed class, may change nothing.
     has_other_value = any(each.before is not None and each.key != "network_g.type" for each in changes)
-    return has_other_value or bool(changes_of_output(weights, options))
+    return has_other_value or _takes_other_entry(options, weights) or bool(changes_of_output(weights, options))
+
+
+def _takes_other_entry(options: Options, weights: Path) -> bool:
+    """Return whether options take the raw weights of a run that has measured their average, or the reverse."""
+    entries = {"ema": "params_ema", "raw": "params"}
+    of_run = (read_options(root_of(weights)).get("val") or {}).get("weights", "ema")
+    taken = options.path.param_key_g or entries[options.val.weights]
+    return taken != entries.get(of_run) and "params_ema" in checkpoint_entries(weights)
 
 
 def _without_training(data: dict[str, Any]) -> dict[str, Any]:
