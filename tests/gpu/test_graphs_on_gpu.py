@@ -168,7 +168,7 @@ def mishaps(gpu, monkeypatch):
         if is_first and step == KILLED:
             raise ConnectionError("the plug is pulled")
         if is_first and step in (SKIPPED, *DIVERGED):
-            batches = [{**batch, "lq": batch["lq"].float() * torch.nan} for batch in batches]
+            batches = [{**batch, "gt": batch["gt"].float() * torch.nan} for batch in batches]
         with gpu.counting() as loading:
             for index, batch in enumerate(batches):
                 model._augmented_batch(batch, step, index)

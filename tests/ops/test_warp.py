@@ -100,3 +100,11 @@ def test_an_unknown_mode_is_refused(modes: tuple[str, str]) -> None:
     x = torch.rand(1, 3, 4, 4)
     with pytest.raises(ValueError, match="interp_mode, padding_mode: expected one of bilinear, nearest, bicubic"):
         flow_warp(x, constant_flow(x, 0, 0), *modes)
+
+
+@pytest.mark.parametrize("padding_mode", ["zeros", "border", "reflection"])
+def test_a_flow_of_nan_spoils_the_gradient_and_does_not_crash(padding_mode):
+    weight = torch.ones((), requires_grad=True)
+    flow = weight * torch.full((1, 2, 16, 16), torch.nan)
+    flow_warp(torch.rand(1, 3, 16, 16, requires_grad=True), flow, padding_mode=padding_mode).sum().backward()
+    assert weight.grad.isnan()

@@ -59,6 +59,8 @@ def flow_warp(x: Tensor, flow: Tensor, interp_mode: str = "bilinear", padding_mo
     places = torch.addcmul(grid, flow.to(dtype), step).permute(0, 2, 3, 1)
     is_trained = torch.is_grad_enabled() and (x.requires_grad or places.requires_grad)
     device = x.device if in_graph else sampling_device(x.device, interp_mode, padding_mode, backward=is_trained)
+    if is_trained and device.type == "cpu" and padding_mode != "zeros":
+        places = places.nan_to_num()  # PyTorch's backward pass would crash, and the step could not be skipped
     warped = F.grid_sample(x.to(device, dtype), places.to(device), interp_mode, padding_mode, at_corners)
     return warped.to(x.device, x.dtype)
 

@@ -45,7 +45,7 @@ _ACCEPTED: dict[Finding, str] = {
     "unused_range": "images outside the stated value range",
     "replaced_name": "a model class that replaces internals of vsr",
     "unused_forward": "another inference in evaluation than in training",
-    "unapplied_option": "a model class that skips stated options",
+    "unapplied_option": "stated options that have no effect",
     "random_copy": "a copy of the network with random weights",
     "wrong_gradient": "a pooling gradient that is known to be computed wrongly",
     "edited_module": "code that is older than its stored copy",
