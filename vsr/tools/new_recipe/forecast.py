@@ -17,6 +17,7 @@ from vsr.engine.planning.hours_to_steps import run_seconds
 from vsr.engine.planning.speed_trial import measure_speed
 from vsr.ops import library
 from vsr.processes import logs
+from vsr.processes.errors import SharedError
 from vsr.utils.progress import duration_text
 
 log = logging.getLogger(__name__)
@@ -28,15 +29,17 @@ def refusal_of(file: Path) -> str:
     """Return the error with which a training would refuse the data; '' if none."""
     try:
         options = load_options(file)
-        with refusing(options.accept), logs.muted(logging.INFO):
+        with refusing(options.accept), logs.muted(logging.WARNING):
             val_set = dataset_of(options, "val")
             has_videos = any(row.reader.storage.video_of(row.files[0]) for row in some_images(val_set, 1))
             if has_videos:
                 options = _on_validation_files(options)
             sets = {"train": dataset_of(options, "train"), "val": val_set}
             check_sets(options, sets, OF_ONE_SET if has_videos else OF_THE_DATA)
-    except (ValueError, OSError) as error:
-        return str(error)
+    except SharedError as refusal:
+        return str(refusal)
+    except (ValueError, OSError) as error:  # it may be due to the stand-in files; ``training_time`` reports it
+        log.debug("could not check the data: %s", error)
     return ""
 
 

@@ -69,6 +69,3 @@ def _show_the_same(lq: Frame, gt: Frame) -> bool:
     if not one.std() or not other.std():
         return False
     return mismatch(one / one.std(), other / other.std(), np.eye(3)) < UNRELATED
-
-
-warn_of_lq_among = check_before_cutting
