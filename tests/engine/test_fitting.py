@@ -176,14 +176,15 @@ def own_terms():
 OWN = "model_type=OwnTerms"
 
 
-def test_the_sums_and_means_of_a_model_class_keep_their_gradient(tiny, tmp_path, memory, own_terms):
+@pytest.mark.parametrize("most", [1, 2])
+def test_the_sums_and_means_of_a_model_class_keep_their_gradient(tiny, tmp_path, memory, own_terms, most):
     own_terms.of = lambda error, step: {
         "own_sum": 1e-3 * error.square().sum(),
         "own_mean": error.square().mean(),
         "per_sample": 1e-3 * error.abs().sum() / len(error),
         "late_sum": 1e-3 * (step > 2) * error.abs().sum(),
     }
-    memory.most = 2
+    memory.most = most
     train(load_options(tiny, [*FIT, OWN]))
     memory.most = 99
     assert_like_the_recipe(tiny, tmp_path, "tiny", OWN)
@@ -202,17 +203,17 @@ def test_terms_with_random_numbers_are_told_apart(tiny, tmp_path, memory, own_te
 
 
 @pytest.mark.parametrize(
-    ("term", "most", "cause"),
+    ("term", "cause"),
     [
-        (lambda error: error.square().mean().sqrt(), 2, "the loss own, which is neither a sum nor a mean"),
-        (lambda error: error.mean(0).square().mean(), 2, "the loss own, which is neither a sum nor a mean"),
-        (lambda error: error.sum(), 1, "the terms of OwnTerms, which could not be tried"),
+        (lambda error: error.square().mean().sqrt(), "the loss own, which is neither a sum nor a mean"),
+        (lambda error: error.mean(0).square().mean(), "the loss own, which is neither a sum nor a mean"),
+        (lambda error: error.mean() if error.requires_grad else None, "OwnTerms, which could not be tried"),
     ],
 )
-def test_a_term_that_no_factor_mends_stops_a_smaller_batch(tiny, memory, own_terms, term, most, cause):
+def test_a_term_that_no_factor_mends_stops_a_smaller_batch(tiny, memory, own_terms, term, cause):
     own_terms.of = lambda error, _: {"own": term(error)}
     train(load_options(tiny, [*FIT, *BRIEF, OWN]))
-    memory.most = most
+    memory.most = 2
     with pytest.raises(ValueError, match=f"cannot give the recipe's gradient.*{cause}"):
         train(load_options(tiny, [*FIT, *BRIEF, OWN, "name=smaller"]))
 

@@ -3,6 +3,7 @@
 import functools
 import logging
 import sys
+from dataclasses import replace
 
 import pytest
 import torch
@@ -108,6 +109,13 @@ def test_a_recipe_is_shortened_by_a_fraction_and_not_by_its_steps():
         check_in_advance(load_options("train/EDVR/edvr_m_x4_reds", healthy))
     with pytest.raises(ValueError, match=r"last one, 1000, got 50000"):
         check_in_advance(load_options("train/EDVR/edvr_m_x4_reds", {"train.total_iter": 1000}))
+
+
+def test_the_class_of_a_fork_would_never_thaw_either(tiny):
+    options = load_options(tiny)
+    check_in_advance(replace(options, extra={"train": {"fix_flow": 8}}))
+    with pytest.raises(ValueError, match=r"train\.fix_flow: expected a step up to the last one, 8, got 9"):
+        check_in_advance(replace(options, extra={"train": {"fix_flow": 9}}))
 
 
 def test_a_later_stage_is_refused_before_the_first_one_trains(tiny, tmp_path):

@@ -24,6 +24,12 @@ _CONSEQUENCES = {
     "train.freeze.until": "the frozen parameters are never trained",
     "train.warmup_iter": "the learning rate never reaches its full value",
 }
+# The options that hold the step of thawing, as files spell them. A class of a fork reads the last two itself.
+_THAWS = {
+    "train.freeze.until": "train.freeze.until (tsa_iter, fix_flow)",
+    "extra.train.tsa_iter": "train.tsa_iter",
+    "extra.train.fix_flow": "train.fix_flow",
+}
 _WITH_OWN_RULE = (_SCHEDULER, "datasets.train.schedule.", "datasets.train.iters.", "train.net_d_init_iters")
 
 
@@ -33,17 +39,18 @@ def check_thawing(options: Options, *, steps_before: int | None = None) -> None:
     Args:
         steps_before: The length with which a run has begun. If that had the step, this start is to blame.
     """
-    train = options.training
-    until = train.freeze.until if train.freeze else None
-    # A run of one step is a trial that has no room for two phases, however its steps are scaled.
-    if until is not None and 1 < train.total_iter < until:
-        found(
-            "never_thawed",
-            f"train.freeze.until (tsa_iter, fix_flow): expected a step up to the last one, {train.total_iter}, got "
-            f"{until}, so the run would never train the frozen parameters. Shorten the recipe by --fraction instead of "
-            "train.total_iter, lower until, or set train.freeze: null. To keep them frozen, set until: null",
-            is_new=until <= (steps_before or 0),
-        )
+    last = options.training.total_iter
+    if last == 1:  # a trial that has no room for two phases, however its steps are scaled
+        return
+    for setting in step_options(options):
+        if setting.key in _THAWS and setting.value > last:
+            found(
+                "never_thawed",
+                f"{_THAWS[setting.key]}: expected a step up to the last one, {last}, got {setting.value}, so the run "
+                "would never train the frozen parameters. Shorten the recipe by --fraction instead of "
+                "train.total_iter, lower this step, or remove the freezing",
+                is_new=setting.value <= (steps_before or 0),
+            )
 
 
 def log_unreached(options: Options) -> None:

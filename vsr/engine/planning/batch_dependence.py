@@ -25,7 +25,7 @@ from vsr.models.support.criteria import terms_of_pair
 from vsr.models.support.own_code import replaces
 from vsr.processes import dist, logs
 from vsr.utils import torch_private
-from vsr.utils.memory import empty_cache
+from vsr.utils.memory import empty_cache, out_of_memory
 from vsr.utils.seeds import keeping_random_state, seed_torch
 
 TOLERANCE = 0.005  # of the value of a term; a GPU may round otherwise for another batch size
@@ -180,7 +180,7 @@ def _terms_of_step(model: RestorationModel, step: int, samples: Sequence[Batch])
         batch = augment_batch(augments, batch, (torch.initial_seed(), step, 0, 0), model.network_spec.flow_inputs)
         if model.frozen_teacher:
             batch = model.frozen_teacher.add_teacher_targets(batch)
-        return model.losses(outputs_of(model.forward(batch)), batch, step)
+        return model.losses(_outputs(model, batch, len(samples)), batch, step)
 
     model.network_g.train()  # some networks return their further outputs only then
     for module in model.network_g.modules():
@@ -189,6 +189,20 @@ def _terms_of_step(model: RestorationModel, step: int, samples: Sequence[Batch])
     with contextlib.suppress(RuntimeError), torch.no_grad():  # two samples then fit where one trains
         return terms()
     return terms()  # a term may take a gradient itself
+
+
+def _outputs(model: RestorationModel, batch: Batch, count: int) -> dict[str, Tensor]:
+    """Run the network on a batch of ``count`` samples; if they do not fit, on one after the other."""
+    try:
+        return outputs_of(model.forward(batch))
+    except (RuntimeError, MemoryError) as error:
+        if not out_of_memory(error):
+            raise
+    apart = []
+    for index in range(count):
+        one = {name: entry[index : index + 1] for name, entry in batch.items() if isinstance(entry, Tensor)}
+        apart.append(outputs_of(model.forward({**batch, **one})))
+    return {name: torch.cat([outputs[name] for outputs in apart]) for name in apart[0]}  # a scalar fails here
 
 
 def _kinds(terms_of: Terms, sample: Batch, device: torch.device) -> dict[str, Kind]:

@@ -91,9 +91,13 @@ def _check_gradient(phase: Phase, size: int, obstacles: list[str], candidates: l
     if phase.recipe_batch in candidates:
         cause = "its batch does not fit into the memory"
         remedy = "Save memory by train.checkpoint_activations, train.precision or a smaller gt_size"
+    elif phase.samples % phase.recipe_batch:
+        cause = f"its batch does not divide the {phase.samples} samples of a step"
+        remedy = "Change datasets.train.batch_size_per_gpu or train.reference_batch"
     else:
-        cause = f"{dist.world_size()} process(es) cannot take {phase.samples} samples in its batches"
-        remedy = f"Use a batch_size_per_gpu and a number of processes whose product divides {phase.samples}"
+        batches = phase.samples // phase.recipe_batch
+        cause = f"{dist.world_size()} processes cannot share the {phase.samples} samples of a step in its batches"
+        remedy = f"Start a number of processes that divides {batches}"
     found(
         "other_batch",
         f"train.fit_batch: cannot give the recipe's gradient, as {cause}: batches of {size} instead of "
