@@ -192,3 +192,12 @@ def test_a_batch_is_degraded_and_mixed_as_on_the_cpu_without_waiting(option, gpu
         changed = augment.apply(*uploaded, np.random.default_rng(0))
     assert not counts.waits
     torch.testing.assert_close([x.cpu() for x in changed], list(expected), rtol=0, atol=1.01 / 255)
+
+
+@pytest.mark.parametrize("name", ["BasicVSRPlusPlus", "EDVR", "FMANet", "NAFNet", "NAFSSR", "SPAN"])
+def test_in_bfloat16_the_picture_stays_in_float32(name, gpu):
+    network = build(name)
+    given = [x.cuda() for x in inputs(network, batch=1, multiples=(2, 2))]
+    with torch.no_grad(), torch.autocast("cuda", torch.bfloat16):
+        restored = first(network.cuda().train()(*given))
+    assert not restored.equal(restored.bfloat16().float())

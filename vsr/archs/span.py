@@ -200,11 +200,22 @@ class SPAN(Network):
     def forward(self, x: Tensor) -> Tensor:
         """Map images (b, num_in_ch, h, w), RGB in [0, 1], to (b, num_out_ch, upscale*h, upscale*w)."""
         check_images(x, self.num_in_ch)
-        shallow = self.conv_1((x - self.mean) * self.img_range if self.norm else x)
+        shallow = _in_float32(self.conv_1, (x - self.mean) * self.img_range if self.norm else x)
         first, _ = self.block_1(shallow)
         features = first
         for block in (self.block_2, self.block_3, self.block_4, self.block_5):
             features, _ = block(features)
         features, inner = self.block_6(features)
-        features = self.conv_cat(torch.cat((shallow, self.conv_2(features), first, inner), 1))
-        return self.upsampler(features)
+        features = _in_float32(self.conv_cat, torch.cat((shallow, self.conv_2(features), first, inner), 1))
+        return _in_float32(self.upsampler, features)
+
+
+def _in_float32(layer: nn.Module, x: Tensor) -> Tensor:
+    """Call a layer that carries the picture itself, as SPAN has no sum with its input, in float32 if a GPU trains it.
+
+    In bfloat16 these layers shift the colours, and the gradient of trained weights then points elsewhere.
+    """
+    if not (layer.training and x.is_cuda and torch.is_autocast_enabled("cuda")):
+        return layer(x)  # type: ignore[no-any-return]
+    with torch.autocast("cuda", enabled=False):
+        return layer(x.float())  # type: ignore[no-any-return]
