@@ -8,7 +8,7 @@ from kit import ROOT, assert_same_run
 
 from vsr.config import load_options
 from vsr.engine.train import train
-from vsr.models.support.replay import RELEASED
+from vsr.ops.replayable import RELEASED
 
 
 def test_the_files_that_may_be_replayed_are_marked_as_they_are():

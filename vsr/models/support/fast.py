@@ -10,6 +10,7 @@ from vsr.config import Options, TrainOptions
 from vsr.ops.build import BuildError, find_compiler
 from vsr.ops.compiling import WITHOUT_GRAPHS
 from vsr.ops.replaceable import written_class
+from vsr.ops.replayable import unknown_module
 from vsr.utils.precision import half_precision
 from vsr.weights.model_class import class_named
 
@@ -31,8 +32,6 @@ def with_chosen_speed(options: Options, network: nn.Module, device: torch.device
     train = options.train
     if train is None or AUTO not in (train.channels_last, train.compile):
         return options
-    from vsr.models.support.replay import unknown_module
-
     on_gpu = device.type == "cuda"
     is_known = on_gpu and unknown_module(network) is None
     if train.channels_last == AUTO:

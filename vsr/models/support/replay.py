@@ -5,10 +5,7 @@ decides beforehand whether a model may be replayed, and ``vsr.utils.cuda_graphs`
 """
 
 import contextlib
-import functools
-import json
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping, Sequence
-from pathlib import Path
 from typing import Any, TypeVar
 
 import torch
@@ -16,17 +13,14 @@ from torch import Tensor, nn
 from torch.optim import Optimizer
 
 from vsr.models.support import average, criteria, gradients
-from vsr.ops.replaceable import is_hooked, written_class
+from vsr.ops.replayable import advice, is_released, obstacle_in, says_so
 from vsr.utils.cuda_graphs import Graphs, is_capturing
-from vsr.utils.provenance import short_digest
-from vsr.utils.source_files import files_of, is_users
+from vsr.utils.source_files import is_users
 from vsr.utils.torch_private import foreach_copy_, tree_leaves
 
 Result = TypeVar("Result")
 Terms = dict[str, Tensor]
 
-ATTRIBUTE = "replayable"
-RELEASED = Path(__file__).with_name("replayable.json")  # written by scripts/mark_replayable.py
 # The files beside those of its class whose code a replay of a model records.
 OF_EVERY_STEP = (average.__name__, criteria.__name__, gradients.__name__, "vsr.models.support.adversary")
 
@@ -148,69 +142,13 @@ def _with_rates(groups: Sequence[dict[str, Any]], rates: Sequence[Tensor]) -> It
 
 
 def obstacle(model: object, parts: Iterable[nn.Module]) -> str | None:
-    """Return why the step of a model with these networks and losses must stay eager; None if it need not.
-
-    A replay runs no Python, and no trial can find an ``if step > 50000``. So code is replayed only if it is vsr's own,
-    unedited; or if its class itself says ``replayable = True``, which also vouches for the modules within.
-    """
+    """Return why the step of a model with these networks and losses must stay eager; None if it need not."""
     kind = type(model)
     if any(base.__module__.startswith("vsr.compat.") for base in kind.__mro__):
         return f"{kind.__name__} is a model class for BasicSR"
-    if not _says_so(kind) and not _is_released(kind, *OF_EVERY_STEP):
-        return _advice(kind)
+    if not says_so(kind) and not is_released(kind, *OF_EVERY_STEP):
+        return advice(kind)
     for part in parts:
-        if unknown := unknown_module(part, hooks_are_known=_says_so(kind)):
-            return _advice(written_class(unknown), hooked=_is_patched(unknown))
+        if found := obstacle_in(part, hooks_are_known=says_so(kind)):
+            return found
     return None
-
-
-def unknown_module(module: nn.Module, *, hooks_are_known: bool = False) -> nn.Module | None:
-    """Return the first module whose code is neither that of PyTorch and vsr, nor said to be ``replayable``."""
-    kind = written_class(module)
-    if _says_so(kind):
-        return None
-    if not _is_released(kind) or (_is_patched(module) and not hooks_are_known):
-        return module
-    found = (unknown_module(child, hooks_are_known=hooks_are_known) for child in module.children())
-    return next((unknown for unknown in found if unknown is not None), None)
-
-
-def _says_so(kind: type) -> bool:
-    return vars(kind).get(ATTRIBUTE) is True  # not inherited: a subclass has code of its own
-
-
-def _is_patched(module: nn.Module) -> bool:
-    return is_hooked(module) or "forward" in vars(module)
-
-
-def _advice(kind: type, *, hooked: bool = False) -> str:
-    if hooked:
-        code, owner = f"a hook of a {kind.__name__}", "the class of the network"
-    else:
-        code, owner = f"the code of {kind.__name__}", "that class"
-    return (
-        f"a replay would skip {code}. If it does the same in every step (no counter, no use of step, no random "
-        f"numbers of the host), add {ATTRIBUTE} = True to {owner}"
-    )
-
-
-def _is_released(kind: type, *further_modules: str) -> bool:
-    """Return whether a class and its bases are those of PyTorch and vsr, without edits or patches."""
-    methods = [getattr(kind, name, None) for name in ("forward", "losses")]
-    homes = [method.__globals__["__name__"] for method in methods if hasattr(method, "__globals__")]
-    modules = tuple(base.__module__ for base in kind.__mro__)
-    if any(map(is_users, [*modules, *homes])):
-        return False
-    return _are_unedited((*modules, *further_modules))
-
-
-@functools.cache
-def _are_unedited(modules: tuple[str, ...]) -> bool:
-    released = json.loads(RELEASED.read_text(encoding="utf-8"))
-    files = files_of([], modules)
-    return all(digest_of(text) == released.get(name) for name, text in files.items())
-
-
-def digest_of(text: str) -> str:
-    """Return the digest of a file of vsr, whatever its line ends are."""
-    return short_digest("\n".join(text.splitlines()).encode())
