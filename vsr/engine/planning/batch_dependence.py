@@ -144,7 +144,7 @@ def _kinds_of_losses(model: RestorationModel, sample: Batch) -> tuple[dict[str, 
         except Exception:  # it takes other tensors than two images
             is_complete = False
         is_complete &= not hasattr(criterion, "of_step")
-    known = {name: kind for name, kind in kinds.items() if kind != "unknown"}
+    known: dict[str, Kind] = {name: kind for name, kind in kinds.items() if kind != "unknown"}
     return known, is_complete and known == kinds
 
 
