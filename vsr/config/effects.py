@@ -61,6 +61,8 @@ def _compared(options: AnyOptions) -> Setting:
 def _differences(before: Setting, now: Setting) -> Iterator[Difference]:
     if before.value == now.value:
         return
+    if now.key == "train.precision" and now.value == "auto":  # a run stores its choice, and keeps it
+        return
     old = _plain(before.value)
     new = _plain(now.value)
     if old == new:

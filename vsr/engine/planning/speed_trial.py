@@ -34,6 +34,7 @@ from vsr.utils.trash import remove, remove_tree
 
 Item = TypeVar("Item")
 
+STEPS_UNTIL_REPLAY = 3  # with train.cuda_graph: an eager step, the comparison, and the last captures
 FEWEST = 2  # steps, or items of a validation set, that are timed after the first one
 WARM_UP = 0.25  # share of a trial that is not timed: it empties the queues that the workers have filled in advance
 VALIDATION_SHARE = 0.25  # of the trial's time
@@ -194,11 +195,12 @@ def _time_steps(model: RestorationModel, batches: Iterator[list[Batch]], steps: 
         model.skipped.item()  # wait for the device
         return (time.perf_counter() - began) / count, waited / count
 
-    first, _ = mean_times(1, 0)
+    first_steps = 1 if model.cuda_graphs is None else STEPS_UNTIL_REPLAY
+    first, _ = mean_times(first_steps, 0)
     if dist.any_process(first < WARM_UP * seconds):
         mean_times(1, WARM_UP * seconds)
     mean, waiting = mean_times(FEWEST, (1 - WARM_UP) * seconds)
-    return _Pace(step=mean, waiting=waiting, start=max(first - mean, 0), count=done)
+    return _Pace(step=mean, waiting=waiting, start=first_steps * max(first - mean, 0), count=done)
 
 
 class _Deadline(StopRequest):

@@ -61,4 +61,5 @@ def _is_same_stage(one: SweepRun, other: SweepRun, following: Options) -> bool:
     effects: list[Effect] = list(TRAINING)
     if isinstance(named, StageOptions) and named.weights == "best":
         effects.append("measurement")
-    return one.earlier is other.earlier and not differences(one.options, other.options, effects)
+    is_as_precise = one.options.training.precision == other.options.training.precision  # 'auto' differs from none
+    return one.earlier is other.earlier and is_as_precise and not differences(one.options, other.options, effects)
