@@ -30,6 +30,7 @@ EDVR = (
     "num_reconstruct_block: 1, hr_in: true, with_predeblur: true, with_tsa: false}"
 )
 MERGE = "network_g={type: MergeNet, num_feat: 4, num_block: 0}"
+DETAIL = "network_g={type: MergeNet, num_feat: 4, num_block: 0, keep_detail: true}"
 IMAGE = "network_g={type: SRVGGNetCompact, num_feat: 4, num_conv: 1, upscale: 1}"
 
 
@@ -225,7 +226,7 @@ def test_the_verdict_names_the_gain_and_the_flashes(gain, kept, words):
 def test_a_short_training_lowers_the_true_error_keeps_flashes_and_says_so(file, tmp_path, caplog):
     caplog.set_level("INFO")
     measured = [PSNR, "datasets.val.dataroot_gt=clean", "val.best.metric=neighbour_error"]
-    train(load_options(file, [MERGE, *measured, "train.total_iter=20"]))
+    train(load_options(file, [DETAIL, *measured, "train.total_iter=20"]))
     values = validations(tmp_path / "experiments/run")[20, "val"]
     psnr_of_the_input = -20 * math.log10(SIGMA)
     assert values["psnr"] > psnr_of_the_input + 4
@@ -238,7 +239,7 @@ def test_a_short_training_lowers_the_true_error_keeps_flashes_and_says_so(file, 
 
 @pytest.mark.slow
 def test_a_run_resumes_exactly(file, tmp_path, monkeypatch):
-    settings = [MERGE, "train.total_iter=4", "logger.save_checkpoint_freq=2"]
+    settings = [DETAIL, "train.total_iter=4", "logger.save_checkpoint_freq=2"]
     train(load_options(file, [*settings, "name=whole"]))
     interrupted(monkeypatch, load_options(file, [*settings, "name=parts"]), before=4)
     train(load_options(file, [*settings, "name=parts"]))
@@ -248,10 +249,10 @@ def test_a_run_resumes_exactly(file, tmp_path, monkeypatch):
 @pytest.mark.slow
 @pytest.mark.long
 def test_two_processes_validate_as_one_does(file, tmp_path):
-    status, output = run("train.py", "-opt", str(file), "--set", MERGE, world=2)
+    status, output = run("train.py", "-opt", str(file), "--set", DETAIL, world=2)
     assert status == 0, output
     assert output.count("that of the input") == 1
-    errors = [record.metrics["neighbour_error"] for record in run_test(load_options(file, [MERGE]))["val"]]
+    errors = [record.metrics["neighbour_error"] for record in run_test(load_options(file, [DETAIL]))["val"]]
     logged = validations(tmp_path / "experiments/run")[2, "val"]["neighbour_error"]
     assert logged == pytest.approx(sum(errors) / 5, rel=1e-4)
 

@@ -99,6 +99,7 @@ NAFNET = {"type": "NAFNet", "width": 8, "enc_blk_nums": [1, 2], "middle_blk_num"
         {"type": "GatedLKVSR", "num_feat": 16, "num_block": 1, "stable": True},
         {"type": "RelayLKVSR", "num_feat": 16, "num_block": 1, "period": 2},
         {"type": "MergeNet", "num_feat": 6, "num_block": 2, "num_in_ch": 2},
+        {"type": "MergeNet", "num_feat": 6, "num_block": 1, "keep_detail": True},
         {"type": "QuickDeblur", "num_feat": 32, "num_block": 2},
         {"type": "NanoVSR", "num_feat": 4, "num_blocks": 2},
         {"type": "NanoVSR", "num_feat": 4, "num_blocks": 1, "scale": 1, "deploy": True},

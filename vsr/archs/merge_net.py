@@ -4,7 +4,8 @@
 2. A tiny network weighs each neighbour by its difference from the centre, as burst cameras do (Hasinoff et al., 2016).
 3. A U-Net removes the noise that the mean has left.
 4. Where the centre frame differs from all neighbours by more than chance, it shows a brief event, and has the last say.
-5. The mean of each region is set to that of the centre frame, so that no brightness is lost or leaks from other frames.
+5. With ``keep_detail``, what was removed beyond the measured noise is picture, and goes back.
+6. The mean of each region is set to that of the centre frame, so that no brightness is lost or leaks from other frames.
 
 All neighbours are treated alike, so the network takes any number of them. It measures values in units of the noise, and
 clips none. Shapes: b batch, n neighbours, c channels, h w size of a frame.
@@ -18,6 +19,7 @@ from torch import Tensor, nn
 
 from vsr.archs.blocks import ResidualBlockNoBN, check_counts, check_positive
 from vsr.archs.matching_flow import box_mean, far_flow, local_mean
+from vsr.archs.noise_spectrum import NoiseSpectrum
 from vsr.interfaces import Network
 from vsr.ops.warp import flow_warp
 from vsr.registry import NETWORKS
@@ -140,6 +142,8 @@ class MergeNet(Network):
             for each channel. A checkpoint brings its own.
         far_motion: Follow motion of up to 56 pixels. false: of about three, which is faster, and truer for a scene that
             stands still in strong noise.
+        keep_detail: Remove no more than the noise, so that detail stays where no flow aligns the neighbours.
+            NoisyVideoModel measures that noise during training, and the weights keep it.
     """
 
     temporal = "window"
@@ -158,6 +162,7 @@ class MergeNet(Network):
         num_in_ch: int = 3,
         noise: float | Sequence[float] = USUAL_NOISE,
         far_motion: bool = True,
+        keep_detail: bool = False,
     ) -> None:
         super().__init__()
         check_positive(num_feat=num_feat, num_in_ch=num_in_ch)
@@ -172,6 +177,7 @@ class MergeNet(Network):
         self.agreement = nn.Sequential(_conv(5, 8), nn.ReLU(), _conv(8, 1))
         self.agreement[-1].get_parameter("weight").data *= 0.1  # training starts at the rule of ``DISTRUST``
         self.unet = UNet(2 * num_in_ch + 2, num_in_ch, num_feat, num_block)
+        self.spectrum = NoiseSpectrum(num_in_ch) if keep_detail else None
 
     def forward(self, x: Tensor) -> Tensor:
         """Map windows (b, t, c, h, w) of any odd length from 3 up to their centre frames, (b, c, h, w)."""
@@ -200,6 +206,8 @@ class MergeNet(Network):
         removed = centre - restored
         of_events = brief_events(differences) * _smoothed(removed)
         restored = restored + of_events.lerp(removed, sparks(removed.detach(), differences, weights.detach()))
+        if self.spectrum is not None and not self.training:  # in training, the targets get this detail
+            restored = restored + self.spectrum.excess(centre - restored, x[:, half].to(centre))
         restored = restored + _regional(centre - restored).clamp(-limit, limit)
         return (restored * self.noise).to(x.dtype).contiguous()
 

@@ -11,6 +11,9 @@ Dewil et al., WACV 2021). A sample of nine frames, for MergeNet:
 Such targets never show what only frame 0 has, so alone they would teach the network to erase it. Therefore its inputs
 get flashes, and it must return those of frame 0.
 
+Nor do they show the detail of frame 0 that no flow aligns, such as leaves and spray. For MergeNet with ``keep_detail``,
+the training measures the noise, and a target takes from frame 0 whatever differs by more than that.
+
 Shapes: b batch, t frames of a sample, c channels, h w size of a frame.
 """
 
@@ -26,7 +29,7 @@ from vsr.interfaces import NetworkSpec, OwnMetric, outputs_of, spec_of
 from vsr.models.restoration import Batch
 from vsr.models.support.flashes import discs, random_flashes
 from vsr.models.support.inference_parts import Totals
-from vsr.models.support.neighbours import Targets, middle, split, targets_of
+from vsr.models.support.neighbours import Targets, middle, split, targets_of, with_detail
 from vsr.models.video import VideoModel
 from vsr.processes import dist
 from vsr.registry import MODELS
@@ -75,6 +78,9 @@ class NoisyVideoModel(VideoModel):
 
     def losses(self, outputs: Mapping[str, Tensor], batch: Batch, step: int) -> dict[str, Tensor]:
         targets = self._targets(batch["lq"])
+        if isinstance(self.network_g, MergeNet) and self.network_g.spectrum is not None:
+            centres = _centre(batch["lq"])
+            targets = with_detail(targets, centres, self.network_g.spectrum, unit=self._unit)
         residual = targets.residual(outputs["restored"] / self._unit)
         # The square, because the mean of the noise is 0. Its median, which L1 finds, is not 0 in the dark.
         neighbours = (targets.trust * residual.square()).mean()

@@ -209,6 +209,7 @@ def merge_net(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
         "num_feat": shapes["unet.encoder.0.weight"][0],
         "num_block": count(shapes, r"unet\.decoder\.0\.(\d+)\."),
         **unless_rgb(shapes["noise"][0]),
+        **({"keep_detail": True} if "spectrum.sums" in shapes else {}),
     }
 
 

@@ -11,6 +11,7 @@ from torch import Tensor
 
 from vsr.archs.matching_flow import box_mean, far_flow, local_mean
 from vsr.archs.merge_net import USUAL_NOISE
+from vsr.archs.noise_spectrum import NoiseSpectrum
 from vsr.ops.warp import flow_warp
 
 SIDE = 15  # of the squares in which an error shows whether the flow is right
@@ -78,6 +79,25 @@ def targets_of(samples: Tensor, num_frame: int, *, far_motion: bool = True) -> T
     if far_motion:
         trust = trust * _is_fine_grained(difference, usable) ** 6
     return Targets(frames, whole - flow, trust)
+
+
+def with_detail(targets: Targets, centres: Tensor, spectrum: NoiseSpectrum, *, unit: Tensor | float) -> Targets:
+    """Measure the noise, and add to the targets what the centre frames (b, c, h, w) show beyond it.
+
+    Some of the centre's noise comes along, in the share that Wiener's filter would keep of that detail. So these
+    targets teach neither blur nor noise, also where they are misaligned.
+
+    Args:
+        unit: The divisor that the samples of the targets had.
+    """
+    difference = targets.residual(centres / unit) / USUAL_NOISE
+    pictures = _for_each(centres, difference)
+    usable = targets.trust > 0
+    spectrum.measure(difference, pictures, usable)
+    detail = USUAL_NOISE * spectrum.excess(difference, pictures, frames=2)
+    # The wider the margin, the less detail is found, and the more a target must be aligned to count.
+    doubt = 1 - 1 / spectrum.margin().square()
+    return Targets(targets.frames + detail, targets.rest, usable * targets.trust**doubt)
 
 
 def _is_fine_grained(difference: Tensor, usable: Tensor) -> Tensor:

@@ -201,6 +201,8 @@ def new_network(settings: Settings, pictures: Tensor, length: int, notes: list[s
     if is_measured and moving_share(frames / unit, later / unit) < MOVING:
         option["far_motion"] = False
         notes.append("the scene stands nearly still, so the network follows only small motion (far_motion: false)")
+    else:
+        option["keep_detail"] = True
     return Chosen(build_network(option), option, weights=None, rate=settings.rate)
 
 
