@@ -251,6 +251,11 @@ def test_the_caption_for_a_paper_names_a_single_seed_and_the_comments_keep_the_o
     assert r"% idea1: accepts idle\_steps" in make_table(runs).text("latex")
 
 
+def test_the_caption_for_a_paper_names_mixed_precision(tmp_path, capsys):
+    sweep_rows(tmp_path, capsys, {"idea1": {"options": {"train.precision": "bfloat16"}}})
+    assert "(seed 1), training used mixed precision (bfloat16)" in printed(read_runs(sorted(tmp_path.iterdir())))
+
+
 def test_the_summary_has_the_options_of_each_variant_once(tmp_path, capsys):
     changes = {name: {"options": WIDE} for name in ("idea0", "idea1")}
     _, text = sweep_rows(tmp_path, capsys, changes, varied=["network_g.width"])

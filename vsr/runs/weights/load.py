@@ -236,8 +236,8 @@ def convert(
     if isinstance(options, str | Path):
         options = load_options(options)
     stated = options.path.bgr_g if isinstance(options, Options) else None
-    weights = read_weights(path, param_key, averaged=_takes_average(path, options), bgr=bgr, foreign_bgr=stated)
-    weights = in_own_names(weights, str(path))
+    stored = read_weights(path, param_key, averaged=_takes_average(path, options), bgr=bgr, foreign_bgr=stated)
+    weights = in_own_names(stored, str(path))
     trained = _settings(path, options)
     weights = fitting_option(_network_option(options or trained.network, weights, str(path)), weights, str(path))
     if overwrite or not os.path.lexists(target):

@@ -97,11 +97,11 @@ def _fall_from_start(root: Path, options: Mapping[str, Any]) -> str:
     except (OSError, ValueError):
         return ""
     start = state.start
-    if start is None or start.definition != definition_of_start(state) or not state.history:
+    if start is None or start.definition != definition_of_start(state) or not (state.history and state.history_of):
         return ""
     if state.history[-1][0] < max(numbered_weights(root / names.MODELS), default=0):  # later weights may be better
         return ""
-    set_name, metric, *_ = state.history_of or ()
+    set_name, metric, _ = state.history_of
     if state.best is None:
         return f"{metric} on {set_name} was {start.value:.4f}, and has no finite value since"
     loss = start.value - state.best.value if start.definition.endswith("max") else state.best.value - start.value

@@ -87,6 +87,9 @@ def _origin(run: Run) -> Iterator[str]:
         yield f"results are from step {run.trained.step:,}, before the planned end of training"
     elif run.trained.step and not run.budget_note:  # whose note has the steps
         yield f"training took {run.trained.step:,} steps"
+    precision = (run.trained.record.options.get("train") or {}).get("precision", "float32")
+    if precision != "float32":
+        yield f"training used mixed precision ({precision})"
     part = next(iter(run.measured.values()), None)
     if not run.is_test:
         yield "results are from the last validation"
