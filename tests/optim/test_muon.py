@@ -121,7 +121,7 @@ from vsr.engine.train import train
 from vsr.processes import dist
 
 muon = ["train.optim_g={{type: Muon, lr: 1e-2}}", "train.fit_batch=true", "train.reference_batch=8"]
-frozen = ["train.freeze={{parts: first, until: 6}}", "accept=[random_frozen]"]
+frozen = ["train.freeze={{parts: first, until: 6}}", "accept=[random_frozen, never_thawed]"]
 for more in (["name=whole"], ["name=parts", "train.total_iter=4"], ["name=parts"]):
     train(load_options({str(tiny)!r}, [*muon, *frozen, *more]))  # a run compares its processes
 dist.shutdown()
