@@ -1,6 +1,6 @@
 """Samples per core-second of five recipes, on sets that are not in RAM, from PNG files and from their tiles.
 
-    python benchmarks/loader_rates.py PHOTOS     a folder of photos; takes two minutes, and needs Linux
+    python benchmarks/loader_rates.py PHOTOS     a folder of photos; takes some minutes, and needs Linux
 
 The frames are mosaics of the photos, 1280x720. `vsr data prepare` makes miniatures of REDS, GoPro and Flickr1024 of
 them, and each recipe reads its set through the training's loader, with one worker.
@@ -12,7 +12,7 @@ and without the pinning of memory for a GPU. "best" is from the tenth of the bat
 disturbed least. "moved" has the tiles of a set that was copied to another disk: there each file is read, to compare it
 with its copy.
 
-Claim: 125 samples of REDS for EDVR, 250 of GoPro and 375 of Flickr1024.
+Goal: 125 samples of REDS for EDVR, 250 of GoPro and 375 of Flickr1024.
 """
 
 import argparse
