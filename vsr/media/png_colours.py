@@ -169,7 +169,8 @@ def build_profile(primaries: Primaries, light: Array, *, grey: bool = False) -> 
     white, *colours = ([x, y, 1.0] for x, y in np.reshape(primaries, (4, 2)))
     curve = np.rint(light * 65535).astype(np.uint16)
     flat = np.ravel(colours).tolist()
-    profile = cms_profile("gray" if grey else "rgb", whitepoint=white, primaries=flat, transferfunction=curve)
+    kind, of_colours = ("gray", None) if grey else ("rgb", flat)
+    profile = cms_profile(kind, whitepoint=white, primaries=of_colours, transferfunction=curve)
     return profile[:24] + _DATE + profile[36:]
 
 
