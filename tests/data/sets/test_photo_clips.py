@@ -7,6 +7,7 @@ import skimage.data
 import torch
 
 from vsr.config import load_options
+from vsr.config.findings import refusing
 from vsr.engine.train import train
 from vsr.registry import DATASETS
 from vsr.utils.resize import imresize
@@ -100,7 +101,7 @@ def test_photos_of_16_bits_that_are_as_small_as_the_crop_work_at_any_speed(tmp_p
     ],
 )
 def test_bad_arguments_are_named(photos, arguments, message):
-    with pytest.raises(ValueError, match=message):
+    with refusing([]), pytest.raises(ValueError, match=message):
         clips(photos, **arguments)
 
 

@@ -6,6 +6,7 @@ import pytest
 import skimage.data
 import torch
 
+from vsr.config.findings import refusing
 from vsr.registry import DATASETS
 from vsr.utils.resize import imresize
 
@@ -96,5 +97,5 @@ def test_a_photo_of_16_bits_that_is_as_small_as_the_crop_works(tmp_path):
     ],
 )
 def test_bad_arguments_are_named(photos, arguments, message):
-    with pytest.raises(ValueError, match=message):
+    with refusing([]), pytest.raises(ValueError, match=message):
         pairs(photos, **arguments)

@@ -14,6 +14,7 @@ from vsr import build_network
 from vsr.config import load_options
 from vsr.data.build import dataset_of
 from vsr.engine.evaluation.sets import LoadedSet
+from vsr.tools.new_recipe.forecast import refusal_of
 from vsr.tools.new_recipe.option_file import SCALES, write_recipe
 from vsr.tools.prepare.check import check_data
 
@@ -340,9 +341,9 @@ def test_the_test_set_is_whole_and_its_clips_have_names():
     assert dataset_of(numbered, "train").clip_names == ["0", "1"]
 
 
-def test_gt_that_is_its_own_lq_gets_a_warning_and_fails_the_check():
+def test_gt_that_is_its_own_lq_is_announced_and_fails_the_check():
     write({"{clip}/{frame}": same})
-    said, options = new(lq="data")
-    assert "warning: the LQ files are the GT files" in said
+    _, options = new(lq="data")
+    assert "the LQ files are the GT files" in refusal_of(Path("mine.yml"))
     assert check_data(options)[0].problems[0].startswith("the LQ files are the GT files")
     assert all(result.ok for result in check_data(new()[1]))
