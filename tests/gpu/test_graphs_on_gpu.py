@@ -205,10 +205,9 @@ def test_replayed_steps_equal_eager_ones_through_all_that_happens_to_a_run(famil
         train(options)
     assert GIVES_UP not in caplog.text
     assert_same_run(place / "experiments" / "eager", place / "experiments" / "graph", STEPS)
-    launches, waits = min(mishaps.values(), key=lambda counts: counts[0].total())  # a step that captures nothing
-    assert not waits
-    assert launches["graph"] == 1 + options.training.accumulate
-    assert launches.total() <= 30
+    without_capture = [launches for launches, waits in mishaps.values() if not waits and launches["graph"]]
+    assert {launches["graph"] for launches in without_capture} == {1 + options.training.accumulate}
+    assert max(launches.total() for launches in without_capture) <= 30
 
 
 def train_both_ways(tiny, gpu, *overrides, replayed=(GRAPH,)):

@@ -5,6 +5,7 @@ unedited; or if its class itself says ``replayable = True``, which also vouches 
 """
 
 import functools
+import inspect
 import json
 from pathlib import Path
 
@@ -59,7 +60,7 @@ def advice(kind: type, *, hooked: bool = False) -> str:
 def is_released(kind: type, *further_modules: str) -> bool:
     """Return whether a class and its bases are those of PyTorch and vsr, without edits or patches."""
     methods = [getattr(kind, name, None) for name in ("forward", "losses")]
-    homes = [method.__globals__["__name__"] for method in methods if hasattr(method, "__globals__")]
+    homes = [method.__globals__["__name__"] for method in methods if inspect.isfunction(method)]
     modules = tuple(base.__module__ for base in kind.__mro__)
     if any(map(is_users, [*modules, *homes])):
         return False

@@ -126,7 +126,7 @@ def _is_fused(optimizer: Optimizer) -> bool:
 @contextlib.contextmanager
 def _with_rates(groups: Sequence[dict[str, Any]], rates: Sequence[Tensor]) -> Iterator[None]:
     """Give the groups their rates as tensors in this block, as a graph would keep a number. States keep numbers."""
-    before = [{name: group[name] for name in ("lr", "capturable") if name in group} for group in groups]
+    before = [dict(group) for group in groups]
     for group, rate in zip(groups, rates, strict=True):
         group["lr"] = rate
         if "capturable" in group:
