@@ -151,7 +151,7 @@ FAMILIES = {
     "NAFSSR": ("NAFSSR/nafssr_t_x4", "train.precision=bfloat16", "train.checkpoint_activations=true"),
     "BasicVSR++": ("BasicVSR/basicvsrpp_reds",),
     "FMA-Net": ("FMANet/stage2_reds_x4", "train.channels_last=true"),
-    "GAN": ("RRDBNet/esrgan_x4_div2k", "train.net_d_iters=2", "train.r1_reg_weight=1", "train.net_d_reg_every=3"),
+    "GAN": ("RRDBNet/esrgan_x4_div2k", "train.net_d_iters=2", "train.r1_reg_weight=1", "train.net_d_reg_every=2"),
     "memory": ("MemoryPrediction/unet_spatial_weight_pixsim_charades",),
     "ConvLSTM": ("ConvLSTM/convlstm_moving_mnist", "train.optim_g={type: Muon, lr: 1e-3}"),
 }
