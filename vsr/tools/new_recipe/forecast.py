@@ -30,11 +30,11 @@ def refusal_of(file: Path) -> str:
     try:
         options = load_options(file)
         with refusing(options.accept), logs.muted(logging.WARNING):
-            val_set = dataset_of(options, "val")
-            has_videos = any(row.reader.storage.video_of(row.files[0]) for row in some_images(val_set, 1))
-            if has_videos:
-                options = _on_validation_files(options)
-            sets = {"train": dataset_of(options, "train"), "val": val_set}
+            # Only a training set stores the frames of videos, so one of the validation files shows if there are any.
+            stand_in = dataset_of(_on_validation_files(options), "train")
+            has_videos = any(row.reader.storage.video_of(row.files[0]) for row in some_images(stand_in, 1))
+            train_set = stand_in if has_videos else dataset_of(options, "train")
+            sets = {"train": train_set, "val": dataset_of(options, "val")}
             check_sets(options, sets, OF_ONE_SET if has_videos else OF_THE_DATA)
     except SharedError as refusal:
         return str(refusal)
