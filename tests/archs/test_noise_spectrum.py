@@ -73,6 +73,12 @@ def test_black_frames_measure_nothing_and_then_nothing_is_put_back():
     assert not spectrum.excess(torch.randn(SHAPE), GREY).any()
 
 
+def test_grey_frames_that_are_stored_as_rgb_are_measured():
+    spectrum = measured(0, detail=2**0.5 * torch.randn(2, 1, 96, 96))
+    assert spectrum.typical.isfinite().all()
+    assert kept_share(spectrum, 3 * torch.randn(2, 1, 96, 96).expand(SHAPE)) > 0.8
+
+
 def test_targets_get_the_detail_of_the_centre_frame_but_not_its_noise():
     clean = leaves(side=96)
     sample = with_noise(clean)[None]

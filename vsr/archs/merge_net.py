@@ -31,6 +31,7 @@ SURROUNDINGS = 15  # side of the square whose mean is the brightness of a place
 DISTRUST = 6  # before any training, the odds of a neighbour fall with this power of its error
 CHANCE = 3  # standard deviations by which the centre frame may differ from its neighbours without an event
 SPARK = 5  # the same in squares of three pixels, which a few photons reach more easily
+OVERSHOOT = 1.2  # times the measured variance of the noise: what is removed beyond that is picture
 
 
 def _conv(channels: int, out_channels: int) -> nn.Conv2d:
@@ -207,7 +208,7 @@ class MergeNet(Network):
         of_events = brief_events(differences) * _smoothed(removed)
         restored = restored + of_events.lerp(removed, sparks(removed.detach(), differences, weights.detach()))
         if self.spectrum is not None and not self.training:  # in training, the targets get this detail
-            restored = restored + self.spectrum.excess(centre - restored, x[:, half].to(centre))
+            restored = restored + self.spectrum.excess(centre - restored, x[:, half].to(centre), times=OVERSHOOT)
         restored = restored + _regional(centre - restored).clamp(-limit, limit)
         return (restored * self.noise).to(x.dtype).contiguous()
 

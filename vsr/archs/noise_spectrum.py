@@ -11,6 +11,8 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
+from vsr.ops.pooling import padded_avg_pool
+
 BLOCK, STRIDE = 8, 4  # side and distance of the blocks of the cosine transform, in pixels
 RIM = (STRIDE,) * 4  # the padding that puts each pixel into four blocks
 AROUND = 5  # side of the square of blocks in which an energy is measured
@@ -64,7 +66,7 @@ class NoiseSpectrum(nn.Module):
 
         ratios = _around(_by_colour(energies)) / _by_colour(self._variances(picture))
         medians = _rows(ratios.where(counted, torch.nan)).nanquantile(0.5, 0).nan_to_num(1)
-        self.typical.lerp_(levels.sum() * medians.log(), 1 - MEMORY)
+        self.typical.lerp_(levels.sum() * medians.clamp(0.01, 100).log(), 1 - MEMORY)  # grey RGB has no colour
 
     def margin(self) -> Tensor:
         """Return how many times the noise may be stronger than in the quiet blocks: 1 for that of a sensor.
@@ -76,8 +78,8 @@ class NoiseSpectrum(nn.Module):
         unevenness = typical[-1] - IN_COLOUR * typical[0]
         return (CAUTION * unevenness).clamp(0, 5).exp()
 
-    def excess(self, difference: Tensor, picture: Tensor, *, frames: int = 1) -> Tensor:
-        """Return the part of a difference (b, c, h, w) that the noise of so many frames does not explain.
+    def excess(self, difference: Tensor, picture: Tensor, *, times: float = 1) -> Tensor:
+        """Return the part of a difference (b, c, h, w) that so many times the noise's variance does not explain.
 
         That is Wiener's filter: each frequency keeps the share of its local energy that lies above the noise.
         Before any noise was measured, the result is 0.
@@ -85,7 +87,7 @@ class NoiseSpectrum(nn.Module):
         with torch.autocast(difference.device.type, enabled=False):  # energies overflow in half precision
             frequencies = self._frequencies(F.pad(difference, RIM))
             is_whole = _block_means(F.pad(torch.ones_like(difference[:1, :1]), RIM)) == 1  # a cut has all frequencies
-            energies = _around(is_whole * frequencies.square()) / (frames * _around(is_whole.to(difference)) + 1e-8)
+            energies = _around(is_whole * frequencies.square()) / (times * _around(is_whole.to(difference)) + 1e-8)
             noise = self._variances(F.pad(picture, RIM, "replicate"))
             factor = self.margin()
             if difference.shape[1] > 1:  # where all colours are raised, the noise is stronger, as at a higher ISO
@@ -122,7 +124,7 @@ def _block_means(x: Tensor) -> Tensor:
 
 def _around(x: Tensor) -> Tensor:
     """Return the means of (b, ., y, x) over the blocks around each one."""
-    return F.avg_pool2d(x, AROUND, 1, AROUND // 2, count_include_pad=False)
+    return padded_avg_pool(x, AROUND, 1, AROUND // 2, count_include_pad=False)
 
 
 def _levels(picture: Tensor) -> Tensor:

@@ -94,6 +94,7 @@ def test_the_network_gets_the_noise_and_the_motion_of_a_stack(speed, far_motion)
     low, high = options.arrays.range
     assert options.network_g.args["noise"][0] * (high - low) == pytest.approx(50, rel=0.3)
     assert options.network_g.args.get("far_motion", True) == far_motion
+    assert options.network_g.args.get("keep_detail", False) == far_motion
 
 
 def test_too_few_frames_are_refused():

@@ -94,7 +94,7 @@ def with_detail(targets: Targets, centres: Tensor, spectrum: NoiseSpectrum, *, u
     pictures = _for_each(centres, difference)
     usable = targets.trust > 0
     spectrum.measure(difference, pictures, usable)
-    detail = USUAL_NOISE * spectrum.excess(difference, pictures, frames=2)
+    detail = USUAL_NOISE * spectrum.excess(difference, pictures, times=2)  # the noise of both frames
     # The wider the margin, the less detail is found, and the more a target must be aligned to count.
     doubt = 1 - 1 / spectrum.margin().square()
     return Targets(targets.frames + detail, targets.rest, usable * targets.trust**doubt)
