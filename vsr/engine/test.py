@@ -34,6 +34,7 @@ from vsr.ops import library
 from vsr.processes import dist, hangs
 from vsr.reports.summary import Results
 from vsr.reports.tracking.signs_of_life import breaking_silence
+from vsr.runs.source import check_loaded_code, files_of_run
 from vsr.utils.devices import describe_device
 from vsr.utils.records import Record
 
@@ -92,6 +93,7 @@ def run_test(
         contextlib.closing(ResultsFolder(options)) as folder,
         breaking_silence(lambda: "the test is still working"),
     ):
+        check_loaded_code(files_of_run(options))
         model = build_model(options, device, train=False)
         load_tested_weights(model, weights)
         with explaining_relative_paths(options, weights):
