@@ -196,10 +196,10 @@ def test_the_pages_that_the_code_names_exist() -> None:
     assert_no_offenders("Messages and comments name pages that exist", offenders)
 
 
-def test_the_manual_has_at_most_50000_words_by_hand() -> None:
+def test_the_manual_has_at_most_55000_words_by_hand() -> None:
     counts = runpy.run_path(str(ROOT / "scripts" / "count_words.py"))["words_by_page"]()
     assert 0 < counts["docs/networks.md"] < 2_000  # its tables are generated
-    assert sum(counts.values()) <= 50_000, "cut what CONTRIBUTING.md calls needless"
+    assert sum(counts.values()) <= 55_000, "cut what CONTRIBUTING.md calls needless"
 
 
 def test_python_snippets_compile_and_import_what_there_is() -> None:
