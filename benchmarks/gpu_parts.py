@@ -6,6 +6,7 @@ A part takes a device and whether sizes are reduced, and yields rows: dicts with
 """
 
 import gc
+import itertools
 import os
 import subprocess
 import sys
@@ -232,10 +233,10 @@ def restore(device: torch.device, *, reduced: bool) -> Iterator[Row]:
     """Restore the demo's clip with EDVR-M, x4, as `vsr restore` does: read, restored, encoded, joined."""
     sizes = {"reduced, to 256x144": (64, 36)} if reduced else {"to 720p": (320, 180), "to 1080p": (480, 270)}
     with tempfile.TemporaryDirectory() as folder:
-        for label, size in sizes.items():
+        for (label, size), flag in itertools.product(sizes.items(), ("", ", --fast")):
             network = restoration.edvr_m(device)
-            place = Path(folder, str(size[0]))
-            place.mkdir()
-            loop, whole = restoration.measure(network, size, 3 if reduced else 40, 1 if reduced else 2, place)
+            place = Path(tempfile.mkdtemp(dir=folder))
+            frames, rounds = (3, 1) if reduced else (120, 2)  # a whole segment, which pays for one trial
+            loop, whole = restoration.measure(network, size, frames, rounds, place, fast=bool(flag))
             more = {"the network alone": f"{loop:.3g} frames/s"}
-            yield {"what": f"EDVR-M x4, {label}", "value": whole, "unit": "frames/s", "more": more}
+            yield {"what": f"EDVR-M x4, {label}{flag}", "value": whole, "unit": "frames/s", "more": more}

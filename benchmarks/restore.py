@@ -65,7 +65,7 @@ def edvr_m(device: torch.device | str) -> torch.nn.Module:
 
 @torch.inference_mode()
 def measure(
-    network: torch.nn.Module, size: tuple[int, int], count: int, rounds: int, folder: Path
+    network: torch.nn.Module, size: tuple[int, int], count: int, rounds: int, folder: Path, *, fast: bool = False
 ) -> tuple[float, float]:
     """Return frames a second of a plain loop and of ``vsr restore``, the best of some rounds in turns.
 
@@ -73,6 +73,7 @@ def measure(
         size: Width and height of the frames that are restored.
         count: Frames.
         folder: For the clip and the results.
+        fast: ``vsr restore`` gets --fast.
     """
     source = folder / "in.mp4"
     write_clip(source, size, count)
@@ -83,7 +84,7 @@ def measure(
         for _ in restore_segment(network, clip, 0, len(clip)):
             pass
         middle = time.perf_counter()
-        restore_file(network, source, folder / f"{number}.mp4")
+        restore_file(network, source, folder / f"{number}.mp4", fast=fast)
         loop.append(middle - began)
         restored.append(time.perf_counter() - middle)
     return count / min(loop), count / min(restored)

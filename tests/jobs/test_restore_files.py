@@ -262,11 +262,11 @@ def test_a_finished_job_keeps_the_parts_of_a_later_one(tmp_path):
 def test_frames_are_resized_and_rounded_on_the_device_of_the_network(tmp_path, monkeypatch):
     seen = []
 
-    def to_levels(frame, bits):
+    def packed_levels(frame, bits):
         seen.append((frame.device.type, *frame.shape))
-        return np.zeros((*frame.shape[1:], 3), np.uint8)
+        return torch.zeros(*frame.shape[1:], 3, dtype=torch.uint8)
 
-    monkeypatch.setattr(chain, "to_levels", to_levels)
+    monkeypatch.setattr(chain, "packed_levels", packed_levels)
     source = VideoSource(write_video(tmp_path / "in.mp4", counting(2, 16, 16)))
     VideoJob(Doubled().to("meta"), source, tmp_path / "out.mp4", made_by="any", scale=3).run()
     assert seen == [("meta", 3, 48, 48)] * 2

@@ -121,6 +121,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="an extra input of the network: a folder, a video, one picture or array, or a number; may be repeated",
     )  # fmt: skip
     network.add_argument(
+        "--fast", action="store_true",
+        help="on a GPU: take half precision where a trial on the frames shows it harmless, and replay CUDA graphs",
+    )  # fmt: skip
+    network.add_argument(
         "--compile", action="store_true", help="use torch.compile; the start is slow, so use it for long jobs"
     )
 
@@ -264,15 +268,16 @@ def _log_device(device: "torch.device") -> None:
 def _jobs(given: argparse.Namespace, inputs: "Inputs", device: "torch.device") -> dict[str, "RestoreJob"]:
     """Return the job for each of the weights by a short label; there are several only in a preview."""
     from vsr.inference import Settings, Tiling
+    from vsr.inference.settings import speed_settings
     from vsr.jobs.job import OPTIONS, RestoreJob
 
     settings = Settings(
         device=device,
-        precision=given.precision,
         tiling=Tiling(given.tile, shrink=True, option="--tile"),
         self_ensemble=given.self_ensemble,
         exact=given.exact,
         compile=given.compile,
+        **speed_settings(given.precision, fast=given.fast),
     )
     options = {name: vars(given)[name] for name in OPTIONS if name != "weights"}
     options["extra"] = _extra_inputs(given.extra or [])

@@ -52,13 +52,18 @@ class _Decision:
 class Planner:
     """Chooses and holds the plan for one network.
 
+    Args:
+        free_graphs: Gives up the network's CUDA graphs, and returns whether that has freed memory.
+
     Attributes:
         tiling: The tiling of the settings; the planner makes its tiles smaller if it allows that.
         offload, resident: See ``Chunk``.
         verbose: Also log a plan that changes nothing.
     """
 
-    def __init__(self, spec: NetworkSpec, settings: Settings, trial: Trial) -> None:
+    def __init__(
+        self, spec: NetworkSpec, settings: Settings, trial: Trial, free_graphs: Callable[[], bool] = bool
+    ) -> None:
         self.tiling = settings.tiling or Tiling()
         self.offload = False
         self.resident = 0
@@ -66,6 +71,7 @@ class Planner:
         self._spec = spec
         self._settings = settings
         self._trial = trial
+        self._free_graphs = free_graphs
         self._decisions: dict[tuple[int, ...], _Decision] = {}
 
     # ---------------------------------------------------------------- the present plan
@@ -89,7 +95,8 @@ class Planner:
 
     def mosaic(self, partition: Partition, x: Tensor, *, streaming: bool = False) -> Mosaic:
         """Return an empty result for frames x. With ``streaming`` it is handed on at once, and never offloaded."""
-        dtype = None if self._settings.precision == "float32" else x.dtype  # not that of autocast
+        has_autocast = self._settings.precision != "float32" or (self._settings.half and x.is_cuda)
+        dtype = x.dtype if has_autocast else None
         device = CPU if self.offload and not streaming else None
         return Mosaic(partition, self._settings.output, dtype, device)
 
@@ -234,11 +241,13 @@ class Planner:
             empty_cache()  # outside the handler, because the error keeps the tensors of the failed attempt in memory
 
     def shrink_after_oom(self, error: BaseException, x: Tensor, *, loops: bool = False) -> None:
-        """Choose a plan that needs less after ``error``: first offloading for a loop, then tiles of half the side.
+        """Choose a plan that needs less after ``error``: no graphs, then offloading for a loop, then smaller tiles.
 
         Raises:
             The error, if it is not about memory or nothing may shrink; RuntimeError if nothing smaller is left.
         """
+        if out_of_memory(error) and self._free_graphs():
+            return
         tiling = self.tiling
         if not (tiling.shrink and out_of_memory(error)):
             raise error

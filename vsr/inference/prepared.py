@@ -4,15 +4,18 @@ import contextlib
 import logging
 import math
 import weakref
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Sequence
 from types import FunctionType
+from typing import Any
 
 import torch
 from torch import Tensor, nn
 
 from vsr.inference.complexity import macs_per_pixel
+from vsr.inference.extras import Inputs
+from vsr.inference.fast import Fast
 from vsr.inference.inputs import evaluating, explain_channels, frames_first
-from vsr.inference.settings import AnyNetwork, Settings, computing, fast_precision
+from vsr.inference.settings import AnyNetwork, Precision, Settings, computing, fast_precision
 from vsr.ops.compiling import compile_blocks
 from vsr.ops.folding import folded
 from vsr.ops.twins import accelerated, synchronized, with_weights
@@ -28,10 +31,13 @@ class PreparedNetwork:
 
     Args:
         network: The network, on its device, see ``on_device``.
+        fast: Its present choice applies.
     """
 
-    def __init__(self, network: AnyNetwork, settings: Settings) -> None:
+    def __init__(self, network: AnyNetwork, settings: Settings, fast: Fast | None = None) -> None:
         self._settings = settings
+        self._fast = fast
+        self._was_synchronized = False
         self._logged_precision = "float32"
         self._base = frames_first(folded(network))
         self.twin = accelerated(self._base)
@@ -39,21 +45,30 @@ class PreparedNetwork:
             compile_blocks(self.twin, self._base)
 
     @contextlib.contextmanager
-    def computing(self, x: Tensor) -> Iterator[None]:
-        """Let the twin compute on frames x in this block: in eval mode and in the precision of the settings."""
-        precision = self._settings.precision
+    def computing(self, x: Tensor, *, by_windows: bool = False) -> Iterator[None]:
+        """Let the twin compute on frames x in this block: in eval mode and in the precision of the settings.
+
+        Args:
+            by_windows: A ``FeatureCache`` calls it.
+        """
+        precision = (self._fast and self._fast.half) or self._settings.precision
         if precision == "auto":
             precision = fast_precision(self.twin, x.device)
-            if precision != self._logged_precision:
+            if precision != self._logged_precision and not (self._fast and x.is_cuda):  # that has its own line
                 self._logged_precision = precision
                 log.info("precision: auto has chosen %s, which is faster here than float32", precision)
         tiling = self._settings.tiling
         may_shrink = tiling is not None and tiling.shrink  # only then an error for lack of memory helps
+        replays = self._fast.replays if self._fast else None
+        # Code that may be replayed does not change, and copying its attributes may take longer than a replay.
+        is_current = replays is not None and self._was_synchronized
+        self._was_synchronized = True
         try:
             with (
                 torch.no_grad(),  # not inference_mode, whose tensors could never be used in training
                 evaluating(self._base),
-                synchronized(self.twin, self._base),
+                contextlib.nullcontext() if is_current else synchronized(self.twin, self._base),
+                replays.of(self.twin, by_windows=by_windows) if replays else contextlib.nullcontext(),
                 computing(precision, x.device),
                 without_spilling(x.device) if may_shrink else contextlib.nullcontext(),
             ):
@@ -62,6 +77,15 @@ class PreparedNetwork:
             if reason := explain_channels(self.twin, x):
                 raise ValueError(reason) from error
             raise
+
+    def try_out(self, batches: Sequence[Inputs], precision: Precision) -> list[Any]:
+        """Return the outputs for batches in a precision. A network that may keep states runs as a copy."""
+        is_stateless = self._fast is not None and self._fast.replays is not None
+        with torch.no_grad(), evaluating(self._base), synchronized(self.twin, self._base):
+            own = None if is_stateless or not isinstance(self._base, nn.Module) else _copy_of(self._base, _own_buffer)
+            network = self.twin if own is None else accelerated(own)
+            with computing(precision, batches[0].lq.device):
+                return [network(batch.lq, **batch.extras) for batch in batches]
 
 
 def work_per_pixel(network: AnyNetwork) -> float:
@@ -88,13 +112,17 @@ def on_device(network: AnyNetwork, device: torch.device | str | None) -> AnyNetw
     return own.to(device)
 
 
-def _copy_of(network: nn.Module) -> nn.Module | None:
+def _own_buffer(weight: Tensor) -> Tensor:
+    return weight.detach() if isinstance(weight, nn.Parameter) else weight.clone()
+
+
+def _copy_of(network: nn.Module, convert: Callable[[Tensor], Tensor] = Tensor.detach) -> nn.Module | None:
     """Return a copy whose weights share their memory with the network's until it moves; None if there can be none."""
     for layer in network.modules():
         for name, value in vars(layer).items():
             if isinstance(value, FunctionType) and hasattr(type(layer), name):
                 return None  # a function that replaces a method would still call the original layers
     try:
-        return with_weights(network, Tensor.detach)
+        return with_weights(network, convert)
     except (TypeError, RuntimeError):  # it holds a lock or an open file
         return None

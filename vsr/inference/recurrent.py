@@ -157,6 +157,20 @@ class States:
         self._before = self._now
         self._now = {}
 
+    def of_this_chunk(self) -> list[Tensor]:
+        """Return the tensors that the current chunk has saved."""
+        leaves = tree_leaves([part.of_branches for part in self._now.values()])
+        return [leaf for leaf in leaves if isinstance(leaf, Tensor)]
+
+    def widen(self) -> None:
+        """Convert the states of the chunk before from half precision to float32."""
+
+        def widened(tensor: Tensor) -> Tensor:
+            return tensor.float() if tensor.dtype in (torch.float16, torch.bfloat16) else tensor
+
+        for part in self._before.values():
+            part.of_branches = tree_map_only(Tensor, widened, part.of_branches)
+
     def load(self, part: int, x: Tensor) -> dict[str, Any]:
         known = self._before.get(part)
         if known is None or known.size != x.shape[-2:]:  # the first chunk, or the tiles have changed

@@ -12,7 +12,7 @@ from vsr.inference.descriptor import NetworkDescriptor
 from vsr.inference.inputs import describe
 from vsr.inference.recurrent import OnFrames
 from vsr.inference.runner import FrameSource, Runner
-from vsr.inference.settings import AHEAD, BEHIND, AnyNetwork, Precision, Settings, Tiling
+from vsr.inference.settings import AHEAD, BEHIND, AnyNetwork, Precision, Settings, Tiling, speed_settings
 from vsr.interfaces import Array
 from vsr.interfaces.network_io import Extras
 from vsr.utils.levels import check_finite, to_levels
@@ -43,7 +43,8 @@ def restore(
     self_ensemble: bool = False,
     tiling: Tiling | None = None,
     device: torch.device | str | None = None,
-    precision: Precision = "float32",
+    precision: Precision | None = None,
+    fast: bool = False,
     **extras: Any,
 ) -> Any:
     """Restore every frame of a video, in order.
@@ -73,7 +74,9 @@ def restore(
         tiling: Instead of tile and tile_overlap: tiles that shrink if memory is insufficient.
         device: Device to compute on; a module is copied there. None: that of the network's parameters.
         precision: 'float32', 'tf32' (GPUs only), 'bfloat16' or 'float16'; 'auto': the fastest with a loss below 0.01
-            dB, see ``vsr.inference.settings.fast_precision``.
+            dB, see ``vsr.inference.settings.fast_precision``. None: float32.
+        fast: On a GPU, replay calls that repeat as CUDA graphs. Unless ``precision`` names one, also take half
+            precision where a trial shows it harmless for a result of 8 bits; see ``vsr.inference.fast``.
         extras: The network's ``extra_inputs``. One that is laid out like ``frames`` has an entry for each frame; a
             single image (c, h, w) serves all. Images of the size of the frames or of the result are padded, tiled and
             flipped with the frames, and uint8 becomes [0, 1]. A number arrives as a batch of one, a tensor (1,), as
@@ -101,7 +104,7 @@ def restore(
         tiling=tiling or Tiling(tile, tile_overlap),
         self_ensemble=self_ensemble,
         device=device,
-        precision=precision,
+        **speed_settings(precision, fast=fast),
     )
     runner = Runner(network, settings)
     if isinstance(frames, Tensor):
@@ -186,6 +189,7 @@ def _like_the_first(runner: Runner, frames: Iterable[Any], extras: Extras) -> It
             is_array = isinstance(frame, np.ndarray)
             if not first:
                 first.append(frame if is_array else None)
+                runner.keep_bits(16 if is_array and frame.dtype == np.uint16 else 8)
             yield to_tensor(frame) if is_array else frame
 
     count = len(frames) if isinstance(frames, Sized) else None

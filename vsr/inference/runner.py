@@ -5,6 +5,7 @@ import itertools
 import logging
 import sys
 import weakref
+from collections import deque
 from collections.abc import Hashable, Iterable, Iterator, Sequence, Sized
 from functools import partial
 from pathlib import Path
@@ -13,10 +14,12 @@ from typing import Any, Protocol, cast
 import torch
 from torch import Tensor
 
+from vsr.inference.bus import downloaded
 from vsr.inference.chunks import Cut, cut_clip, even_borders, overlapping, separately, windows
 from vsr.inference.descriptor import NetworkDescriptor, RunMode, describe_network
 from vsr.inference.estimate import TrialResult
 from vsr.inference.extras import Inputs, extras_between, with_extras
+from vsr.inference.fast import Fast
 from vsr.inference.inputs import Moved, arguments_of, check_restores, device_of
 from vsr.inference.plan import Planner
 from vsr.inference.prepared import PreparedNetwork, on_device, work_per_pixel
@@ -32,7 +35,7 @@ from vsr.inference.recurrent import (
     stronger_fades,
 )
 from vsr.inference.runaway import AFRESH, RunawayError, RunawayWatch, Warned
-from vsr.inference.settings import AnyNetwork, Settings
+from vsr.inference.settings import AnyNetwork, Precision, Settings
 from vsr.inference.shortcuts import FeatureCache
 from vsr.inference.tiles import select_output
 from vsr.interfaces import Chunk, WindowNetwork
@@ -45,6 +48,8 @@ from vsr.utils.memory import empty_cache
 CHUNK = 60  # frames of a segment at a time, with the context frames
 FEWEST = 2  # restored frames of the shortest chunk
 SHORT = 15  # frames of BasicVSR's training clips; clips up to this length need no stabilisation
+
+Batch = tuple[Inputs, Sequence[Hashable] | None]  # with the keys of a ``FeatureCache``
 
 
 class FrameSource(Protocol):
@@ -77,21 +82,29 @@ class Runner:
 
         self._on_device = on_device(self.descriptor.network, settings.device)
         self.device = device_of(self._on_device, settings.device)
-        self._prepared = PreparedNetwork(self._on_device, settings)
+        self._fast = Fast(self._on_device, self.spec, settings) if settings.fast else None
+        self._prepared = PreparedNetwork(self._on_device, settings, self._fast)
         self._forms: dict[tuple[bool, float | None], PreparedNetwork] = {(False, None): self._prepared}  # see _use
         self._warned = Warned()
         runner = weakref.proxy(self)  # a reference cycle would keep the memory of the twin and of the cache
-        self._planner = Planner(self.spec, settings, lambda *trial: runner._trial(*trial))
+        free_graphs = self._fast.free_graphs if self._fast else bool
+        self._planner = Planner(self.spec, settings, lambda *trial: runner._trial(*trial), free_graphs)
         self.tiling = self._planner.tiling
         self._loop: LoopRunner | None = None
         self._cache: FeatureCache | None = None
         if self.temporal == "window" and self.descriptor.mode is RunMode.CACHED_WINDOWS:
             self._cache = FeatureCache(cast(WindowNetwork, self.network))
+        self._cached_half: Precision | None = None  # in which the features in the cache were computed
 
     @property
     def network(self) -> AnyNetwork:
         """The twin that runs."""
         return self._prepared.twin
+
+    def keep_bits(self, bits: int) -> None:
+        """State how many bits of the next results the caller keeps; ``settings.half`` applies only to 8."""
+        if self._fast:
+            self._fast.result_bits = bits
 
     def run(
         self, x: Tensor, keys: Sequence[Hashable] | None = None, extras: Extras | None = None, *, watched: bool = True
@@ -107,7 +120,9 @@ class Runner:
         self._check_extras(extras)
         inputs = Inputs.of_batch(x, extras, self.spec.scale)
         self._announce(inputs, frames=len(x) * (x.shape[1] if self.temporal == "clip" else 1))
-        restored = self._run(inputs, keys)
+        if self._fast:
+            self._fast.begin(len(x))
+        [restored] = self._run_each([(inputs, keys)])
         watch = self._new_watch(Warned()) if watched else None
         if watch:
             watch.clips(restored, inputs)
@@ -135,9 +150,12 @@ class Runner:
         moved = self._moved(frames)
         if isinstance(frames, Sized):
             count = len(frames)
+        if self._fast:
+            self._fast.begin(count)
+        deliver = _downloaded if self._fast and count != 1 else _delivered
         inputs = map(partial(self._announce, times=count or 1), with_extras(moved, extras, self.spec, count))
         if self.temporal != "clip":
-            return _delivered(self._restore_each(inputs), moved)
+            return deliver(self._restore_each(inputs), moved)
         if self._loop and chunk:  # only a clip in one chunk restores its last frames with it: they need more memory
             borders = itertools.count(0, chunk - overlap)
             behind = self._loop.loop.context
@@ -147,7 +165,7 @@ class Runner:
         else:
             cuts = overlapping(inputs, chunk, overlap)
         watch = self._new_watch(Warned(name=name))
-        return _delivered(self._restore_chunks(cuts, watch), moved)
+        return deliver(self._restore_chunks(cuts, watch), moved)
 
     def segment(
         self,
@@ -173,6 +191,8 @@ class Runner:
         self._planner.verbose = True
         takes_clips = self.temporal == "clip"
         self._start(extras, stabilize=takes_clips and total > SHORT and not settings.exact)
+        if self._fast:
+            self._fast.begin()
         if first == 0 or total != self._warned.length:  # another clip
             self._warned = Warned(length=total)
         watch = self._new_watch(self._warned)
@@ -199,8 +219,7 @@ class Runner:
         start = max(0, min(first - half, total - self.num_frame))  # windows at the clip's ends need all frames there
         end = min(total, max(stop + half, self.num_frame))
         moved, inputs = self._read(clip, extras, start, end)
-        restored = self._restore_each(inputs, first, start)
-        return _delivered(itertools.islice(restored, stop - first), moved, report)
+        return _delivered(self._restore_each(inputs, first, start, stop - first), moved, report)
 
     # ---------------------------------------------------------------- calls of the network
 
@@ -209,12 +228,15 @@ class Runner:
         x = inputs.lq
         frames = x.shape[1] if self.temporal == "clip" else 1
         self._planner.fit(inputs, [frames])
+        if self._fast and self._cache and self._fast.half != self._cached_half:
+            self._cached_half = self._fast.half
+            self._cache.clear()
         while True:
             partition = self._planner.partition(x)  # without tiles and self-ensemble, the only part is the whole frame
             mosaic = self._planner.mosaic(partition, x)  # joins the results of the parts
             cache = self._cache if self._planner.is_whole else None  # tiles are for little memory
             try:
-                with self._prepared.computing(x):
+                with self._prepared.computing(x, by_windows=cache is not None):
                     for part, part_inputs in partition.cut(inputs):
                         if cache:
                             mosaic.add(part, cache(part_inputs.lq, keys, part_inputs.extras))
@@ -228,24 +250,48 @@ class Runner:
                 self._cache.clear()
             empty_cache()  # outside the handler, because the error keeps the tensors of the failed attempt in memory
 
-    def _restore_each(self, frames: Iterable[Inputs], first: int = 0, start: int = 0) -> Iterator[Tensor]:
+    def _run_each(self, batches: Iterable[Batch]) -> Iterator[Tensor]:
+        """Restore batches lazily; one whose result has overflowed in half precision is restored again."""
+        fast = self._fast
+        if fast is None:
+            return itertools.starmap(self._run, batches)
+        remaining = iter(batches)
+        recent: deque[tuple[int, Batch]] = deque(maxlen=2)  # a result is checked while the next one is computed
+
+        def attempt(done: int) -> Iterator[Tensor]:
+            again = [batch for number, batch in recent if number >= done]
+            for number, (inputs, keys) in enumerate(itertools.chain(again, remaining), done):
+                recent.append((number, (inputs, keys)))
+                fast.choose(inputs, self._try_out)
+                yield self._run(inputs, keys)
+
+        return fast.without_overflow(attempt)
+
+    def _restore_each(
+        self, frames: Iterable[Inputs], first: int = 0, start: int = 0, count: int | None = None
+    ) -> Iterator[Tensor]:
         """Restore single frames, or each from its window, from number ``first`` on; ``frames`` begin with ``start``."""
         with_keys = ((object(), frame) for frame in frames)  # by its key, the cache finds the features of a frame
-        for window in windows(with_keys, self.num_frame, self.settings.padding, first=first, start=start):
-            keys, members = zip(*window, strict=True)
-            sample = members[0] if self.temporal == "image" else Inputs.stack(members)
-            inputs = sample.as_batch()
-            yield self._checked(self._run(inputs, keys), inputs.lq)[0]  # no name holds it: a photo has gigabytes
 
-    def _checked(self, result: Tensor, x: Tensor) -> Tensor:
+        def batches() -> Iterator[Batch]:
+            for window in windows(with_keys, self.num_frame, self.settings.padding, first=first, start=start):
+                keys, members = zip(*window, strict=True)
+                sample = members[0] if self.temporal == "image" else Inputs.stack(members)
+                yield sample.as_batch(), keys
+
+        restored = self._run_each(itertools.islice(batches(), count))
+        yield from map(self._only_sample, restored)  # no name holds a result: a photo has gigabytes
+
+    def _only_sample(self, result: Tensor, frames: int = 1) -> Tensor:
+        """Return the result of a batch of one without that axis; raise ValueError if it has another form."""
         if self.temporal == "clip":
             form = "all frames (1, t, 3, h, w)"
-            has_form = result.dim() == 5 and result.shape[1] == x.shape[1]
+            has_form = result.dim() == 5 and result.shape[1] == frames
         else:
             form = "one frame (1, 3, h, w)"
             has_form = result.dim() == 4
         if has_form:
-            return result
+            return result[0]
         if self.settings.output != "restored":
             form = form.replace("3", "c")
             raise ValueError(f"output '{self.settings.output}': expected {form}, got {tuple(result.shape)}.")
@@ -362,11 +408,19 @@ class Runner:
         keep = range(first - seen.start, kept.stop - seen.start)
         inputs = frames.as_batch()
         if self._loop is None:
-            yield from separately(self._checked(self._run(inputs), inputs.lq)[0, keep.start : keep.stop])
+            [restored] = self._run_each([(inputs, None)])
+            yield from separately(self._only_sample(restored, len(frames.lq))[keep.start : keep.stop])
             return
         chunk = Chunk(range(kept.start - seen.start, len(seen)), keep, start=seen.start - origin)
         chunk.forward_only = not keep and self.descriptor.warms_up_forward_only
-        yield from self._loop.continued(inputs, chunk, states, progress)
+        loop = self._loop
+
+        def attempt(done: int) -> Iterator[Tensor]:
+            return itertools.islice(loop.continued(inputs, chunk, states, progress), done, None)
+
+        if self._fast:
+            self._fast.choose(inputs, self._try_out)
+        yield from self._fast.without_overflow(attempt, states) if self._fast else attempt(0)
         states.end_chunk()
 
     def _restore_exactly(
@@ -387,6 +441,8 @@ class Runner:
             return iter(())
         moved, [frame] = self._read(clip, extras, 0, 1)
         as_clip = frame.as_batch().as_batch()
+        if self._fast:
+            self._fast.choose(as_clip, self._try_out)
         lengths = [self.settings.chunk] if self.settings.chunk else exact.chunk_lengths(folder)
         length = self._planner.fit(as_clip, lengths, loops=True, exact=True)
 
@@ -414,7 +470,9 @@ class Runner:
             stable = stabilized(self._on_device, fade)
             if fade is None:  # a stronger one has its own line
                 log_stabilizing(stable, self._on_device)
-            self._forms[stabilize, fade] = PreparedNetwork(stable, self.settings)
+            self._forms[stabilize, fade] = PreparedNetwork(stable, self.settings, self._fast)
+        if self._fast and self._fast.replays and self._prepared is not self._forms[stabilize, fade]:
+            self._fast.replays.graphs.forget()
         self._prepared = self._forms[stabilize, fade]
         if self.temporal == "clip" and self.descriptor.mode is RunMode.LOOP:
             self._loop = LoopRunner(self._prepared, self._planner)
@@ -434,7 +492,17 @@ class Runner:
                 mosaic.add(part, self.network(part_inputs.lq, **part_inputs.extras))
             return mosaic.result()
 
-    def _eagerly(self) -> contextlib.AbstractContextManager[Any]:
+    def _try_out(self, batches: Sequence[Inputs], precision: Precision) -> Tensor:
+        with self._uncompiled():
+            return select_output(self._prepared.try_out(batches, precision)[-1], self.settings.output)
+
+    @contextlib.contextmanager
+    def _eagerly(self) -> Iterator[None]:
+        """Compute without compiling, graphs and half precision: a plan must also hold after an overflow."""
+        with self._uncompiled(), self._fast.paused() if self._fast else contextlib.nullcontext():
+            yield
+
+    def _uncompiled(self) -> contextlib.AbstractContextManager[Any]:
         return torch.compiler.set_stance("force_eager") if self.settings.compile else contextlib.nullcontext()
 
     def _check_extras(self, extras: Extras) -> None:
@@ -500,3 +568,13 @@ def _delivered(restored: Iterator[Tensor], moved: Moved, report: OnFrames | None
         return frame.to(moved.home)
 
     return map(deliver, restored)  # a generator would hold the last frame
+
+
+def _downloaded(restored: Iterator[Tensor], moved: Moved) -> Iterator[Tensor]:
+    """Like ``_delivered``, but a frame goes from a GPU to the host while the next one is computed."""
+    for first in restored:  # only now it is known where the frames came from
+        frames = itertools.chain([first], restored)
+        if first.is_cuda and moved.home.type == "cpu":
+            yield from (frame for [frame] in downloaded(zip(frames)))
+        else:
+            yield from _delivered(frames, moved)

@@ -48,6 +48,8 @@ class Settings:
         compile: Run the network through torch.compile; for recurrent and window networks, their blocks.
         output: The name of the network's output to return; see ``vsr.interfaces.outputs_of``.
         unbounded: The frames are measurements, which may lie far outside [0, 1]; see ``arrays.unbounded``.
+        fast: On a GPU, replay calls that repeat as CUDA graphs, and move frames while the next one is computed.
+        half: With ``fast``: half precision replaces ``precision`` where a trial shows it harmless.
     """
 
     padding: str = "reflection_circle"
@@ -63,12 +65,21 @@ class Settings:
     compile: bool = False
     output: str = "restored"
     unbounded: bool = False
+    fast: bool = False
+    half: bool = False
 
     def __post_init__(self) -> None:
         if self.precision not in PRECISIONS:
             raise ValueError(f"precision: expected one of {', '.join(PRECISIONS)}, got {self.precision!r}.")
+        if self.half and not self.fast:
+            raise ValueError("half: expected it only with fast, got it alone. Add fast=True.")
         if self.tiling is not None:
             check_tile(self.tiling.tile, self.tiling.overlap)
+
+
+def speed_settings(precision: Precision | None, *, fast: bool) -> dict[str, Any]:
+    """Return the fields of ``Settings`` for these two options. A precision that the user states is kept."""
+    return {"precision": precision or "float32", "fast": fast, "half": fast and precision in (None, "auto")}
 
 
 def check_tile(tile: int, overlap: int) -> None:

@@ -180,7 +180,7 @@ class FeatureCache:
             return self.features(x, frame_keys, for_extract)
 
         with contextlib.ExitStack() as replacement:
-            replacement.enter_context(_extracting_with(network, cached_extract))
+            replacement.enter_context(replacing(network, "extract", cached_extract))
             return network.forward(x, **extras)
 
     def features(self, x: Tensor, keys: Sequence[Hashable], for_extract: Extras) -> list[Tensor]:
@@ -220,16 +220,16 @@ class FeatureCache:
 
 
 @contextlib.contextmanager
-def _extracting_with(network: WindowNetwork, extract: Callable[..., list[Tensor]]) -> Iterator[None]:
-    """Replace the network's ``extract`` in this block."""
-    own = vars(network).get("extract")
-    vars(network)["extract"] = extract
+def replacing(module: nn.Module, name: str, method: Callable[..., Any]) -> Iterator[None]:
+    """Replace a method of a module in this block."""
+    own = vars(module).get(name)
+    vars(module)[name] = method
     try:
         yield
     finally:
-        del vars(network)["extract"]
+        del vars(module)[name]
         if own is not None:
-            vars(network)["extract"] = own
+            vars(module)[name] = own
 
 
 def _state(frames: Tensor) -> Hashable:

@@ -17,6 +17,7 @@ from torch import Tensor
 from torch.nn import functional as F
 
 from vsr.inference import AnyNetwork, FrameSource, NetworkDescriptor, Runner, Settings, Tiling
+from vsr.inference.bus import downloaded, upload_aside
 from vsr.inference.inputs import upload
 from vsr.interfaces import Array
 from vsr.jobs.comparison import Frames
@@ -28,7 +29,7 @@ from vsr.media.arrays import to_unit_range
 from vsr.media.colour import is_grey
 from vsr.media.pictures import Picture
 from vsr.utils.background import working_ahead
-from vsr.utils.levels import check_finite, extremes_sum, in_unit_range, to_levels
+from vsr.utils.levels import check_finite, extremes_sum, in_unit_range, packed_levels
 
 log = logging.getLogger(__name__)
 
@@ -166,13 +167,17 @@ class Chain:
         """
         if self._video_range:
             source = _InRange(source, self._video_range)
-        tensors = _Tensors(source, self.runners[0].device, is_rgb=self.feed.bands is None)
+        device = torch.device(self.runners[0].device or "cpu")
+        overlaps = self.settings.fast and device.type == "cuda"
+        tensors = _Tensors(source, device, is_rgb=self.feed.bands is None, overlaps=overlaps)
         clip: FrameSource = tensors
         stages = []
         extremes: list[Tensor] = []  # of each result of any network, until they are checked
         for number, (runner, meter) in enumerate(zip(self.runners, self._meters, strict=True), 1):
             extras = self.feed.extras_of(runner.descriptor)
             fitting = self._fitting_runner(runner, source, segment)
+            for each in fitting.runners if isinstance(fitting, GreyRunner) else [fitting]:
+                each.keep_bits(bits)
             clip = _Restored(fitting, clip, extras, meter, extremes, features and features / f"network{number}")
             clip.unbounded = self.settings.unbounded
             stages.append(clip)
@@ -181,7 +186,8 @@ class Chain:
         last.features = features
         last.report = report
 
-        def rounded() -> Iterator[Array]:
+        def rounded() -> Iterator[tuple[Tensor, Tensor]]:
+            """Yield the pixels of each frame, and the extremes of the results that led to it, on the device."""
             for number, frame in zip(segment, last.restore(segment), strict=True):
                 frame = resize(frame[None], *size)[0]
                 if self._video_range:
@@ -191,15 +197,21 @@ class Chain:
                         self._log_grey(number)
                     frame = _luma(frame)
                 if bits == FLOAT_BITS:
-                    picture = _to_floats(frame[:1] if tensors.has_one_band else frame)
+                    pixels = (frame[:1] if tensors.has_one_band else frame).permute(1, 2, 0).contiguous()
                 else:
-                    picture = to_levels(_as_rgb(frame) if self.feed.bands else frame, bits)
-                # Only now: a GPU has had to finish the picture, so the check does not make it wait.
-                check_finite(torch.stack(extremes), f"frame {number + 1} of the result")
+                    pixels = packed_levels(_as_rgb(frame) if self.feed.bands else frame, bits)
+                yield pixels, torch.stack(extremes)
                 extremes.clear()
-                yield picture
 
-        return last.meter.timed(rounded())
+        def checked() -> Iterator[Array]:
+            arrived = downloaded(rounded()) if overlaps else rounded()
+            for number, (pixels, its_extremes) in zip(segment, arrived, strict=True):
+                picture = pixels.cpu().numpy()
+                # Only now: a GPU has had to finish the picture, so the check does not make it wait.
+                check_finite(its_extremes, f"frame {number + 1} of the result")
+                yield picture if bits == FLOAT_BITS else picture.view(f"uint{bits}")
+
+        return last.meter.timed(checked())
 
     def _fitting_runner(self, runner: Runner, source: Frames | SomeFrames, segment: range) -> Runner | GreyRunner:
         """Return a runner that takes the frames of a segment, even if they are RGB and its network is grey."""
@@ -342,15 +354,17 @@ class _Tensors:
 
     Args:
         is_rgb: The network takes RGB, to which arrays of one band are expanded; False: it takes bands as they are.
+        overlaps: The frames go to a GPU while it computes, and also 16 bits go as integers.
     """
 
-    def __init__(self, source: Frames | SomeFrames, device: torch.device | str | None, *, is_rgb: bool) -> None:
+    def __init__(self, source: Frames | SomeFrames, device: torch.device, *, is_rgb: bool, overlaps: bool) -> None:
         self.grey: set[int] = set()
         self.blank: set[int] = set()  # those of them that show nothing, such as black ones
         self.has_one_band = False  # whether frames were expanded
         self._is_rgb = is_rgb
         self._source = source
-        self._device = torch.device(device or "cpu")
+        self._device = device
+        self._overlaps = overlaps
 
     def __len__(self) -> int:
         return self._source.frames
@@ -363,19 +377,23 @@ class _Tensors:
                     self.grey.add(number)
                     if picture.min() == picture.max():
                         self.blank.add(number)
-                frame = upload(to_frame(picture), self._device)
+                frame = self._uploaded(picture)
                 if self._is_rgb and len(frame) == 1:
                     self.has_one_band = True
                     frame = frame.expand(3, -1, -1)
                 yield frame
 
+    def _uploaded(self, picture: Array) -> Tensor:
+        if not self._overlaps:
+            return upload(to_frame(picture), self._device)
+        if picture.dtype != np.uint16:
+            return upload_aside(to_frame(picture), self._device)
+        signed = upload_aside(to_frame(picture.view(np.int16)), self._device)  # torch has few operators for uint16
+        return (signed.int() & 0xFFFF) / 0xFFFF
+
 
 def _has_no_colour(picture: Array) -> bool:
     return picture.shape[2] == 1 or (picture.dtype.kind != "f" and is_grey(picture))
-
-
-def _to_floats(frame: Tensor) -> Array:
-    return frame.permute(1, 2, 0).contiguous().cpu().numpy()
 
 
 def _as_rgb(frame: Tensor) -> Tensor:

@@ -26,8 +26,8 @@ SETTINGS = tuple(field.name for field in dataclasses.fields(Settings))
 OPTIONS = tuple(field.name for field in dataclasses.fields(FileOptions))
 
 # The settings and options that affect a result beyond rounding
-_CLIP_SETTINGS = ("padding", "chunk", "chunk_overlap", "ahead", "behind", "exact", "self_ensemble", "precision")
-_PHOTO_SETTINGS = ("self_ensemble", "precision")
+_PHOTO_SETTINGS = ("self_ensemble", "precision", "half")
+_CLIP_SETTINGS = (*_PHOTO_SETTINGS, "padding", "chunk", "chunk_overlap", "ahead", "behind", "exact")
 _SIZE = ("outscale", "height", "width")
 _CLIP_OPTIONS = (*_SIZE, "start", "duration", "hdr", "deinterlace", "codec", "crf", "pix_fmt", "lossless", "fps")
 # Not clip: unless the values are unbounded, the result without it is the same, or an error.

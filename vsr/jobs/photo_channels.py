@@ -14,7 +14,7 @@ from torch.nn import functional as F
 from vsr.inference import AnyNetwork, Precision, Runner, Tiling, check_restores
 from vsr.inference.extras import extras_between
 from vsr.interfaces import name_of
-from vsr.jobs.chain import Chain, resize
+from vsr.jobs.chain import FLOAT_BITS, Chain, resize
 from vsr.jobs.feed import Feed
 from vsr.jobs.job import RestoreJob
 from vsr.jobs.sizes import Size
@@ -129,6 +129,8 @@ class PhotoRestorer:
             sizes = " and ".join("x".join(map(str, view.pixels.shape)) for view in photos)
             raise ValueError(f"pair: expected views of one size and with the same channels, got {sizes}. Is it a pair?")
         height, width, channels = photos[0].pixels.shape
+        for runner in self._runners:
+            runner.keep_bits(FLOAT_BITS if photos[0].array else 8 * photos[0].pixels.itemsize)
         colours = torch.stack([_planes(with_filled_gaps(photo)) for photo in photos])
         if photos[0].array:
             return self._restore_arrays(photos, colours, feed)

@@ -14,6 +14,7 @@ from torch import Tensor
 
 from vsr.inference import AnyNetwork, Precision, Settings, Tiling
 from vsr.inference import restore as restore_frames
+from vsr.inference.settings import speed_settings
 from vsr.interfaces import Array, spec_of
 from vsr.interfaces.network_spec import extra_inputs_of
 from vsr.jobs.clip_files import restore_source
@@ -71,7 +72,8 @@ def restore(
     self_ensemble: bool = False,
     tiling: Tiling | None = None,
     device: torch.device | str | None = None,
-    precision: Precision = "float32",
+    precision: Precision | None = None,
+    fast: bool = False,
     **more: Any,
 ) -> Any:
     """Restore every frame of a video, in order: frames in memory, or from files to files.
@@ -98,7 +100,9 @@ def restore(
         tiling: Instead of tile and tile_overlap: tiles that shrink if memory is insufficient.
         device: Device to compute on; a copy of a module runs there. None: that of the network's parameters.
         precision: 'float32', 'tf32' (GPUs only), 'bfloat16', 'float16', or 'auto': the fastest with a loss below
-            0.01 dB.
+            0.01 dB. None: float32.
+        fast: As `vsr restore --fast`: on a GPU, CUDA graphs; and half precision where a trial shows it harmless for a
+            result of 8 bits, unless ``precision`` names one.
         more: Further arguments. For frames in memory, the network's ``extra_inputs``, such as ``mask=...``; a number
             fills a map if the run got one from the ``extra`` of a degradation. For files, the options of
             `vsr restore`, and extra inputs as paths or numbers; the networks in ``then`` may be names, too. NumPy
@@ -130,14 +134,18 @@ def restore(
                 raise ValueError(
                     "tile, self_ensemble: expected neither for a network that predicts frames. Remove them."
                 )
+            if fast:
+                log.info("--fast is ignored: it is for networks that restore")
             counts = (more.pop(name, None) for name in OF_PREDICTION)
-            predictor = Predictor(loaded, Settings(device=device, precision=precision), *counts)
+            predictor = Predictor(loaded, Settings(device=device, precision=precision or "float32"), *counts)
             predicting = functools.partial(predict_frames, predictor, **more)
             return with_file_values(predicting, frames, arrays, predictor.frames_ahead, check)
+        if arrays.input_rules.range is not None or arrays.unbounded:  # measured values have more than 8 bits
+            precision = precision or "float32"
         restoring = functools.partial(
             restore_frames, loaded, padding=padding, chunk=chunk, chunk_overlap=chunk_overlap, tile=tile,
             tile_overlap=tile_overlap, self_ensemble=self_ensemble, tiling=tiling, device=device, precision=precision,
-            **more,
+            fast=fast, **more,
         )  # fmt: skip
         if numbers:
             views = 2 if spec_of(loaded).is_stereo else 1
@@ -150,7 +158,7 @@ def restore(
         tiling=tiling or Tiling(tile, tile_overlap, shrink=True),
         self_ensemble=self_ensemble,
         device=device,
-        precision=precision,
+        **speed_settings(precision, fast=fast),
     )
     then = more.pop("then", ())
     if not isinstance(then, list | tuple):
@@ -277,14 +285,14 @@ def report_unused_options(job: RestoreJob, found: Found, target: Path) -> None:
         (("quality",), writes_lossy or keeps_frame_formats, "JPEG and WebP"),
         (("range", "lq_range", "axes", "clip"), bool(found.clips) or has_arrays, "arrays"),
         (OF_PREDICTION, job.predictor is not None, "networks that predict frames"),
-        (("tile", "self_ensemble"), job.predictor is None or len(job.networks) > 1, "networks that restore"),
+        (("tile", "self_ensemble", "fast"), job.predictor is None or len(job.networks) > 1, "networks that restore"),
         (("exact",), bool(clip_results) and is_adapted, "recurrent networks on clips"),
     ]
     settings = job.settings
     tile = settings.tiling.tile if settings.tiling else 0
     given = {**dataclasses.asdict(job.options), "exact": settings.exact, "tile": tile}
-    given["self_ensemble"] = settings.self_ensemble
-    defaults = {**dataclasses.asdict(FileOptions()), "exact": False, "tile": 0, "self_ensemble": False}
+    given |= {"self_ensemble": settings.self_ensemble, "fast": settings.fast}
+    defaults = {**dataclasses.asdict(FileOptions()), "exact": False, "tile": 0, "self_ensemble": False, "fast": False}
     for names, is_used, purpose in uses:
         for name in names:
             if not is_used and given[name] != defaults[name]:

@@ -91,12 +91,15 @@ class Graphs:
 
     Args:
         option: The option that has asked for graphs, for that line.
+        is_alone: No other thread waits for the device. Only then a wait is found before it spoils a capture, because
+            that check holds for the whole process.
     """
 
-    def __init__(self, device: torch.device, option: str) -> None:
+    def __init__(self, device: torch.device, option: str, *, is_alone: bool = True) -> None:
         self.is_on = True
         self._device = device
         self._option = option
+        self._without_waiting = _without_waiting if is_alone else contextlib.nullcontext
         self._stream = torch.cuda.Stream(device)  # type: ignore[no-untyped-call]
         self._pool = torch.cuda.graph_pool_handle()
         self._ways: dict[Hashable, _Way] = {}
@@ -118,8 +121,7 @@ class Graphs:
         """
         if not self.is_on:
             return function(inputs)
-        leaves, layout = tree_flatten(inputs)
-        key = (key, repr(layout), *map(_kind_of, leaves))
+        key = (key, kinds_of(inputs))
         way = self._ways.get(key)
         if way is None:
             return self._first_call(function, inputs, key)
@@ -132,9 +134,14 @@ class Graphs:
                 self.give_up(_cause_of(error))
         return function(inputs) if way.recording is None else way.recording.replay(inputs)
 
+    @property
+    def holds_memory(self) -> bool:
+        """Whether there is a graph, whose pool eager work cannot use."""
+        return any(way.recording for way in self._ways.values())
+
     def free(self) -> None:
         """Give the memory of the graphs to eager work. Each is captured again at its next call."""
-        if not any(way.recording for way in self._ways.values()):
+        if not self.holds_memory:
             return
         for way in self._ways.values():
             way.recording = None
@@ -182,7 +189,7 @@ class Graphs:
 
     def _try(self, function: Callable[[Inputs], Outputs], inputs: Inputs, way: _Way, before: "_Snapshot") -> Outputs:
         """Raise RuntimeError unless a replay does what an eager call does."""
-        with self._aside(way), _without_waiting():
+        with self._aside(way), self._without_waiting():
             outputs = function(_copy(inputs))
         if _random_state_of_host() != before.of_host:
             raise _UnfitError("its code draws random numbers on the host, which a replay would repeat")
@@ -216,7 +223,7 @@ class Graphs:
         gc.collect()  # a graph that is destroyed during a capture would spoil it
         with self._aside(way):
             try:
-                with self._capturing(graph, self._pool), _without_waiting():
+                with self._capturing(graph, self._pool), self._without_waiting():
                     outputs = function(fixed_inputs)
             except Exception:
                 self._recover()
@@ -303,8 +310,18 @@ def _random_state_of_host() -> Hashable:
     return random.getstate(), np.asarray(keys).tobytes(), *position, torch.get_rng_state().numpy().tobytes()
 
 
+def kinds_of(inputs: Any) -> Hashable:
+    """Return what must be equal for inputs to share a graph: all but the values of their tensors."""
+    leaves, layout = tree_flatten(inputs)
+    return repr(layout), *map(_kind_of, leaves)
+
+
 def _kind_of(leaf: Any) -> Hashable:
-    return (leaf.shape, leaf.stride(), leaf.dtype) if isinstance(leaf, Tensor) else leaf
+    if not isinstance(leaf, Tensor):
+        return leaf
+    # The stride of a batch of one means nothing, and differs with the length of the clip that a frame is taken from.
+    strides = tuple(stride for size, stride in zip(leaf.shape, leaf.stride(), strict=True) if size > 1)
+    return leaf.shape, strides, leaf.dtype
 
 
 def _tensors_in(tree: Any) -> list[Tensor]:

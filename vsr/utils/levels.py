@@ -14,9 +14,14 @@ _FIRST_BANDS = {1: (0, 0, 0), 2: (0, 1, 1)}  # of frames with fewer than three; 
 
 def to_levels(image: "Tensor", bits: int) -> npt.NDArray[Any]:
     """Convert an image (c, h, w) in [0, 1] to 8 or 16 bits, (h, w, c): clamped, rounded half to even; NaN becomes 0."""
+    return packed_levels(image, bits).cpu().numpy().view(f"uint{bits}")
+
+
+def packed_levels(image: "Tensor", bits: int) -> "Tensor":
+    """Return the bytes of ``to_levels`` on the device of the image; 16 bits as int16: uint16 has few operators."""
     levels = image.detach().float().clamp(0, 1).nan_to_num_(0).mul_(2**bits - 1).round_()
-    levels = levels.byte() if bits == 8 else levels.int()  # torch has few operations for uint16
-    return levels.permute(1, 2, 0).contiguous().cpu().numpy().astype(f"uint{bits}", copy=False)
+    levels = levels.byte() if bits == 8 else levels.int().short()
+    return levels.permute(1, 2, 0).contiguous()
 
 
 def in_unit_range(frame: npt.NDArray[Any]) -> npt.NDArray[Any]:

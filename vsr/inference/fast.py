@@ -1,0 +1,240 @@
+"""`vsr restore --fast`: half precision where a trial shows it harmless, and CUDA graphs for known code.
+
+Each segment has its own trial, and an overflow counts only for its segment. So nothing is stored, and the result is the
+same whichever process restores a segment, also after a stop.
+"""
+
+import contextlib
+import logging
+from collections.abc import Callable, Iterator, Sequence
+from typing import TYPE_CHECKING
+
+import torch
+import torch.nn.functional as F
+from torch import Tensor, nn
+
+from vsr.inference.bus import Download, one_behind
+from vsr.inference.extras import Inputs
+from vsr.inference.replays import Replays
+from vsr.inference.settings import AnyNetwork, Precision, Settings, Tiling, fast_precision
+from vsr.inference.tiles import Partition
+from vsr.interfaces import NetworkSpec, name_of
+from vsr.ops.replayable import obstacle_in
+from vsr.utils.levels import extremes_sum
+from vsr.utils.precision import half_precision
+
+if TYPE_CHECKING:
+    from vsr.inference.recurrent import States
+
+log = logging.getLogger(__name__)
+
+SIDE = 128  # pixels of the part of the frames that is tried
+FRAMES = 8  # of a clip that are tried: the errors of a recurrent network add up
+FLAT = 0.01  # standard deviation of a part that shows too little for a trial, such as a black one
+LEVEL = 1 / 255
+MEAN_ERROR = LEVEL / 8  # root mean square; it lowers a PSNR of 40 dB by 0.01 dB
+LARGEST_ERROR = 2 * LEVEL
+SMALL = 4 * SIDE**2  # pixels of a photo that would not repay a trial of its own
+
+Trial = Callable[[Sequence[Inputs], Precision], Tensor]  # restores batches, and returns the result of the last one
+
+
+class Fast:
+    """What one runner takes on a GPU.
+
+    Attributes:
+        half: The half precision that the network computes in now; None: that of the settings.
+        replays: The graphs that it uses now, if any.
+        result_bits: The bits of the results that the caller keeps. Half precision is too coarse for more than 8.
+    """
+
+    def __init__(self, network: AnyNetwork, spec: NetworkSpec, settings: Settings) -> None:
+        self.half: Precision | None = None
+        self.replays: Replays | None = None
+        self.result_bits = 8
+        self._network = network
+        self._spec = spec
+        self._settings = settings
+        self._usual: Precision | None = None  # known at the first frame
+        self._no_graph: str | None = None
+        self._is_due = True
+        self._has_tried = False
+        self._frames: int | None = None
+        self._logged: set[str] = set()
+
+    def begin(self, frames: int | None = None) -> None:
+        """Begin a segment, or a stream of so many frames: the next frames get a trial."""
+        self._is_due = True
+        self._frames = frames
+
+    def choose(self, inputs: Inputs, trial: Trial) -> None:
+        """Choose the precision for a batch and those after it, unless that is done, and log what is new."""
+        if not self._is_due:
+            return
+        x = inputs.lq
+        self._is_due = False
+        if not x.is_cuda:
+            self._log(f"takes nothing, because the device is {x.device.type}")
+            return
+        if self._usual is None:
+            self._start(x.device)
+        no_half = self._obstacle_to_half(x)
+        is_small = self._frames is not None and self._frames * x.shape[-2] * x.shape[-1] < SMALL
+        if no_half or not self._settings.half:
+            self.half = None
+        elif is_small and self._has_tried:
+            return
+        else:
+            no_half = self._try(inputs, trial)
+        text = f"takes {self.half or self._usual}" + (", and CUDA graphs for calls that repeat" if self.replays else "")
+        for what, reason in (("half precision", no_half), ("CUDA graph", self._no_graph)):
+            if reason:
+                text += f"; no {what}, because {reason}"
+        self._log(text)
+
+    def _start(self, device: torch.device) -> None:
+        network, precision = self._network, self._settings.precision
+        self._usual = fast_precision(network, device) if precision == "auto" else precision
+        self._no_graph = _obstacle_to_graphs(network)
+        if self._no_graph is None:
+            self.replays = Replays(device)
+
+    def _obstacle_to_half(self, x: Tensor) -> str | None:
+        if not self._settings.half:
+            return None
+        if self._settings.exact:
+            return "--exact asks for the network's own result"
+        if self.result_bits > 8 or self._settings.unbounded:
+            return "the result has more than 8 bits"
+        if x.dtype != torch.float32:
+            return f"the network is in {x.dtype}"
+        if torch.cuda.get_device_capability(x.device) < (7, 0):
+            return "this GPU is not faster in it"
+        return None
+
+    def _try(self, inputs: Inputs, trial: Trial) -> str | None:
+        """Take the first half precision whose result agrees with that of float32; else return why there is none."""
+        self.half = None
+        part = _richest_part(inputs, self._spec)
+        if part is None:
+            self._is_due = True
+            return "the frames are too flat for a trial so far"
+        self._has_tried = True
+        # float16 rounds eight times finer, and bfloat16 does not overflow.
+        candidates: list[Precision] = ["float16"]
+        if half_precision(part.lq.device) == "bfloat16":
+            candidates.append("bfloat16")
+        reference = _tried(trial, [part], "float32")
+        if reference is None:
+            return "the network fails on a part of the frames"
+        if self._no_graph:  # unknown code may keep a state, which an overflow would spoil for good
+            other = part.map_images(lambda image, _: image.flip(-1))
+            if not _agree(_tried(trial, [other, part], "float32"), reference):
+                return "its result depends on earlier calls"
+        for precision in candidates:
+            if _agree(_tried(trial, [part], precision), reference):
+                self.half = precision
+                return None
+        return "it fails or changes the result in a trial"
+
+    @contextlib.contextmanager
+    def paused(self) -> Iterator[None]:
+        """Compute eagerly, and in the precision of the settings, in this block."""
+        taken = self.half, self.replays
+        self.half = self.replays = None
+        try:
+            yield
+        finally:
+            self.half, self.replays = taken
+
+    def free_graphs(self) -> bool:
+        """Give up the graphs for want of memory; return whether they held any."""
+        if self.replays is None or not self.replays.graphs.holds_memory:
+            return False
+        self.replays.graphs.give_up("the memory does not suffice for one")
+        return True
+
+    def without_overflow(
+        self, attempt: Callable[[int], Iterator[Tensor]], states: "States | None" = None
+    ) -> Iterator[Tensor]:
+        """Yield the frames of an attempt; from an overflow on, those of another one without half precision.
+
+        Args:
+            attempt: Gets the number of frames that are done, and yields the others.
+            states: Those that an attempt reads and saves. An overflow in them would spoil the next chunk.
+        """
+        done = 0
+        # A frame waits for its check while the next one is computed.
+        for frame, extremes in one_behind((frame, self._extremes(frame)) for frame in attempt(0)):
+            if _has_overflowed(extremes):
+                break
+            done += 1
+            yield frame
+        else:
+            of_states = [self._extremes(state) for state in states.of_this_chunk()] if states else []
+            if not any(map(_has_overflowed, of_states)):
+                return
+        self._log(f"has overflowed in {self.half}, so it restores that frame and the next ones in {self._usual}")
+        self.half = None
+        if states:
+            states.widen()
+        yield from attempt(done)
+
+    def _extremes(self, tensor: Tensor) -> Download | None:
+        is_at_risk = self.half is not None and tensor.is_floating_point() and tensor.numel() > 0
+        return Download(extremes_sum(tensor)) if is_at_risk else None
+
+    def _log(self, text: str) -> None:
+        if text not in self._logged:
+            self._logged.add(text)
+            log.info("--fast: %s %s", name_of(self._network), text)
+
+
+def _obstacle_to_graphs(network: AnyNetwork) -> str | None:
+    if not isinstance(network, nn.Module):
+        return "it is no nn.Module"
+    if type(network).__module__.startswith("vsr.models."):  # a wrapper, which the user cannot mark as replayable
+        return "a replay would skip the code of its model class"
+    return obstacle_in(network)
+
+
+def _has_overflowed(extremes: Download | None) -> bool:
+    return extremes is not None and not extremes.result().isfinite()
+
+
+def _richest_part(inputs: Inputs, spec: NetworkSpec) -> Inputs | None:
+    """Return the part of a batch with the most contrast, in a size that the network takes; None if all is flat."""
+    x = inputs.lq
+    cell = [min(side, size) for side, size in zip(spec.fixed_size or (SIDE, SIDE), x.shape[-2:], strict=True)]
+    brightness = x.mean(-3).flatten(0, -3)
+    variances = (F.avg_pool2d(brightness.square(), cell) - F.avg_pool2d(brightness, cell).square()).cpu()
+    if not variances.max() >= FLAT**2:  # also if NaN
+        return None
+    frame, row, column = map(int, torch.unravel_index(variances.argmax(), variances.shape))
+
+    def cropped(image: Tensor, factor: int) -> Tensor:
+        height, width = (factor * side for side in cell)
+        return image[..., row * height : (row + 1) * height, column * width : (column + 1) * width].contiguous()
+
+    part = inputs.map_images(cropped)
+    if spec.temporal == "clip" and len(x) == 1:
+        first = max(0, min(frame, x.shape[1] - FRAMES))
+        part = Inputs.stack(part.sample(0).unbind()[first : first + FRAMES]).as_batch()
+    [(_, padded)] = Partition(tuple(cell), spec, Tiling(), self_ensemble=False).cut(part)
+    return padded
+
+
+def _tried(trial: Trial, batches: Sequence[Inputs], precision: Precision) -> Tensor | None:
+    try:
+        with torch.random.fork_rng([batches[0].lq.device]):  # each precision, and the job, get the same random numbers
+            return trial(batches, precision).float()
+    except Exception as error:  # such as an operator without half precision; the job itself raises all others
+        log.debug("--fast: the trial in %s has failed: %s", precision, error)
+        return None
+
+
+def _agree(result: Tensor | None, reference: Tensor) -> bool:
+    if result is None:
+        return False
+    errors = (result - reference).abs()
+    return bool((errors.square().mean() <= MEAN_ERROR**2) & (errors.max() <= LARGEST_ERROR))
