@@ -8,6 +8,7 @@ from noisy_clips import SIGMA, with_noise, write_run
 import vsr
 from vsr.archs.noise_spectrum import NoiseSpectrum
 from vsr.config import load_options
+from vsr.inference import Runner
 from vsr.models import build_model
 from vsr.models.support.neighbours import targets_of, with_detail
 
@@ -104,6 +105,18 @@ def test_after_one_step_unaligned_detail_is_no_worse_than_the_input(tmp_path):
     assert errors[False][:, 32:].std() > 2 * SIGMA
     assert errors[True][:, 32:].std() < SIGMA
     assert errors[True][:, :20].std() < 0.6 * SIGMA
+
+
+def test_the_validation_prefers_a_result_that_keeps_unaligned_detail(tmp_path, monkeypatch):
+    options = load_options(write_run(tmp_path), ["network_g={type: MergeNet, num_feat: 4, keep_detail: true}"])
+    model = build_model(options, torch.device("cpu"), train=False)
+    clean = leaves(side=96)
+
+    def error_of(result):
+        monkeypatch.setattr(Runner, "run", lambda *_: result)
+        return model.own_values(result, {"lq": with_noise(clean)[None]})["neighbour_error"]
+
+    assert error_of(clean[2:3]) < 0.7 * error_of(torch.full_like(clean[2:3], 0.5))
 
 
 def test_the_smallest_frames_and_half_precision_work():

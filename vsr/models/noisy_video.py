@@ -24,6 +24,7 @@ from typing import Any
 from torch import Tensor
 
 from vsr.archs.merge_net import USUAL_NOISE, MergeNet
+from vsr.archs.noise_spectrum import NoiseSpectrum
 from vsr.config import Options
 from vsr.interfaces import NetworkSpec, OwnMetric, outputs_of, spec_of
 from vsr.models.restoration import Batch
@@ -78,9 +79,8 @@ class NoisyVideoModel(VideoModel):
 
     def losses(self, outputs: Mapping[str, Tensor], batch: Batch, step: int) -> dict[str, Tensor]:
         targets = self._targets(batch["lq"])
-        if isinstance(self.network_g, MergeNet) and self.network_g.spectrum is not None:
-            centres = _centre(batch["lq"])
-            targets = with_detail(targets, centres, self.network_g.spectrum, unit=self._unit)
+        if self._spectrum is not None:
+            targets = with_detail(targets, _centre(batch["lq"]), self._spectrum, unit=self._unit)
         residual = targets.residual(outputs["restored"] / self._unit)
         # The square, because the mean of the noise is 0. Its median, which L1 finds, is not 0 in the dark.
         neighbours = (targets.trust * residual.square()).mean()
@@ -108,6 +108,10 @@ class NoisyVideoModel(VideoModel):
         """The divisor that gives the footage the noise for which the thresholds of the targets are made."""
         return self.network_g.noise / USUAL_NOISE if isinstance(self.network_g, MergeNet) else 1.0
 
+    @property
+    def _spectrum(self) -> NoiseSpectrum | None:
+        return self.network_g.spectrum if isinstance(self.network_g, MergeNet) else None
+
     def _as_input(self, windows: Tensor) -> Tensor:
         return windows[:, 0] if spec_of(self.network_g).temporal == "image" else windows
 
@@ -119,6 +123,11 @@ class NoisyVideoModel(VideoModel):
         targets = self._targets(samples)
         if targets.trust.mean() < LEAST_TRUST:  # black, frozen or free of noise
             return {}
+        if self._spectrum is not None:
+            # Plain targets would select the weights that blur most. The network's spectrum changes with each step,
+            # so the sample gets its own, and the targets stay the same in all validations.
+            of_sample = NoiseSpectrum(samples.shape[2]).to(samples.device)
+            targets = with_detail(targets, _centre(samples), of_sample, unit=self._unit)
 
         def variance_of(centre: Tensor) -> Tensor:
             """Return the mean squared residual of each channel, (c, 1, 1)."""
