@@ -40,6 +40,7 @@ CANDIDATES = {
     "four targets": Candidate({"num_frame": 7}, sample=11),
     "intervals of 1 to 3": Candidate(intervals=(1, 2, 3)),
     "samples of 5": Candidate(sample=5),
+    "without keep_detail": Candidate({"keep_detail": False}),
     "far motion": Candidate({"far_motion": True}),
 }
 

@@ -62,6 +62,14 @@ def test_the_stronger_noise_of_another_clip_is_not_taken_for_detail():
     assert kept_share(measured(), 3 * torch.randn(SHAPE)) < 0.15
 
 
+def test_colourful_detail_is_not_taken_for_stronger_noise():
+    in_colour = 2 * torch.randn(SHAPE)  # with the noise, each colour has 5 times the variance of that alone
+    difference = in_colour + 4 * torch.randn(2, 1, 96, 96) + torch.randn(SHAPE)
+    found = measured().excess(difference, GREY)
+    red_minus_blue = [each[:, 0] - each[:, 2] for each in (found, difference)]
+    assert red_minus_blue[0].std() / red_minus_blue[1].std() == pytest.approx(4 / 5, abs=0.08)
+
+
 def test_uneven_noise_as_a_codec_leaves_it_widens_the_margin_and_detail_does_not():
     strength = F.interpolate(torch.rand(2, 1, 4, 4), scale_factor=24)
     assert measured(2 * strength).margin() > 3

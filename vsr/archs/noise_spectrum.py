@@ -22,6 +22,7 @@ QUIET = (0.02, 0.15)  # the quantiles between which blocks differ by noise alone
 BY_CHANCE, CERTAIN = 0.1, 0.25  # times the noise: by so much the frequencies of a colour exceed it, on average
 MEMORY = 0.995  # of the statistics from batch to batch, so that fine-tuning on other footage replaces them
 IN_COLOUR = 0.45  # detail raises the logarithm of the energy in a colour by at most this share of that in brightness
+ALIKE = 1.2  # the factor by which the energies of the colours differ by chance
 CAUTION = 4.5  # the margin grows with this power of the unevenness
 
 
@@ -89,10 +90,7 @@ class NoiseSpectrum(nn.Module):
             is_whole = _block_means(F.pad(torch.ones_like(difference[:1, :1]), RIM)) == 1  # a cut has all frequencies
             energies = _around(is_whole * frequencies.square()) / (times * _around(is_whole.to(difference)) + 1e-8)
             noise = self._variances(F.pad(picture, RIM, "replicate"))
-            factor = self.margin()
-            if difference.shape[1] > 1:  # where all colours are raised, the noise is stronger, as at a higher ISO
-                factor = factor * (_by_colour(energies) / _by_colour(noise)).amin(1, keepdim=True).clamp(min=1)
-            above = (energies / (factor * noise) - 1).clamp(min=0)
+            above = (energies / (self.margin() * _rise(energies, noise) * noise) - 1).clamp(min=0)
             # Some frequencies lie above the noise by chance, so those of a colour must show detail together.
             evidence = _by_colour(above) / BLOCK**2
             is_detail = ((evidence - BY_CHANCE) / (CERTAIN - BY_CHANCE)).clamp(0, 1)
@@ -110,6 +108,18 @@ class NoiseSpectrum(nn.Module):
         sums, counts = (each.to(picture) + 1e-3 * each.to(picture).sum(0) for each in (self.sums, self.counts))
         spectra = sums / (counts + 1e-12)
         return (_levels(picture).movedim(1, -1) @ spectra).movedim(-1, 1) + 1e-12
+
+
+def _rise(energies: Tensor, noise: Tensor) -> Tensor | float:
+    """Return how many times the noise is stronger than measured, (b, 1, y, x) from 1 up, as in a clip of a higher ISO.
+
+    More noise raises all colours alike. Colourful detail raises them all too, but the brightness far more.
+    """
+    ratios = _by_colour(energies) / _by_colour(noise)
+    if ratios.shape[1] == 1:
+        return 1.0
+    least, most = ratios.amin(1, keepdim=True), ratios.amax(1, keepdim=True)
+    return (least * (ALIKE * least / (most + 1e-8)).clamp(max=1)).clamp(min=1)
 
 
 def _cosines(length: int) -> Tensor:
