@@ -9,7 +9,7 @@ import second_device
 from kit import ROOT
 
 OWN = ("gpu/test_parts_on_gpu.py", "gpu/test_metrics_on_gpu.py", "gpu/test_runs_on_gpu.py")
-GRAPHS = ("gpu/test_graphs_on_gpu.py",)
+GRAPHS = ("gpu/test_graphs_on_gpu.py", "gpu/test_fast_restoring_on_gpu.py")
 COMPILED = "ops/test_deform_conv_cuda.py"  # nvcc would build a kernel that cannot run here
 OTHERS = [
     file
