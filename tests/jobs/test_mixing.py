@@ -14,6 +14,7 @@ from PIL import Image, ImageFilter
 from torch.nn import functional as F
 from videos import write_video
 
+from vsr.cli.main import main
 from vsr.cli.restore import VIDEO_WEIGHTS
 from vsr.interfaces import RecurrentNetwork
 from vsr.jobs import clips, mixing
@@ -138,3 +139,20 @@ def test_the_default_weights_stay_above_lanczos_on_a_sharpened_video(tmp_path, c
 
     assert gain("exact.mkv", exact=True) < 0 < gain("mixed.mkv")
     assert "ignored" not in caplog.text
+
+
+def test_a_stopped_video_does_not_join_unmixed_segments_of_the_same_weights(tmp_path, monkeypatch):
+    source, target = tmp_path / "in.mp4", tmp_path / "out.mp4"
+    write_video(source, [np.full((16, 16, 3), 100, np.uint8)] * 3)
+    command = ["restore", str(source), str(target), "--weights", "builtin_live_x2"]
+    folders = []
+
+    def stop(segments, *_):
+        folders.append(segments.folder)
+        raise ValueError("stopped")
+
+    monkeypatch.setattr("vsr.jobs.video.Segments.finish", stop)
+    assert main(command) == 1
+    monkeypatch.setattr(mixing, "MIXED", {})  # as in 0.5.0
+    assert main(command) == 1
+    assert len(set(folders)) == 2

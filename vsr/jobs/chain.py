@@ -105,7 +105,7 @@ class Chain:
         self.feed = feed or Feed()
         self.networks = list(networks)
         self.settings = settings
-        self._bicubic_share = bicubic_share
+        self.bicubic_share = bicubic_share
         self._is_stored_grey = is_stored_grey
         self._has_logged_grey = False
         self._has_colour: dict[range, bool] = {}  # by the frames that were searched
@@ -181,7 +181,7 @@ class Chain:
             clip = _Restored(fitting, clip, extras, meter, extremes, features and features / f"network{number}")
             clip.unbounded = self.settings.unbounded
             stages.append(clip)
-        stages[0].bicubic_share = self._bicubic_share
+        stages[0].bicubic_share = self.bicubic_share
         last = stages[-1]
         last.features = features
         last.report = report

@@ -25,7 +25,7 @@ from vsr.jobs.forecast import SAMPLE
 from vsr.jobs.found import COMPARED, Found, is_array_result
 from vsr.jobs.frame_files import FrameFolder, FrameSequence, FrameVideo, check_opaque, sequence_names
 from vsr.jobs.job import RestoreJob
-from vsr.jobs.mixing import bicubic_share
+from vsr.jobs.mixing import bicubic_share, mark_of_segments
 from vsr.jobs.names import is_pattern, is_pipe
 from vsr.jobs.options import FileOptions
 from vsr.jobs.output_folder import ResultFolder
@@ -100,7 +100,8 @@ def restore_source(
             elif to_video:
                 if _is_measured_video(job, clip):
                     encoding = _exact_encoding(clip, target, encoding)
-                sink = _video_sink(clip, target, results, encoding, wait=wait)
+                mark = mark_of_segments(job.networks[0].network, chain.bicubic_share)
+                sink = _video_sink(clip, target, results, encoding, wait=wait, mark=mark)
             else:
                 sink = _pipe_sink(job, clip, target, pipes.enter_context(opened_pipe(target, "wb")), encoding)
             _warn_of_lost_place(clip, target, keeps_formats=not (has_rate or to_array or is_pattern(target)))
@@ -261,12 +262,14 @@ def _check_memory(clip: Clip, size: Size, height: int, width: int) -> None:
         )
 
 
-def _video_sink(clip: Clip, target: Path, results: ResultFolder, encoding: dict[str, Any], *, wait: bool) -> Sink:
+def _video_sink(
+    clip: Clip, target: Path, results: ResultFolder, encoding: dict[str, Any], *, wait: bool, mark: str
+) -> Sink:
     assert isinstance(clip, VideoSource)
     results.create()
 
     def segments_with(codec: str | None) -> Segments:
-        return Segments(plan_output(clip, target, **encoding | {"codec": codec}), results, wait=wait)
+        return Segments(plan_output(clip, target, **encoding | {"codec": codec}), results, wait=wait, mark=mark)
 
     segments = segments_with(encoding["codec"])
     has_chosen_hevc = encoding["codec"] is None and segments.plan.encoding.codec == "hevc" and not clip.hdr

@@ -47,6 +47,12 @@ def shares_of(network: AnyNetwork) -> Shares | None:
     return MIXED.get(fingerprint(network)) if isinstance(network, RecurrentNetwork | LKVSR) else None
 
 
+def mark_of_segments(network: AnyNetwork, share: float) -> str:
+    """Return what keeps mixed segments apart from those that 0.5.0 wrote with the same weights, and did not mix."""
+    shares = shares_of(network) if share else None
+    return str(share) if shares and shares.name.startswith("builtin") else ""
+
+
 def bicubic_share(source: Path, network: AnyNetwork) -> float:
     """Return the share of bicubic enlargement in the result of a clip. Only a video file shows its compression."""
     shares = shares_of(network)

@@ -30,8 +30,8 @@ class DamagedSegmentError(ValueError):
 class Segments(JoinedSink):
     """The ``Sink`` for a video file, which gets the sound, subtitles, chapters and timing of its source."""
 
-    def __init__(self, plan: Plan, results: ResultFolder, *, wait: bool = True) -> None:
-        super().__init__(plan.source.path, plan.target, results, plan.identity, wait=wait)
+    def __init__(self, plan: Plan, results: ResultFolder, *, wait: bool = True, mark: str = "") -> None:
+        super().__init__(plan.source.path, plan.target, results, plan.identity + mark, wait=wait)
         self.plan = plan
         self.bits = plan.bits
         self.folder = self.work.path
