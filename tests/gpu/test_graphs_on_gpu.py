@@ -293,7 +293,7 @@ def test_an_edited_file_a_patch_and_a_hook_keep_a_network_of_vsr_eager(tiny, mon
     with network.conv_first.register_forward_hook(lambda *_: None):
         assert "a hook of a Conv2d" in replay.obstacle(model, [network])
     with monkeypatch.context() as patch:
-        patch.setattr(type(network), "forward", replay_lab.PlainNet.forward)
+        patch.setattr(type(network), "forward", replay_lab.GainNet.forward)
         assert "the code of EDSR" in replay.obstacle(model, [network])
 
     files_of = replayable.files_of

@@ -16,7 +16,7 @@ LATE = 4  # a step after the comparison of the graph
 
 
 @NETWORKS.register
-class PlainNet(nn.Module):
+class GainNet(nn.Module):
     temporal, scale, num_frame = "window", 2, 3
 
     def __init__(self):
@@ -37,12 +37,12 @@ class PlainNet(nn.Module):
 
 
 @NETWORKS.register
-class ReplayedNet(PlainNet):
+class ReplayedNet(GainNet):
     replayable = True
 
 
 @NETWORKS.register
-class RecomputedNet(PlainNet):
+class RecomputedNet(GainNet):
     replayable = True
     checkpointed = (nn.Dropout2d,)
 
@@ -55,31 +55,31 @@ class CountingNet(ReplayedNet):  # which does not inherit the promise
 
 
 @NETWORKS.register
-class PythonDrawNet(PlainNet):
+class PythonDrawNet(GainNet):
     def gain(self, x):
         return random.random()
 
 
 @NETWORKS.register
-class NumpyDrawNet(PlainNet):
+class NumpyDrawNet(GainNet):
     def gain(self, x):
         return np.random.rand()  # noqa: NPY002
 
 
 @NETWORKS.register
-class HostDrawNet(PlainNet):
+class HostDrawNet(GainNet):
     def gain(self, x):
         return float(torch.rand(()))
 
 
 @NETWORKS.register
-class ReadingNet(PlainNet):
+class ReadingNet(GainNet):
     def gain(self, x):
         return float(x.mean())
 
 
 @NETWORKS.register
-class RememberingNet(PlainNet):
+class RememberingNet(GainNet):
     def gain(self, x):
         self.calls = 0.5 * self.calls + x.mean()  # a new tensor in each step
         return self.calls
