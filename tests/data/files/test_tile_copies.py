@@ -191,6 +191,19 @@ def test_a_copy_leaves_half_of_the_free_space(
     assert ("gt.tiles: skipped, as its" in caplog.text) != is_made
 
 
+@pytest.mark.parametrize(("per_worker", "started"), [(tile_copies.PER_WORKER, 0), (50_000, 2), (1000, 8)])
+def test_only_as_many_workers_start_as_the_work_repays(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, per_worker: int, started: int
+) -> None:
+    for number in range(3):
+        write(tmp_path / f"gt/{number}.png", number)  # of 48 kB
+    asked = []
+    monkeypatch.setattr(tile_copies, "PER_WORKER", per_worker)
+    monkeypatch.setattr(tile_copies, "run_jobs", lambda *_, workers, **__: asked.append(workers) or [])
+    make_copy(tmp_path / "gt", workers=8)
+    assert asked == [started]
+
+
 def test_a_full_quota_removes_the_begun_copy(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:

@@ -19,6 +19,7 @@ log = logging.getLogger(__name__)
 
 SHARE_OF_FREE = 0.5  # the rest of the disk is left for the training
 PER_JOB = 100  # pictures
+PER_WORKER = 50_000_000  # bytes of PNG, about a second of work: for less, starting a process takes longer
 
 _SKIPPED = "%s: skipped, as %s. Training decodes the PNG files, which is slower"
 
@@ -43,6 +44,8 @@ def make_copy(root: Path, *, workers: int, dry_run: bool = False) -> None:
         return
 
     jobs = [missing[start : start + PER_JOB] for start in range(0, len(missing), PER_JOB)]
+    repaid = sum(picture.stat().st_size for picture, _ in missing) // PER_WORKER
+    workers = min(workers, repaid if repaid > 1 else 0)
     is_new = not folder.exists()
     try:
         with target_folder(folder, {"tiles": True}):
