@@ -47,6 +47,7 @@ class TiffMarks:
         calibration: The entries of that description that give units, distances in space and time, and OME's channels.
         value_function: The entries of ImageJ's function from the stored integers to the values that it shows.
         colour_table: The colours in which a viewer shows grey values: 3 x 256 of uint16.
+        channel_tables: ImageJ's LUTs, one for each channel: 3 x 256 of uint8.
         is_inverted: Whether a viewer shows 0 as white.
         times: OME's DeltaT in seconds, for each channel of each frame.
         display_range: The values that ImageJ shows as black and white.
@@ -63,6 +64,7 @@ class TiffMarks:
     calibration: Mapping[str, Any] = field(default_factory=dict)
     value_function: Mapping[str, Any] = field(default_factory=dict)
     colour_table: bytes = b""
+    channel_tables: tuple[bytes, ...] = ()
     is_inverted: bool = False
     times: tuple[tuple[float, ...], ...] = field(default=(), compare=False)
     display_range: tuple[float, float] | None = field(default=None, compare=False)
@@ -108,12 +110,15 @@ class TiffMarks:
         if self.resolution:
             arguments["resolution"] = self.resolution_for(height, width)
             arguments["resolutionunit"] = self.resolution_unit
+        channels = shape[axes.index("C")] if "C" in axes else 1
         is_imagej = self.dialect == "imagej" and dtype in _TYPES_OF_IMAGEJ and ("S" not in axes or is_rgb24)
         if "S" not in axes:
             arguments |= self._colour_arguments(dtype, is_imagej=is_imagej)
         if is_imagej:
             arguments["imagej"] = True
             metadata |= {key: _escaped(value) for key, value in self.calibration.items()}
+            if "S" not in axes and len(self.channel_tables) == channels:
+                metadata["LUTs"] = [np.frombuffer(table, np.uint8).reshape(3, -1) for table in self.channel_tables]
             if dtype.kind != "f":
                 metadata |= self.value_function
             elif self.display_range:
@@ -124,7 +129,6 @@ class TiffMarks:
             for key, factor in (("PhysicalSizeX", across), ("PhysicalSizeY", down)):
                 if key in metadata:
                     metadata[key] /= factor
-            channels = shape[axes.index("C")] if "C" in axes else 1
             if "Channel" in metadata and len(metadata["Channel"]["Name"]) != channels:  # the network has made others
                 del metadata["Channel"]
             if "T" in axes and np.shape(self.times) == (shape[axes.index("T")], channels):
@@ -171,9 +175,11 @@ def marks_of(file: Any, page: Any) -> TiffMarks:
     calibration |= {key: value for key, value in of_imagej.items() if key in _OF_IMAGEJ}
     # As in ImageJ, the function needs a unit, and applies neither to floats nor to RGB.
     has_function = "cf" in of_imagej and "vunit" in of_imagej and page.bitspersample <= 16 and page.samplesperpixel == 1
+    tables = of_imagej.get("LUTs", [])  # tifffile puts a single one in no list
     return dataclasses.replace(
         marks,
         dialect="imagej",
+        channel_tables=tuple(table.tobytes() for table in (tables if isinstance(tables, list) else [tables])),
         calibration=calibration,
         value_function={key: of_imagej[key] for key in _OF_VALUES if has_function and key in of_imagej},
         display_range=(of_imagej["min"], of_imagej["max"]) if {"min", "max"} <= of_imagej.keys() else None,
