@@ -72,7 +72,7 @@ def test_arrays_of_a_folder_keep_their_format_type_and_range(tmp_path):
     planes = expected.transpose(2, 0, 1).astype("f4")
     assert_same_kind_and_close(tifffile.imread("out/c.tif"), planes, atol=1e-3)
     [(failed, reason)] = outcome.failed.items()
-    assert (failed.name, "set --clip" in reason) == ("too_high.npy", True)
+    assert (failed.name, "--range 4000 8000" in reason) == ("too_high.npy", True)
     assert "16x12 \N{RIGHTWARDS ARROW} 32x24" in (tmp_path / "out_compared.html").read_text(encoding="utf-8")
 
 

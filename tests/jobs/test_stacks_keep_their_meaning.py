@@ -3,6 +3,7 @@
 The values that Fiji shows follow ImageJ 1.53t: it applies its function only to integers, and adds 32768 to int16.
 """
 
+import contextlib
 import re
 from pathlib import Path
 
@@ -19,6 +20,7 @@ from torch.nn import functional as F
 import vsr
 from vsr.config.schema import ArrayOptions
 from vsr.data.files.picture_files import Source
+from vsr.engine.evaluation.sets import LoadedSet
 from vsr.jobs.picture_files import PictureFiles
 from vsr.media.array_settings import ArraySettings
 from vsr.media.arrays import ArrayRules, ShapeError, array_header, check_one_channel, read_stored
@@ -248,6 +250,15 @@ def test_a_stack_keeps_its_values_and_its_colour_table(dtype, floats):
         np.testing.assert_array_equal(file.pages.first.colormap, GREEN)
 
 
+@pytest.mark.parametrize("channels", [1, 2])
+def test_a_stack_keeps_the_tables_in_the_metadata_of_imagej(channels):
+    tables = [np.roll(GREEN >> 8, channel, 0).astype(np.uint8) for channel in range(channels)]
+    write_fiji(CHANNELS[:, :channels], axes="TCYX", LUTs=tables)
+    vsr.restore(Network(2, bands=True), "a.tif", "out.tif")
+    with tifffile.TiffFile("out.tif") as file:
+        np.testing.assert_array_equal(np.reshape(file.imagej_metadata["LUTs"], (-1, 3, 256)), tables)
+
+
 def test_the_numbers_of_an_arbitrary_palette_are_read_as_its_colours():
     palette = np.random.default_rng(0).integers(0, 256, (3, 256), np.uint16)
     tifffile.imwrite("a.tif", COUNTS.astype(np.uint8), colormap=palette * 257, metadata={"axes": "TYX"})
@@ -280,6 +291,63 @@ def test_darker_and_brighter_recordings_are_restored(factor):
     write_fiji(values)
     vsr.restore(measuring(-120, 240), "a.tif", "out.tif")
     np.testing.assert_allclose(tifffile.imread("out.tif"), values, atol=1e-3)
+
+
+@pytest.mark.parametrize(
+    ("values", "found", "advised"),
+    [
+        (CHANNELS[:, 0] * 16, r"That is 9\d% of them", (0, 65535)),
+        (CHANNELS[:, 0] // 1000, "got 0 to 4", (0, 7)),
+    ],
+)
+def test_other_bits_than_those_of_the_training_get_the_range_that_works(values, found, advised):
+    write_fiji(values)
+    network = Network(range=(0, 4095))
+    for source in (["a.tif", "out.tif"], [values[..., None]]):
+        with pytest.raises(ValueError, match=f"{found}.* --range {advised[0]} {advised[1]}\\. ") as error:
+            vsr.restore(network, *source)
+        assert "--clip" not in str(error.value)
+    vsr.restore(network, "a.tif", "out.tif", range=advised)
+    np.testing.assert_array_equal(tifffile.imread("out.tif"), values)
+
+
+def test_a_hot_pixel_gets_the_advice_to_clip():
+    values = CHANNELS[:, 0].copy()
+    values[:, 0, 0] = 65535
+    write_fiji(values)
+    with pytest.raises(ValueError, match="such as hot pixels, set --clip"):
+        vsr.restore(Network(range=(0, 4095)), "a.tif", "out.tif")
+
+
+@pytest.mark.parametrize("kind", ["dark", "one spot", "8 bits"])
+def test_faint_recordings_in_the_units_of_the_training_are_restored(kind):
+    values = {"dark": CHANNELS // 100, "one spot": CHANNELS // 1000, "8 bits": (CHANNELS // 16).astype(np.uint8)}[kind]
+    values[:, 0, 0, 0] = 30
+    write_fiji(values[:, 0])
+    vsr.restore(Network(range=(0, 300 if kind == "8 bits" else 4095)), "a.tif", "out.tif")
+    np.testing.assert_array_equal(tifffile.imread("out.tif"), values[:, 0])
+
+
+@pytest.mark.parametrize(
+    ("values", "stated", "error"),
+    [
+        (CHANNELS[0, 0] / 4095, 4095, r"datasets\.val: expected values like those of the training"),
+        (COUNTS[0].astype(np.uint8), 4095, r"got uint8.* arrays\.range: \[0, 255\]"),
+        (COUNTS[0].astype(np.uint8), 255, None),
+        (CHANNELS[0, 0] // 1000, 4095, None),
+    ],
+)
+def test_a_test_set_in_other_units_is_refused(values, stated, error):
+    Path("gt").mkdir()
+    for number in range(2):
+        np.save(f"gt/{number}.npy", values)
+    Path("a.yml").write_text(
+        f"{{name: a, model_type: ImageModel, scale: 4, color: bands, arrays: {{range: [0, {stated}]}}, "
+        "network_g: {type: EDSR}, datasets: {val: {type: PairedImageDataset, dataroot_gt: gt}}}"
+    )
+    test_set = LoadedSet("val", vsr.load_options("a.yml"))
+    with pytest.raises(ValueError, match=error) if error else contextlib.nullcontext():
+        test_set.check_units(ArraySettings(range=(0, 4095)))
 
 
 def test_a_normalised_picture_is_refused_and_a_dark_one_is_not():

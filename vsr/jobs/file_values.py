@@ -1,7 +1,6 @@
 """The values of files and the range of a run: check that they fit, and restore NumPy arrays in memory as files."""
 
 import itertools
-import math
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import Any
@@ -11,73 +10,44 @@ from torch import Tensor
 
 from vsr.interfaces import Array
 from vsr.jobs.options import FileOptions
-from vsr.media.array_settings import ArraySettings, range_text
+from vsr.media.array_settings import ArraySettings
 from vsr.media.array_writing import from_unit_range, result_type
 from vsr.media.arrays import MOST_COLOURS, counting_clipped, to_unit_range
+from vsr.media.far_values import SAMPLED, check_values
 from vsr.utils.frame_indices import spread
 from vsr.utils.levels import in_unit_range
 
 OF_ARRAYS = ("range", "lq_range", "axes", "clip")  # the keywords of ``vsr.restore``
-SAMPLED = 5  # frames of a clip whose values are compared with the range
-_MOST_VALUES = 100_000  # of each of them
-# In widths of the range:
-_FARTHEST = 10  # from the range to the median
-_WIDEST = 5  # of the middle 80 % of the values
-_NARROWEST = 0.01  # of nearly all values of a recording
-_NORMALISED = 2  # the largest size of floats that were scaled to 1
 
-Check = Callable[[Iterable[Array]], object]
+Check = Callable[..., None]
 
 
-def check_units(pictures: Iterable[Array], name: str | Path, options: FileOptions, networks: Sequence[object]) -> None:
+def check_units(
+    pictures: Iterable[Array],
+    name: str | Path,
+    options: FileOptions,
+    networks: Sequence[object],
+    dtype: np.dtype[Any] | None = None,
+) -> None:
     """Raise ValueError for an input whose values are far from the range of the training, unless the user states one.
 
-    Args:
-        pictures: One picture, or some frames from all over a clip, as the network would get them.
+    For ``pictures`` and ``dtype`` see ``check_values``.
     """
-    rules = options.array_settings(networks).input_rules
     is_stated = options.lq_range or (options.range and FileOptions().array_settings(networks).lq_range is None)
-    if rules.range is None or is_stated:
-        return
-    rng = np.random.default_rng(0)
-    samples = [in_unit_range(rng.choice(each.ravel(), min(each.size, _MOST_VALUES))) for each in pictures if each.size]
-    if not samples:
-        return
-    unit_values = np.concatenate(samples, dtype=np.float64)
-    least, lower, median, upper, most = np.quantile(unit_values, [0.001, 0.1, 0.5, 0.9, 0.999]).tolist()
-    if least == most:  # blank
-        return
-
-    start, width = rules.range[0], rules.range[1] - rules.range[0]
-    low, high = start + least * width, start + most * width
-    has_fractions = len(np.unique(unit_values.clip(least, most))) > high - low + 2  # more than whole numbers fit there
-    is_normalised = has_fractions and max(-low, high) <= _NORMALISED and width * _NARROWEST >= 1
-    is_far = abs(median - 0.5) > _FARTHEST or upper - lower > _WIDEST
-    # A single picture may be an empty tile. A clip that varies less than the noise of the training is in other units.
-    noise = getattr(networks[0], "noise", None)
-    narrowest = max(_NARROWEST, float(noise.min())) if isinstance(noise, Tensor) else _NARROWEST
-    is_flat = rules.unbounded and len(samples) > 1 and most - least < narrowest
-    if is_normalised or is_far or is_flat:
-        if not rules.unbounded:  # all values have to lie within it
-            low, high = start + unit_values.min() * width, start + unit_values.max() * width
-        digits = 1 - math.floor(math.log10(high - low))
-        wider = (round(end, digits) for end in (low - 0.5 / 10**digits, high + 0.5 / 10**digits))
-        ends = " ".join(np.format_float_positional(end, trim="-") for end in wider)
-        raise ValueError(
-            f"{name}: expected values like those of the training, in {range_text(rules.range)}, got {low:.6g} to "
-            f"{high:.6g}. For the same kind of data in other units, state their range: {rules.range_option} {ends}. "
-            "Other data need weights of their own."
-        )
+    if not is_stated:
+        noise = getattr(networks[0], "noise", None)
+        weakest = float(noise.min()) if isinstance(noise, Tensor) else 0
+        check_values(pictures, name, options.array_settings(networks).input_rules, dtype, noise=weakest)
 
 
 def with_file_values(
-    restore: Callable[[Any], Any], frames: Any, settings: ArraySettings, count: int | None = None, check: Check = list
+    restore: Callable[[Any], Any], frames: Any, settings: ArraySettings, count: int | None = None, *, check: Check
 ) -> Any:
     """Call ``restore``, which takes values in [0, 1] with the channels last; tensors are passed as they are.
 
     Args:
         count: The frames that it returns; None: one for each frame.
-        check: Gets some frames in [0, 1] before any is restored, as ``check_units`` does.
+        check: Gets some frames in [0, 1], and their ``dtype``, before any is restored, as ``check_units`` does.
     """
     has_effect = settings.input_rules.range is not None or settings.axes in ("chw", "thw") or settings.clip
     if isinstance(frames, Tensor) or not has_effect:
@@ -116,7 +86,7 @@ def _each(restore: Callable[[Any], Any], frames: Iterable[Any], settings: ArrayS
 
     with counting_clipped():
         known = frames if isinstance(frames, np.ndarray | list | tuple) else [first]
-        check(to_picture(number, known[number]) for number in spread(range(len(known)), SAMPLED))
+        check((to_picture(number, known[number]) for number in spread(range(len(known)), SAMPLED)), dtype=first.dtype)
         for picture in restore(itertools.starmap(to_picture, enumerate(all_frames))):
             if not np.isfinite(picture).all():
                 raise ValueError("network: expected finite values, got NaN or infinite ones. Use precision float32.")

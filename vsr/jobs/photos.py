@@ -254,7 +254,7 @@ class _Steps:
         array = task.photos[0].array
         if array:
             networks = [each.network for each in self.job.networks]
-            check_units([task.photos[0].present_values], task.sources[0], self.job.options, networks)
+            check_units([task.photos[0].present_values], task.sources[0], self.job.options, networks, array.dtype)
         bands = self.job.bands_for(task.sources[0], array.bands if array else None, is_photo=True)
         task.photos = self._forecast.restore(task, self.extras.feed(task.sources, task.headers[0].size, bands))
 

@@ -139,7 +139,7 @@ def restore(
             counts = (more.pop(name, None) for name in OF_PREDICTION)
             predictor = Predictor(loaded, Settings(device=device, precision=precision or "float32"), *counts)
             predicting = functools.partial(predict_frames, predictor, **more)
-            return with_file_values(predicting, frames, arrays, predictor.frames_ahead, check)
+            return with_file_values(predicting, frames, arrays, predictor.frames_ahead, check=check)
         if arrays.input_rules.range is not None or arrays.unbounded:  # measured values have more than 8 bits
             precision = precision or "float32"
         restoring = functools.partial(

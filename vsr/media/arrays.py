@@ -37,6 +37,7 @@ Axes = Literal["hwc", "chw", "thw"]
 
 _LARGEST_MARK = 1e38  # the limit of float32 is a usual mark for missing data, which programs round differently
 _CHANNEL_IN_NAME = re.compile(r"(?<![a-z])(c|ch|chan|channel)_?\d+(?=.*\.tiff?$)", re.IGNORECASE)
+_MOST_OUTLIERS = 0.1  # of the values of a picture: to clip more of them would destroy it
 _NAMED = 3  # clipped pictures that a process names
 
 _counts: dict[str, int] = {}  # of clipped values, by picture, which may be read several times
@@ -212,7 +213,7 @@ def to_unit_range(values: Array, name: str | Path, rules: ArrayRules, *, no_data
     if not is_within and not rules.keeps_outliers:
         count = count_outside(values, rules)
         if not rules.clip:
-            raise ValueError(outside_text(name, values.dtype, (smallest, largest), count, rules, no_data))
+            raise ValueError(outside_text(name, values.dtype, (smallest, largest), count, values.size, rules, no_data))
         _note_clipped(name, count, values.size, f"[{low:.9g}, {high:.9g}]")
     if (low, high) == (0, 1) and is_within:
         return values.astype(np.float32, copy=False)
@@ -280,10 +281,11 @@ def outside_text(
     dtype: np.dtype[Any],
     extremes: tuple[float, float],
     count: int,
+    size: int,
     rules: ArrayRules,
     no_data: float | None = None,
 ) -> str:
-    """Return the error for a picture with ``count`` values outside the range."""
+    """Return the error for a picture with ``count`` of its ``size`` values outside the range."""
     low, high = rules.range_of(dtype)
     is_marked = no_data is not None and not low <= no_data <= high and np.isclose(extremes, no_data, 1e-6).any()
     if is_marked:
@@ -293,6 +295,8 @@ def outside_text(
         )
     elif rules.range is None:
         advice = f"Set {rules.range_option} to the lowest and highest value of all your data"
+    elif count > _MOST_OUTLIERS * size:
+        advice = f"That is {count / size:.0%} of them. {advice_on_units(*extremes, rules, is_whole=dtype.kind != 'f')}"
     else:
         advice = (
             f"For outliers, such as hot pixels, set {rules.clip_option}. Another {rules.range_option} changes all "
@@ -301,6 +305,22 @@ def outside_text(
     return (
         f"{name}: expected values in [{low:.9g}, {high:.9g}], got {dtype} from {extremes[0]:.9g} to {extremes[1]:.9g}, "
         f"with {amount(count, 'value')} outside. {advice}"
+    )
+
+
+def advice_on_units(low: float, high: float, rules: ArrayRules, *, is_whole: bool) -> str:
+    """Return the advice for data in other units than the range, of which values from ``low`` to ``high`` were seen."""
+    ends: tuple[float, float]
+    if is_whole and 0 <= round(low) < high / 2:  # counts from 0: their bits also hold the frames not yet seen
+        ends = 0, 2 ** round(high).bit_length() - 1
+    else:
+        digits = 1 - math.floor(math.log10(high - low or abs(high) or 1))
+        ends = round(low - 0.51 / 10**digits, digits), round(high + 0.51 / 10**digits, digits)
+    first, last = (np.format_float_positional(end, trim="-") for end in ends)
+    stated = f" {first} {last}" if rules.range_option.startswith("--") else f": [{first}, {last}]"
+    return (
+        f"For the same kind of data in other units, state their range: {rules.range_option}{stated}. "
+        "Other data need weights of their own"
     )
 
 

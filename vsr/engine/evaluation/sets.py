@@ -6,14 +6,17 @@ from contextlib import closing, contextmanager
 from functools import cached_property
 from typing import Any
 
+import numpy as np
 from torch.utils.data import Dataset, Subset, default_collate
 
 from vsr import interfaces
 from vsr.config import DatasetOptions, Options
 from vsr.config.sections.datasets import validation_keys
 from vsr.data.build import dataset_of
+from vsr.data.files.array_parts import middle
 from vsr.data.files.clips import clips_of
-from vsr.data.files.picture_files import Source
+from vsr.data.files.picture_files import FLOAT_BYTES, Source
+from vsr.data.files.reading import Reading
 from vsr.data.fingerprint import fingerprint
 from vsr.data.grey import GreyDataset
 from vsr.data.loading.loader import build_val_loader, share_of
@@ -23,6 +26,9 @@ from vsr.engine.evaluation.picture_sizes import check_picture_sizes
 from vsr.engine.evaluation.progress import SetProgress
 from vsr.engine.guards.stopping import StopRequest
 from vsr.interfaces import with_defaults
+from vsr.media.array_settings import ArraySettings
+from vsr.media.arrays import Crop, read_array
+from vsr.media.far_values import SAMPLED, check_values
 from vsr.media.tiff_marks import TiffMarks, marks_of_picture
 from vsr.metrics.rounding import Rounding, rounding_of
 from vsr.models.restoration import RestorationModel
@@ -30,6 +36,7 @@ from vsr.models.support.inference_parts import Batch, SetRules, on_set
 from vsr.models.support.own_code import replaces
 from vsr.processes import dist
 from vsr.reports.saved_frames import reading_of_results, source_for_result
+from vsr.utils.frame_indices import spread
 from vsr.utils.records import Record
 from vsr.utils.seeds import seeded
 
@@ -264,6 +271,26 @@ class LoadedSet:
         if stated is None or not self._sources:
             return None
         return stated if self.results_reading.scales_pictures or self._has_arrays else None
+
+    def check_units(self, trained: ArraySettings) -> None:
+        """Raise ValueError if arrays are read with the range of a training, but their values are far from it."""
+        if trained.input_rules.range is None:
+            return
+        of_lq = any(sources.lq for sources in self._sources.values())
+        rules = Reading(self.options.color, self.options.arrays).rules(of_lq=of_lq)
+        if rules.range != (trained.input_rules if of_lq else trained.result_rules).range:
+            return
+        files = spread([sources.lq or sources.gt for sources in self._sources.values()], SAMPLED)
+        arrays = [(file, file.header) for file in files if file and file.header]
+        if not arrays:
+            return
+        pictures = (
+            read_array(file.path, rules, frame=file.frame, crop=Crop(*middle(header.size, FLOAT_BYTES * header.bands)))
+            for file, header in arrays
+        )
+        dtype = np.result_type(*(header.dtype for _, header in arrays))
+        # A faint set may be that of the training, and an option file cannot confirm the range that it states anyway.
+        check_values(pictures, f"datasets.{self.key}", rules, dtype, may_be_flat=True)
 
     @cached_property
     def _has_arrays(self) -> bool:

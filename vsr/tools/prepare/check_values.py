@@ -37,9 +37,10 @@ class Values(NamedTuple):
 
 def values_of(source: Source, rules: ArrayRules) -> Values:
     """Read a whole image, strip by strip; raise ValueError or OSError if it cannot be read."""
-    low, high, not_finite, outside = math.inf, -math.inf, 0, 0
+    low, high, not_finite, outside, size = math.inf, -math.inf, 0, 0, 0
     for strip in _stored(source, rules):
         finite = strip[np.isfinite(strip)] if strip.dtype.kind == "f" else strip
+        size += strip.size
         not_finite += strip.size - finite.size
         outside += count_outside(finite, rules)
         if finite.size:
@@ -50,7 +51,7 @@ def values_of(source: Source, rules: ArrayRules) -> Values:
         fault = f"{not_finite_text(name, not_finite, rules)}."
     elif outside and not (rules.clip or rules.unbounded):
         no_data = source.header.marks.no_data if source.header else None
-        fault = outside_text(name, strip.dtype, (low, high), outside, rules, no_data)
+        fault = outside_text(name, strip.dtype, (low, high), outside, size, rules, no_data)
     return Values(strip.shape[2], strip.dtype.name, low, high, not_finite, outside, fault)
 
 
