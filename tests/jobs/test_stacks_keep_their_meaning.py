@@ -297,6 +297,7 @@ def test_darker_and_brighter_recordings_are_restored(factor):
     ("values", "found", "advised"),
     [
         (CHANNELS[:, 0] * 16, r"That is 9\d% of them", (0, 65535)),
+        ((CHANNELS[:, 0] // 16).astype(np.uint8), "got uint8, which ends at 255", (0, 255)),
         (CHANNELS[:, 0] // 1000, "got 0 to 4", (0, 7)),
     ],
 )

@@ -35,6 +35,7 @@ from vsr.processes import dist, hangs
 from vsr.reports.summary import Results
 from vsr.reports.tracking.signs_of_life import breaking_silence
 from vsr.runs.source import check_loaded_code, files_of_run
+from vsr.runs.weights.settings import trained_with
 from vsr.utils.devices import describe_device
 from vsr.utils.records import Record
 
@@ -99,6 +100,8 @@ def run_test(
         with explaining_relative_paths(options, weights):
             test_sets = [LoadedSet(key, options) for key in keys]
         library.announce_parts(sum(len(test_set.dataset) for test_set in test_sets))
+        for test_set in test_sets:
+            test_set.check_units(trained_with(weights).arrays)
         check_first_samples(model, test_sets)
         check_unseen(options, weights, test_sets)
         subject = replace(subject_of(model, weights), accepted=[*edits, *accepted])

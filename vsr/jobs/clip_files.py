@@ -20,7 +20,7 @@ from vsr.jobs.excerpts import Clip, cut_excerpt, find_excerpt
 from vsr.jobs.extra_inputs import check_count
 from vsr.jobs.extras import Extras
 from vsr.jobs.feed import Feed
-from vsr.jobs.file_values import SAMPLED, check_units
+from vsr.jobs.file_values import check_units
 from vsr.jobs.forecast import SAMPLE
 from vsr.jobs.found import COMPARED, Found, is_array_result
 from vsr.jobs.frame_files import FrameFolder, FrameSequence, FrameVideo, check_opaque, sequence_names
@@ -42,6 +42,7 @@ from vsr.media.arrays import check_one_channel, to_unit_range
 from vsr.media.encoding.encoders import CONTAINERS
 from vsr.media.encoding.pipes import PipeSource, Y4mWriter
 from vsr.media.encoding.writer import plan_output
+from vsr.media.far_values import SAMPLED
 from vsr.media.photo_files import check_room
 from vsr.media.source import VideoSource
 from vsr.media.tiff_marks import TIFF_SUFFIXES
@@ -196,13 +197,13 @@ def _check_meaning(job: RestoreJob, clip: Clip) -> None:
         check_one_channel(clip.path, clip.names)
     networks = [each.network for each in job.networks]
     if isinstance(clip, FrameFolder) and clip.array:
-        check_units(clip.sampled_values(SAMPLED), clip.path, job.options, networks)
+        check_units(clip.sampled_values(SAMPLED), clip.path, job.options, networks, clip.array.dtype)
     elif _is_measured_video(job, clip) and not isinstance(clip, PipeSource):
-        levels = (
+        levels = [
             picture for number in spread(range(clip.frames), SAMPLED) for picture in clip.read(number, number + 1)
-        )
+        ]
         pictures = (to_unit_range(picture, clip.path, job.files.arrays.input_rules) for picture in levels)
-        check_units(pictures, clip.path, job.options, networks)
+        check_units(pictures, clip.path, job.options, networks, levels[0].dtype if levels else None)
 
 
 def chain_for(job: RestoreJob, clip: Clip, feed: Feed) -> Chain:
