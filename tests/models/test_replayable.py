@@ -6,10 +6,13 @@ import runpy
 
 from kit import ROOT, assert_same_run
 
+from vsr.cli.main import main
 from vsr.config import load_options
 from vsr.config.effects import differences
+from vsr.engine.planning.kept_options import how_to_keep
 from vsr.engine.train import train
 from vsr.ops.replayable import RELEASED
+from vsr.runs.differences import Difference
 
 
 def test_the_files_that_may_be_replayed_are_marked_as_they_are():
@@ -31,3 +34,16 @@ def test_a_stored_precision_is_what_fast_asks_for_but_not_the_other_way_round(ti
     stored, asked = (load_options(tiny, [setting]) for setting in ("train.precision=bfloat16", "train.fast=true"))
     assert not differences(stored, asked, ["result"])
     assert [each.key for each in differences(asked, stored, ["result"])] == ["train.precision"]
+
+
+def test_a_run_that_was_begun_with_fast_names_that_flag_if_it_is_forgotten():
+    change = Difference(part="options", key="train.precision", affects="result", before="bfloat16", now="float32")
+    assert how_to_keep([change], {"train": {"fast": True, "precision": "bfloat16"}}).endswith("add: --fast")
+
+
+def test_a_table_names_the_runs_that_were_trained_in_half_precision(tiny, tmp_path, capsys):
+    for name, precision in (("full", "float32"), ("half", "bfloat16")):
+        train(load_options(tiny, [f"train.precision={precision}", f"name={name}", "train.total_iter=1"]))
+    capsys.readouterr()
+    assert main(["table", *(str(tmp_path / "experiments" / name) for name in ("full", "half"))]) == 0
+    assert "For half, training used bfloat16" in capsys.readouterr().out

@@ -95,6 +95,9 @@ def how_to_keep(changes: Iterable[Difference], stored: Mapping[str, Any]) -> str
             overrides[setting.key] = setting.value
     # These flags come after any --set.
     words = [f"--{name} {value}" for name in ("fraction", "hours") if (value := overrides.pop(f"train.{name}", None))]
+    if PRECISION in overrides and (stored.get("train") or {}).get("fast"):  # which keeps the stored precision
+        del overrides[PRECISION]
+        words.append("--fast")
     if overrides:
         words.append(f"--set {shlex.join(itertools.starmap(override, overrides.items()))}")
     return f"\nTo keep the run's options, add: {' '.join(words)}" if words else ""

@@ -87,8 +87,7 @@ def _origin(run: Run) -> Iterator[str]:
         yield f"results are from step {run.trained.step:,}, before the planned end of training"
     elif run.trained.step and not run.budget_note:  # whose note has the steps
         yield f"training took {run.trained.step:,} steps"
-    precision = (run.trained.record.options.get("train") or {}).get("precision", "float32")
-    if precision != "float32":
+    if precision := mixed_precision(run):
         yield f"training used mixed precision ({precision})"
     part = next(iter(run.measured.values()), None)
     if not run.is_test:
@@ -98,6 +97,12 @@ def _origin(run: Run) -> Iterator[str]:
     inference = part.origin.inference if part and part.origin else ""
     if methods := [words for option, words in _INFERENCE.items() if option in inference]:
         yield f"inference used {joined(methods)}"
+
+
+def mixed_precision(run: Run) -> str | None:
+    """Return the type of 16 bits in which the weights of a run were trained; None for float32, or if it is unknown."""
+    precision: str = (run.trained.record.options.get("train") or {}).get("precision", "float32")
+    return None if precision == "float32" else precision
 
 
 def sentences(notes: Sequence[Note], rows: Rows) -> list[str]:

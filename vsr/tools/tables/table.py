@@ -14,7 +14,7 @@ from vsr.tools.comparing.comparable import of_task, telling_pairs
 from vsr.tools.comparing.notes import Note, joined
 from vsr.tools.comparing.runs import Run, definitions_of, higher_is_better, metrics_of
 from vsr.tools.tables.ablation import Ablation, Column, compare_variants, had_equal_time, have_earlier_stage
-from vsr.tools.tables.caption import measured, origins, sentences, statistics
+from vsr.tools.tables.caption import measured, mixed_precision, origins, sentences, statistics
 from vsr.tools.tables.quoted import read_quoted
 from vsr.tools.tables.table_text import MACS, PARAMETERS, SPEED, Row, Table, ablation_table
 from vsr.tools.tables.variants import Variant, variants_of
@@ -69,6 +69,9 @@ def make_table(
             notes.append("The runs had the same time, not the same steps")
         method = ["Each value is from a single run"]
         doubts = [Note(f"{run.name}: no results") for run in shown if not run.measured]
+
+    in_half = [Note("", f"training used {half}", (run.name,)) for run in shown if (half := mixed_precision(run))]
+    notes += sentences(in_half, runs_of_rows)
 
     metrics = _by_set(metrics_of(shown))
     if not metrics and variants:
