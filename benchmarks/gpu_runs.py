@@ -33,7 +33,10 @@ DETERMINISTIC = "import torch\ntorch.use_deterministic_algorithms(True, warn_onl
 ENDLESS = ("train.total_iter=100000", "logger.save_checkpoint_freq=100000", "val.val_freq=null")
 FLAGS = {"vsr": (), "vsr --fast": ("--fast",)}
 LOADED_STEPS = 60  # of which the second half counts
-LOADED = ("path.pretrain_network_g=null", "train.freeze=null", "datasets.val=null", "logger.use_tb_logger=false")
+LOADED = (
+    "path.pretrain_network_g=null", "train.freeze=null", "datasets.val=null", "logger.use_tb_logger=false",
+    "accept=[unrectified_views]",  # the two views are frames of a film
+)  # fmt: skip
 RUN_SECONDS = 240  # of two ranks, their start on a slow machine included
 STUCK = """
 from datetime import timedelta
