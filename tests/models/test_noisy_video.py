@@ -5,6 +5,7 @@ The scenes move by known shifts and have white noise of a known level, from whic
 
 import math
 
+import cv2
 import pytest
 import torch
 from kit import assert_same_run, history, run, validations
@@ -235,6 +236,13 @@ def test_a_short_training_lowers_the_true_error_keeps_flashes_and_says_so(file, 
 
 
 # --- whole runs ----------------------------------------------------------------------------------
+
+
+def test_frames_of_any_size_are_validated_with_their_detail(file, tmp_path):
+    for frame in (tmp_path / "noisy/a").iterdir():  # as 480x270 is no multiple of 4
+        cv2.imwrite(str(frame), cv2.imread(str(frame))[:30, :29])
+    train(load_options(file, [DETAIL]))
+    assert validations(tmp_path / "experiments/run")[2, "val"]["neighbour_error"] > 0
 
 
 @pytest.mark.slow

@@ -14,7 +14,6 @@ from torch import Tensor, nn
 from vsr.ops.pooling import padded_avg_pool
 
 BLOCK, STRIDE = 8, 4  # side and distance of the blocks of the cosine transform, in pixels
-RIM = (STRIDE,) * 4  # the padding that puts each pixel into four blocks
 AROUND = 5  # side of the square of blocks in which an energy is measured
 LEVELS = 8  # of brightness, each with its own spectrum
 BINS, LOWEST, BIN_WIDTH = 200, -5, 0.05  # of a histogram of logarithms of energies
@@ -85,11 +84,14 @@ class NoiseSpectrum(nn.Module):
         That is Wiener's filter: each frequency keeps the share of its local energy that lies above the noise.
         Before any noise was measured, the result is 0.
         """
+        height, width = difference.shape[-2:]
+        # This padding puts each pixel into four blocks.
+        rim = (STRIDE, STRIDE + -width % STRIDE, STRIDE, STRIDE + -height % STRIDE)
         with torch.autocast(difference.device.type, enabled=False):  # energies overflow in half precision
-            frequencies = self._frequencies(F.pad(difference, RIM))
-            is_whole = _block_means(F.pad(torch.ones_like(difference[:1, :1]), RIM)) == 1  # a cut has all frequencies
+            frequencies = self._frequencies(F.pad(difference, rim))
+            is_whole = _block_means(F.pad(torch.ones_like(difference[:1, :1]), rim)) == 1  # a cut has all frequencies
             energies = _around(is_whole * frequencies.square()) / (times * _around(is_whole.to(difference)) + 1e-8)
-            noise = self._variances(F.pad(picture, RIM, "replicate"))
+            noise = self._variances(F.pad(picture, rim, "replicate"))
             above = (energies / (self.margin() * _rise(energies, noise) * noise) - 1).clamp(min=0)
             # Some frequencies lie above the noise by chance, so those of a colour must show detail together.
             evidence = _by_colour(above) / BLOCK**2
@@ -97,7 +99,7 @@ class NoiseSpectrum(nn.Module):
             kept = is_detail.repeat_interleave(BLOCK**2, 1) * above / (above + 1) * frequencies
             blocks = F.conv_transpose2d(kept, self.basis.to(kept), stride=STRIDE, padding=STRIDE)
         is_measured = self.counts.sum() > 0
-        return is_measured * blocks * (STRIDE / BLOCK) ** 2  # they overlap
+        return is_measured * blocks[..., :height, :width] * (STRIDE / BLOCK) ** 2  # they overlap
 
     def _frequencies(self, x: Tensor) -> Tensor:
         """Map (b, c, h, w) to the cosine transforms (b, f, y, x) of its blocks."""
