@@ -241,7 +241,7 @@ def test_a_short_training_lowers_the_true_error_keeps_flashes_and_says_so(file, 
 def test_frames_of_any_size_are_validated_with_their_detail(file, tmp_path):
     for frame in (tmp_path / "noisy/a").iterdir():  # as 480x270 is no multiple of 4
         cv2.imwrite(str(frame), cv2.imread(str(frame))[:30, :29])
-    train(load_options(file, [DETAIL]))
+    train(load_options(file, [DETAIL, "datasets.train.gt_size=24"]))
     assert validations(tmp_path / "experiments/run")[2, "val"]["neighbour_error"] > 0
 
 
