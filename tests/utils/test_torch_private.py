@@ -116,11 +116,11 @@ def test_a_missing_attribute_gives_one_warning(function, thing, expected, caplog
 @pytest.mark.slow
 def test_names_that_are_taken_late_give_one_warning_each(caplog):
     private = load()
-    private.mark_static_address(torch.ones(1))
+    private.compiler_settings(recompile_limit=8)
     assert warnings_of(caplog) == []
-    with hidden("torch._dynamo:mark_static_address", "torch:ops.mkldnn._is_mkldnn_bf16_supported"):
+    with hidden("torch._dynamo:config", "torch:ops.mkldnn._is_mkldnn_bf16_supported"):
         for _ in range(2):
-            private.mark_static_address(torch.ones(1))
+            private.compiler_settings(recompile_limit=8)
             assert not private.has_mkldnn_bfloat16()
     assert len(warnings_of(caplog)) == 1 + torch.backends.mkldnn.is_available()
 
