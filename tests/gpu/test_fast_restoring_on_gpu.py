@@ -224,7 +224,7 @@ def test_replays_give_the_eager_frames(name, gpu, lines, monkeypatch):
     assert_identical(restored, expected)
     assert lines()[0].endswith("takes float32, and CUDA graphs for calls that repeat")
     waits = name == "MIAVSR"  # its masks decide how many pixels it computes
-    assert ["goes on without a CUDA graph" in line for line in lines()[1:]] == [True] * waits
+    assert ["continues without a CUDA graph" in line for line in lines()[1:]] == [True] * waits
     assert waits or counts.launches["graph"] >= 2
 
 
@@ -265,7 +265,7 @@ def test_a_network_that_waits_goes_on_eagerly_and_other_threads_may_wait(gpu, li
     clip = dark(12)
     restored = vsr.restore(Waiting(), clip, device="cuda", fast=True, precision="float32")
     assert_identical(restored, vsr.restore(Waiting(), clip, device="cuda"))
-    assert "goes on without a CUDA graph" in lines()[-1]
+    assert "continues without a CUDA graph" in lines()[-1]
     assert modes == {0}
 
 

@@ -26,7 +26,7 @@ from vsr.utils.cuda_graphs import Graphs
 pytestmark = [pytest.mark.cuda, pytest.mark.usefixtures("gpu")]
 CUDA = torch.device("cuda", 0)
 GRAPH, EAGER = "train.cuda_graph=true", "train.cuda_graph=false"
-GIVES_UP = "goes on without a CUDA graph"
+GIVES_UP = "continues without a CUDA graph"
 
 
 @pytest.fixture(autouse=True)

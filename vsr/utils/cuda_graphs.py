@@ -156,7 +156,7 @@ class Graphs:
     def give_up(self, cause: str) -> None:
         """Call all functions eagerly from now on."""
         if self.is_on:
-            log.warning("%s: goes on without a CUDA graph, because %s", self._option, cause)
+            log.warning("%s: continues without a CUDA graph, because %s", self._option, cause)
         self.is_on = False
         self.forget()
 

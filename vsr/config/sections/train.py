@@ -155,7 +155,7 @@ class TrainOptions:
     compile: bool | Literal["auto", "default", "reduce-overhead", "max-autotune", "max-autotune-no-cudagraphs"] = (
         option(False, "speed")
     )
-    # Replay the passes and the update as CUDA graphs, with the same result. A class of your own, or from an edited file
+    # Replay the passes and the update as CUDA graphs, with the same result. Your own class, or one in an edited file
     # of vsr, needs replayable = True. null: with fast, and with the modes reduce-overhead and max-autotune of compile.
     cuda_graph: bool | None = option(None, "speed")
     # Let cuDNN time its algorithms for each size of the training crops, and use the fastest. null: on, unless
