@@ -16,7 +16,7 @@ from vsr.engine.test import test as run_test
 from vsr.engine.train import train
 from vsr.media.images import read_image, write_image
 from vsr.metrics.ssim import calculate_ssim
-from vsr.metrics.tof import calculate_tof
+from vsr.metrics.temporal import calculate_tof
 from vsr.reports.results import totals
 from vsr.runs.weights.load import build_network, read_weights
 from vsr.tools.prepare import reds as reds_preparation

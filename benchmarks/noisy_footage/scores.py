@@ -12,7 +12,7 @@ import numpy as np
 import torch
 
 from benchmarks.noisy_footage.footage import Frames, rounded
-from vsr.metrics.flicker import WarpingError
+from vsr.metrics.temporal import WarpingError
 from vsr.models.support.flashes import discs
 from vsr.utils.files import atomic_write
 

@@ -19,7 +19,7 @@ from vsr.data import build_dataset
 from vsr.engine.evaluation.sets import LoadedSet
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
-from vsr.media import tiff_index
+from vsr.media import array_tiff
 from vsr.media.arrays import ArrayRules, array_header, read_stored
 from vsr.media.photo_files import read_photo
 
@@ -217,8 +217,8 @@ def test_each_file_of_an_ome_tiff_gives_its_own_frames():
 
 def test_the_pages_of_a_long_clip_are_searched_once_and_again_after_a_change(monkeypatch):
     searches = []
-    search = tiff_index._index
-    monkeypatch.setattr(tiff_index, "_index", lambda *given: searches.append(1) or search(*given))
+    search = array_tiff._index
+    monkeypatch.setattr(array_tiff, "_index", lambda *given: searches.append(1) or search(*given))
     for count in (40, 50):
         clip = np.arange(count, dtype=np.uint8).repeat(64).reshape(count, 8, 8)
         tifffile.imwrite("a.tif", clip, compression="zlib", metadata={"axes": "TYX"})

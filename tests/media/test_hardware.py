@@ -10,7 +10,7 @@ import torch
 from av.codec.hwaccel import HWAccel
 from videos import write_video
 
-from vsr.media import hardware, reader
+from vsr.media import reader
 from vsr.media.source import VideoSource
 
 FORMATS = [("libx264", "yuv420p"), ("libx264", "yuvj420p"), ("libvpx-vp9", "yuv420p"), ("libx265", "yuv420p10le")]
@@ -47,7 +47,7 @@ class Device:
 
 @pytest.fixture(autouse=True)
 def _no_decoder_is_remembered():
-    hardware._find.cache_clear()
+    reader._find_hardware.cache_clear()
 
 
 def noise(folder: Path, codec="libx264", pix_fmt="yuv420p", side=128) -> VideoSource:

@@ -16,10 +16,9 @@ import numpy as np
 import pytest
 from videos import card, corners, counting, numbers, write_video
 
-from vsr.media.colour import Colour
+from vsr.media.colour import Colour, HdrLight
 from vsr.media.encoding.plan import draft_plan
 from vsr.media.encoding.writer import Plan, join, plan_output, write_segment
-from vsr.media.hdr import HdrLight
 from vsr.media.source import VideoSource
 from vsr.utils.priority import kept_priority
 

@@ -47,7 +47,7 @@ def test_hidden_pixels_do_not_count(monkeypatch: pytest.MonkeyPatch) -> None:
         frame[40:100, x : x + 60] = 120 + 130 * textured(1)[:60, :60]
         frames.append(frame.astype(np.uint8))
     value = measured((frames[0], frames[1]), (frames[0], frames[1]))
-    monkeypatch.setattr("vsr.metrics.flicker._meet", lambda flow, back: np.ones(flow.shape[1:], bool))
+    monkeypatch.setattr("vsr.metrics.temporal._meet", lambda flow, back: np.ones(flow.shape[1:], bool))
     assert value < 0.5 * measured((frames[0], frames[1]), (frames[0], frames[1]))
 
 
@@ -66,8 +66,8 @@ def test_frames_may_be_tensors_and_the_previous_frame_is_required() -> None:
 def test_tlp_is_the_difference_between_the_changes_of_output_and_gt(monkeypatch: pytest.MonkeyPatch) -> None:
     # In the place of AlexNet's: the mean absolute difference.
     judge: Any = (torch.nn.Identity(), lambda one, other: (one - other).abs().mean((1, 2, 3)))
-    monkeypatch.setattr("vsr.metrics.flicker.perceptual_judge", lambda *_: judge)
-    monkeypatch.setattr("vsr.metrics.flicker.named", str)
+    monkeypatch.setattr("vsr.metrics.temporal.perceptual_judge", lambda *_: judge)
+    monkeypatch.setattr("vsr.metrics.temporal.named", str)
     metric = metrics.build({"type": "calculate_tlp"})
     grey = [np.full((40, 40, 3), value, np.uint8) for value in (100, 110, 151)]
     restored, target = (grey[0], grey[2]), (grey[0], grey[1])

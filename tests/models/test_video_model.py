@@ -11,7 +11,7 @@ from inferring import infer
 from vsr.archs.basicvsr import BasicVSR
 from vsr.config import OptionError, load_options
 from vsr.media.images import to_uint8
-from vsr.metrics.tof import TOF
+from vsr.metrics.temporal import TOF
 from vsr.models.video import VideoModel
 from vsr.registry import MODELS
 

@@ -38,11 +38,11 @@ from vsr.jobs.suggestion import better_weights
 from vsr.jobs.video import DamagedSegmentError, Segments, remove_joined_parts
 from vsr.jobs.work_folder import has_segments
 from vsr.media.array_files import ARRAY_SUFFIXES
+from vsr.media.array_settings import SAMPLED
 from vsr.media.arrays import check_one_channel, to_unit_range
 from vsr.media.encoding.encoders import CONTAINERS
 from vsr.media.encoding.pipes import PipeSource, Y4mWriter
 from vsr.media.encoding.writer import plan_output
-from vsr.media.far_values import SAMPLED
 from vsr.media.photo_files import check_room
 from vsr.media.source import VideoSource
 from vsr.media.tiff_marks import TIFF_SUFFIXES

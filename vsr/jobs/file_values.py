@@ -10,10 +10,9 @@ from torch import Tensor
 
 from vsr.interfaces import Array
 from vsr.jobs.options import FileOptions
-from vsr.media.array_settings import ArraySettings
+from vsr.media.array_settings import SAMPLED, ArraySettings, check_values
 from vsr.media.array_writing import from_unit_range, result_type
 from vsr.media.arrays import MOST_COLOURS, counting_clipped, to_unit_range
-from vsr.media.far_values import SAMPLED, check_values
 from vsr.utils.frame_indices import spread
 from vsr.utils.levels import in_unit_range
 

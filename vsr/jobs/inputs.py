@@ -19,9 +19,9 @@ from vsr.jobs.names import frame_names, is_pipe, listed, matching, output_path
 from vsr.jobs.output_folder import ResultFolder
 from vsr.jobs.picture_files import PictureFiles
 from vsr.media.array_files import ARRAY_SUFFIXES, unread_array_format
+from vsr.media.image_decoding import more_suffixes
 from vsr.media.images import UNREAD_IMAGE_SUFFIXES
 from vsr.media.opening import is_animated
-from vsr.media.pillow_formats import more_suffixes
 from vsr.utils.own_files import is_work_folder
 from vsr.utils.text import amount
 

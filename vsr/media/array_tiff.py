@@ -1,20 +1,37 @@
-"""Read parts of the array in a TIFF file: only the pages, strips and tiles that a part touches."""
+"""Read parts of the array in a TIFF file: only the pages, strips and tiles that a part touches.
+
+``index_of`` finds the shape and the axes of the array, and the place of each page in the file. The tags of the file
+decide whether it is a picture or an array; its codec does not.
+"""
 
 import contextlib
+import dataclasses
 import functools
 import itertools
 import math
-from collections.abc import Iterator, Sequence
+import os
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+from typing import IO, Any, Literal
 
 import numpy as np
+import tifffile
 
 from vsr.media.array_files import Array, Content
 from vsr.media.image_decoding import decode_pixels
+from vsr.media.image_headers import GREY, PALETTE, RGB, WHITE_IS_ZERO
 from vsr.media.images import checked_header
-from vsr.media.tiff_index import MISSING, TiffIndex, index_of, library_errors, open_tiff
-from vsr.media.tiff_marks import upright_marks
+from vsr.media.tiff_marks import TiffMarks, marks_of, upright_marks
+from vsr.media.tiff_recordings import KIND, channels_in_turn, joined_frames, long_axes_of_ome, recording_in
+
+MISSING = -1  # the byte count of each piece of a page that the file lacks
+_UNSIGNED = 1  # a value of the tag SampleFormat
+_MANY_PAGES = 16  # a file with fewer is parsed each time that it is opened
+_MOST_KEPT = 4096  # indexes of one process
+_SMOOTH = 0.05  # of black to white: the mean step between the colours of a table for intensities is smaller
+
+_kept: dict[tuple[Any, ...], "TiffIndex"] = {}
 
 
 def open_tiff_array(content: Content) -> "TiffArray | TiffPicture | PaletteStack":
@@ -37,6 +54,33 @@ class PaletteStack:
 
     def read(self, box: Sequence[slice]) -> Array:
         return self._palette[self._numbers.read(box[:-1]), box[-1]]
+
+
+@dataclass(frozen=True)
+class TiffIndex:
+    """The one array of a TIFF file. It keeps no file open.
+
+    Attributes:
+        axes: The axes, in tifffile's letters.
+        dtype: The type of the values, with the byte order of the file.
+        keyframe: The number of the page that describes all pages.
+        block: The offset of the values, if they are one uncompressed block. Then there are no ``pieces``.
+        pieces: (pages, 2, pieces of a page): the offsets and the byte counts of the strips or tiles.
+        elsewhere: The files of those pages that lie in another one, by their numbers.
+        needs_picture_reader: The file is a picture that only ``vsr.media.image_decoding`` shows as it is meant.
+        palette: (256, 3) of uint8, if the values of a stack are no intensities, but the numbers of these colours.
+    """
+
+    shape: tuple[int, ...]
+    axes: str
+    dtype: np.dtype[Any]
+    marks: TiffMarks
+    keyframe: int
+    block: int | None
+    pieces: Array
+    elsewhere: Mapping[int, str]
+    needs_picture_reader: bool
+    palette: Array | None
 
 
 class TiffPicture:
@@ -142,3 +186,211 @@ def _overlaps(part: slice, step: int) -> Iterator[tuple[int, slice, slice]]:
         origin = number * step
         start, stop = max(part.start, origin), min(part.stop, origin + step)
         yield number, slice(start - origin, stop - origin), slice(start - part.start, stop - part.start)
+
+
+def open_tiff(file: str | Path | IO[bytes]) -> Any:
+    """Return a ``TiffFile`` of this file alone: OME and Micro-Manager describe the pages of other files, too."""
+    opened: Any = tifffile.TiffFile(file, _multifile=False, is_mmstack=False, is_scanimage=False)
+    # Only now: else tifffile computes where the pages of an older ScanImage lie, and misses the last one.
+    opened.is_scanimage = bool(opened.pages) and opened.pages.first.is_scanimage
+    return opened
+
+
+def is_picture(series: Any) -> bool:
+    """Return whether a series of tifffile is one picture of 8 or 16 bits, or fewer: in grey or colours, and alpha."""
+    page = series.keyframe
+    if page.sampleformat != _UNSIGNED or not (page.bitspersample <= 8 or page.bitspersample == 16):
+        return False
+    if page.photometric not in (GREY, RGB):  # such as a palette; the reader of pictures refuses further pages
+        return series.size == page.size or not _may_be_intensities(page)
+    colours = 3 if page.photometric == RGB else 1
+    may_be_alpha = page.photometric == RGB or all(page.extrasamples)  # 0 marks a further band
+    has_alpha = page.samplesperpixel == colours + 1 and may_be_alpha
+    return bool(series.size == page.size and (page.samplesperpixel == colours or has_alpha))
+
+
+def holds_one_picture(file: Any, *, as_stored: bool) -> bool:
+    """Return whether a file of tifffile is for the reader of pictures; with ``as_stored`` only if that refuses it."""
+    if file.pages.is_multipage:  # spare the search for all pages of a long stack
+        first = file.pages.first
+        is_stack = first.photometric == GREY and file.pages[1].hash == first.hash
+        if is_stack or file.is_micromanager or file.is_scanimage:
+            return False
+    series = (_arrays(file, file.series) or file.series)[0]
+    return is_picture(series) and not (as_stored and series.size == series.keyframe.size)
+
+
+def _may_be_intensities(page: Any) -> bool:
+    """Return whether a page has one value for each pixel, which a viewer only shows in other colours."""
+    is_plain = page.samplesperpixel == 1 and page.bitspersample >= 8
+    return bool(is_plain and (page.photometric == WHITE_IS_ZERO or _colour_table(page) is not None))
+
+
+def index_of(content: Content) -> TiffIndex:
+    """Return the index of a file. That of a long clip is kept, since finding its pages takes time for each page.
+
+    Raises:
+        ValueError: The file is truncated or damaged, or has several arrays.
+    """
+    state = os.fstat(content.file.fileno())
+    stamp = str(content.name), state.st_ino, state.st_size, state.st_mtime_ns, state.st_ctime_ns
+    if known := _kept.get(stamp):
+        return known
+    with contextlib.ExitStack() as other_files:
+        with library_errors(content.name):
+            file = open_tiff(content.file)
+            recording = other_files.enter_context(recording_in(file, content.name))
+            arrays = _arrays(file, file.series if recording is None else [recording])
+        series = _only_series(content, arrays)
+        index = _index(content, file, series)
+    if series.size >= _MANY_PAGES * series.keyframe.size:
+        if len(_kept) >= _MOST_KEPT:
+            _kept.clear()  # one operation, so threads need no lock
+        _kept[stamp] = index
+    return index
+
+
+@contextlib.contextmanager
+def library_errors(name: str | Path) -> Iterator[None]:
+    """Turn an error of tifffile into a ValueError with the file's name."""
+    try:
+        yield
+    except MemoryError:
+        raise
+    except Exception as error:  # damaged files cause many kinds
+        raise ValueError(
+            f"{name}: expected a TIFF that tifffile can read, got: {error}. It is truncated or damaged; copy it again"
+        ) from error
+
+
+def _index(content: Content, file: Any, series: Any) -> TiffIndex:
+    page = series.keyframe
+    bits = page.bitspersample
+    if page.dtype is None or (bits == 24 and page.dtype.kind != "f"):  # imagecodecs unpacks these wrongly
+        raise ValueError(f"{content.name}: expected integers or floats, got an unknown type of {bits} bits")
+    content.check_reaches(max(map(sum, zip(page.dataoffsets, page.databytecounts, strict=False)), default=0))
+    with library_errors(content.name):
+        block = None if series.kind == KIND else series.dataoffset
+        marks = marks_of(file, page)
+    _check_complete(content, file, series, block)
+    is_as_stored = page.photometric in (GREY, RGB) and bits >= 8 and not marks.is_turned
+    shape, axes = _dimensions(content, file, series)
+    with library_errors(content.name):
+        needs_picture_reader = is_picture(series) and series.size == page.size and not is_as_stored
+        table = None if needs_picture_reader else _colour_table(page)
+        palette = None
+        if table is not None and page.photometric == PALETTE and not (marks.value_function or _is_smooth(table)):
+            palette, table = (table.T >> 8).astype(np.uint8), None
+        marks = dataclasses.replace(
+            marks,
+            colour_table=b"" if table is None else table.tobytes(),
+            is_inverted=page.photometric == WHITE_IS_ZERO and not needs_picture_reader,
+        )
+        return TiffIndex(
+            shape=shape,
+            axes=axes,
+            dtype=np.dtype(page.dtype).newbyteorder(file.byteorder),
+            marks=marks,
+            keyframe=0 if series.kind == KIND else page.index,
+            block=block,
+            pieces=_pieces(series) if block is None else np.empty(0),
+            elsewhere=_elsewhere(series) if series.kind == KIND else {},
+            needs_picture_reader=needs_picture_reader,
+            palette=palette,
+        )
+
+
+def _colour_table(page: Any) -> Array | None:
+    """Return the table (3, 256) of uint16 of a page; ImageJ also stores one for 16 bits and floats."""
+    if page.colormap is None or np.shape(page.colormap) != (3, 256):
+        return None
+    table = np.asarray(page.colormap, np.uint16)
+    return table if table.max() > 255 else table * 257  # some programs store 8 bits
+
+
+def _is_smooth(table: Array) -> bool:
+    """Return whether close values have similar colours, as in Fiji's Green or Fire, and unlike in a GIF."""
+    used = table[:, : np.flatnonzero(table.any(0)).max(initial=1) + 1]  # a short palette is filled with black
+    steps = np.abs(np.diff(used / 65535))
+    return bool(steps.mean() < _SMOOTH)
+
+
+def _pieces(series: Any) -> Array:
+    count = len(series.keyframe.dataoffsets)
+    pieces = np.full((len(series), 2, count), MISSING, np.int64)
+    for of_page, page in zip(pieces, series, strict=True):
+        if page is not None and len(page.dataoffsets) == len(page.databytecounts) == count:
+            of_page[:] = page.dataoffsets, page.databytecounts
+    return pieces
+
+
+def _elsewhere(series: Any) -> dict[int, str]:
+    pages = ((number, page) for number, page in enumerate(series) if page is not None)
+    return {number: page.parent.filehandle.path for number, page in pages if page.parent is not series.parent}
+
+
+def _dimensions(content: Content, file: Any, series: Any) -> tuple[tuple[int, ...], str]:
+    """Return the shape and the axes. Plain pages (I) get those that the description of the file states.
+
+    Raises:
+        ValueError: The pages belong to several channels, but it is unclear to which.
+    """
+    shape, axes = tuple(series.shape), str(series.axes)
+    if len(shape) > 4 or {"T", "Z"} <= set(axes):  # such as TZCYX with one slice
+        kept = [place for place, axis in enumerate(axes) if shape[place] > 1 or axis in "YX"]
+        shape, axes = tuple(shape[place] for place in kept), "".join(axes[place] for place in kept)
+    if not axes.startswith("I") or "C" in axes:
+        return shape, axes
+    with library_errors(content.name):
+        long = long_axes_of_ome(file) if file.is_ome else []
+        channels = channels_in_turn(file)
+    if len(long) == 1:  # a part of an OME-TIFF
+        return shape, long[0] + axes[1:]
+    if channels > 1 and shape[0] % channels == 0:
+        return (shape[0] // channels, channels, *shape[1:]), "IC" + axes[1:]
+    if channels > 1 or "C" in long:
+        raise ValueError(
+            f"{content.name}: expected all pages of the channels that its description states, got {shape[0]} that do "
+            "not fit it. Mark the channels in Fiji, with Image > Hyperstacks > Stack to Hyperstack, and save it again"
+        )
+    return shape, axes
+
+
+def _check_complete(content: Content, file: Any, series: Any, block: int | None) -> None:
+    """Raise ValueError for a truncated file, of which tifffile takes the remaining pages for the whole array."""
+    size, page = math.prod(series.shape), series.keyframe
+    if block is not None:
+        content.check_reaches(block + size * page.dtype.itemsize)
+        if size > page.size and series.kind in ("shaped", "imagej", "ome"):  # these state their pages
+            return
+    with library_errors(content.name):
+        link = file.pages.next_page_offset  # where the last page that was found names the next one
+    ends = [0, content.size] if file.is_scanimage else [0]  # it links the next page before that is recorded
+    order: Literal["little", "big"] = "little" if file.byteorder == "<" else "big"
+    if link is None or int.from_bytes(content.read(link, file.tiff.offsetsize), order) not in ends:
+        raise ValueError(
+            f"{content.name}: expected more than {len(file.pages)} page(s), but the next one is missing. "
+            "The file is truncated; copy it again"
+        )
+    stated_pages = 1 if series.kind == KIND else (file.imagej_metadata or {}).get("images", 1)
+    if stated_pages * page.size > size:  # ImageJ may link no further pages
+        raise ValueError(f"{content.name}: expected all pages of ImageJ, got fewer. Copy the file again")
+
+
+def _arrays(file: Any, all_series: list[Any]) -> list[Any]:
+    """Return the arrays of a file. Previews and GDAL's overviews and masks do not count."""
+    arrays = [series for series in all_series if not series.keyframe.is_reduced and not series.keyframe.is_mask]
+    joined = joined_frames(file, arrays) if len(arrays) > 1 else None
+    return arrays if joined is None else [joined]
+
+
+def _only_series(content: Content, arrays: list[Any]) -> Any:
+    if not arrays:
+        raise ValueError(f"{content.name}: expected a TIFF with a picture, got none. It is truncated; copy it again")
+    if len(arrays) > 1:
+        shapes = ", ".join(str(series.shape) for series in arrays[:3])
+        raise ValueError(
+            f"{content.name}: expected one array, got {len(arrays)}, starting with {shapes}. "
+            "Save each in its own file: in Python they are tifffile.imread(FILE, series=0), series=1 and so on"
+        )
+    return arrays[0]

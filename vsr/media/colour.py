@@ -1,13 +1,16 @@
-"""Colour of video: interpret a frame's tags, fill in missing ones, and convert to RGB.
+"""Colour of video: interpret a frame's tags, fill in missing ones, convert to RGB, and keep the metadata of HDR10.
 
-All output is 8-bit RGB with the transfer curve of BT.709, and wide gamuts are converted to its primaries.
+The conversion gives RGB with the transfer curve and the primaries of BT.709, unless it is asked to keep HDR.
 """
 
 import functools
+import struct
+from dataclasses import dataclass
 from typing import NamedTuple
 
 import numpy as np
 from av import VideoFrame
+from av.sidedata.sidedata import Type
 from numpy.typing import NDArray
 
 # Code points of ITU-T H.273, which ffmpeg uses as well.
@@ -25,6 +28,11 @@ ONE_THREAD = 1
 HD_SIZE = (1280, 577)  # (long side, short side): a picture is HD if it reaches either
 # Rounded to the nearest value, with interpolated chroma. ffmpeg's default is darker by 1.2 of 255.
 _EXACT = "flags=bicubic+accurate_rnd+full_chroma_int"
+
+
+LIGHT_OPTIONS = {"libx265": "x265-params", "libsvtav1": "svtav1-params"}  # encoders that can write it
+_PARAMETERS = {"libx265": ("master-display", "max-cll"), "libsvtav1": ("mastering-display", "content-light")}
+_DISPLAY = struct.Struct("=22i")  # ffmpeg's AVMasteringDisplayMetadata: ten fractions and two flags
 
 
 class Colour(NamedTuple):
@@ -96,3 +104,57 @@ def _largest_spread(picture: NDArray[np.uint8] | NDArray[np.uint16]) -> int:
     """Return the largest difference between the channels of a pixel; np.ptp is slow along so short an axis."""
     planes = list(np.moveaxis(picture, 2, 0))
     return int((functools.reduce(np.maximum, planes) - functools.reduce(np.minimum, planes)).max())
+
+
+@dataclass(frozen=True)
+class HdrLight:
+    """The mastering display and the light levels of an HDR10 video.
+
+    Args:
+        display: x and y of red, green, blue and white, then the minimum and maximum luminance in cd/m²; None: unknown.
+        levels: Maximum luminance of a pixel, and maximum of the frame average, in cd/m²; None: unknown.
+    """
+
+    display: tuple[float, ...] | None
+    levels: tuple[int, int] | None
+
+    @classmethod
+    def of(cls, frame: VideoFrame) -> "HdrLight | None":
+        """Return the metadata of a decoded frame, or None."""
+        display = _mastering_display(frame)
+        levels = None
+        data = frame.side_data.get(Type.CONTENT_LIGHT_LEVEL)
+        if data is not None:
+            brightest, average = struct.unpack("=2I", bytes(data)[:8])
+            levels = (brightest, average)
+        return cls(display, levels) if display or levels else None
+
+    def options(self, encoder: str) -> list[str]:
+        """Return the parameters, as name=value, for writing this with an encoder of ``LIGHT_OPTIONS``."""
+        is_x265 = encoder == "libx265"
+        display_name, levels_name = _PARAMETERS[encoder]
+        parameters = []
+        if self.display:
+            *colours, darkest, brightest = self.display
+            if is_x265:  # it takes integers, in units of 0.00002 and of 0.0001 cd/m²
+                colours = [round(value * 50000) for value in colours]
+                light = f"({round(brightest * 10000)},{round(darkest * 10000)})"
+            else:
+                colours = [round(value, 5) for value in colours]
+                light = f"({round(brightest, 4)},{round(darkest, 4)})"
+            red, green, blue, white = (f"({x},{y})" for x, y in zip(colours[::2], colours[1::2], strict=True))
+            parameters.append(f"{display_name}=G{green}B{blue}R{red}WP{white}L{light}")
+        if self.levels:
+            of_pixel, of_frame = self.levels
+            parameters.append(f"{levels_name}={of_pixel},{of_frame}")
+        return parameters
+
+
+def _mastering_display(frame: VideoFrame) -> tuple[float, ...] | None:
+    data = frame.side_data.get(Type.MASTERING_DISPLAY_METADATA)
+    if data is None:
+        return None
+    *parts, has_colours, has_light = _DISPLAY.unpack(bytes(data)[: _DISPLAY.size])
+    if not (has_colours and has_light):
+        return None
+    return tuple(top / bottom for top, bottom in zip(parts[::2], parts[1::2], strict=True))

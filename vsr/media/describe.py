@@ -8,9 +8,8 @@ from av.container import InputContainer
 from av.stream import Discard, Disposition, Stream
 from av.video.stream import VideoStream
 
-from vsr.media.colour import MATRICES, RGB, UNKNOWN
+from vsr.media.colour import MATRICES, RGB, UNKNOWN, HdrLight
 from vsr.media.encoding.tracks import kept_metadata
-from vsr.media.hdr import HdrLight
 from vsr.media.opening import fraction, open_media, readable
 from vsr.media.source import Track
 

@@ -17,10 +17,9 @@ from av.codec.hwaccel import HWAccel
 from av.container import InputContainer
 from av.video.stream import VideoStream
 
-from vsr.media.ending import whole_packets
 from vsr.media.opening import fraction, is_recording, packets_of
 from vsr.media.reader import open_stream
-from vsr.media.timeline import Timeline
+from vsr.media.timeline import Timeline, whole_packets
 
 log = logging.getLogger(__name__)
 

@@ -16,7 +16,7 @@ from PIL import ExifTags, Image, PngImagePlugin, TiffImagePlugin
 
 from vsr.media.array_writing import write_into
 from vsr.media.arrays import ArrayHeader
-from vsr.media.image_decoding import decode_pixels
+from vsr.media.image_decoding import decode_pixels, more_header, opened
 from vsr.media.image_headers import PNG, Header, png_exif
 from vsr.media.images import (
     RAW_SUFFIXES,
@@ -27,7 +27,6 @@ from vsr.media.images import (
     read_bytes,
     to_8_bits,
 )
-from vsr.media.pillow_formats import more_header, opened
 from vsr.media.png_colours import PngProfile, for_rgb, png_profile, to_srgb
 from vsr.media.png_pixels import encode_png
 from vsr.media.tiff_marks import INCH, TiffMarks, marks_of_picture

@@ -1,4 +1,4 @@
-"""Read exact frames of video files as pictures.
+"""Read exact frames of video files as pictures, on the CPU or with the hardware decoder that $VSR_HWACCEL names.
 
 All functions raise ValueError for a file that is not a video, and those that read frames for a damaged one, too.
 """
@@ -7,6 +7,7 @@ import contextlib
 import functools
 import itertools
 import logging
+import os
 from collections.abc import Callable, Generator, Iterator
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -15,18 +16,16 @@ import av
 import av.error
 import numpy as np
 from av import Packet, VideoFrame
-from av.codec.hwaccel import HWAccel
+from av.codec.hwaccel import HWAccel, hwdevices_available
 from av.container import InputContainer
 from av.stream import Disposition
 from av.video.stream import VideoStream
 from numpy.typing import NDArray
 
 from vsr.media.containers import extent, lacks_index, other_kind
-from vsr.media.ending import ending, whole_packets
-from vsr.media.hardware import EXACT_CODECS, hardware_decoder
 from vsr.media.opening import MP4, demuxed, fraction, is_recording, open_media, packets_of, reason
 from vsr.media.pictures import Picture, Pictures, Shape, deinterlacer
-from vsr.media.timeline import Timeline, every_packet_shows, one_to_one, read_timeline
+from vsr.media.timeline import Timeline, ending, every_packet_shows, one_to_one, read_timeline, whole_packets
 from vsr.utils.drives import read_again
 from vsr.utils.files import file_version
 
@@ -41,6 +40,10 @@ _Take = Callable[[int, int | None], Generator[VideoFrame]]
 _MOST_HEADERS = 1 << 16  # that are kept; Vimeo-90K has 64612 training clips
 
 _cpu_only: set[Path] = set()  # videos on which the hardware decoder has failed
+
+
+HARDWARE_VARIABLE = "VSR_HWACCEL"
+EXACT_CODECS = ("h264", "hevc", "vp9")  # their standards define each bit of a frame, so all decoders agree
 
 
 def read_pictures(
@@ -355,3 +358,32 @@ def _decode(packet: "Packet[VideoStream]") -> tuple[list[VideoFrame], bool]:
         return [], False
     sound = [frame for frame in frames if not frame.is_corrupt]
     return sound, len(sound) == len(frames) and not (packet.is_corrupt and packet.size)
+
+
+def hardware_decoder() -> HWAccel | None:
+    """Return the decoder that $VSR_HWACCEL names; None if it is not set, or, with one warning, not available.
+
+    The value is 'auto', or a device type of ffmpeg with an optional device: 'cuda', 'cuda:1', 'videotoolbox'.
+    """
+    asked = os.environ.get(HARDWARE_VARIABLE)
+    return _find_hardware(asked) if asked else None
+
+
+@functools.cache
+def _find_hardware(asked: str) -> HWAccel | None:
+    name, _, device = asked.partition(":")
+    for kind in hwdevices_available() if name == "auto" else [name]:
+        own_gpu = os.environ.get("LOCAL_RANK") if kind == "cuda" else None
+        try:
+            decoder = HWAccel(kind, device=device or own_gpu, allow_software_fallback=False)
+            decoder.create(av.Codec("h264"))  # opens the device
+        except (ValueError, NotImplementedError, av.error.FFmpegError) as error:
+            log.debug("%s: %s", kind, error)
+        else:
+            log.info("decoding videos with %s", kind)
+            return decoder
+    log.info(
+        "%s=%s: found no such decoder on this machine (PyAV supports %s); decoding videos on the CPU",
+        HARDWARE_VARIABLE, asked, ", ".join(hwdevices_available()) or "none",
+    )  # fmt: skip
+    return None

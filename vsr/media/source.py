@@ -22,10 +22,9 @@ from av.video.stream import VideoStream
 
 from vsr.media import interlacing
 from vsr.media.clock import LONGEST_GAP, Clock, has_long_gap, steady_times
-from vsr.media.colour import ONE_THREAD, Colour
+from vsr.media.colour import ONE_THREAD, Colour, HdrLight
 from vsr.media.containers import unread_files
 from vsr.media.frame_index import Bookmark, FrameIndex, mended_frames, warn_of_damage
-from vsr.media.hdr import HdrLight
 from vsr.media.interlacing import CYCLE, Treatment
 from vsr.media.opening import fraction, is_recording, open_media, readable
 from vsr.media.pictures import Picture, Shape, deinterlacer

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from vsr.metrics.functions import calculate_psnr as calculate_psnr
     from vsr.metrics.functions import calculate_skimage_ssim as calculate_skimage_ssim
     from vsr.metrics.functions import calculate_ssim as calculate_ssim
-    from vsr.metrics.scoring import score as score
+    from vsr.metrics.meter import score as score
 
 _LAZY = {
     "ImageMetric": "vsr.metrics.base",
@@ -23,7 +23,7 @@ _LAZY = {
     "calculate_psnr": "vsr.metrics.functions",
     "calculate_skimage_ssim": "vsr.metrics.functions",
     "calculate_ssim": "vsr.metrics.functions",
-    "score": "vsr.metrics.scoring",
+    "score": "vsr.metrics.meter",
 }
 __all__ = [
     "METRICS",

@@ -7,7 +7,7 @@ refer to metrics with fixed settings.
 from typing import TYPE_CHECKING, Literal
 
 from vsr.interfaces import Array
-from vsr.metrics import psnr, skimage_ssim, ssim
+from vsr.metrics import psnr, ssim
 
 if TYPE_CHECKING:
     from torch import Tensor
@@ -84,7 +84,7 @@ def calculate_skimage_ssim(
     data_range: float | None = None,
 ) -> float:
     """Return scikit-image's SSIM, which NAFSSR's published results use; arguments as in ``calculate_psnr``."""
-    metric = skimage_ssim.calculate_skimage_ssim(
+    metric = ssim.calculate_skimage_ssim(
         crop_border=crop_border, input_order=input_order, test_y_channel=test_y_channel
     )
     return metric(img, img2, data_range=data_range)

@@ -1,7 +1,12 @@
-"""``Meter``: turn restored frames into records. It knows no network, no model class and no option file."""
+"""Apply metrics to restored frames.
+
+``Meter`` does this for validation and ``vsr test``, and returns a record for each frame. It knows no network, model
+class or option file. ``score`` uses it for frames in memory.
+"""
 
 import copy
 import dataclasses
+import itertools
 import logging
 import math
 from collections import deque
@@ -14,13 +19,14 @@ import numpy as np
 import torch
 from torch import Tensor
 
-from vsr.interfaces import Metric, OwnMetric, viewed
-from vsr.metrics.clip_values import ClipValues
-from vsr.metrics.rounding import Rounding, as_measured, plain, to_floats
+from vsr.interfaces import Array, ClipMeasure, Metric, OwnMetric, as_metric, viewed
+from vsr.metrics.base import OVERSHOOT, UNDERSHOOT
+from vsr.metrics.rounding import Rounding, as_measured, plain, rounding_of, to_floats
 from vsr.processes import dist
+from vsr.registry import METRICS
 from vsr.utils.cores import processors
 from vsr.utils.levels import to_levels
-from vsr.utils.records import Record
+from vsr.utils.records import Record, totals
 
 log = logging.getLogger(__name__)
 
@@ -31,6 +37,11 @@ ValueOf = Callable[[Metric, np.ndarray, np.ndarray | None, Mapping[str, Any]], f
 MOST_THREADS = 4
 WAITING_FRAMES = 2  # for each thread
 FEWEST_PIXELS = 128 * 128  # a smaller frame is measured sooner than it is handed to a thread
+
+
+Frames = Array | Tensor | Iterable[Array] | Iterable[Tensor]
+
+USUAL_METRICS = {"psnr": {"type": "calculate_psnr"}, "ssim": {"type": "calculate_ssim"}}
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -92,6 +103,46 @@ class _Pending(NamedTuple):
 
 def _measured_plainly(metric: Metric, restored: np.ndarray, target: np.ndarray | None, _: Mapping[str, Any]) -> float:
     return float(metric.measure(restored, target))  # type: ignore[arg-type]  # None: the metric takes it
+
+
+class ClipValues:
+    """Passes the frames of a validation, clip by clip, to the metrics with ``start_clip``.
+
+    If a clip is split, the next process starts two frames before its share. It then has both neighbours of the last
+    frame of the share before, and its value of that frame replaces the one that was measured without the next frame.
+    """
+
+    def __init__(self, metrics: Mapping[str, Metric], *, bands: bool = False) -> None:
+        self.bands = bands
+        self.starts = {name: metric.start_clip for name, metric in metrics.items() if metric.start_clip is not None}
+        self.measures: dict[str, ClipMeasure] = {}
+        self.keys: list[str] = []  # of the frames in ``measures``
+        self.values: dict[str, dict[str, float]] = {}
+
+    def add(self, key: str, restored: Array, target: Array | None, *, first: bool) -> None:
+        """Add a frame, as ``as_measured`` returns it; ``first``: it does not follow the previous one of its clip."""
+        if not self.starts or target is None:
+            return
+        if first or not self.keys or self.keys[-1].rpartition("/")[0] != key.rpartition("/")[0]:
+            self._finish()
+            self.measures = {name: start() for name, start in self.starts.items()}
+        self.keys.append(key)
+        for measure in self.measures.values():
+            measure.add(*plain(restored, target, bands=self.bands))  # type: ignore[arg-type]
+
+    def gathered(self, lead: int) -> dict[str, dict[str, float]]:
+        """Return the values of all processes by key and metric; ``lead``: frames added before this process's share."""
+        if not self.starts:
+            return {}
+        self._finish()
+        valid = list(self.values.items())[max(0, lead - 1) :]
+        return {key: values for part in dist.gather_json(valid) for key, values in part}
+
+    def _finish(self) -> None:
+        for name, measure in self.measures.items():
+            for key, value in zip(self.keys, measure.finish(), strict=True):
+                self.values.setdefault(key, {})[name] = value
+        self.measures, self.keys = {}, []
 
 
 @dataclass(frozen=True)
@@ -274,3 +325,73 @@ def _to_save(frame: Frame, measured: np.ndarray, target: np.ndarray | None, roun
     if has_16_bits:
         return to_levels(frame.restored, 16)
     return to_floats(frame.restored) if has_floats else measured
+
+
+def score(restored: Frames, gt: Frames, metrics: Mapping[str, Mapping[str, Any]] | None = None) -> dict[str, float]:
+    """Return the values that ``vsr test`` gives a restored frame or clip, by the names of the metrics.
+
+    The frames are clamped, and rounded if GT has 8 bits. The value of a clip is the mean over its frames.
+
+    Args:
+        restored: What ``vsr.restore`` returns, in RGB: an array (h, w, 3) or (t, h, w, 3), a tensor (3, h, w) or
+            (t, 3, h, w), or an iterable of frames. The type decides the range: uint8, uint16, or floats in [0, 1].
+        gt: The ground truth, in any of these forms.
+        metrics: As val.metrics: ``{"psnr_y": {"type": "calculate_psnr", "test_y_channel": True}}``.
+            None: PSNR and SSIM on RGB.
+
+    Raises:
+        ValueError: The two differ in their size or their number of frames, or floats are not in [0, 1].
+    """
+    built = {name: _built(option) for name, option in (metrics or USUAL_METRICS).items()}
+    targets, first_targets = itertools.tee(_tensors(gt, "gt"))
+    rounding = rounding_of(first_targets)
+    del first_targets  # it would keep all further frames in memory
+    with dist.alone():  # under torchrun, each process scores its own frames
+        records = Meter(built, rounding=rounding).measure_frames(_frames(_tensors(restored, "restored"), targets))
+    if not records:
+        raise ValueError("restored: expected a frame or more, got none. An iterator gives its frames only once.")
+    return totals(records, built)
+
+
+def _built(option: Mapping[str, Any]) -> Metric:
+    return as_metric(METRICS.build({key: value for key, value in option.items() if key != "better"}))
+
+
+def _frames(results: Iterator[Tensor], targets: Iterator[Tensor]) -> Iterator[Frame]:
+    for number, (result, target) in enumerate(itertools.zip_longest(results, targets)):
+        if result is None or target is None:
+            shorter = "restored" if result is None else "gt"
+            raise ValueError(f"restored and gt: expected as many frames in both, got only {number} in {shorter}.")
+        if result.shape != target.shape:
+            raise ValueError(
+                f"restored and gt: expected frames of one size (c, h, w), got {tuple(result.shape)} and "
+                f"{tuple(target.shape)}. Arrays have their channels last, and tensors first."
+            )
+        if not result.is_floating_point():
+            result = result.double() / torch.iinfo(result.dtype).max
+        elif result.mean() > OVERSHOOT:  # the mean, as an unstable network has single wild values
+            raise _out_of_range("restored", result)
+        if target.is_floating_point() and not UNDERSHOOT <= target.min() <= target.max() <= OVERSHOOT:
+            raise _out_of_range("gt", target)
+        yield Frame(key=f"clip/{number}", restored=result, target=target.cpu())
+
+
+def _out_of_range(name: str, frame: Tensor) -> ValueError:
+    return ValueError(
+        f"{name}: expected floats in the range [0, 1], got values from {frame.min():g} to {frame.max():g}. "
+        "Scale them, or convert them to uint8."
+    )
+
+
+def _tensors(frames: Frames, name: str) -> Iterator[Tensor]:
+    """Yield each frame as (c, h, w), in its own type."""
+    is_one_frame = isinstance(frames, np.ndarray | Tensor) and frames.ndim < 4
+    for frame in [frames] if is_one_frame else frames:
+        if isinstance(frame, np.ndarray) and frame.ndim in (2, 3):
+            frame = torch.from_numpy(np.atleast_3d(frame).copy()).permute(2, 0, 1)
+        if not isinstance(frame, Tensor) or frame.dim() != 3:
+            got = tuple(frame.shape) if isinstance(frame, np.ndarray | Tensor) else type(frame).__name__
+            raise ValueError(f"{name}: expected frames as arrays (h, w, 3) or tensors (3, h, w), got {got}.")
+        if not frame.is_floating_point() and frame.dtype not in (torch.uint8, torch.uint16):
+            raise ValueError(f"{name}: expected uint8, uint16 or floats in [0, 1], got {frame.dtype}. Convert it.")
+        yield frame.detach()

@@ -191,7 +191,7 @@ def holds_array(path: str, *, as_stored: bool) -> bool:
     """
     if not path.lower().endswith(TIFF):
         return path.lower().endswith(NPY)
-    from vsr.media.tiff_index import holds_one_picture, open_tiff  # tifffile takes 0.1 s, and few sets need it
+    from vsr.media.array_tiff import holds_one_picture, open_tiff  # tifffile takes 0.1 s, and few sets need it
 
     try:
         with open_tiff(path) as file:

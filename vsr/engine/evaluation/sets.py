@@ -26,9 +26,8 @@ from vsr.engine.evaluation.picture_sizes import check_picture_sizes
 from vsr.engine.evaluation.progress import SetProgress
 from vsr.engine.guards.stopping import StopRequest
 from vsr.interfaces import with_defaults
-from vsr.media.array_settings import ArraySettings
+from vsr.media.array_settings import SAMPLED, ArraySettings, check_values
 from vsr.media.arrays import Crop, read_array
-from vsr.media.far_values import SAMPLED, check_values
 from vsr.media.tiff_marks import TiffMarks, marks_of_picture
 from vsr.metrics.rounding import Rounding, rounding_of
 from vsr.models.restoration import RestorationModel

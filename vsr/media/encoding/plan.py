@@ -10,11 +10,10 @@ from pathlib import Path
 
 import av
 
-from vsr.media.colour import RGB, UNKNOWN, Colour, matrix_of_size
+from vsr.media.colour import LIGHT_OPTIONS, RGB, UNKNOWN, Colour, matrix_of_size
 from vsr.media.encoding.encoders import CODECS, Encoding, PixelForm, check_available, choose_encoding, container_of
 from vsr.media.encoding.matroska import EVEN_CODECS
 from vsr.media.encoding.tracks import Transfer, plan_tracks
-from vsr.media.hdr import LIGHT_OPTIONS
 from vsr.media.source import VideoSource
 from vsr.utils.files import same_file
 

@@ -16,12 +16,11 @@ from av.container import OutputContainer
 from av.video.reformatter import ColorRange, Colorspace, Interpolation, VideoReformatter
 from av.video.stream import VideoStream
 
-from vsr.media.colour import RGB
+from vsr.media.colour import LIGHT_OPTIONS, RGB
 from vsr.media.encoding.encoders import Encoding
 from vsr.media.encoding.joining import assemble, join
 from vsr.media.encoding.plan import Plan, draft_plan
 from vsr.media.encoding.tracks import kept_metadata
-from vsr.media.hdr import LIGHT_OPTIONS
 from vsr.media.opening import create_media, open_media, reason
 from vsr.media.pictures import Picture
 from vsr.media.source import VideoSource
