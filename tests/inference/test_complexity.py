@@ -15,6 +15,7 @@ import vsr
 from vsr.inference.complexity import complexity, input_shapes, usual_size
 from vsr.ops.deform_conv import ModulatedDeformConv2d
 from vsr.registry import NETWORKS
+from vsr.reports.costs import cost_to_store, count_cost
 
 
 class Single(nn.Module):
@@ -223,3 +224,23 @@ def test_a_small_network_that_is_built_already_needs_no_meta_device(monkeypatch:
     expected = complexity(option)
     monkeypatch.setitem(complexity.__globals__, "on_meta", None)  # it would import PyTorch's compiler
     assert complexity(option, like=vsr.build_network(option)) == expected
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("takes_windows", "frames_in_a_pass"), [(False, 1), (True, 5)])
+def test_a_plain_network_for_clips_or_windows_has_multiply_adds_per_frame(monkeypatch, takes_windows, frames_in_a_pass):
+    class Unstated(nn.Module):
+        def __init__(self) -> None:
+            super().__init__()
+            self.conv = nn.Conv2d(3, 3, 3, padding=1)
+
+        def forward(self, x: Tensor) -> Tensor:
+            b, t, c, h, w = x.shape
+            frames = self.conv(x.view(b * t, c, h, w)).view_as(x)
+            return frames.mean(1) if takes_windows else frames
+
+    monkeypatch.setitem(NETWORKS._entries, "Unstated", Unstated)
+    option = {"type": "Unstated"}
+    stored = cost_to_store(option, vsr.build_network(option))
+    assert stored.macs == frames_in_a_pass * 64 * 64 * 3 * 3 * 9  # pixels, channels in and out, kernel
+    assert count_cost(option) == stored

@@ -81,7 +81,8 @@ def complexity(
         size: Height and width of the input; None: see ``usual_size``.
         num_frame: Frames of the input for a clip network; a window network has a fixed number.
         memory: Also measure the peak memory by a real forward pass on the module's device (CPU for a name).
-        like: What the same name or option has built. If that is small, the meta device is not used.
+        like: The network that the same name or option has built. It says whether a network that does not state
+            ``temporal`` takes clips or windows. If it is small, the meta device is not used.
 
     Raises:
         ValueError: The network does not accept this size, the name is unknown, or PyTorch lets vsr count nothing.
@@ -96,13 +97,13 @@ def complexity(
     else:
         option = {"type": network} if isinstance(network, str) else network
         with seeded(0) if like is not None and _is_quick(like, size, num_frame) else on_meta():
-            built = NETWORKS.build(option)
+            built = _build_like(option, like)
     shapes = input_shapes(built, size or usual_size(built), num_frame)
 
     @functools.cache
     def real() -> nn.Module:
         with seeded(0):  # the work may depend on the weights
-            return built if isinstance(network, nn.Module) else NETWORKS.build(option)
+            return built if isinstance(network, nn.Module) else _build_like(option, like)
 
     parameters = sum(parameter.numel() for parameter in built.parameters())
     is_quick = built is not network and _is_quick(built, size, num_frame)
@@ -126,6 +127,15 @@ def complexity(
         channels_last=spec.channels_last,
         checkpointing=bool(spec.checkpointed),
     )
+
+
+def _build_like(option: Mapping[str, Any], like: nn.Module | None) -> nn.Module:
+    """Build a network, and give it the kind of input that vsr has found by trying ``like``."""
+    built: nn.Module = NETWORKS.build(option)
+    found = spec_of(like)
+    if found.temporal != "image" and spec_of(built).temporal != found.temporal:
+        vars(built).update(temporal=found.temporal, num_frame=found.num_frame)
+    return built
 
 
 def _is_quick(network: nn.Module, size: Sequence[int] | None, num_frame: int) -> bool:

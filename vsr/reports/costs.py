@@ -8,13 +8,17 @@ import torch
 from torch import nn
 
 from vsr.inference.complexity import complexity
+from vsr.registry import NETWORKS
 from vsr.reports.measured import Cost
+from vsr.weights.build import build_network
 
 log = logging.getLogger(__name__)
 
 
 def count_cost(option: Mapping[str, Any], size: Sequence[int] | None = None, *, like: nn.Module | None = None) -> Cost:
     """Count the network that ``option`` builds now; ``size`` None: the default of ``vsr info``."""
+    if like is None and option["type"] not in NETWORKS.table:
+        like = build_network(option)  # which finds out whether it takes clips
     counted = complexity(option, size, like=like)
     height, width = size or counted.inputs[0][-2:]
     return Cost(counted.parameters, counted.macs / counted.frames, (height, width))

@@ -68,7 +68,8 @@ def row_cost(run: Run, size: Sequence[int] | None) -> RowCost:
 def _builds_measured_network(option: Mapping[str, Any], run: Run) -> bool:
     """Compare today's network with the stored cost; without one, with the run's checkpoint."""
     if run.cost is not None:
-        return count_cost(option, run.cost.size) == run.cost
+        counted = count_cost(option, run.cost.size)
+        return counted.parameters == run.cost.parameters and run.cost.macs in (None, counted.macs)
     checkpoint = run.weights if run.is_test else newest_weights(run.root / MODELS)
     # Published files may store their tensors in another form than the network has them.
     if checkpoint is None or not has_started(root_of(checkpoint)):
