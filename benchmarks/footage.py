@@ -23,7 +23,8 @@ from PIL import Image
 
 import vsr
 from vsr.inference import restore_segment
-from vsr.jobs.mixing import bicubic_share, mix_with_bicubic
+from vsr.jobs.chain import mix_with_bicubic
+from vsr.jobs.videos.mixing import bicubic_share
 from vsr.runs.weights.find import find_weights
 
 DEMO = Path(__file__).parent.parent / "datasets" / "demo" / "bigbuckbunny.mp4"

@@ -20,7 +20,7 @@ import torch
 import vsr
 from vsr.inference import restore_segment
 from vsr.jobs.chain import to_frame
-from vsr.jobs.run import restore as restore_file
+from vsr.jobs.from_python import restore as restore_file
 from vsr.media.source import VideoSource
 from vsr.ops import accelerate
 from vsr.runs.weights.find import find_weights

@@ -19,7 +19,7 @@ from vsr.cli.main import main
 from vsr.config import load_options
 from vsr.data.degradations.video_compression import through
 from vsr.engine.train import train
-from vsr.jobs.origins import short_hash
+from vsr.jobs.output_folder import short_hash
 from vsr.utils.files import sha256
 from vsr.utils.own_files import append_line
 from vsr.weights import named

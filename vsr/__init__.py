@@ -48,7 +48,7 @@ if TYPE_CHECKING:
     from vsr.data.build import build_dataset as build_dataset
     from vsr.engine.validating.callback import Validated as Validated
     from vsr.inference.complexity import complexity as complexity
-    from vsr.jobs.run import restore as restore
+    from vsr.jobs.from_python import restore as restore
     from vsr.models.support.build import build_model as build_model
     from vsr.runs.weights.load import load_network as load_network
     from vsr.weights.build import build_network as build_network
@@ -70,7 +70,7 @@ _LAZY = {
     "build_model": "vsr.models.support.build",
     "load_network": "vsr.runs.weights.load",
     "list_networks": "vsr.weights.build",
-    "restore": "vsr.jobs.run",
+    "restore": "vsr.jobs.from_python",
     "complexity": "vsr.inference.complexity",
 }
 _SUBPACKAGES = frozenset(

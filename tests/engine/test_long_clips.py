@@ -23,7 +23,7 @@ from vsr.engine.evaluation.sets import LoadedSet
 from vsr.inference import restore_segment
 from vsr.inference.complexity import allocated_by
 from vsr.inference.runaway import RunawayWatch
-from vsr.jobs.clips import segments_of
+from vsr.jobs.videos.segments import segments_of
 from vsr.models.video import VideoModel
 from vsr.runs.weights.load import build_network
 

@@ -21,9 +21,9 @@ from pathlib import Path
 
 import vsr.jobs.run, vsr.utils.devices  # once, before the forks
 from vsr.cli.main import main
-from vsr.jobs import clips
+from vsr.jobs.videos import segments
 
-clips.SEGMENT = 11
+segments.SEGMENT = 11
 
 
 def begin(name):

@@ -17,7 +17,7 @@ import vsr
 from vsr.cli.main import main
 from vsr.inference import Runner, Settings, Tiling, fast, replays
 from vsr.interfaces import RecurrentNetwork, WindowNetwork
-from vsr.jobs import clips, frame_files
+from vsr.jobs.videos import frame_files, segments
 
 pytestmark = pytest.mark.cuda
 USUAL = ["BasicVSR", "BasicVSRPlusPlus", "EDVR", "NAFNet"]
@@ -310,7 +310,7 @@ def test_frames_cross_the_bus_as_integers_while_the_next_one_is_computed(dtype, 
 
 @pytest.mark.parametrize("kind", [Windows, Loop])
 def test_a_stopped_job_ends_with_the_frames_of_one_that_was_not(kind, gpu, tmp_path, monkeypatch, lines):
-    monkeypatch.setattr(clips, "SEGMENT", 10)
+    monkeypatch.setattr(segments, "SEGMENT", 10)
     source = write_frames(tmp_path / "in", dark(30, bright=17))
     settings = {"device": "cuda", "ahead": 1, "behind": 1}
     vsr.restore(kind(2**17), source, tmp_path / "whole", fast=True, **settings)

@@ -16,12 +16,13 @@ from torch.distributed.run import get_args_parser
 from videos import counting, write_video
 
 from vsr.cli.main import COMMANDS, _below, make_parser
-from vsr.jobs import clip_files, clips
+from vsr.jobs import clip_outputs
+from vsr.jobs.videos import segments
 
 
 @pytest.fixture(autouse=True)
 def _short_segments(monkeypatch, tmp_path, caplog):
-    monkeypatch.setattr(clips, "SEGMENT", 4)
+    monkeypatch.setattr(segments, "SEGMENT", 4)
     monkeypatch.chdir(tmp_path)
     caplog.set_level("INFO", logger="vsr")
 
@@ -204,7 +205,7 @@ def test_a_source_that_changes_during_the_job_fails_pictures_too(tmp_path):
 
 @pytest.mark.parametrize("output", ["-", "out.mp4", "out/%d.png"])
 def test_a_height_that_is_given_as_outscale_is_refused_before_any_work(tmp_path, pipe, monkeypatch, output):
-    monkeypatch.setattr(clip_files, "free_memory", lambda _: 4 << 30)
+    monkeypatch.setattr(clip_outputs, "free_memory", lambda _: 4 << 30)
     pipe(y4m(3))
     with pytest.raises(ValueError, match=r"17280x17280.*use --height 1080"):
         restore_files(Doubled(), ["-"], output, outscale=1080)

@@ -10,8 +10,8 @@ from browser import chromium_page, needs_chromium
 from PIL import Image
 
 from vsr.jobs.comparison import detailed_part, page_of_clips, page_of_photos
-from vsr.jobs.frame_files import FrameFolder
 from vsr.jobs.picture_files import PictureFiles
+from vsr.jobs.videos.frame_files import FrameFolder
 from vsr.media.photo_files import Photo, write_photo
 
 

@@ -18,9 +18,12 @@ from videos import card, counting, numbers, write_video
 
 from vsr.cli.restore import DEINTERLACE, seconds
 from vsr.interfaces import Network
-from vsr.jobs import chain, clips, forecast, photo_channels, photos
+from vsr.jobs import forecast
 from vsr.jobs.job import RestoreJob
-from vsr.jobs.sizes import Size
+from vsr.jobs.options import Size
+from vsr.jobs.photos import channels
+from vsr.jobs.photos import files as photo_files
+from vsr.jobs.videos import segments
 from vsr.media.interlacing import DEINTERLACE_MODES
 from vsr.media.photo_files import Photo, read_photo, write_photo
 from vsr.media.source import VideoSource
@@ -29,7 +32,7 @@ from vsr.utils import progress
 
 @pytest.fixture(autouse=True)
 def _short_segments(monkeypatch, tmp_path, caplog):
-    monkeypatch.setattr(clips, "SEGMENT", 4)
+    monkeypatch.setattr(segments, "SEGMENT", 4)
     monkeypatch.chdir(tmp_path)
     caplog.set_level("INFO", logger="vsr")
 
@@ -175,7 +178,7 @@ def test_the_forecast_has_the_size_the_time_of_all_networks_and_the_disk_space(t
             events={call: lambda c=call: now.append(now[-1] + seconds + 500 * (c == 1)) for call in range(13)}
         )
 
-    monkeypatch.setattr(chain.time, "perf_counter", lambda: now[-1])
+    monkeypatch.setattr(forecast.time, "perf_counter", lambda: now[-1])
     monkeypatch.setattr(forecast.shutil, "disk_usage", lambda _: argparse.Namespace(free=10**6))
     noise = np.random.default_rng(0).integers(0, 256, (12, 48, 64, 3), np.uint8)
     restore_files(taking(1), [write_video(tmp_path / "in.mp4", list(noise))], "out/%d.bmp", then=[taking(2)])
@@ -192,14 +195,14 @@ def test_the_forecast_of_a_video_is_near_its_size(tmp_path, caplog):
 
 
 def test_the_forecast_of_a_large_photo_comes_before_its_work(tmp_path, monkeypatch, caplog):
-    monkeypatch.setattr(photos, "SAMPLE", 2)
+    monkeypatch.setattr(photo_files, "SAMPLE", 2)
     with pytest.raises(KeyboardInterrupt):
         restore_files(Doubled(breaks_at=3), [photo(tmp_path / "a.png")])
     assert "a_restored.png: 32x24; will take about" in caplog.text
 
 
 def test_a_photo_that_cannot_fit_is_refused_before_all_work(tmp_path, monkeypatch, caplog):
-    monkeypatch.setattr(photo_channels, "free_memory", lambda _: 10**5)
+    monkeypatch.setattr(channels, "free_memory", lambda _: 10**5)
     small, large = photo(tmp_path / "in" / "a.png"), tmp_path / "in" / "b.png"
     write_photo(large, Photo(np.zeros((100, 100, 3), np.uint8)))
     logged = []

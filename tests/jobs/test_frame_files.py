@@ -8,8 +8,8 @@ import pytest
 import torch
 from videos import counting, write_video
 
-from vsr.jobs.frame_files import FrameFolder, FrameSequence
 from vsr.jobs.job import RestoreJob
+from vsr.jobs.videos.frame_files import FrameFolder, FrameSequence
 from vsr.media.photo_files import Photo, read_photo, write_photo
 from vsr.media.source import VideoSource
 

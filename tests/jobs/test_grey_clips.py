@@ -10,8 +10,8 @@ from torch import nn
 from videos import write_video
 
 import vsr
-from vsr.jobs import clips
-from vsr.jobs.frame_files import FrameSequence
+from vsr.jobs.videos import segments
+from vsr.jobs.videos.frame_files import FrameSequence
 from vsr.media.source import VideoSource
 
 FRAMES, SIDE = 7, 16
@@ -19,7 +19,7 @@ FRAMES, SIDE = 7, 16
 
 @pytest.fixture(autouse=True)
 def _short_segments(monkeypatch, tmp_path, caplog):
-    monkeypatch.setattr(clips, "SEGMENT", 4)
+    monkeypatch.setattr(segments, "SEGMENT", 4)
     monkeypatch.chdir(tmp_path)
     caplog.set_level("INFO", logger="vsr")
 

@@ -96,7 +96,7 @@ def test_photos_in_place_are_restored_once_whichever_folder_is_named(first, seco
 
 
 def test_a_photo_that_a_second_process_has_replaced_is_not_restored_again(monkeypatch):
-    monkeypatch.setattr("vsr.jobs.photos.map_ahead", map)
+    monkeypatch.setattr("vsr.jobs.photos.files.map_ahead", map)
 
     def second():
         restore_files(Doubled(weight=0.5), ["tree"], "tree", overwrite=True)

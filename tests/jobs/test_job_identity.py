@@ -9,14 +9,16 @@ from videos import counting, write_video
 import vsr
 from vsr.cli.main import main
 from vsr.interfaces import Network
-from vsr.jobs import clips, inputs, photos
+from vsr.jobs import inputs
+from vsr.jobs.photos import files as photo_files
+from vsr.jobs.videos import segments
 from vsr.utils import nvidia
 from vsr.weights import named
 
 
 @pytest.fixture(autouse=True)
 def _short_segments(monkeypatch, tmp_path, caplog):
-    monkeypatch.setattr(clips, "SEGMENT", 4)
+    monkeypatch.setattr(segments, "SEGMENT", 4)
     monkeypatch.chdir(tmp_path)
     caplog.set_level("INFO", logger="vsr")
 
@@ -88,7 +90,7 @@ def test_default_weights_list_a_folder_once_and_record_nothing_for_an_unreadable
 
 def test_one_slow_photo_does_not_decide_the_forecast(tmp_path, monkeypatch, caplog):
     now = [0.0]
-    monkeypatch.setattr(photos.time, "perf_counter", lambda: now[-1])
+    monkeypatch.setattr(photo_files.time, "perf_counter", lambda: now[-1])
     seconds = {1: 0.4, 2: 1.5, 3: 0.4, 4: 0.4, 5: 0.4}
     network = Doubled(events={call: lambda s=taken: now.append(now[-1] + s) for call, taken in seconds.items()})
     restore_files(network, [photo(tmp_path / f"{number}.png") for number in range(5)], "out")

@@ -20,9 +20,11 @@ from vsr.archs import edvr
 from vsr.archs.blocks import ResidualBlockNoBN
 from vsr.inference import RunMode, describe_network
 from vsr.inference.identity import identity_of
-from vsr.jobs import array_clips, clips, job_record, video
-from vsr.jobs.job_record import JobRecord
+from vsr.jobs import job_hash
+from vsr.jobs.arrays import stacks
+from vsr.jobs.job_hash import JobRecord
 from vsr.jobs.output_folder import RECORD
+from vsr.jobs.videos import segments, video_files
 from vsr.registry import NETWORKS
 from vsr.utils import source_files
 
@@ -34,7 +36,7 @@ HARMFUL = ("F.leaky_relu(x, 0.1)", "F.leaky_relu(x, 0.5)")
 
 @pytest.fixture(autouse=True)
 def _short_segments(monkeypatch, tmp_path, caplog):
-    monkeypatch.setattr(clips, "SEGMENT", 2)
+    monkeypatch.setattr(segments, "SEGMENT", 2)
     monkeypatch.chdir(tmp_path)
     caplog.set_level("INFO", logger="vsr")
 
@@ -105,7 +107,7 @@ def test_an_edit_is_refused_until_the_user_decides(edited, tmp_path):
 
 def test_after_an_update_of_vsr_the_output_decides(edited, monkeypatch):
     stored = record(built(edvr.EDVR)).stored
-    monkeypatch.setattr(job_record, "__version__", "9.0")
+    monkeypatch.setattr(job_hash, "__version__", "9.0")
     assert record(built(edited(*HARMLESS))).edits(stored) == ""
     assert "computes something else" in record(built(edited(*HARMFUL))).edits(stored)
 
@@ -129,7 +131,7 @@ def test_what_a_network_counts_while_it_runs_is_no_edit():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("sink", "output"), [(video.Segments, "out.mp4"), (array_clips.ArraySegments, "out.npy")])
+@pytest.mark.parametrize(("sink", "output"), [(video_files.Segments, "out.mp4"), (stacks.ArraySegments, "out.npy")])
 @pytest.mark.long_except("Segments-*")
 def test_a_stopped_job_continues_only_with_the_same_output(edited, monkeypatch, tmp_path, sink, output):
     source = write_video(tmp_path / "in.mp4", counting(4))

@@ -17,9 +17,8 @@ from videos import write_video
 from vsr.cli.main import main
 from vsr.cli.restore import VIDEO_WEIGHTS
 from vsr.interfaces import RecurrentNetwork
-from vsr.jobs import clips, mixing
-from vsr.jobs.mixing import fingerprint
-from vsr.jobs.suggestion import compression_of
+from vsr.jobs.videos import mixing, segments
+from vsr.jobs.videos.mixing import compression_of, fingerprint
 from vsr.runs.weights.load import load_network
 from vsr.weights.zoo import FOLDER, TABLE
 
@@ -43,7 +42,7 @@ class Black(RecurrentNetwork):
 @pytest.fixture(autouse=True)
 def _known(monkeypatch, tmp_path):
     monkeypatch.setitem(mixing.MIXED, fingerprint(Black()), mixing.Shares("black"))
-    monkeypatch.setattr(clips, "SEGMENT", 2)
+    monkeypatch.setattr(segments, "SEGMENT", 2)
     monkeypatch.chdir(tmp_path)
 
 
@@ -151,7 +150,7 @@ def test_a_stopped_video_does_not_join_unmixed_segments_of_the_same_weights(tmp_
         folders.append(segments.folder)
         raise ValueError("stopped")
 
-    monkeypatch.setattr("vsr.jobs.video.Segments.finish", stop)
+    monkeypatch.setattr("vsr.jobs.videos.video_files.Segments.finish", stop)
     assert main(command) == 1
     monkeypatch.setattr(mixing, "MIXED", {})  # as in 0.5.0
     assert main(command) == 1

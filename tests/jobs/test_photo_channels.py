@@ -7,7 +7,7 @@ from torch import Tensor, nn
 
 from vsr.jobs.feed import Feed
 from vsr.jobs.job import RestoreJob
-from vsr.jobs.photo_channels import PhotoRestorer, resize, restore_photo
+from vsr.jobs.photos.channels import PhotoRestorer, resize, restore_photo
 from vsr.media.photo_files import Photo
 from vsr.utils.resize import imresize
 

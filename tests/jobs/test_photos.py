@@ -9,9 +9,9 @@ import pytest
 import torch
 from torch import Tensor, nn
 
-from vsr.jobs import photos
 from vsr.jobs.job import RestoreJob
-from vsr.jobs.photos import restore_photos, result_names
+from vsr.jobs.photos import files as photo_files
+from vsr.jobs.photos.files import restore_photos, result_names
 from vsr.media.photo_files import Photo, read_photo, write_photo
 
 
@@ -90,7 +90,7 @@ def test_a_full_disk_ends_the_job(folder: Path, tmp_path: Path, monkeypatch: pyt
     def full(*_: object, **__: object) -> bytes:
         raise OSError(errno.ENOSPC, "no space left")
 
-    monkeypatch.setattr(photos.ResultFolder, "write", full)
+    monkeypatch.setattr(photo_files.ResultFolder, "write", full)
     with pytest.raises(OSError, match="no space left"):
         restore_photos(Brighter(10), sorted(folder.rglob("*.png")), tmp_path / "out")
 
@@ -105,9 +105,9 @@ def test_a_folder_that_cannot_be_written_is_reported_before_the_work(folder: Pat
 
 def test_processes_share_the_photos(folder: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     files, shares = sorted(folder.rglob("*.png")), []
-    monkeypatch.setattr(photos.dist, "world_size", lambda: 2)
+    monkeypatch.setattr(photo_files.dist, "world_size", lambda: 2)
     for rank in range(2):
-        monkeypatch.setattr(photos.dist, "rank", lambda rank=rank: rank)
+        monkeypatch.setattr(photo_files.dist, "rank", lambda rank=rank: rank)
         shares.append([source for source, _ in restore_photos(Brighter(10), files, tmp_path / "out").finished])
     assert shares == [files[::2], files[1::2]]
     assert levels(tmp_path / "out") == {"0.png": 10, "1.png": 11, "sub/2.png": 12}

@@ -17,13 +17,14 @@ import vsr
 from vsr.cli.main import main
 from vsr.inference import Settings
 from vsr.interfaces import Network
-from vsr.jobs import clips, side_by_side
+from vsr.jobs import comparison
+from vsr.jobs.videos import segments
 from vsr.media.source import VideoSource
 
 
 @pytest.fixture(autouse=True)
 def _short_segments(monkeypatch, tmp_path):
-    monkeypatch.setattr(clips, "SEGMENT", 4)
+    monkeypatch.setattr(segments, "SEGMENT", 4)
     monkeypatch.chdir(tmp_path)
 
 
@@ -70,7 +71,7 @@ def test_a_pipe_takes_an_excerpt_and_replaces_no_file(tmp_path, monkeypatch):
 
 
 def test_a_preview_shows_the_middle_with_each_network_and_restores_only_what_it_shows(tmp_path, monkeypatch):
-    monkeypatch.setattr(side_by_side, "WIDEST", 130)
+    monkeypatch.setattr(comparison, "WIDEST", 130)
     film, widths = write_film(tmp_path / "in.mp4", [np.full((48, 64, 3), 8 * n, np.uint8) for n in range(25)]), set()
     (dark := Doubled(weight=0.5)).register_forward_pre_hook(lambda _, given: widths.add(given[0].shape[-1]))
     page = preview({"same": Doubled(), "<b>dark": dark}, [film], "out.mp4", duration=0.2)

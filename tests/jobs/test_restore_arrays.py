@@ -10,7 +10,7 @@ from PIL import Image
 import vsr
 from vsr.cli.main import main
 from vsr.interfaces import Network
-from vsr.jobs import clips
+from vsr.jobs.videos import segments
 from vsr.media.source import VideoSource
 from vsr.runs.weights.load import build_network
 
@@ -24,7 +24,7 @@ def assert_same_kind_and_close(found, expected, atol=0):
 
 @pytest.fixture(autouse=True)
 def _short_segments(tmp_path, monkeypatch):
-    monkeypatch.setattr(clips, "SEGMENT", 4)
+    monkeypatch.setattr(segments, "SEGMENT", 4)
     monkeypatch.chdir(tmp_path)
 
 

@@ -9,7 +9,7 @@ from videos import write_video
 
 import vsr
 from vsr.interfaces import Network, RecurrentNetwork, WindowNetwork
-from vsr.jobs import clips
+from vsr.jobs.videos import segments
 from vsr.media.source import VideoSource
 
 RANDOM = np.random.default_rng(0)
@@ -20,7 +20,7 @@ WEIGHTS = MASKS[..., None] / np.float32(255)
 
 @pytest.fixture(autouse=True)
 def _files(tmp_path, monkeypatch):
-    monkeypatch.setattr(clips, "SEGMENT", 4)
+    monkeypatch.setattr(segments, "SEGMENT", 4)
     monkeypatch.chdir(tmp_path)
     np.save("clip.npy", CLIP)
     for folder in ("frames", "masks"):

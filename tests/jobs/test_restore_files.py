@@ -15,14 +15,15 @@ from films import write_film
 from videos import counting, numbers, write_video
 
 import vsr
-from vsr.jobs import chain, clips
+from vsr.jobs import chain
 from vsr.jobs.chain import Chain
-from vsr.jobs.clips import restore_segments
 from vsr.jobs.inputs import Inputs
 from vsr.jobs.job import RestoreJob
 from vsr.jobs.job_hash import JobHash
 from vsr.jobs.output_folder import ResultFolder
-from vsr.jobs.video import Segments
+from vsr.jobs.run import restore_segments
+from vsr.jobs.videos import segments
+from vsr.jobs.videos.video_files import Segments
 from vsr.media.encoding.writer import plan_output
 from vsr.media.photo_files import Photo, read_photo, write_photo
 from vsr.media.source import VideoSource
@@ -30,7 +31,7 @@ from vsr.media.source import VideoSource
 
 @pytest.fixture(autouse=True)
 def _short_parts(monkeypatch):
-    monkeypatch.setattr(clips, "SEGMENT", 8)
+    monkeypatch.setattr(segments, "SEGMENT", 8)
 
 
 def photos(folder, *names):
@@ -251,7 +252,10 @@ def test_a_finished_job_keeps_the_parts_of_a_later_one(tmp_path):
     source, target = write_video(tmp_path / "in.mp4", counting(9)), tmp_path / "out.mp4"
     restore_files(Doubled(), [source], target)
     os.utime(target, (time.time() - 5,) * 2)
-    with mock.patch("vsr.jobs.video.join", side_effect=KeyboardInterrupt), pytest.raises(KeyboardInterrupt):
+    with (
+        mock.patch("vsr.jobs.videos.video_files.join", side_effect=KeyboardInterrupt),
+        pytest.raises(KeyboardInterrupt),
+    ):
         restore_files(Doubled(), [source], target, crf=30, overwrite=True)
     parts, network = sorted(tmp_path.glob("out.mp4.parts/*/*.mp4")), Doubled()
     restore_files(network, [source], target)

@@ -15,11 +15,11 @@ from videos import counting, numbers, write_video
 
 import vsr
 from vsr.interfaces import Network
-from vsr.jobs import clips
-from vsr.jobs.frame_files import FrameFolder, FrameSequence
 from vsr.jobs.job import RestoreJob
 from vsr.jobs.job_hash import JobHash
 from vsr.jobs.output_folder import ResultFolder
+from vsr.jobs.videos import segments
+from vsr.jobs.videos.frame_files import FrameFolder, FrameSequence
 from vsr.media.source import VideoSource
 from vsr.processes import work_queue
 
@@ -42,7 +42,7 @@ class Meeting(Network):
 
 @pytest.fixture(autouse=True)
 def _short_parts_and_waits(monkeypatch):
-    monkeypatch.setattr(clips, "SEGMENT", 8)
+    monkeypatch.setattr(segments, "SEGMENT", 8)
     monkeypatch.setattr(work_queue, "SECONDS_BETWEEN_LOOKS", 0.01)
 
 

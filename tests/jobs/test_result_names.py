@@ -12,11 +12,10 @@ from PIL import Image
 from videos import counting, numbers, write_video
 
 from vsr.interfaces import spec_of
-from vsr.jobs.clips import SEGMENT, segments_of
-from vsr.jobs.found import Found
-from vsr.jobs.inputs import Inputs
+from vsr.jobs.inputs import Found, Inputs
 from vsr.jobs.names import NumberedNames, folded, lengthened
-from vsr.jobs.photos import result_names
+from vsr.jobs.photos.files import result_names
+from vsr.jobs.videos.segments import SEGMENT, segments_of
 from vsr.media.encoding.encoders import CONTAINERS
 from vsr.media.photo_files import FORMATS
 

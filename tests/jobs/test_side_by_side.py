@@ -2,7 +2,7 @@
 
 import numpy as np
 
-from vsr.jobs.side_by_side import side_by_side
+from vsr.jobs.comparison import side_by_side
 
 
 def test_the_enlarged_input_is_at_the_left_and_the_restored_frame_at_the_right() -> None:

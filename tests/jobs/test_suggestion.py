@@ -9,10 +9,10 @@ import pytest
 from kit import ROOT
 
 import vsr
-from vsr.jobs.clip_files import chain_for
+from vsr.jobs.clip_inputs import chain_for
 from vsr.jobs.feed import Feed
 from vsr.jobs.job import RestoreJob
-from vsr.jobs.suggestion import better_weights
+from vsr.jobs.videos.mixing import better_weights
 from vsr.media.source import VideoSource
 
 

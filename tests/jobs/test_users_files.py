@@ -12,7 +12,7 @@ from videos import counting, numbers, write_video
 
 import vsr
 from vsr.cli.main import main
-from vsr.jobs import clips
+from vsr.jobs.videos import segments
 
 KINDS = {  # input, output
     "photo": ("a.bmp", "out.bmp"),
@@ -25,7 +25,7 @@ KINDS = {  # input, output
 
 @pytest.fixture(autouse=True)
 def _short_segments(monkeypatch, tmp_path, caplog):
-    monkeypatch.setattr(clips, "SEGMENT", 4)
+    monkeypatch.setattr(segments, "SEGMENT", 4)
     monkeypatch.chdir(tmp_path)
     caplog.set_level("INFO", logger="vsr")
 
@@ -168,7 +168,7 @@ def test_frames_that_vanish_during_the_job_fail_it(tmp_path):
 
 def test_a_damaged_segment_is_restored_again_and_a_failed_join_keeps_the_others(tmp_path):
     video, network = write_video(tmp_path / "in.mp4", counting(9)), Doubled()
-    failing = mock.patch("vsr.jobs.video.join", side_effect=ValueError("no"))
+    failing = mock.patch("vsr.jobs.videos.video_files.join", side_effect=ValueError("no"))
     with failing, pytest.raises(ValueError, match=r"frames are kept in out\.mp4\.parts"):
         restore_files(network, [video], "out.mp4")
     next(tmp_path.glob("out.mp4.parts/*/00000004.mp4")).write_bytes(b"damaged")

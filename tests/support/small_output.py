@@ -10,7 +10,7 @@ from vsr.archs.local import LocalAvgPool2d
 from vsr.inference.complexity import input_shapes
 from vsr.inference.inputs import frames_first
 from vsr.interfaces import example_extras, outputs_of, spec_of
-from vsr.jobs.job_record import _plain_copy
+from vsr.jobs.job_hash import _plain_copy
 from vsr.runs.output import Reading
 from vsr.runs.weights.noise_output import noise, sketch
 from vsr.utils.seeds import keeping_random_state, seeded

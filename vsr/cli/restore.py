@@ -319,7 +319,7 @@ def _load_networks(
     given: argparse.Namespace, names: list[str], option_file: "Options | None", device: "torch.device"
 ) -> dict[str, "torch.nn.Module"]:
     """Load the weights of ``names``, which the option file describes, and those of ``--then``."""
-    from vsr.jobs.pooling import set_pooling, training_crop
+    from vsr.jobs.command_weights import set_pooling, training_crop
     from vsr.models.support.as_network import load_to_restore
     from vsr.runs.weights.find import weights_to_hand_out
     from vsr.runs.weights.tested import with_trained_network
@@ -352,7 +352,7 @@ def _extra_inputs(pairs: list[tuple[str, str]]) -> dict[str, str] | None:
 
 def _choose_weights(given: argparse.Namespace, inputs: "Inputs") -> list[str]:
     """Return all weights for a preview, else the last ones."""
-    from vsr.jobs.default_weights import as_begun
+    from vsr.jobs.command_weights import as_begun
 
     if not given.weights:
         default = VIDEO_WEIGHTS if inputs.has_videos() else PHOTO_WEIGHTS

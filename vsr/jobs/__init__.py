@@ -1,5 +1,20 @@
-"""Files in, files out: what ``vsr restore`` does with videos, folders of frames, photos and stereo pairs.
+"""Files in, files out: what ``vsr restore`` does with videos, folders of frames, arrays, photos and stereo pairs.
 
-Read ``run.py`` first; ``chain.py`` passes the frames through the networks. The package may import the framework and its
-support, and neither ``api`` nor ``tools``.
+Read ``run.py`` first: it tells the way of a job from the command to the written files. That way passes:
+
+- ``job.py``, ``options.py``: the networks and the options of a job. ``job_hash.py`` recognises an earlier job.
+- ``inputs.py``, ``names.py``: find the sources, and name their results. ``extra_inputs.py`` finds those of --extra.
+- ``clip_inputs.py``: open a clip. ``picture_files.py`` reads and encodes single pictures and arrays.
+- ``chain.py``: pass the frames through the networks. ``feed.py`` holds what these get besides the frames.
+- ``clip_outputs.py``: open the output of a clip. **Add an output format here.**
+- ``output_folder.py``: record each result, and protect all other files.
+- ``videos/``, ``photos/``, ``arrays/``: the code for one kind of file.
+
+Beside that way:
+
+- ``from_python.py``: ``vsr.restore``. ``command_weights.py``: the command's default weights, and --pooling.
+- ``preview.py``, ``comparison.py``: --preview and --compare. ``forecast.py``: the time and disk that a job will take.
+- ``predicting.py``: networks that predict the next frames.
+
+The package may import the framework and its support, and neither ``api`` nor ``tools``.
 """

@@ -1,44 +1,59 @@
-"""Pass frames through one network, or through several in one pass."""
+"""Pass frames through one network, or through several in one pass (--then).
+
+``Chain.pictures`` takes decoded pictures and yields restored ones. On the way they become tensors on the device, pass a
+``Runner`` for each network, and are resized and rounded. A network for one channel gets RGB through a ``GreyRunner``.
+"""
 
 import dataclasses
 import functools
 import logging
 import math
-import time
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from operator import itemgetter
 from pathlib import Path
-from typing import NamedTuple, TypeVar
+from typing import Protocol
 
 import numpy as np
 import torch
 from torch import Tensor
 from torch.nn import functional as F
 
+from vsr.data.grey import luma
 from vsr.inference import AnyNetwork, FrameSource, NetworkDescriptor, Runner, Settings, Tiling
 from vsr.inference.bus import downloaded, upload_aside
 from vsr.inference.inputs import upload
+from vsr.inference.recurrent import OnFrames
 from vsr.interfaces import Array
-from vsr.jobs.comparison import Frames
+from vsr.interfaces.network_io import Extras
 from vsr.jobs.feed import Extra, Feed, Trial
-from vsr.jobs.grey_clips import CHANNELS, GreyRunner
-from vsr.jobs.mixing import mix_with_bicubic
+from vsr.jobs.forecast import Meter
 from vsr.media.array_settings import ArraySettings
 from vsr.media.arrays import to_unit_range
 from vsr.media.colour import is_grey
+from vsr.media.photo_files import Pixels
 from vsr.media.pictures import Picture
 from vsr.utils.background import working_ahead
 from vsr.utils.levels import check_finite, extremes_sum, in_unit_range, packed_levels
 
 log = logging.getLogger(__name__)
 
+CHANNELS = ("red", "green", "blue")
+
 AHEAD = 8  # maximum number of frames queued for restoring or writing
 FLOAT_BITS = 32  # of a sink that takes frames with any bands, not rounded
 LUMA = (0.299, 0.587, 0.114)  # of red, green and blue
 
-Item = TypeVar("Item")
-OnFrames = Callable[[int], object]  # called with the number of newly restored frames
+
+class Frames(Protocol):
+    """A video or a folder of frames."""
+
+    @property
+    def frames(self) -> int: ...
+
+    def read(self, first: int, stop: int) -> Iterator[Pixels]:
+        """Yield the frames from number ``first`` up to ``stop``."""
 
 
 @dataclass
@@ -85,7 +100,7 @@ class Chain:
 
     Args:
         networks: The networks, at least one.
-        bicubic_share: The share of bicubic enlargement in the first network's result; see ``vsr.jobs.mixing``.
+        bicubic_share: The share of bicubic enlargement in the first network's result; see ``videos/mixing.py``.
         feed: The feed of the source; None: RGB without extra inputs.
         is_stored_grey: The source is stored in grey, so nothing has to search its frames for colours.
         video_range: Scales the frames, if the source is a video with measured values.
@@ -111,13 +126,13 @@ class Chain:
         self._has_colour: dict[range, bool] = {}  # by the frames that were searched
         self._channel_runners: dict[Runner, GreyRunner] = {}  # of the grey networks, once they have met colours
         self.runners: list[Runner] = []
-        self._meters: list[_Meter] = []
+        self._meters: list[Meter] = []
         tiling = settings.tiling or Tiling(shrink=True)
         meter = None
         for network in networks:
             self.runners.append(Runner(network, dataclasses.replace(settings, tiling=tiling)))
             tiling = dataclasses.replace(tiling)  # a copy: the frames of the next network may need smaller tiles
-            meter = _Meter(before=meter)
+            meter = Meter(before=meter)
             self._meters.append(meter)
 
     @functools.cached_property
@@ -195,7 +210,7 @@ class Chain:
                 if number in tensors.grey:
                     if number not in tensors.blank:
                         self._log_grey(number)
-                    frame = _luma(frame)
+                    frame = _made_grey(frame)
                 if bits == FLOAT_BITS:
                     pixels = (frame[:1] if tensors.has_one_band else frame).permute(1, 2, 0).contiguous()
                 else:
@@ -213,7 +228,7 @@ class Chain:
 
         return last.meter.timed(checked())
 
-    def _fitting_runner(self, runner: Runner, source: Frames | SomeFrames, segment: range) -> Runner | GreyRunner:
+    def _fitting_runner(self, runner: Runner, source: Frames | SomeFrames, segment: range) -> "Runner | GreyRunner":
         """Return a runner that takes the frames of a segment, even if they are RGB and its network is grey."""
         if self.feed.bands or runner.spec.input_channels != 1:
             return runner
@@ -246,45 +261,84 @@ class Chain:
             log.info("frame %d is grey, so its result is made grey; frames with colours keep them", number + 1)
 
 
-class _Mark(NamedTuple):
-    frames: int
-    seconds: float
+@dataclass(frozen=True)
+class GreyRunner:
+    """Restores segments of RGB clips as a ``Runner`` does, with a network for one channel.
+
+    Attributes:
+        runners: One for a grey clip. For a colour clip one for each channel, as each keeps its features and states.
+    """
+
+    runners: Sequence[Runner]
+
+    def segment(
+        self, clip: FrameSource, first: int, stop: int, *, states: Path | None, report: OnFrames, extras: Extras
+    ) -> Iterator[Tensor]:
+        """Yield restored frames (3, h, w); see ``Runner.segment``."""
+        runner = self.runners[0]
+        if len(self.runners) == 1:
+            grey = _Planes(clip, luma)  # as a training with ``color: gray`` computes it
+            restored = runner.segment(grey, first, stop, states=states, report=report, extras=extras)
+            return (frame.expand(3, -1, -1) for frame in restored)
+
+        # With exact, each runner passes through the whole clip before the next one starts: no memory could hold it.
+        if not (runner.settings.exact and runner.temporal == "clip"):
+            clip = _SharedClip(clip)
+        planes = []
+        for number, name in enumerate(CHANNELS):
+            plane = self.runners[number].segment(
+                _Planes(clip, itemgetter(slice(number, number + 1))),
+                first,
+                stop,
+                states=states and states / name,
+                report=report if name == CHANNELS[-1] else None,
+                extras=extras,
+            )
+            planes.append(plane)
+        return map(torch.cat, zip(*planes, strict=True))
 
 
-class _Meter:
-    """Measures the time of one network, without that of the one before, which works while this one reads."""
+@dataclass
+class _Planes:
+    """A clip of one channel, which a function makes of each frame."""
 
-    def __init__(self, before: "_Meter | None") -> None:
-        self.frames = 0
-        self.seconds = 0.0
-        self._before = before
-        self._since = time.perf_counter()
-        self._first = self._last = _Mark(0, 0.0)
+    clip: FrameSource
+    plane_of: Callable[[Tensor], Tensor]
 
-    @property
-    def pace(self) -> float:
-        """Seconds per frame; the first count includes warming up, and is used only if it is the only one."""
-        if self._last is self._first:
-            return self._last.seconds / self._last.frames
-        return (self._last.seconds - self._first.seconds) / (self._last.frames - self._first.frames)
+    def __len__(self) -> int:
+        return len(self.clip)
 
-    def count(self, frames: int) -> None:
-        if not frames:
-            return
-        self.frames += frames
-        own_seconds = self.seconds + time.perf_counter() - self._since
-        if self._before:
-            own_seconds -= self._before.seconds
-        self._last = _Mark(self.frames, own_seconds)
-        if not self._first.frames:
-            self._first = self._last
+    def read(self, first: int, stop: int) -> Iterator[Tensor]:
+        return map(self.plane_of, self.clip.read(first, stop))
 
-    def timed(self, items: Iterator[Item]) -> Iterator[Item]:
-        self._since = time.perf_counter()
-        for item in items:
-            self.seconds += time.perf_counter() - self._since
-            yield item
-            self._since = time.perf_counter()
+
+class _SharedClip:
+    """A clip that is decoded, or restored by the network before, only once for all channels.
+
+    Each of them reads it once, and all read the same frames.
+    """
+
+    def __init__(self, clip: FrameSource) -> None:
+        self._clip = clip
+        self._frames: Iterator[Tensor] | None = None
+        self._queues: list[deque[Tensor]] = [deque() for _ in CHANNELS]  # itertools.tee would hold dozens of frames
+        self._unused_queues = iter(self._queues)
+
+    def __len__(self) -> int:
+        return len(self._clip)
+
+    def read(self, first: int, stop: int) -> Iterator[Tensor]:
+        if self._frames is None:
+            self._frames = self._clip.read(first, stop)
+        own = next(self._unused_queues)
+        while True:
+            if not own:
+                frame = next(self._frames, None)
+                if frame is None:
+                    return
+                for queue in self._queues:
+                    queue.append(frame)
+            yield own.popleft()
 
 
 @dataclass
@@ -294,7 +348,7 @@ class _Restored:
     runner: Runner | GreyRunner
     clip: FrameSource
     extras: Mapping[str, Extra]
-    meter: _Meter
+    meter: Meter
     extremes: list[Tensor]  # gets the ``extremes_sum`` of each frame
     features: Path | None
     bicubic_share: float = 0
@@ -426,6 +480,14 @@ def _measured_scale(network: AnyNetwork | NetworkDescriptor) -> int:
     return restored.shape[-1] // side
 
 
-def _luma(frame: Tensor) -> Tensor:
+def _made_grey(frame: Tensor) -> Tensor:
     weights = upload(torch.tensor(LUMA), frame.device)
     return (frame * weights[:, None, None]).sum(0).expand(3, -1, -1)
+
+
+def mix_with_bicubic(restored: Tensor, frame: Tensor, share: float) -> Tensor:
+    """Mix a restored frame (c, s*h, s*w) with the enlarged input (c, h, w), which is uint8 or in [0, 1]."""
+    if frame.dtype == torch.uint8:
+        frame = frame / 255
+    enlarged = F.interpolate(frame[None].to(restored), restored.shape[-2:], mode="bicubic")[0]
+    return (1 - share) * restored.clamp(0, 1) + share * enlarged.clamp(0, 1)

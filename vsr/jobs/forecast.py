@@ -4,12 +4,11 @@ import logging
 import shutil
 import time
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
-from vsr.jobs.chain import Chain
 from vsr.media.pictures import Picture
 from vsr.processes import dist
 from vsr.utils.disk_space import lack_of_files
@@ -20,6 +19,8 @@ log = logging.getLogger(__name__)
 FRAMES = 24  # measuring ends after so many frames,
 SECONDS = 10.0  # or after this time
 SAMPLE = 8  # frames that are encoded to measure their size
+
+Item = TypeVar("Item")
 
 
 class Space(NamedTuple):
@@ -37,14 +38,14 @@ class Forecast:
 
     Args:
         name: The name of the result.
-        chain: Restores the frames.
+        network_pace: Returns the seconds per frame that the networks have taken so far; None: not yet known.
         frames: Number of all frames; None: unknown.
         done: Number of frames that an earlier job has restored.
         space: See ``Sink.space``.
     """
 
     name: str
-    chain: Chain
+    network_pace: Callable[[], float | None]
     frames: int | None
     done: int
     space: Callable[[Sequence[Picture], int], Space | None]
@@ -65,7 +66,7 @@ class Forecast:
 
     def log(self) -> None:
         """Log the line with what has been measured so far, unless that has been done."""
-        network_pace = self.chain.pace
+        network_pace = self.network_pace()
         if self.is_logged or not self._sample or network_pace is None:
             return
         writing_pace = (self._times[-1] - self._times[0]) / max(1, len(self._times) - 1)
@@ -97,3 +98,47 @@ def log_forecast(name: str, what: str, seconds: float, space: Space | None) -> N
         )
     elif lack := lack_of_files(space.folder, space.files):
         log.warning("%s: needs %d files, but %s", name, space.files, lack)
+
+
+class _Mark(NamedTuple):
+    frames: int
+    seconds: float
+
+
+class Meter:
+    """Measures the time that one network of a chain takes.
+
+    When a network reads a frame, the network ``before`` it computes that frame. This time is subtracted.
+    """
+
+    def __init__(self, before: "Meter | None") -> None:
+        self.frames = 0
+        self.seconds = 0.0
+        self._before = before
+        self._since = time.perf_counter()
+        self._first = self._last = _Mark(0, 0.0)
+
+    @property
+    def pace(self) -> float:
+        """Seconds per frame; the first count includes warming up, and is used only if it is the only one."""
+        if self._last is self._first:
+            return self._last.seconds / self._last.frames
+        return (self._last.seconds - self._first.seconds) / (self._last.frames - self._first.frames)
+
+    def count(self, frames: int) -> None:
+        if not frames:
+            return
+        self.frames += frames
+        own_seconds = self.seconds + time.perf_counter() - self._since
+        if self._before:
+            own_seconds -= self._before.seconds
+        self._last = _Mark(self.frames, own_seconds)
+        if not self._first.frames:
+            self._first = self._last
+
+    def timed(self, items: Iterator[Item]) -> Iterator[Item]:
+        self._since = time.perf_counter()
+        for item in items:
+            self.seconds += time.perf_counter() - self._since
+            yield item
+            self._since = time.perf_counter()

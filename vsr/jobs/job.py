@@ -1,9 +1,11 @@
 """What ``vsr restore`` does with each input: its networks, how they run, and the options for the files."""
 
 import dataclasses
+import errno
 import functools
+import logging
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Self
 
@@ -11,8 +13,7 @@ from vsr.inference import AnyNetwork, NetworkDescriptor, Settings, describe_netw
 from vsr.interfaces import NetworkSpec, name_of
 from vsr.jobs.extra_inputs import ExtraInputs
 from vsr.jobs.feed import Feed, Trial
-from vsr.jobs.job_hash import JobHash, hash_job
-from vsr.jobs.job_record import JobRecord
+from vsr.jobs.job_hash import JobHash, JobRecord, hash_job
 from vsr.jobs.options import FileOptions, stated_bands
 from vsr.jobs.picture_files import NPY, PictureFiles, holds_bands
 from vsr.jobs.predicting import Predictor, predicts
@@ -21,6 +22,8 @@ from vsr.media.array_settings import ArraySettings
 from vsr.media.photo_files import FORMATS
 from vsr.media.tiff_marks import TIFF_SUFFIXES
 from vsr.utils.text import amount
+
+log = logging.getLogger(__name__)
 
 SETTINGS = tuple(field.name for field in dataclasses.fields(Settings))
 OPTIONS = tuple(field.name for field in dataclasses.fields(FileOptions))
@@ -33,6 +36,7 @@ _CLIP_OPTIONS = (*_SIZE, "start", "duration", "hdr", "deinterlace", "codec", "cr
 # Not clip: unless the values are unbounded, the result without it is the same, or an error.
 _ARRAY_SETTINGS = ("bands", "range", "lq_range", "axes", "unbounded", "floats")
 _PHOTO_OPTIONS = (*_SIZE, "alpha", "quality")
+FATAL = (errno.ENOSPC, errno.EDQUOT, errno.EROFS)  # errors that would affect all other results
 
 
 @dataclass(frozen=True)
@@ -171,3 +175,21 @@ def _changed(record: Settings | FileOptions | ArraySettings, names: Iterable[str
     """Return the fields that are not at their default."""
     defaults = type(record)()
     return {name: getattr(record, name) for name in names if getattr(record, name) != getattr(defaults, name)}
+
+
+@dataclass
+class Outcome:
+    """The outcome of a job.
+
+    Args:
+        finished: Source and result of each restored photo or clip, including those of an earlier run.
+        failed: The reason by source; if there are any, the command exits with status 1.
+    """
+
+    finished: list[tuple[Path, Path]] = field(default_factory=list)
+    failed: dict[Path, str] = field(default_factory=dict)
+
+    def fail(self, source: Path, error: Exception) -> None:
+        """Note and log the error of one source."""
+        self.failed[source] = str(error)
+        log.error("%s", error if str(source) in str(error) else f"{source}: {error}")

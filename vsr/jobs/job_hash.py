@@ -1,18 +1,111 @@
-"""The hash by which a result is known: of the networks, and of all options that affect it.
+"""Recognise the results of an earlier job: a hash of the networks and options, and a record of the networks' code.
 
-Results and segments on users' disks are named by these hashes, so their values must not change.
+Results and segments on users' disks are named by the hash, so its value must not change between versions of vsr. The
+code is kept apart, in the record, so that --keep can continue a job after an edit of a network.
 """
 
+import functools
 import json
+import logging
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from vsr.inference.identity import NetworkIdentity, hash_parts
-from vsr.jobs.job_record import JobRecord
+import torch
+from torch import Tensor, nn
+
+from vsr import __version__
+from vsr.inference import AnyNetwork
+from vsr.inference.complexity import input_shapes
+from vsr.inference.identity import NetworkIdentity, hash_parts, network_source
+from vsr.inference.inputs import frames_first
+from vsr.interfaces import example_extras, spec_of
+from vsr.models.support.as_network import ModelAsNetwork
+from vsr.ops.twins import with_weights
+from vsr.runs.conflicts import described
+from vsr.runs.differences import differences
+from vsr.runs.origin import digest_of
+from vsr.runs.output import Output, Reading
+from vsr.runs.record import Record
+from vsr.runs.weights.noise_output import attempt, reading_of
 from vsr.utils.provenance import short_digest
 
+log = logging.getLogger(__name__)
+
+SIDE = 16  # pixels of the noise, unless the network needs more
+FRAMES = 3  # of a clip
+
 EXCERPT = "-excerpt"  # ends the hash of a result that has only some seconds of its source
+
+
+class JobRecord:
+    """Compares the networks of a job with those of a stored job that has the same hash. Making it runs them.
+
+    Args:
+        keep: Count the results of the stored job although the networks differ.
+    """
+
+    def __init__(self, networks: Sequence[AnyNetwork], *, keep: bool) -> None:
+        source: dict[str, str] = {}
+        readings = {}
+        for number, network in enumerate(networks):
+            own = network_source(network)
+            source |= {f"{label} of network {number + 1}" if number else label: own[label] for label in own}
+            if reading := attempt(functools.partial(_reading, network)):
+                readings[str(number)] = reading
+        output = Output(readings=readings, device=_device_of(networks[0]).type)
+        self._record = Record(options={}, source=source, version=__version__, output=output)
+        self._edits: dict[str, str] = {}
+        self.keep = keep
+        self.has_model_class = any(isinstance(network, ModelAsNetwork) for network in networks)
+        self.stored = self._record.to_json()
+        self.digest = digest_of(self.stored)
+
+    def edits(self, stored: Any) -> str:
+        """Return how the networks differ from those of the job that has stored this record; '' if they do not."""
+        key = json.dumps(stored)
+        if key not in self._edits:
+            before = Record.from_json(stored)
+            self._edits[key] = described(differences(before, self._record)) if before else ""
+            if self._edits[key]:
+                log.info("since an earlier job, %s", self._edits[key])
+        return self._edits[key]
+
+
+def _reading(network: AnyNetwork) -> Reading:
+    """Return the output of a network for noise, in float32. The network stays as it is."""
+    with torch.inference_mode(False):
+        plain = frames_first(_plain_copy(network) if isinstance(network, nn.Module) else network)
+        spec = spec_of(plain)
+        side = spec.valid_side(SIDE)
+        shape, *_ = input_shapes(plain, spec.fixed_size or (side, side), FRAMES)
+        device = _device_of(plain)
+        extras = example_extras(plain, torch.full(shape, 0.5, device=device))
+        return reading_of(functools.partial(plain, **extras), {"0": shape}, device)
+
+
+def _device_of(network: AnyNetwork) -> torch.device:
+    parameters = network.parameters() if isinstance(network, nn.Module) else iter(())
+    return next(parameters, torch.empty(0)).device
+
+
+def _plain_copy(network: nn.Module) -> nn.Module:
+    """Return a copy in eval mode, without a user's hooks: these may count the calls, or run the original."""
+    network = getattr(network, "_orig_mod", network)  # of torch.compile
+    copy = with_weights(network, _in_float32).eval()
+    for layer in copy.modules():
+        vars(layer).pop("forward", None)
+        for hooks in (layer._forward_pre_hooks, layer._forward_hooks):
+            for key, hook in list(hooks.items()):
+                if not type(hook).__module__.startswith("torch."):  # those of PyTorch compute weights
+                    del hooks[key]
+    return copy
+
+
+def _in_float32(weight: Tensor) -> Tensor:
+    """Share a parameter if it is in float32. Copy a buffer, which ``forward`` may change."""
+    dtype = torch.float32 if weight.is_floating_point() else weight.dtype
+    return weight.detach().to(dtype, copy=not isinstance(weight, nn.Parameter))
 
 
 @dataclass(frozen=True)

@@ -2,23 +2,89 @@
 
 import logging
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from fractions import Fraction
 from pathlib import Path
 from typing import Any
 
-from vsr.interfaces import spec_of
-from vsr.jobs.sizes import Size
-from vsr.media.array_settings import ArraySettings, array_settings_of, range_text
+import numpy as np
+from torch import Tensor
+
+from vsr.interfaces import Array, spec_of
+from vsr.media.array_settings import ArraySettings, array_settings_of, check_values, range_text
 from vsr.media.arrays import Axes
 from vsr.media.photo_files import QUALITY
 
 log = logging.getLogger(__name__)
 
+LOOKS_LIKE_A_HEIGHT = 100  # an outscale from here on
+
 ALPHA_MODES = ("network", "bicubic")
 RATE = 25.0  # frames a second of a video that is made of pictures
 LOWEST_RATE = 0.001
 HIGHEST_RATE = 1000  # Matroska stores times in milliseconds
+
+
+@dataclass(frozen=True)
+class Size:
+    """The size that the user asks for; without any field, that of the network's output.
+
+    Args:
+        outscale: Size of the result / size of the source.
+        height, width: The size in pixels. The picture keeps its shape: with both it is as large as fits into them.
+
+    Raises:
+        ValueError: A value is not above 0, or ``outscale`` is combined with a side.
+    """
+
+    outscale: float | None = None
+    height: int | None = None
+    width: int | None = None
+
+    def __post_init__(self) -> None:
+        if self.outscale is not None and not 0 < self.outscale < float("inf"):
+            raise ValueError(f"outscale: expected a number above 0, got {self.outscale}.")
+        for name, side in (("height", self.height), ("width", self.width)):
+            if side is not None and not (isinstance(side, int) and side > 0):
+                raise ValueError(f"{name}: expected a number of pixels above 0, got {side}.")
+            if side is not None and self.outscale is not None:
+                raise ValueError(f"{name}: expected it or outscale, got both. Remove one.")
+
+    @property
+    def pixel_aspect(self) -> Fraction | None:
+        """That of the result: 1 if a side is given; None: that of the source."""
+        return Fraction(1) if self.height or self.width else None
+
+    def of_result(
+        self, height: int, width: int, scale: float, *, pixel_aspect: Fraction = Fraction(1), step: int = 1
+    ) -> tuple[int, int]:
+        """Return the height and width of the result of a source with these sides.
+
+        Args:
+            scale: The scale of the network.
+            pixel_aspect: Width / height of a pixel of the source.
+            step: A side that follows from a given one is a multiple of it.
+        """
+        shape = width * pixel_aspect / height
+
+        def rounded(side: Fraction, most: int | None) -> int:
+            nearest = max(step, round(side / step) * step)
+            return min(nearest, most or nearest)
+
+        is_too_wide = self.height and self.width and self.height * shape > self.width
+        if self.height and not is_too_wide:
+            return self.height, rounded(self.height * shape, self.width)
+        if self.width:
+            return rounded(self.width / shape, self.height), self.width
+        factor = self.outscale or scale
+        return max(1, round(height * factor)), max(1, round(width * factor))
+
+    def smaller_advice(self) -> str:
+        """Return a sentence on how to get a smaller result."""
+        if self.outscale is not None and self.outscale >= LOOKS_LIKE_A_HEIGHT:
+            return f"--outscale is a factor; for a height of {self.outscale:g} pixels use --height {self.outscale:g}"
+        return "Choose a smaller size with --outscale, --height or --width"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -152,3 +218,21 @@ def stated_bands(network: object) -> int | None:
 
 def _floats(ends: Sequence[float] | None) -> tuple[float, ...] | None:
     return None if ends is None else tuple(map(float, ends))
+
+
+def check_units(
+    pictures: Iterable[Array],
+    name: str | Path,
+    options: FileOptions,
+    networks: Sequence[object],
+    dtype: np.dtype[Any] | None = None,
+) -> None:
+    """Raise ValueError for an input whose values are far from the range of the training, unless the user states one.
+
+    For ``pictures`` and ``dtype`` see ``check_values``.
+    """
+    is_stated = options.lq_range or (options.range and FileOptions().array_settings(networks).lq_range is None)
+    if not is_stated:
+        noise = getattr(networks[0], "noise", None)
+        weakest = float(noise.min()) if isinstance(noise, Tensor) else 0
+        check_values(pictures, name, options.array_settings(networks).input_rules, dtype, noise=weakest)

@@ -30,6 +30,8 @@ log = logging.getLogger(__name__)
 
 MOST_FRAMES_AHEAD = 1000  # all predicted frames are in memory
 
+OF_PREDICTION = ("frames_ahead", "frame_interval")  # the keywords of ``restore`` for a network that predicts
+
 
 def predicts(network: object) -> bool:
     """Return whether a network predicts frames, and does not restore them."""

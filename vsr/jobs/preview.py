@@ -8,19 +8,25 @@ from fractions import Fraction
 from pathlib import Path
 
 from vsr.jobs.chain import FLOAT_BITS, Chain, SomeFrames
-from vsr.jobs.clip_files import chain_for, feed_of, open_clip, result_size
-from vsr.jobs.comparison import Shot, detailed_part, page_of_preview
-from vsr.jobs.excerpts import Clip, cut_excerpt, find_excerpt
+from vsr.jobs.clip_inputs import chain_for, cut_excerpt, feed_of, find_excerpt, open_clip
+from vsr.jobs.clip_outputs import result_size
+from vsr.jobs.comparison import (
+    PLAIN,
+    ComparisonFiles,
+    Shot,
+    detailed_part,
+    grid,
+    lanczos,
+    largest_panel,
+    page_of_preview,
+)
 from vsr.jobs.extra_inputs import PhotoExtras
-from vsr.jobs.extras import Extras
 from vsr.jobs.feed import Feed
-from vsr.jobs.found import Found
-from vsr.jobs.frame_files import FrameFolder
-from vsr.jobs.inputs import Inputs
+from vsr.jobs.inputs import Found, Inputs
 from vsr.jobs.job import RestoreJob, leading_spec
 from vsr.jobs.names import is_pattern
-from vsr.jobs.origins import InputFiles
-from vsr.jobs.side_by_side import PLAIN, grid, lanczos, largest_panel
+from vsr.jobs.output_folder import InputFiles
+from vsr.jobs.videos.frame_files import Clip, FrameFolder
 from vsr.media.pictures import Picture
 from vsr.media.source import VideoSource
 from vsr.utils.frame_indices import spread
@@ -63,7 +69,7 @@ def preview_jobs(jobs: Mapping[str, RestoreJob], inputs: Inputs) -> Path:
     clips = [*found.videos, *found.clips]
     settings = dataclasses.replace(first_job.settings, exact=False)
     trial = _Trial({label: dataclasses.replace(job, settings=settings) for label, job in jobs.items()}, first_job)
-    place = Extras(
+    place = ComparisonFiles(
         _named_after(found, inputs.output),
         PREVIEW,
         [job.clip_hash for job in jobs.values()],
@@ -138,7 +144,7 @@ class _Trial:
             yield dict(zip((PLAIN, *self.chains), pictures, strict=True))
 
 
-def _preview_clip(whole: Clip, found: Found, trial: _Trial, place: Extras) -> bytes:
+def _preview_clip(whole: Clip, found: Found, trial: _Trial, place: ComparisonFiles) -> bytes:
     """Write the video of a preview, and return its page."""
     assert isinstance(whole, VideoSource)
     options = trial.first_job.options

@@ -1,178 +1,53 @@
-"""Restore videos, frames, photos and stereo pairs from files to files."""
+"""The way of a job, from the command to the written files.
 
+``cli/restore.py`` and ``vsr.restore`` load the networks, put them with the options into a ``RestoreJob``, and call
+``run_job``. Read on from there:
+
+1. ``run_job`` finds the inputs and names their results. It hands photos and stereo pairs to ``photos/files.py``.
+2. ``restore_clip`` opens one video, folder of frames, array or pipe, and then its output.
+3. ``restore_segments`` passes the frames through the networks into that output, 120 frames at a time. A job that was
+   stopped skips the segments that it has written, and several processes share the rest.
+
+The checks of the options follow at the end.
+"""
+
+import contextlib
 import dataclasses
-import functools
 import logging
-import os
 from collections import deque
-from collections.abc import Iterable, Iterator
+from collections.abc import Generator, Mapping
+from functools import partial
 from pathlib import Path
-from typing import Any, cast, overload
 
-import torch
-from torch import Tensor
-
-from vsr.inference import AnyNetwork, Precision, Settings, Tiling
-from vsr.inference import restore as restore_frames
-from vsr.inference.settings import speed_settings
-from vsr.interfaces import Array, spec_of
-from vsr.interfaces.network_spec import extra_inputs_of
-from vsr.jobs.clip_files import restore_source
-from vsr.jobs.comparison import page_of_photos
-from vsr.jobs.extra_levels import checked_numbers_for_maps, with_maps
-from vsr.jobs.extras import Extras
-from vsr.jobs.file_values import OF_ARRAYS, check_units, with_file_values
-from vsr.jobs.found import COMPARED, Found
-from vsr.jobs.in_place import refuse_clips_in_place
-from vsr.jobs.inputs import Inputs
-from vsr.jobs.job import RestoreJob
-from vsr.jobs.mixing import shares_of
-from vsr.jobs.names import frame_names, is_pipe, listed
+from vsr.jobs.chain import AHEAD, Chain, Frames
+from vsr.jobs.clip_inputs import chain_for, cut_excerpt, feed_of, find_excerpt, open_clip, prediction_of
+from vsr.jobs.clip_outputs import ClipOutput, result_size, write_comparison
+from vsr.jobs.comparison import ComparisonFiles, page_of_photos
+from vsr.jobs.forecast import Forecast
+from vsr.jobs.inputs import COMPARED, Found, Inputs
+from vsr.jobs.job import FATAL, Outcome, RestoreJob
+from vsr.jobs.names import frame_names, is_pattern, is_pipe, listed
 from vsr.jobs.options import FileOptions
-from vsr.jobs.origins import InputFiles
-from vsr.jobs.output_folder import ResultFolder
-from vsr.jobs.photos import FATAL, Outcome, restore_photo_files
-from vsr.jobs.predicting import Predictor, predict_frames, predicts
+from vsr.jobs.output_folder import InputFiles, ResultFolder, file_ids
+from vsr.jobs.photos.files import restore_photo_files
+from vsr.jobs.picture_files import NPY
+from vsr.jobs.predicting import OF_PREDICTION
+from vsr.jobs.videos.mixing import shares_of
+from vsr.jobs.videos.segments import PipeBuffer, Sink, segments_of
+from vsr.jobs.videos.video_files import DamagedSegmentError
 from vsr.media.array_files import ARRAY_SUFFIXES
 from vsr.media.array_settings import range_text
 from vsr.media.arrays import counting_clipped
 from vsr.media.encoding.encoders import CONTAINERS
+from vsr.media.encoding.pipes import PipeSource
 from vsr.media.photo_files import FORMATS, format_of
-from vsr.models.support.as_network import load_to_restore
 from vsr.ops import library
 from vsr.processes import dist
-from vsr.runs.weights.find import weights_to_hand_out
-from vsr.utils.devices import choose_device
+from vsr.utils.background import handing_over
+from vsr.utils.files import file_id
+from vsr.utils.progress import Progress
 
 log = logging.getLogger(__name__)
-
-OF_PREDICTION = ("frames_ahead", "frame_interval")  # the keywords of ``restore`` for a network that predicts
-NetworkOrName = AnyNetwork | str | os.PathLike[str]
-
-
-@overload
-def restore(network: NetworkOrName, frames: str | Path, output: str | Path | None = None, **more: Any) -> Outcome: ...
-@overload  # an array could be iterated over, too
-def restore(network: NetworkOrName, frames: Array, **more: Any) -> Array: ...  # type: ignore[overload-overlap]
-@overload
-def restore(network: NetworkOrName, frames: Tensor, **more: Any) -> Tensor: ...
-@overload
-def restore(network: NetworkOrName, frames: Iterable[Any], **more: Any) -> Iterator[Any]: ...
-@library.job()
-def restore(
-    network: NetworkOrName,
-    frames: Any,
-    output: str | Path | None = None,
-    *,
-    padding: str = "reflection_circle",
-    chunk: int = 0,
-    chunk_overlap: int = 6,
-    tile: int = 0,
-    tile_overlap: int = 16,
-    self_ensemble: bool = False,
-    tiling: Tiling | None = None,
-    device: torch.device | str | None = None,
-    precision: Precision | None = None,
-    fast: bool = False,
-    **more: Any,
-) -> Any:
-    """Restore every frame of a video, in order: frames in memory, or from files to files.
-
-    The network's attribute ``temporal`` determines its input: an 'image' network gets single frames, a 'window' network
-    the ``num_frame`` frames around each frame, a 'clip' network all frames at once. It runs in eval mode.
-
-    A network for frame prediction reads the last frames, and the result holds the frames that follow them. The keywords
-    ``frames_ahead`` and ``frame_interval`` replace those of its training.
-
-    Args:
-        network: The network, any function with the same signature, the result of ``vsr.train``, or weights as for
-            `vsr restore --weights`.
-        frames: A tensor (t, 3, h, w) or an iterable of (3, h, w): RGB, floating point in [0, 1] or uint8. Or numpy
-            arrays: (t, h, w, 3), an image (h, w, 3), or an iterable of images. Or a file, a folder or a pattern.
-        output: For files: a folder, the file of a single result, or a pattern such as 'out/%06d.png' for the frames of
-            a video. '-': y4m to the standard output. None: beside the input, with '_restored' in its name.
-        padding: How to fill windows beyond the clip's ends, see ``generate_frame_indices``.
-        chunk: Frames that a clip network gets at a time. 0: all frames in memory; of a file, as many as fit.
-        chunk_overlap: Frames in memory that neighbouring chunks share.
-        tile: Side, in input pixels, of the tiles in which frames are restored; 0: whole frames.
-        tile_overlap: Overlap of neighbouring tiles in input pixels.
-        self_ensemble: Average over the 8 flips and rotations, at 8 times the cost.
-        tiling: Instead of tile and tile_overlap: tiles that shrink if memory is insufficient.
-        device: Device to compute on; a copy of a module runs there. None: that of the network's parameters.
-        precision: 'float32', 'tf32' (GPUs only), 'bfloat16', 'float16', or 'auto': the fastest with a loss below
-            0.01 dB. None: float32.
-        fast: As `vsr restore --fast`: on a GPU, CUDA graphs; and half precision where a trial shows it harmless for a
-            result of 8 bits, unless ``precision`` names one.
-        more: Further arguments. For frames in memory, the network's ``extra_inputs``, such as ``mask=...``; a number
-            fills a map if the run got one from the ``extra`` of a degradation. For files, the options of
-            `vsr restore`, and extra inputs as paths or numbers; the networks in ``then`` may be names, too. NumPy
-            arrays hold the values of files: ``range``, ``lq_range``, ``axes`` and ``clip`` replace those of the run.
-
-    Returns:
-        (t, 3, s*h, s*w), or an iterator of (3, s*h, s*w): floating point, not clamped, on the frames' device. For
-        arrays: an array, or an iterator of arrays, of the same type. For files: their ``Outcome``.
-        ``vsr.inference.restore`` has the details.
-
-    Raises:
-        ValueError: The network does not restore images, a frame has another type or shape, an extra input is missing,
-            or an option is invalid.
-    """
-    flags = {"keep": more.get("keep", False), "bare": more.pop("bare", False)}
-    loaded = _load_if_name(network, device, flags)
-    if not isinstance(frames, str | Path):
-        more.pop("keep", None)
-        if output is not None:
-            raise ValueError(f"output: expected none for frames in memory, got {output}. Name the input's file, too.")
-        of_arrays = {name: more.pop(name) for name in OF_ARRAYS if name in more and name not in extra_inputs_of(loaded)}
-        options = FileOptions(**of_arrays)
-        options.log_other_ranges([loaded])
-        arrays = options.array_settings([loaded])
-        check = functools.partial(check_units, name="frames", options=options, networks=[loaded])
-        numbers = checked_numbers_for_maps(loaded, more)
-        if predicts(loaded):
-            if tile or tiling or self_ensemble:
-                raise ValueError(
-                    "tile, self_ensemble: expected neither for a network that predicts frames. Remove them."
-                )
-            if fast:
-                log.info("--fast is ignored: it is for networks that restore")
-            counts = (more.pop(name, None) for name in OF_PREDICTION)
-            predictor = Predictor(loaded, Settings(device=device, precision=precision or "float32"), *counts)
-            predicting = functools.partial(predict_frames, predictor, **more)
-            return with_file_values(predicting, frames, arrays, predictor.frames_ahead, check=check)
-        if arrays.input_rules.range is not None or arrays.unbounded:  # measured values have more than 8 bits
-            precision = precision or "float32"
-        restoring = functools.partial(
-            restore_frames, loaded, padding=padding, chunk=chunk, chunk_overlap=chunk_overlap, tile=tile,
-            tile_overlap=tile_overlap, self_ensemble=self_ensemble, tiling=tiling, device=device, precision=precision,
-            fast=fast, **more,
-        )  # fmt: skip
-        if numbers:
-            views = 2 if spec_of(loaded).is_stereo else 1
-            restoring = functools.partial(with_maps, restoring, numbers, views)
-        return with_file_values(restoring, frames, arrays, check=check)
-    settings = Settings(
-        padding=padding,
-        chunk=chunk,
-        chunk_overlap=chunk_overlap,
-        tiling=tiling or Tiling(tile, tile_overlap, shrink=True),
-        self_ensemble=self_ensemble,
-        device=device,
-        **speed_settings(precision, fast=fast),
-    )
-    then = more.pop("then", ())
-    if not isinstance(then, list | tuple):
-        then = [then]
-    if loaded is not network:
-        more["weights"] = network if isinstance(network, str) else Path(cast(Path, network))
-    job = RestoreJob.of(loaded, settings, then=[_load_if_name(further, device, flags) for further in then], **more)
-    return run_job(job, Inputs([frames], output))
-
-
-def _load_if_name(network: NetworkOrName, device: torch.device | str | None, flags: dict[str, Any]) -> AnyNetwork:
-    if isinstance(network, str | os.PathLike):
-        return load_to_restore(weights_to_hand_out(network), device=choose_device(device), **flags)
-    return network
 
 
 @counting_clipped()
@@ -203,7 +78,7 @@ def run_job(job: RestoreJob, inputs: Inputs) -> Outcome:
     if found.photos:
         outcome = restore_photo_files(job, found.photos, target, root=found.root, inputs=read)
         if job.options.compare and outcome.finished and dist.is_main():
-            place = Extras(target, COMPARED, [job.photo_hash], found.root, inputs=read, overwrite=overwrite)
+            place = ComparisonFiles(target, COMPARED, [job.photo_hash], found.root, inputs=read, overwrite=overwrite)
             log.info("comparison: %s", place.write_page(page_of_photos(outcome.finished, job.files.shown_pair)))
 
     folders: dict[Path, ResultFolder] = {}
@@ -214,7 +89,7 @@ def run_job(job: RestoreJob, inputs: Inputs) -> Outcome:
         if result.parent not in folders:
             folders[result.parent] = ResultFolder(result.parent, job.clip_hash, overwrite=overwrite, inputs=read)
         try:
-            if restore_source(job, source, result, folders[result.parent], found, wait=wait):
+            if restore_clip(job, source, result, folders[result.parent], found, wait=wait):
                 outcome.finished.append((source, result))
             elif wait:
                 raise ValueError(f"{result}: was moved or changed during the job. The same command restores it again.")
@@ -225,6 +100,113 @@ def run_job(job: RestoreJob, inputs: Inputs) -> Outcome:
                 raise
             outcome.fail(source, error)
     return outcome
+
+
+def restore_clip(
+    job: RestoreJob, source: Path, target: Path, results: ResultFolder, among: Found, *, wait: bool
+) -> bool:
+    """Restore a video, a pipe, an array or a folder of frames to a video, a pipe, an array or pictures.
+
+    Args:
+        results: The target's folder, with the job's ``clip_hash``.
+        among: All inputs of the job.
+
+    Returns:
+        Whether the result is complete. Without ``wait``, other processes may still work on it.
+    """
+    options = job.options
+    output = ClipOutput(job, source, target, results)
+    is_complete = output.is_restored()
+    if is_complete and not options.compare:
+        return True
+
+    with contextlib.ExitStack() as pipes:
+        whole = open_clip(source, options, job.files, as_video=output.has_rate and not job.predictor, pipes=pipes)
+        clip = cut_excerpt(whole, options)
+        if not is_complete:
+            feed = feed_of(job, whole, among).starting_at(find_excerpt(whole, options).first)
+            if job.predictor:
+                clip, chain = prediction_of(job, clip, feed, as_video=output.has_rate)
+            else:
+                chain = chain_for(job, clip, feed)
+            output.check_alpha(clip)
+            size = result_size(clip, chain, options, step=2 if output.has_rate else 1)
+            sink = output.open(clip, chain, size, pipes, wait=wait)
+            try:
+                is_complete = restore_segments(chain, clip, sink, size)
+            except DamagedSegmentError as error:
+                log.info("%s; restoring these frames again", error)
+                is_complete = restore_segments(chain, clip, sink, size)
+
+    if is_complete and options.compare and dist.is_main():
+        write_comparison(job, clip, target, results.inputs)
+    return is_complete
+
+
+def restore_segments(chain: Chain, clip: Frames, sink: Sink, size: tuple[int, int]) -> bool:
+    """Restore the segments of a clip that the sink assigns to this process; return whether the result is complete.
+
+    Reading, restoring and writing run concurrently.
+
+    Args:
+        size: Height and width of the output.
+    """
+    source: Frames | PipeBuffer = clip
+    with sink.running(), contextlib.ExitStack() as claims:
+        if isinstance(clip, PipeSource):
+            source = PipeBuffer(clip, chain.context)
+            total = None
+            done = []
+            todo = source.segments()
+        else:
+            total = clip.frames
+            done = list(filter(sink.has, segments_of(total)))
+            todo = sink.free(segments_of(total))
+        if isinstance(todo, Generator):  # an error's traceback would keep it alive, with the lock of its segment
+            claims.callback(todo.close)
+        frames_done = sum(map(len, done))
+        progress = Progress(sink.name, total, unit="frame" if total == 1 else "frames", done=frames_done)
+        forecast = Forecast(sink.name, lambda: chain.pace, total, frames_done, sink.space)
+        progress.postpone()  # the forecast comes first, unless frames are so slow that the log would be silent
+
+        for segment in todo:
+            # All earlier segments are complete, or other processes work on them.
+            progress.others(segment.start + sum(len(other) for other in done if other.start > segment.start))
+            pictures = chain.pictures(
+                source, segment, size, bits=sink.bits, features=sink.features, report=progress.step
+            )
+            with handing_over(partial(sink.write, segment), AHEAD, "writing") as write:
+                for picture in pictures:
+                    if not forecast.is_logged:
+                        progress.postpone()
+                    forecast.see(picture)
+                    write(picture)
+                forecast.log()  # before the segment is complete: then another process may remove the work folder
+
+        is_complete = sink.finish(segments_of(source.frames))
+    if frames_done == total:
+        log.info("%s: all frames were already restored in the same way", sink.name)
+    elif is_complete:
+        progress.others(source.frames)
+        progress.end()
+    return is_complete
+
+
+def refuse_clips_in_place(results: Mapping[Path, Path]) -> None:
+    """Raise ValueError if a result, given by its source, would replace a video or lie among the frames of a clip."""
+    sources = file_ids(source for source in results if not is_pipe(source))
+    for result in results.values():
+        place = result.parent if is_pattern(result) else result
+        if file_id(place) in sources:
+            kind = "folder" if place.is_dir() else "file"
+            raise ValueError(
+                f"{result}: expected another {kind} than the input. A clip is not restored in place, because a stopped "
+                "job needs its original frames. Choose another output."
+            )
+        suffix = result.suffix.lower()
+        is_beside_frames = suffix in ARRAY_SUFFIXES and file_id(result.parent) in sources
+        if is_beside_frames and (suffix != NPY or frame_names(result.parent)[0].lower().endswith(NPY)):
+            raise ValueError(f"{result}: expected a file outside the input, where it would be a frame. Choose another.")
 
 
 def _is_recurrent(job: RestoreJob) -> bool:

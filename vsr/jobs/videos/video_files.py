@@ -1,23 +1,25 @@
-"""Write a restored video file through segments that survive an interruption."""
+"""Write a restored video: to a file, through segments that survive an interruption, or to a pipe."""
 
 import contextlib
 import dataclasses
 import logging
+import sys
 import tempfile
 from collections.abc import Iterator, Sequence
 from pathlib import Path
+from typing import BinaryIO, Literal
 
 import av.error
 
-from vsr.jobs.clips import segments_of
 from vsr.jobs.forecast import Space
-from vsr.jobs.origins import short_hash
-from vsr.jobs.output_folder import OccupiedError, ResultFolder
-from vsr.jobs.work_folder import JoinedSink, WorkFolder, folder_beside, has_segments
+from vsr.jobs.output_folder import OccupiedError, ResultFolder, short_hash
+from vsr.jobs.videos.segments import JoinedSink, WorkFolder, folder_beside, has_segments, segments_of
+from vsr.media.encoding.pipes import Y4mWriter
 from vsr.media.encoding.plan import Plan
 from vsr.media.encoding.writer import join, write_segment
 from vsr.media.pictures import Picture
 from vsr.media.reader import count_frames
+from vsr.utils.files import cache_root
 from vsr.utils.trash import remove
 
 log = logging.getLogger(__name__)
@@ -127,3 +129,53 @@ def remove_joined_parts(target: Path, source: Path, results: ResultFolder) -> No
     origin = results.origin(source)
     work = WorkFolder(folder_beside(target), short_hash(None), origin, results.job_hash, overwrite=results.overwrite)
     work.remove(target)
+
+
+@contextlib.contextmanager
+def opened_pipe(pipe: Path, mode: Literal["rb", "wb"]) -> Iterator[BinaryIO]:
+    """Yield a named pipe, or for '-' the standard input or output."""
+    if str(pipe) != "-":
+        with pipe.open(mode) as file:
+            yield file
+        return
+    stream = sys.stdin if mode == "rb" else sys.stdout
+    if stream.isatty():
+        example = "ffmpeg -i in.avi -f yuv4mpegpipe - | vsr restore - - | ffmpeg -i - out.mp4"
+        raise ValueError(f"-: expected a pipe, got a terminal. For example: {example}")
+    yield stream.buffer
+
+
+class PipeSink:
+    """Writes restored frames as y4m, and stores nothing; see ``Sink``."""
+
+    def __init__(self, pipe: Path, writer: Y4mWriter, *, exact: bool) -> None:
+        self.name = "standard output" if str(pipe) == "-" else str(pipe)
+        self.bits = writer.plan.bits
+        self.features: Path | None = None
+        self._writer = writer
+        self._exact = exact
+
+    @contextlib.contextmanager
+    def running(self) -> Iterator[None]:
+        if not self._exact:
+            yield
+            return
+        cache_root().mkdir(parents=True, exist_ok=True)  # the temporary folder of the system may be in memory
+        with tempfile.TemporaryDirectory(prefix="features.", dir=cache_root()) as folder:
+            self.features = Path(folder)
+            yield
+
+    def has(self, segment: range) -> bool:
+        return False
+
+    def free(self, segments: Sequence[range]) -> Iterator[range]:
+        return iter(segments)
+
+    def write(self, segment: range, frames: Iterator[Picture]) -> None:
+        self._writer.write(frames)
+
+    def space(self, sample: Sequence[Picture], left: int) -> None:
+        return None
+
+    def finish(self, segments: Sequence[range]) -> bool:
+        return True

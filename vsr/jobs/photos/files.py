@@ -1,6 +1,6 @@
 """Restore many photos or stereo pairs from files to files."""
 
-import errno
+import functools
 import itertools
 import logging
 import math
@@ -8,27 +8,26 @@ import os
 import time
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Unpack
 
 from vsr.inference import AnyNetwork
 from vsr.jobs.extra_inputs import PhotoExtras
 from vsr.jobs.feed import Feed
-from vsr.jobs.file_values import check_units
 from vsr.jobs.forecast import Space, log_forecast
-from vsr.jobs.in_place import PhotosInPlace
-from vsr.jobs.job import RestoreJob
+from vsr.jobs.job import FATAL, Outcome, RestoreJob
 from vsr.jobs.names import absolute, distinct, folded, lengthened, listed
-from vsr.jobs.origins import InputFiles
-from vsr.jobs.output_folder import ResultFolder
-from vsr.jobs.photo_channels import FLOAT_BYTES, PhotoOptions, PhotoRestorer
-from vsr.jobs.photo_channels import restore_photo as restore_photo
+from vsr.jobs.options import check_units
+from vsr.jobs.output_folder import InputFiles, ResultFolder, file_ids
+from vsr.jobs.photos.channels import FLOAT_BYTES, PhotoOptions, PhotoRestorer
 from vsr.media.array_files import ARRAY_SUFFIXES
 from vsr.media.arrays import ArrayHeader
 from vsr.media.image_headers import Header
 from vsr.media.photo_files import FORMATS, QUALITY, Photo, check_quality, check_room, losses
 from vsr.processes import dist
+from vsr.utils.files import file_id, same_file
+from vsr.utils.own_files import RECORD
 from vsr.utils.parallel_map import map_ahead
 from vsr.utils.progress import Progress
 
@@ -40,7 +39,6 @@ SAMPLE = 256  # side in pixels of the part of a large photo on which time and si
 PHOTOS = 8  # the forecast follows so many small photos,
 SECONDS = 2.0  # or this time, without that of the first one
 IN_MEMORY = 4  # photos at a time with threads
-FATAL = (errno.ENOSPC, errno.EDQUOT, errno.EROFS)  # errors that would affect all other results
 
 
 @dataclass
@@ -73,24 +71,6 @@ class PhotoTask:
     def results(self, folder: Path) -> list[tuple[Path, Path]]:
         """Return each source with its result."""
         return [(source, folder / name) for source, name in zip(self.sources, self.names, strict=True)]
-
-
-@dataclass
-class Outcome:
-    """The outcome of a job.
-
-    Args:
-        finished: Source and result of each restored photo or clip, including those of an earlier run.
-        failed: The reason by source; if there are any, the command exits with status 1.
-    """
-
-    finished: list[tuple[Path, Path]] = field(default_factory=list)
-    failed: dict[Path, str] = field(default_factory=dict)
-
-    def fail(self, source: Path, error: Exception) -> None:
-        """Note and log the error of one source."""
-        self.failed[source] = str(error)
-        log.error("%s", error if str(source) in str(error) else f"{source}: {error}")
 
 
 def restore_photos(
@@ -199,7 +179,7 @@ class _Steps:
     restorer: PhotoRestorer
     extras: PhotoExtras
     results: ResultFolder
-    in_place: PhotosInPlace
+    in_place: "PhotosInPlace"
     name: str
 
     def __post_init__(self) -> None:
@@ -395,3 +375,64 @@ def _report_losses(tasks: Sequence[PhotoTask]) -> None:
                 lines.setdefault(loss, []).append(name)
     for text, names in lines.items():
         log.warning("%s: %s", listed(names), text)
+
+
+class PhotosInPlace:
+    """The photos of a job whose results replace them. A job must never read a file that it has replaced.
+
+    Args:
+        results: For each photo or stereo pair, each view with its result.
+
+    Raises:
+        ValueError: The job would read one of them after it has replaced it.
+    """
+
+    def __init__(self, job: RestoreJob, results: Sequence[Sequence[tuple[Path, Path]]]) -> None:
+        self._record = functools.cache(lambda folder: ResultFolder(folder, job.photo_hash))
+        self._views: dict[Path, int] = {}  # by photo: 2 for a view of a pair
+        for views in results:
+            for view, path in views:
+                if os.path.exists(path) and same_file(view, path):
+                    self._views[view] = len(views)
+        if self._views:
+            self._refuse_second_reading(job, [view for views in results for view, _ in views])
+
+    def is_restored(self, photo: Path) -> bool:
+        """Return whether this job has replaced a photo; raise ValueError if another job has."""
+        if photo not in self._views:
+            return False
+        for results, below in self._records_above(photo.parent):
+            name = (below / photo.name).as_posix()
+            if not results.has_replaced_its_source(name):
+                continue
+            if results.has(name, [photo]):
+                return True
+            raise ValueError(
+                f"{photo}: expected an original, got a photo that was restored in place with other weights or options. "
+                "Repeat that command to continue it, with --keep if the network was edited since. To restore the "
+                "results once more, choose another output."
+            )
+        return False
+
+    def _refuse_second_reading(self, job: RestoreJob, sources: Sequence[Path]) -> None:
+        names = Counter(map(os.path.realpath, sources))
+        extras = file_ids(job.extras.files)
+        for photo, views in self._views.items():
+            readers = {
+                "the other view of its pair needs it": views > 1,
+                "--compare needs it": job.options.compare,
+                "it is an extra input, too": file_id(photo) in extras,
+                "a link among the inputs leads to it, too": names[os.path.realpath(photo)] > 1,
+            }
+            if reason := next((reason for reason, applies in readers.items() if applies), ""):
+                raise ValueError(f"{photo}: expected another output than this input, because {reason}. Name a folder.")
+
+    def _records_above(self, folder: Path) -> list[tuple[ResultFolder, Path]]:
+        """Return each record that may list the files of a folder, and the way from there: a job may name any parent."""
+        paths = dict.fromkeys([absolute(folder), folder.resolve()])
+        return [
+            (self._record(above), path.relative_to(above))
+            for path in paths
+            for above in (path, *path.parents)
+            if os.access(above / RECORD, os.R_OK)
+        ]

@@ -1,16 +1,18 @@
-"""The values of files and the range of a run: check that they fit, and restore NumPy arrays in memory as files."""
+"""Restore frames in memory as their files would be restored.
+
+The values of NumPy arrays are mapped by the range of the training, and a number for an extra input becomes a map.
+"""
 
 import itertools
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from pathlib import Path
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
 import numpy as np
+import torch
 from torch import Tensor
 
 from vsr.interfaces import Array
-from vsr.jobs.options import FileOptions
-from vsr.media.array_settings import SAMPLED, ArraySettings, check_values
+from vsr.media.array_settings import SAMPLED, ArraySettings
 from vsr.media.array_writing import from_unit_range, result_type
 from vsr.media.arrays import MOST_COLOURS, counting_clipped, to_unit_range
 from vsr.utils.frame_indices import spread
@@ -19,24 +21,6 @@ from vsr.utils.levels import in_unit_range
 OF_ARRAYS = ("range", "lq_range", "axes", "clip")  # the keywords of ``vsr.restore``
 
 Check = Callable[..., None]
-
-
-def check_units(
-    pictures: Iterable[Array],
-    name: str | Path,
-    options: FileOptions,
-    networks: Sequence[object],
-    dtype: np.dtype[Any] | None = None,
-) -> None:
-    """Raise ValueError for an input whose values are far from the range of the training, unless the user states one.
-
-    For ``pictures`` and ``dtype`` see ``check_values``.
-    """
-    is_stated = options.lq_range or (options.range and FileOptions().array_settings(networks).lq_range is None)
-    if not is_stated:
-        noise = getattr(networks[0], "noise", None)
-        weakest = float(noise.min()) if isinstance(noise, Tensor) else 0
-        check_values(pictures, name, options.array_settings(networks).input_rules, dtype, noise=weakest)
 
 
 def with_file_values(
@@ -91,3 +75,17 @@ def _each(restore: Callable[[Any], Any], frames: Iterable[Any], settings: ArrayS
                 raise ValueError("network: expected finite values, got NaN or infinite ones. Use precision float32.")
             values = from_unit_range(picture, dtype, settings.result_rules)
             yield values.transpose(2, 0, 1) if has_channels_first and values.ndim == 3 else values
+
+
+def with_maps(restore: Callable[..., Any], numbers: Mapping[str, float], channels: int, frames: Any) -> Any:
+    """Call ``restore`` on frames in memory, with a map of their size for each number."""
+    first = frames
+    if not isinstance(frames, Tensor | np.ndarray):
+        rest = iter(frames)
+        first = next(rest, None)
+        frames = itertools.chain(() if first is None else [first], rest)
+    shape = getattr(first, "shape", ())  # ``restore`` explains what is no frame
+    has_channels_last = isinstance(first, np.ndarray) and first.ndim > 2
+    size = shape[-3:-1] if has_channels_last else shape[-2:]
+    maps = {name: torch.full((channels, *size), number) for name, number in numbers.items()}
+    return restore(frames, **maps)

@@ -1,14 +1,28 @@
-"""Measure the compression of a video, and suggest published weights that suit it better."""
+"""Published weights on real videos: mix bicubic enlargement into their results, and warn if they do not suit.
+
+Unmixed, some results are worse than plain enlargement. Weights for clean frames sharpen the artefacts of compression,
+so their share of bicubic depends on the video's compression (benchmarks/footage.py). Weights for live action sharpen
+again what the camera has sharpened. No header shows that, so their share is fixed (benchmarks/default_weights.py).
+"""
 
 import contextlib
+import hashlib
+import logging
 from itertools import islice
 from pathlib import Path
 from typing import Any, NamedTuple
 
 import av
+from torch import nn
 
+from vsr.archs.lkvsr import LKVSR
+from vsr.inference import AnyNetwork
+from vsr.interfaces import RecurrentNetwork
 from vsr.media.reader import open_stream
+from vsr.utils.tensor_bytes import tensor_bytes
 from vsr.weights.published import TABLE
+
+log = logging.getLogger(__name__)
 
 ONLY_FOR_CLEAN = "builtin_clean_x4"  # it falls below Lanczos even at CRF 18
 _PACKETS = 30  # from the middle of the video: many begin in black
@@ -22,6 +36,66 @@ _NEEDS = {  # the bits of a codec for the same quality, relative to HEVC; codecs
     **dict.fromkeys(("hevc", "vp9", "av1"), 1),
     **dict.fromkeys(("vp8", "vc1", "wmv3", "mpeg4", "msmpeg4v3", "mpeg2video", "mpeg1video", "h263", "flv1"), 2),
 }
+
+
+class Shares(NamedTuple):
+    """The shares of bicubic enlargement for the weights ``name``: for any clip, or else by its compression."""
+
+    name: str
+    always: float = 0
+    compressed: float = 0.35
+    strong: float = 0.5
+
+
+# The published weights that are known to gain, by their ``fingerprint``: whatever their file is called, and only until
+# they are trained further. So the share follows from weights and source, which identify a job.
+MIXED = {
+    "53d77c459a6d26c51395185504e1840e": Shares("basicvsr_reds4"),
+    "c1dea8ded6bf8613689bb771fc65b840": Shares("basicvsr_vimeo90k_bi"),
+    "af2b15c5bd7e4b0512525e37d2d22936": Shares("builtin_clean_x4", compressed=0.65, strong=0.65),
+    "1440e14da56f9b6e1f0b26830e824a95": Shares("builtin_live_x4", always=0.5),
+    "931bcdef43d180a3a43162bda184c21f": Shares("builtin_live_x2", always=0.5),
+}
+
+
+def shares_of(network: AnyNetwork) -> Shares | None:
+    """Return the shares of a network's weights; None if its results are never mixed."""
+    return MIXED.get(fingerprint(network)) if isinstance(network, RecurrentNetwork | LKVSR) else None
+
+
+def mark_of_segments(network: AnyNetwork, share: float) -> str:
+    """Return what keeps mixed segments apart from those that 0.5.0 wrote with the same weights, and did not mix."""
+    shares = shares_of(network) if share else None
+    return str(share) if shares and shares.name.startswith("builtin") else ""
+
+
+def bicubic_share(source: Path, network: AnyNetwork) -> float:
+    """Return the share of bicubic enlargement in the result of a clip. Only a video file shows its compression."""
+    shares = shares_of(network)
+    if shares is None:
+        return 0
+    if shares.always:
+        share = shares.always
+        reason = f"{shares.name} alone overshoots on sharpened video"
+    elif source.is_file() and (compression := compression_of(source)):
+        share = shares.strong if compression.strong else shares.compressed
+        reason = f"the video is compressed ({compression.sign}) and {shares.name} would sharpen the artefacts"
+    else:
+        return 0
+    log.info(
+        "%s: mixing %.0f%% of bicubic enlargement into the result, because %s; --exact does not mix",
+        source, 100 * share, reason,
+    )  # fmt: skip
+    return share
+
+
+def fingerprint(network: nn.Module) -> str:
+    """Return a hash of a network's name and tensors."""
+    digest = hashlib.blake2b(type(network).__name__.encode(), digest_size=16)
+    for heading, _, content in tensor_bytes(network.state_dict()):
+        digest.update(heading.encode())
+        digest.update(content)
+    return digest.hexdigest()
 
 
 class Compression(NamedTuple):

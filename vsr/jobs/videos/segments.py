@@ -1,4 +1,8 @@
-"""The folder with the segments and locks of an unfinished result, and a sink that joins them to one file."""
+"""Write a clip in segments, so that a stopped job continues and several processes share the work.
+
+``Sink`` is the interface of all outputs. ``WorkFolder`` holds the segments and locks of an unfinished result, and
+``JoinedSink`` joins the segments to one file.
+"""
 
 import abc
 import contextlib
@@ -8,14 +12,16 @@ import re
 import uuid
 from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import cast
+from typing import Protocol, cast
 
 from filelock import FileLock, Timeout
 
+from vsr.jobs.forecast import Space
 from vsr.jobs.job_hash import JobHash
 from vsr.jobs.names import lengthened
-from vsr.jobs.origins import Origin, StoredOrigin, short_hash
-from vsr.jobs.output_folder import ResultFolder
+from vsr.jobs.output_folder import Origin, ResultFolder, StoredOrigin, short_hash
+from vsr.media.encoding.pipes import PipeSource
+from vsr.media.pictures import Picture
 from vsr.processes.work_queue import claim_segments
 from vsr.utils.command import with_flag
 from vsr.utils.files import atomic_write, read_json
@@ -23,10 +29,78 @@ from vsr.utils.trash import remove_tree
 
 log = logging.getLogger(__name__)
 
+SEGMENT = 120  # frames; the most that an interrupted job loses
+
 SOURCE = "source.json"  # in the folder of a job: its StoredOrigin, and its hash as 'job'
 NETWORKS = "networks.json"  # in the folder of a job: the record of its networks
 PROBE = 0.5  # seconds for which a lock must be held by a running job; others only hold it to test it
 _OF_A_JOB = re.compile(r"[0-9a-f]{16}")
+
+
+class Sink(Protocol):
+    """Receives restored frames, one segment at a time: a video file, numbered pictures, or a pipe."""
+
+    name: str  # for the log
+    bits: int  # per channel of the frames that it takes: 8, 16 or FLOAT_BITS
+    features: Path | None  # a folder for the features of ``exact``, while it is running
+
+    def running(self) -> contextlib.AbstractContextManager[None]:
+        """Reserve the result for this job within the block; afterwards remove the work files if it is complete."""
+
+    def has(self, segment: range) -> bool:
+        """Return whether a segment is complete, written by this job or an earlier one."""
+
+    def free(self, segments: Sequence[range]) -> Iterator[range]:
+        """Yield the segments that this process has to write."""
+
+    def write(self, segment: range, frames: Iterator[Picture]) -> object:
+        """Write the frames of a segment."""
+
+    def space(self, sample: Sequence[Picture], left: int) -> Space | None:
+        """Return the disk space for ``left`` more frames like these consecutive ones; None: nothing is stored."""
+
+    def finish(self, segments: Sequence[range]) -> bool:
+        """Complete the result, and return whether it is there; other processes may still work on it."""
+
+
+def segments_of(frames: int) -> list[range]:
+    """Return the segments in which a clip is restored; they only depend on its length."""
+    return [range(first, min(first + SEGMENT, frames)) for first in range(0, frames, SEGMENT)]
+
+
+class PipeBuffer:
+    """Holds the frames of a pipe around the current segment, so that networks read them like those of a file.
+
+    Args:
+        context: Frames that are held before and after the segment.
+
+    Attributes:
+        frames: The number of frames that the pipe has delivered so far.
+    """
+
+    def __init__(self, pipe: PipeSource, context: int) -> None:
+        self.frames = 0
+        self._pipe = pipe
+        self._context = context
+        self._held: list[Picture] = []
+
+    def segments(self) -> Iterator[range]:
+        """Yield each segment when its frames and their context have arrived."""
+        first = 0
+        while True:
+            arrived = list(self._pipe.read(0, first + SEGMENT + self._context - self.frames))
+            self.frames += len(arrived)
+            if first >= self.frames:
+                return
+            needed = self.frames - max(0, first - self._context)
+            self._held = [*self._held, *arrived][-needed:]
+            yield range(first, min(first + SEGMENT, self.frames))
+            first += SEGMENT
+
+    def read(self, first: int, stop: int) -> Iterator[Picture]:
+        dropped = self.frames - len(self._held)
+        assert first >= dropped, "the context is too short"
+        return iter(self._held[first - dropped : stop - dropped])
 
 
 def folder_beside(target: Path) -> Path:

@@ -17,14 +17,13 @@ from vsr.interfaces import name_of
 from vsr.jobs.chain import FLOAT_BITS, Chain, resize
 from vsr.jobs.feed import Feed
 from vsr.jobs.job import RestoreJob
-from vsr.jobs.sizes import Size
+from vsr.jobs.options import Size
 from vsr.media.photo_files import Photo, Pixels
 from vsr.utils.levels import check_finite
 from vsr.utils.memory import free_memory
 from vsr.utils.progress import size_text
 
 log = logging.getLogger(__name__)
-
 
 COPIES = 4  # of a result's pixels while it is encoded
 FLOAT_BYTES = 4

@@ -11,11 +11,11 @@ import numpy as np
 from vsr.interfaces import Array
 from vsr.jobs.chain import FLOAT_BITS
 from vsr.jobs.forecast import Space
-from vsr.jobs.frame_files import FrameFolder
 from vsr.jobs.names import NumberedNames
 from vsr.jobs.output_folder import ResultFolder
 from vsr.jobs.picture_files import PictureFiles
-from vsr.jobs.work_folder import JoinedSink
+from vsr.jobs.videos.frame_files import FrameFolder
+from vsr.jobs.videos.segments import JoinedSink
 from vsr.media.array_writing import write_into, write_stored
 from vsr.media.arrays import ArrayHeader, ArrayRules, array_header, read_stored, stored_frames
 from vsr.media.photo_files import Photo

@@ -12,10 +12,9 @@ from torch import Tensor
 from vsr.data.files.names import gaps
 from vsr.interfaces import Array
 from vsr.jobs.chain import to_frame
-from vsr.jobs.excerpts import Clip
 from vsr.jobs.feed import Extra, Feed
-from vsr.jobs.frame_files import FrameFolder
 from vsr.jobs.predicting import Predictor, extra_at
+from vsr.jobs.videos.frame_files import Clip, FrameFolder
 from vsr.media.photo_files import Photo
 from vsr.media.tiff_marks import TIME_STEPS, TiffMarks
 from vsr.utils.records import names_ahead

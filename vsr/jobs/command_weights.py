@@ -1,4 +1,7 @@
-"""``vsr restore --pooling``: let a network average over the whole picture, or over a window around each pixel."""
+"""What only the command does with weights: it chooses them if the user names none, and applies --pooling.
+
+--pooling lets a network average over the whole picture ('plain'), or over a window around each pixel ('local').
+"""
 
 import logging
 from collections.abc import Mapping, Sequence
@@ -9,12 +12,33 @@ from torch import nn
 from vsr.archs.local import LocalAvgPool2d, localize
 from vsr.config import Options
 from vsr.config.dump import to_data
-from vsr.interfaces import spec_of
+from vsr.interfaces import NetworkSpec, spec_of
+from vsr.jobs.inputs import Inputs, is_one_file
+from vsr.jobs.names import is_pattern
+from vsr.jobs.output_folder import ResultFolder, short_hash
+from vsr.jobs.videos.segments import folder_beside
 from vsr.runs.folder import read_options
 
 log = logging.getLogger(__name__)
 
 USUAL_CROP = (256, 256)  # of the published NAFNets
+
+
+def as_begun(default: str, inputs: Inputs) -> str:
+    """Return the weights that vsr 0.4.0 or earlier has recorded for this job if it has begun, else ``default``."""
+    if inputs.has_pipe:
+        return default
+    target = inputs.target(inputs.find(NetworkSpec()))
+    results = ResultFolder(target.parent if is_one_file(target) else target)
+    command = short_hash(([Path(name).name for name in inputs.names], target.name))  # the same after a move
+    recorded = results.default_weights(command)
+    if recorded is None or recorded == default:
+        return default
+    if target.exists() or folder_beside(target).exists() or is_pattern(target):
+        log.info("this job has begun with %s; --weights %s --overwrite starts it again", recorded, default)
+        return recorded
+    results.forget_default_weights(command)
+    return default
 
 
 def set_pooling(networks: Mapping[str, nn.Module], pooling: str, crops: Mapping[str, Sequence[int]]) -> None:

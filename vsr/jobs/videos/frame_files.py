@@ -17,11 +17,10 @@ from vsr.jobs.chain import FLOAT_BITS
 from vsr.jobs.forecast import Space
 from vsr.jobs.job import RestoreJob
 from vsr.jobs.names import NumberedNames, folded, frame_names, is_pattern, is_pipe, listed
-from vsr.jobs.origins import short_hash
-from vsr.jobs.output_folder import ResultFolder
-from vsr.jobs.photo_channels import visible_colours, with_alpha_of
+from vsr.jobs.output_folder import ResultFolder, short_hash
+from vsr.jobs.photos.channels import visible_colours, with_alpha_of
 from vsr.jobs.picture_files import PictureFiles
-from vsr.jobs.work_folder import WorkFolder
+from vsr.jobs.videos.segments import WorkFolder
 from vsr.media.arrays import ArrayHeader
 from vsr.media.colour import UNKNOWN, Colour
 from vsr.media.photo_files import FORMATS, Photo, Pixels, check_quality, format_of
@@ -174,7 +173,10 @@ class FrameFolder:
         return pixels
 
 
-def check_opaque(clip: FrameFolder | VideoSource, target: Path, *, to_video: bool) -> None:
+Clip = VideoSource | FrameFolder
+
+
+def check_opaque(clip: Clip, target: Path, *, to_video: bool) -> None:
     """Raise ValueError for a clip with transparent parts, which a result such as a video or one array would lose."""
     if not clip.is_transparent:
         return
@@ -249,7 +251,7 @@ class FrameSequence:
     def __init__(
         self,
         job: RestoreJob,
-        source: FrameFolder | VideoSource,
+        source: Clip,
         target: Path,
         inputs: Container[object] = (),
         *,
@@ -374,7 +376,7 @@ class FrameSequence:
         return [name for name in frame_names(self._results.folder) if name not in own and self._results.knows(name)]
 
 
-def sequence_names(job: RestoreJob, source: FrameFolder | VideoSource, target: Path) -> tuple[Path, Sequence[str]]:
+def sequence_names(job: RestoreJob, source: Clip, target: Path) -> tuple[Path, Sequence[str]]:
     """Return the folder of a sequence and the names of its files; see ``FrameSequence``."""
     if is_pattern(target):
         format_of(target.name)

@@ -1,0 +1,157 @@
+"""``vsr.restore``: restore frames in memory, or files by the job that ``vsr restore`` runs."""
+
+import functools
+import logging
+import os
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+from typing import Any, cast, overload
+
+import torch
+from torch import Tensor
+
+from vsr.inference import AnyNetwork, Precision, Settings, Tiling
+from vsr.inference import restore as restore_frames
+from vsr.inference.settings import speed_settings
+from vsr.interfaces import Array, spec_of
+from vsr.interfaces.network_spec import extra_inputs_of
+from vsr.jobs.arrays.in_memory import OF_ARRAYS, with_file_values, with_maps
+from vsr.jobs.extra_inputs import checked_numbers_for_maps
+from vsr.jobs.inputs import Inputs
+from vsr.jobs.job import Outcome, RestoreJob
+from vsr.jobs.options import FileOptions, check_units
+from vsr.jobs.predicting import OF_PREDICTION, Predictor, predict_frames, predicts
+from vsr.jobs.run import run_job
+from vsr.models.support.as_network import load_to_restore
+from vsr.ops import library
+from vsr.runs.weights.find import weights_to_hand_out
+from vsr.utils.devices import choose_device
+
+log = logging.getLogger(__name__)
+
+NetworkOrName = AnyNetwork | str | os.PathLike[str]
+
+
+@overload
+def restore(network: NetworkOrName, frames: str | Path, output: str | Path | None = None, **more: Any) -> Outcome: ...
+@overload  # an array could be iterated over, too
+def restore(network: NetworkOrName, frames: Array, **more: Any) -> Array: ...  # type: ignore[overload-overlap]
+@overload
+def restore(network: NetworkOrName, frames: Tensor, **more: Any) -> Tensor: ...
+@overload
+def restore(network: NetworkOrName, frames: Iterable[Any], **more: Any) -> Iterator[Any]: ...
+@library.job()
+def restore(
+    network: NetworkOrName,
+    frames: Any,
+    output: str | Path | None = None,
+    *,
+    padding: str = "reflection_circle",
+    chunk: int = 0,
+    chunk_overlap: int = 6,
+    tile: int = 0,
+    tile_overlap: int = 16,
+    self_ensemble: bool = False,
+    tiling: Tiling | None = None,
+    device: torch.device | str | None = None,
+    precision: Precision | None = None,
+    fast: bool = False,
+    **more: Any,
+) -> Any:
+    """Restore every frame of a video, in order: frames in memory, or from files to files.
+
+    The network's attribute ``temporal`` determines its input: an 'image' network gets single frames, a 'window' network
+    the ``num_frame`` frames around each frame, a 'clip' network all frames at once. It runs in eval mode.
+
+    A network for frame prediction reads the last frames, and the result holds the frames that follow them. The keywords
+    ``frames_ahead`` and ``frame_interval`` replace those of its training.
+
+    Args:
+        network: The network, any function with the same signature, the result of ``vsr.train``, or weights as for
+            `vsr restore --weights`.
+        frames: A tensor (t, 3, h, w) or an iterable of (3, h, w): RGB, floating point in [0, 1] or uint8. Or numpy
+            arrays: (t, h, w, 3), an image (h, w, 3), or an iterable of images. Or a file, a folder or a pattern.
+        output: For files: a folder, the file of a single result, or a pattern such as 'out/%06d.png' for the frames of
+            a video. '-': y4m to the standard output. None: beside the input, with '_restored' in its name.
+        padding: How to fill windows beyond the clip's ends, see ``generate_frame_indices``.
+        chunk: Frames that a clip network gets at a time. 0: all frames in memory; of a file, as many as fit.
+        chunk_overlap: Frames in memory that neighbouring chunks share.
+        tile: Side, in input pixels, of the tiles in which frames are restored; 0: whole frames.
+        tile_overlap: Overlap of neighbouring tiles in input pixels.
+        self_ensemble: Average over the 8 flips and rotations, at 8 times the cost.
+        tiling: Instead of tile and tile_overlap: tiles that shrink if memory is insufficient.
+        device: Device to compute on; a copy of a module runs there. None: that of the network's parameters.
+        precision: 'float32', 'tf32' (GPUs only), 'bfloat16', 'float16', or 'auto': the fastest with a loss below
+            0.01 dB. None: float32.
+        fast: As `vsr restore --fast`: on a GPU, CUDA graphs; and half precision where a trial shows it harmless for a
+            result of 8 bits, unless ``precision`` names one.
+        more: Further arguments. For frames in memory, the network's ``extra_inputs``, such as ``mask=...``; a number
+            fills a map if the run got one from the ``extra`` of a degradation. For files, the options of
+            `vsr restore`, and extra inputs as paths or numbers; the networks in ``then`` may be names, too. NumPy
+            arrays hold the values of files: ``range``, ``lq_range``, ``axes`` and ``clip`` replace those of the run.
+
+    Returns:
+        (t, 3, s*h, s*w), or an iterator of (3, s*h, s*w): floating point, not clamped, on the frames' device. For
+        arrays: an array, or an iterator of arrays, of the same type. For files: their ``Outcome``.
+        ``vsr.inference.restore`` has the details.
+
+    Raises:
+        ValueError: The network does not restore images, a frame has another type or shape, an extra input is missing,
+            or an option is invalid.
+    """
+    flags = {"keep": more.get("keep", False), "bare": more.pop("bare", False)}
+    loaded = _load_if_name(network, device, flags)
+    if not isinstance(frames, str | Path):
+        more.pop("keep", None)
+        if output is not None:
+            raise ValueError(f"output: expected none for frames in memory, got {output}. Name the input's file, too.")
+        of_arrays = {name: more.pop(name) for name in OF_ARRAYS if name in more and name not in extra_inputs_of(loaded)}
+        options = FileOptions(**of_arrays)
+        options.log_other_ranges([loaded])
+        arrays = options.array_settings([loaded])
+        check = functools.partial(check_units, name="frames", options=options, networks=[loaded])
+        numbers = checked_numbers_for_maps(loaded, more)
+        if predicts(loaded):
+            if tile or tiling or self_ensemble:
+                raise ValueError(
+                    "tile, self_ensemble: expected neither for a network that predicts frames. Remove them."
+                )
+            if fast:
+                log.info("--fast is ignored: it is for networks that restore")
+            counts = (more.pop(name, None) for name in OF_PREDICTION)
+            predictor = Predictor(loaded, Settings(device=device, precision=precision or "float32"), *counts)
+            predicting = functools.partial(predict_frames, predictor, **more)
+            return with_file_values(predicting, frames, arrays, predictor.frames_ahead, check=check)
+        if arrays.input_rules.range is not None or arrays.unbounded:  # measured values have more than 8 bits
+            precision = precision or "float32"
+        restoring = functools.partial(
+            restore_frames, loaded, padding=padding, chunk=chunk, chunk_overlap=chunk_overlap, tile=tile,
+            tile_overlap=tile_overlap, self_ensemble=self_ensemble, tiling=tiling, device=device, precision=precision,
+            fast=fast, **more,
+        )  # fmt: skip
+        if numbers:
+            views = 2 if spec_of(loaded).is_stereo else 1
+            restoring = functools.partial(with_maps, restoring, numbers, views)
+        return with_file_values(restoring, frames, arrays, check=check)
+    settings = Settings(
+        padding=padding,
+        chunk=chunk,
+        chunk_overlap=chunk_overlap,
+        tiling=tiling or Tiling(tile, tile_overlap, shrink=True),
+        self_ensemble=self_ensemble,
+        device=device,
+        **speed_settings(precision, fast=fast),
+    )
+    then = more.pop("then", ())
+    if not isinstance(then, list | tuple):
+        then = [then]
+    if loaded is not network:
+        more["weights"] = network if isinstance(network, str) else Path(cast(Path, network))
+    job = RestoreJob.of(loaded, settings, then=[_load_if_name(further, device, flags) for further in then], **more)
+    return run_job(job, Inputs([frames], output))
+
+
+def _load_if_name(network: NetworkOrName, device: torch.device | str | None, flags: dict[str, Any]) -> AnyNetwork:
+    if isinstance(network, str | os.PathLike):
+        return load_to_restore(weights_to_hand_out(network), device=choose_device(device), **flags)
+    return network
