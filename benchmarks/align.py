@@ -24,8 +24,8 @@ import vsr
 from vsr.data.inspect.pairing.aligned import KEPT
 from vsr.media.images import read_image, write_image
 from vsr.media.source import VideoSource
+from vsr.tools.prepare.align.clip import Settings
 from vsr.tools.prepare.align.job import align
-from vsr.tools.prepare.align.settings import Settings
 
 CLIP = Path(__file__).parent.parent / "datasets" / "demo" / "bigbuckbunny.mp4"
 GRADE = np.array([[0.93, 0.05, 0], [0.02, 0.95, 0], [0, 0.04, 0.88]], np.float32)

@@ -39,7 +39,7 @@ import torch
 ROOT = Path(__file__).parent.parent
 sys.path.insert(0, str(ROOT))
 
-from vsr.data.files.images import DiskStorage  # noqa: E402
+from vsr.data.files.storage import DiskStorage  # noqa: E402
 from vsr.media.reader import read_pictures  # noqa: E402
 from vsr.registry import DATASETS  # noqa: E402
 from vsr.tools.prepare.lmdb_writer import Recipe, make_lmdb  # noqa: E402

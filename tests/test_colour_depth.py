@@ -149,7 +149,7 @@ def test_frames_of_two_depths_meet_in_one_clip_and_one_batch() -> None:
 
 
 def test_lq_made_from_16_bits_keeps_them_until_a_codec_rounds(tmp_path: Path) -> None:
-    from vsr.data.files.images import open_storage
+    from vsr.data.files.storage import open_storage
 
     reader = PairReader(storage=open_storage(None), scale=2)
     pair = reader.pair(str(save(tmp_path / "a.png", deep())), None)

@@ -14,7 +14,7 @@ from torch import nn
 import vsr
 from vsr import interfaces
 from vsr.config import load_options
-from vsr.data.plain import completed
+from vsr.data.wrappers import completed
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
 from vsr.interfaces import Metric, Network, as_loss, as_metric, spec_of, with_defaults

@@ -8,9 +8,8 @@ import pytest
 import vsr
 from vsr.cli.main import COMMANDS, make_parser
 from vsr.config.schema import Component
-from vsr.data import known_sets
-from vsr.data.build import dataset_of
-from vsr.data.known_sets import with_advice
+from vsr.data import build
+from vsr.data.build import dataset_of, with_advice
 
 
 @pytest.fixture(autouse=True)
@@ -44,7 +43,7 @@ def test_the_error_names_the_command(recipe, key, command, downloaded):
 
 
 def test_every_named_command_exists():
-    for arguments in (*known_sets._BY_PATH.values(), *known_sets._BY_TYPE.values()):
+    for arguments in (*build._BY_PATH.values(), *build._BY_TYPE.values()):
         name, *words = shlex.split(arguments)
         assert f"data prepare {name}" in COMMANDS
         make_parser(f"data prepare {name}").parse_args(words)

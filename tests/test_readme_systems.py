@@ -16,7 +16,7 @@ from stereo_pairs import made_pair
 from videos import counting, write_video
 
 from vsr.cli.main import main
-from vsr.data.sets.prediction_lists import hash_partition
+from vsr.data.sets.prediction_clips import hash_partition
 from vsr.media.images import read_image, write_image
 from vsr.utils.resize import imresize
 

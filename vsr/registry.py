@@ -381,7 +381,7 @@ DEGRADATIONS = Registry(
         "Interlace": "vsr.data.degradations.archives",
         "JPEG": "vsr.data.degradations.stages",
         "MPEG2": "vsr.data.degradations.video_compression",
-        "MotionBlur": "vsr.data.degradations.motion",
+        "MotionBlur": "vsr.data.degradations.blur",
         "Noise": "vsr.data.degradations.stages",
         "RandomBlur": "vsr.data.degradations.blur",
         "RandomResize": "vsr.data.degradations.stages",

@@ -5,7 +5,6 @@ from vsr.cli.data.prepare import flickr1024, reds, stereo, vimeo90k
 from vsr.cli.export import AXES
 from vsr.cli.main import make_parser
 from vsr.data.files import lmdb_encodings
-from vsr.data.sets.vimeo90k_lr import LR
 from vsr.inference import complexity, export_forms
 from vsr.media.optical_flow import PRESETS, RAFT_ITERATIONS
 from vsr.tools.prepare import (
@@ -13,18 +12,18 @@ from vsr.tools.prepare import (
     lmdb_writer,
     meta_info,
     reds_files,
-    stereo_patches,
     stereo_sets,
 )
 from vsr.tools.prepare import reds as reds_preparation
 from vsr.tools.prepare import vimeo90k as vimeo90k_preparation
+from vsr.tools.prepare.vimeo90k import LR
 from vsr.weights import zoo
 
 
 def test_choices_are_those_of_the_library() -> None:
     assert shared.ENCODINGS == lmdb_encodings.ENCODINGS
     assert shared.FLOW_METHODS == generate_flow.METHODS
-    assert shared.PATCH_SCALES == stereo_patches.SCALES
+    assert shared.PATCH_SCALES == stereo_sets.SCALES
     assert tuple(PRESETS) == flow.PRESETS
     assert lists.KINDS == meta_info.KINDS
     assert lmdb.VERIFY == lmdb_writer.VERIFY

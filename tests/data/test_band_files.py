@@ -10,8 +10,8 @@ import tifffile
 import torch
 
 from vsr.data import build_dataset
+from vsr.data.fingerprint import sources_of
 from vsr.data.sample import collated
-from vsr.data.sources import sources_of
 from vsr.utils.resize import imresize
 
 PAIRS = {"type": "PairedImageDataset", "dataroot_gt": "gt", "dataroot_lq": "lq"}

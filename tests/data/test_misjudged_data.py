@@ -11,7 +11,7 @@ from skimage import data
 from vsr.config import load_options
 from vsr.data import build_dataset
 from vsr.data.files.names import gaps
-from vsr.data.inspect.pairing.noisy_truth import NOISY, noise_level
+from vsr.data.inspect.pairing.bad_truth import NOISY, noise_level
 from vsr.tools.new_recipe.forecast import refusal_of
 from vsr.tools.new_recipe.option_file import write_recipe
 from vsr.tools.prepare.check import check_data

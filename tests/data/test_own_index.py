@@ -8,8 +8,8 @@ import pytest
 from torch.utils.data import Dataset
 
 from vsr.data import file_list
-from vsr.data.files.images import DiskStorage
 from vsr.data.files.pairs import Pair, PairReader
+from vsr.data.files.storage import DiskStorage
 from vsr.data.fingerprint import fingerprint
 from vsr.data.inspect.overlap import shared_frames
 from vsr.data.inventory import compare_inventories, inventory

@@ -9,7 +9,7 @@ import pytest
 
 from vsr import load_options
 from vsr.data.inspect.overlap import shared_frames
-from vsr.data.sets.prediction_lists import hash_partition, split_by_scene
+from vsr.data.sets.prediction_clips import hash_partition, split_by_scene
 from vsr.media.images import write_image
 from vsr.registry import DATASETS
 from vsr.tools.prepare.check import check_data

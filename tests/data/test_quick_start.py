@@ -9,7 +9,7 @@ import numpy as np
 import pytest
 
 from vsr.data import build_dataset, file_list
-from vsr.data.files import clips, folder_search
+from vsr.data.files import clips, folders
 from vsr.data.files.listing import quick_start
 from vsr.data.inspect.overlap import shared_frames
 from vsr.data.inventory import inventory
@@ -21,7 +21,7 @@ CLIPS = 40
 @pytest.fixture
 def root(tmp_path, monkeypatch):
     monkeypatch.setattr(clips, "SIZED", 2)
-    monkeypatch.setattr(folder_search, "_TRIED", 2)
+    monkeypatch.setattr(folders, "_TRIED", 2)
     monkeypatch.setattr(file_list, "SMALL", 8)
     monkeypatch.setattr(file_list, "SAMPLED_FILES", 4)
     for clip in range(CLIPS):

@@ -13,7 +13,7 @@ from tiny_networks import ClipNet
 
 from vsr.compat.datasets import adapt_dataset
 from vsr.config import OptionError
-from vsr.data.cropped import CroppedDataset
+from vsr.data.wrappers import CroppedDataset
 from vsr.engine.planning.plan import as_planned
 from vsr.engine.planning.size_schedule import phases_of
 from vsr.engine.train import train

@@ -13,7 +13,7 @@ from forks import Fork
 
 from vsr.data.files.lmdb_reader import LmdbStorage
 from vsr.media.images import write_image
-from vsr.tools.prepare import lmdb_build
+from vsr.tools.prepare import lmdb_writer
 
 ROOT = Path(__file__).parents[2]
 COMMAND = [sys.executable, str(ROOT / "scripts" / "make_lmdb.py")]
@@ -84,7 +84,7 @@ def test_wrong_command_lines_are_refused(make: Any, arguments: list[str], messag
 def test_a_command_that_was_ended_in_the_middle_is_continued(
     tmp_path: Path, make: Any, monkeypatch: pytest.MonkeyPatch, end: signal.Signals
 ) -> None:
-    monkeypatch.setattr(lmdb_build, "BATCH_BYTES", 2 << 20)  # also in the fork
+    monkeypatch.setattr(lmdb_writer, "BATCH_BYTES", 2 << 20)  # also in the fork
     (tmp_path / "gt").mkdir()
     image = np.random.default_rng(0).integers(0, 256, (300, 400, 3), dtype=np.uint8)
     for i in range(80):
@@ -98,7 +98,7 @@ def test_a_command_that_was_ended_in_the_middle_is_continued(
         preexec_fn=lambda: signal.signal(signal.SIGINT, signal.default_int_handler),
     )
     data = tmp_path / "gt.lmdb.partial" / "data.mdb"
-    while not data.exists() or data.stat().st_size < lmdb_build.BATCH_BYTES:  # until the first commit
+    while not data.exists() or data.stat().st_size < lmdb_writer.BATCH_BYTES:  # until the first commit
         assert process.poll() is None, process.communicate()
         time.sleep(0.002)
     process.send_signal(end)

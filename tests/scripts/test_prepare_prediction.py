@@ -14,7 +14,7 @@ from killing import kill_and_repeat, run_script, tree
 from kit import ROOT
 
 from vsr.data.sets.prediction import CharadesDataset, HumanEvaDataset
-from vsr.data.sets.prediction_lists import split_by_hash
+from vsr.data.sets.prediction_clips import split_by_hash
 from vsr.media.images import read_image, write_image
 from vsr.tools.prepare.charades_humaneva import prepare_charades, prepare_humaneva
 

@@ -9,7 +9,7 @@ from mnist_files import write_mnist
 from stereo_pairs import made_pair
 
 from vsr.data.files.flow import flow_name, flow_pairs
-from vsr.data.sets.prediction_lists import hash_partition
+from vsr.data.sets.prediction_clips import hash_partition
 from vsr.media.images import read_image, write_image
 from vsr.utils.resize import imresize
 

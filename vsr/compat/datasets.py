@@ -41,7 +41,7 @@ class PortedDataset(Dataset[dict[str, Any]]):
 
     original: Callable[..., Any]  # the class that is adapted
     takes_all_options = False  # True: it gets the whole option file and perhaps the phase, not its section
-    complete = True  # samples need no ``vsr.data.plain``
+    complete = True  # samples need no ``vsr.data.wrappers``
 
     def __init__(self, *, seed: int, scale: int, dataset_section: Mapping[str, Any], **_: Any) -> None:
         opt = {

@@ -13,7 +13,7 @@ import numpy as np
 import torch
 from torch import Tensor, nn
 
-from vsr.data.degradations import kernels, on_device
+from vsr.data.degradations import filters, on_device
 from vsr.interfaces import Array
 
 Range = tuple[float, float]
@@ -53,7 +53,7 @@ class DiffJPEG(nn.Module):
 
 def circular_lowpass_kernel(cutoff: float, kernel_size: int, pad_to: int = 0) -> Array:
     """Return a sinc filter; ``cutoff`` is in radians per pixel."""
-    return kernels.padded(kernels.sinc_kernel(cutoff, kernel_size), max(pad_to, kernel_size))
+    return filters.padded(filters.sinc_kernel(cutoff, kernel_size), max(pad_to, kernel_size))
 
 
 def random_mixed_kernels(
@@ -73,7 +73,7 @@ def random_mixed_kernels(
     second, theta = (uniform(*sigma_y_range), uniform(*rotation_range)) if "aniso" in kind else (first, 0.0)
     low, high = betap_range if "plateau" in kind else betag_range
     beta = 1.0 if "_" not in kind else uniform(low, 1) if uniform() < 0.5 else uniform(1, high)
-    kernel: Array = kernels.shaped_kernel(kind, kernel_size, sigma=(first, second), theta=theta, beta=beta)
+    kernel: Array = filters.shaped_kernel(kind, kernel_size, sigma=(first, second), theta=theta, beta=beta)
     if noise_range is not None and "plateau" not in kind:
         kernel = kernel * uniform(noise_range[0], noise_range[1], kernel.shape)
     return np.asarray(kernel / kernel.sum())

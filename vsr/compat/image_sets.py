@@ -13,7 +13,7 @@ from torch.utils.data import Dataset
 
 from vsr.compat import images
 from vsr.compat.degradations import Range, circular_lowpass_kernel, random_mixed_kernels
-from vsr.data.degradations.kernels import least_cutoff, padded
+from vsr.data.degradations.filters import least_cutoff, padded
 from vsr.interfaces import Array
 
 _SIDES = range(7, 22, 2)  # of Real-ESRGAN's kernels

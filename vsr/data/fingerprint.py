@@ -17,16 +17,16 @@ images. JPEG files are an exception: decoders may differ in the last bit.
 import hashlib
 import logging
 from collections.abc import Iterable, Iterator
-from typing import Any
+from typing import Any, NamedTuple
 
 import numpy as np
 
 from vsr.config import findings
 from vsr.data.augment import Region
-from vsr.data.files.array_parts import glimpse, strips
-from vsr.data.files.images import Storage
 from vsr.data.files.index import Index, Row, index_of, parts_of
 from vsr.data.files.pairs import Pair
+from vsr.data.files.picture_files import Source
+from vsr.data.files.storage import Storage, glimpse, strips
 from vsr.interfaces import DataSet, with_defaults
 from vsr.interfaces.sets import Wrapper
 from vsr.utils.frame_indices import spread
@@ -151,3 +151,26 @@ def differs(found: str | None, expected: str | None) -> str:
     else:
         reason = "the same number and sizes, but other pixels"
     return f"fingerprint: expected {expected}, got {found}: {reason}. Results are not comparable with that set's."
+
+
+class Sources(NamedTuple):
+    """The files of an image; None where there is none, as for LQ that is made from GT."""
+
+    lq: Source | None
+    gt: Source | None
+
+
+def sources_of(dataset: Any) -> dict[str, Sources]:
+    """Return the files of each image by its key, 'image' or 'clip/frame'; nothing if the set does not list them."""
+    try:
+        images = images_of(dataset, with_sizes=False)
+    except TypeError:
+        return {}
+    found = {}
+    for image in images:
+        gt, lq = image.gt, image.lq
+        found[image.key] = Sources(
+            lq=image.reader.lq_storage.source(lq) if lq is not None and lq != gt else None,
+            gt=image.reader.storage.source(gt) if gt is not None else None,
+        )
+    return found

@@ -11,7 +11,7 @@ import cv2
 import numpy as np
 
 from vsr.data.augment import Planes
-from vsr.data.channels import OPENCV_CHANNELS
+from vsr.media.images import OPENCV_CHANNELS
 
 Item: TypeAlias = tuple[int, int] | int  # (index, draw), or the index
 SampleArrays: TypeAlias = dict[str, Any]  # the entries of a ``Sample``, with arrays instead of tensors

@@ -24,7 +24,7 @@ from torch import Tensor
 
 from vsr.data.files.affixes import Affixes, find_affixes
 from vsr.data.files.extra_files import layouts_of
-from vsr.data.files.folder_search import walk
+from vsr.data.files.folders import walk
 from vsr.inference import NetworkDescriptor
 from vsr.interfaces import Array, name_of
 from vsr.interfaces.network_spec import FLOW

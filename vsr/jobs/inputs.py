@@ -15,8 +15,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import NamedTuple, TypeVar
 
-from vsr.data.files.folder_search import ArraySearch, walk
-from vsr.data.files.folders import Skipped, kind_of, noted
+from vsr.data.files.folders import ArraySearch, Skipped, kind_of, noted, walk
 from vsr.data.files.stereo_layouts import pairs_in
 from vsr.interfaces import NetworkSpec
 from vsr.jobs.names import (

@@ -13,7 +13,6 @@ import numpy as np
 import torch
 from torch import Tensor, nn
 
-from vsr.data.channels import in_groups
 from vsr.data.grey import luma
 from vsr.inference import Settings
 from vsr.inference.inputs import Moved, device_of
@@ -21,6 +20,7 @@ from vsr.inference.prepared import PreparedNetwork, on_device
 from vsr.inference.restore import to_array, to_tensor
 from vsr.interfaces import name_of, spec_of
 from vsr.media.array_settings import array_settings_of
+from vsr.media.images import in_groups
 from vsr.models.support.prediction_rollout import Rollout
 from vsr.utils.levels import check_finite
 from vsr.utils.text import amount

@@ -7,7 +7,7 @@ called.
 import logging
 import os
 import stat
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, BinaryIO, TypeVar
 
@@ -29,7 +29,7 @@ from vsr.media.image_headers import (
     read_header,
     tiff_header,
 )
-from vsr.media.png_pixels import encode_png
+from vsr.media.png_pixels import decode_png, encode_png
 from vsr.utils.files import atomic_write
 from vsr.utils.levels import to_levels
 
@@ -44,6 +44,7 @@ RAW_SUFFIXES = (
     ".3fr", ".arw", ".cr2", ".cr3", ".crw", ".dcr", ".dng", ".erf", ".fff", ".gpr", ".iiq", ".kdc", ".mef",
     ".mos", ".mrw", ".nef", ".nrw", ".orf", ".pef", ".raf", ".rw2", ".rwl", ".sr2", ".srf", ".srw", ".x3f",
 )  # fmt: skip
+OPENCV_CHANNELS = 4  # the most that all of OpenCV's functions take
 _CONVERT = "Convert them to PNG."
 _HEIC = (
     "Convert them to JPEG or PNG, for example with heif-convert. "
@@ -102,6 +103,20 @@ def decode_image(data: bytes, name: str | Path, *, most_bits: int = 8) -> Frame:
         _note_opaque(name)
         image = np.ascontiguousarray(image[..., :-1])
     return cv2.cvtColor(image, cv2.COLOR_GRAY2RGB) if image.shape[2] == 1 else image  # type: ignore[return-value]
+
+
+def decode_crop(data: bytes, name: str, region: tuple[int, int, int, int]) -> Frame:
+    """Return the region (top, left, height, width) of an image file; a PNG is not decoded whole for it.
+
+    The pixels (h, w, 3) and the errors are those of ``decode_image`` with 16 bits.
+    """
+    header = checked_header(data, name, most_bits=16) if data.startswith(PNG) else None
+    is_plain = header is not None and header.orientation == 1 and not header.alpha
+    crop = decode_png(data, region) if is_plain else None
+    if crop is None:
+        top, left, height, width = region
+        return decode_image(data, name, most_bits=16)[top : top + height, left : left + width]
+    return crop.repeat(3, 2) if crop.shape[2] == 1 else crop
 
 
 def image_size(path: str | Path, *, most_bits: int = 8) -> tuple[int, int]:
@@ -200,6 +215,29 @@ def to_8_bits(pixels: Array) -> npt.NDArray[np.uint8]:
     if pixels.dtype == np.uint8:
         return pixels
     return ((pixels.astype(np.uint32) + 128) // 257).astype(np.uint8)
+
+
+def in_groups(work: Callable[[Array], Any], image: Array) -> Array:
+    """Apply an OpenCV function that treats all channels alike; the result has the channels of ``image``."""
+    bands = image.shape[2]
+    if bands > OPENCV_CHANNELS:
+        groups = (image[..., first : first + OPENCV_CHANNELS] for first in range(0, bands, OPENCV_CHANNELS))
+        return np.concatenate([in_groups(work, np.ascontiguousarray(group)) for group in groups], 2)
+    result: Array = work(image)
+    return result if result.ndim == 3 else result[..., None]  # OpenCV drops the axis of a single channel
+
+
+def as_rgb8(frame: Array, bands: Sequence[int] = ()) -> Frame:
+    """Return three bands of a frame as uint8, by default the first; of fewer than three the first, as grey.
+
+    Args:
+        frame: uint8, uint16, or floats with white at 1.
+    """
+    chosen = list(bands) or ([0, 1, 2] if frame.shape[2] >= 3 else [0, 0, 0])
+    three = np.ascontiguousarray(frame[..., chosen])
+    if three.dtype.kind == "f":
+        return np.rint(255 * three.clip(0, 1)).astype(np.uint8)
+    return to_8_bits(three)
 
 
 # --- reading and checking files ------------------------------------------------------------------

@@ -88,7 +88,7 @@ class ImageMetric(Metric):
             restored, target: Either arrays as in the official functions: (h, w), (h, w, 3) or (h, w, 6) for a stereo
                 pair, channels B, G, R. Or tensors (3, h, w) or (1, 3, h, w), 6 channels for a pair, float RGB in
                 [0, 1]; they are measured on their device.
-            data_range: The value of white. None: the target decides, see ``vsr.metrics.ranges``.
+            data_range: The value of white. None: the target decides, see ``white_of``.
 
         Raises:
             ValueError: the sizes differ, the format is not one of the above, the range is ambiguous, or the crop leaves

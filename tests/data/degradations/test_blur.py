@@ -10,7 +10,7 @@ from torch.nn import functional as F
 
 from vsr.data.degradations import blur as blur_stages
 from vsr.data.degradations.blur import USM, BlurDown, DUFDown, FrameAverage, GaussianBlur, RandomBlur, SincFilter
-from vsr.data.degradations.kernels import kernel_of, shaped_kernel
+from vsr.data.degradations.filters import kernel_of, shaped_kernel
 
 RNG = np.random.default_rng(0)
 

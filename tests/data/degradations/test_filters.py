@@ -7,7 +7,7 @@ import pytest
 from PIL import Image as Pil
 from scipy import ndimage
 
-from vsr.data.degradations import filters, kernels
+from vsr.data.degradations import filters
 from vsr.utils.resize import imresize
 
 
@@ -22,7 +22,7 @@ def smooth(image: np.ndarray, sigma: float = 2.0) -> np.ndarray:
 
 @pytest.mark.parametrize("size", [3, 7, 11, 21])
 def test_a_filter_is_scipys_convolution_with_mirrored_borders(image: np.ndarray, size: int) -> None:
-    kernel = kernels.shaped_kernel("aniso", size, sigma=(3.0, 1.0), theta=0.5)
+    kernel = filters.shaped_kernel("aniso", size, sigma=(3.0, 1.0), theta=0.5)
     expected = np.stack(
         [ndimage.convolve(image[..., c].astype(np.float64), kernel, mode="mirror") for c in range(3)], 2
     )
@@ -32,7 +32,7 @@ def test_a_filter_is_scipys_convolution_with_mirrored_borders(image: np.ndarray,
 @pytest.mark.parametrize("shape", [(5, 53, 3), (4, 3, 3), (1, 9, 3)])
 def test_an_image_smaller_than_the_kernel_is_mirrored_as_often_as_needed(shape: tuple[int, ...]) -> None:
     image = np.random.default_rng(0).uniform(0, 255, shape).astype(np.float32)
-    kernel = kernels.shaped_kernel("iso", 21, sigma=(4.0, 4.0))
+    kernel = filters.shaped_kernel("iso", 21, sigma=(4.0, 4.0))
     mode = "mirror" if min(shape[:2]) > 1 else "nearest"
     expected = np.stack([ndimage.convolve(image[..., c].astype(np.float64), kernel, mode=mode) for c in range(3)], 2)
     if mode == "mirror":

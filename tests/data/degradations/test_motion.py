@@ -6,7 +6,7 @@ import numpy as np
 import pytest
 
 from vsr.data import degrade
-from vsr.data.degradations.motion import MotionBlur, Path, path_kernel
+from vsr.data.degradations.blur import MotionBlur, Path, path_kernel
 
 SIDE = 31
 

@@ -9,7 +9,7 @@ from scipy import ndimage
 from torch import Tensor
 
 from vsr.data.batch_augment import augment_batch
-from vsr.data.degradations import filters, kernels
+from vsr.data.degradations import filters
 from vsr.data.degradations import on_device as device
 from vsr.data.degradations.blur import USM, BlurDown, DUFDown
 from vsr.data.degradations.on_device import Degrade
@@ -45,7 +45,7 @@ def assert_alike(got: Tensor, expected: list[np.ndarray], atol: float = 2e-2) ->
 
 
 def test_each_image_is_blurred_with_its_own_kernel(images: np.ndarray) -> None:
-    drawn = [kernels.kernel_of(kernels.draw_sinc(np.random.default_rng(i), 21)) for i in range(3)]
+    drawn = [filters.kernel_of(filters.draw_sinc(np.random.default_rng(i), 21)) for i in range(3)]
     got = device.filtered(tensor(images), torch.from_numpy(np.stack(drawn)))
     assert_alike(got, [filters.filtered(image, kernel) for image, kernel in zip(images, drawn, strict=True)])
 

@@ -12,8 +12,8 @@ from scipy import ndimage
 
 from vsr.data.augment import Region
 from vsr.data.degradations.pipeline import Degradations
-from vsr.data.files.images import open_storage
 from vsr.data.files.pairs import PairReader
+from vsr.data.files.storage import open_storage
 from vsr.media.images import read_image, write_image
 from vsr.registry import DATASETS
 from vsr.utils.resize import imresize

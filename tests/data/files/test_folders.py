@@ -7,9 +7,8 @@ from typing import Any
 
 import pytest
 
-from vsr.data.files.folder_search import walk
-from vsr.data.files.folders import Skipped, kind_of, noted
-from vsr.data.files.images import DiskStorage
+from vsr.data.files.folders import Skipped, kind_of, noted, walk
+from vsr.data.files.storage import DiskStorage
 
 
 def make(root: Path, *names: str) -> Path:

@@ -4,8 +4,8 @@ from typing import Any
 import numpy as np
 import pytest
 
-from vsr.data.files.images import DiskStorage, open_storage
 from vsr.data.files.roots import in_order
+from vsr.data.files.storage import DiskStorage, open_storage
 from vsr.utils.text import natural_key
 
 

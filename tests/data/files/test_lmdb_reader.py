@@ -20,9 +20,9 @@ import pytest
 
 from vsr.data.augment import Region
 from vsr.data.files import lmdb_reader
-from vsr.data.files.images import DiskStorage, open_storage
 from vsr.data.files.lmdb_reader import LmdbStorage, check_whole
 from vsr.data.files.problems import collecting
+from vsr.data.files.storage import DiskStorage, open_storage
 from vsr.data.sets.video import VideoTestDataset
 
 Image = npt.NDArray[np.uint8]

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from vsr.data.files.name_lists import read_any_list, read_clip_list, read_image_list, read_pair_list
-from vsr.data.files.spelling import match_names
+from vsr.data.files.names import match_names
 
 CLIPS = {"trip", "trip 3", "holiday", "holiday 2", "take 10", "000", "001", "a b (1)", "x, y", "#1", "d/e", "café"}
 IMAGES = {"trip 3.png", "trip.png", "IMG (1).jpg", "IMG.jpg", "a/0.png", "x (1,2,3).png"}

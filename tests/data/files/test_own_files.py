@@ -11,7 +11,7 @@ import pytest
 from vsr.data.file_list import _files_below
 from vsr.data.files.clips import ClipSet
 from vsr.data.files.folders import kind_of
-from vsr.data.files.images import DiskStorage
+from vsr.data.files.storage import DiskStorage
 from vsr.data.sets.paired_image import PairedImageDataset
 from vsr.data.sets.single_image import SingleImageDataset
 from vsr.jobs.job_hash import JobHash

@@ -8,8 +8,8 @@ import pytest
 
 from vsr.data.augment import Region
 from vsr.data.files import pairs
-from vsr.data.files.images import DiskStorage
 from vsr.data.files.pairs import PairReader
+from vsr.data.files.storage import DiskStorage
 from vsr.media.images import read_image, write_image
 from vsr.utils.resize import imresize
 

@@ -8,9 +8,8 @@ import PIL.Image
 import pytest
 
 from vsr.data.augment import Region
-from vsr.data.files import png_crops
-from vsr.data.files.png_crops import decode_crop
-from vsr.media.images import decode_image
+from vsr.media import images
+from vsr.media.images import decode_crop, decode_image
 
 REGIONS = [Region(0, 0, 1, 1), Region(11, 7, 9, 20), Region(30, 0, 10, 12), Region(0, 35, 8, 15)]
 FILTERS = ["FILTER_NONE", "FILTER_SUB", "FILTER_UP", "FILTER_AVG", "FILTER_PAETH", "ALL_FILTERS"]
@@ -33,7 +32,7 @@ def assert_crops_are_right(data, whole):
 def test_all_filters_and_depths_are_decoded_without_opencv(kind, depth, channels, monkeypatch):
     options = [cv2.IMWRITE_PNG_COMPRESSION, 3, cv2.IMWRITE_PNG_FILTER, getattr(cv2, f"IMWRITE_PNG_{kind}")]
     data = cv2.imencode(".png", picture(depth, channels), options)[1].tobytes()
-    monkeypatch.delattr(png_crops, "decode_image")
+    monkeypatch.delattr(images, "decode_image")
     monkeypatch.delattr(cv2, "imdecode")
     rgb = np.broadcast_to(np.atleast_3d(picture(depth, channels))[..., ::-1], (40, 50, 3))
     assert_crops_are_right(data, rgb)

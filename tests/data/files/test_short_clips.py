@@ -2,7 +2,7 @@
 
 import pytest
 
-from vsr.data.files.short_clips import NAMED, require_frames, require_used
+from vsr.data.files.clip_selection import NAMED, require_frames, require_used
 
 
 def test_every_short_clip_is_counted_and_named_ready_for_the_options() -> None:

@@ -5,7 +5,7 @@ import unicodedata
 
 import pytest
 
-from vsr.data.files.spelling import check_listable, keyed_as, spelled_as
+from vsr.data.files.names import check_listable, keyed_as, spelled_as
 
 COMPOSED, SPLIT = "caf\u00e9", "cafe\u0301"
 

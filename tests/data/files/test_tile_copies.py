@@ -16,12 +16,12 @@ import pytest
 from vsr.cli.main import main
 from vsr.data.augment import Region
 from vsr.data.files import picture_files
-from vsr.data.files.images import DiskStorage
+from vsr.data.files.storage import DiskStorage
 from vsr.data.fingerprint import fingerprint
 from vsr.media.images import read_image
 from vsr.registry import DATASETS
-from vsr.tools.prepare import tile_copies
-from vsr.tools.prepare.tile_copies import make_copy
+from vsr.tools.prepare import tile_writer
+from vsr.tools.prepare.tile_writer import make_copy
 
 PART = Region(30, 50, 60, 70)  # touches all four tiles of a frame
 
@@ -185,21 +185,21 @@ def test_a_copy_leaves_half_of_the_free_space(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture, times: float, is_made: bool
 ) -> None:
     write(tmp_path / "gt/0.png", 0)
-    monkeypatch.setattr(tile_copies, "free_bytes", lambda _: int(times * (tmp_path / "gt/0.png").stat().st_size))
+    monkeypatch.setattr(tile_writer, "free_bytes", lambda _: int(times * (tmp_path / "gt/0.png").stat().st_size))
     make_copy(tmp_path / "gt", workers=0)
     assert (tmp_path / "gt.tiles").exists() == is_made
     assert ("gt.tiles: skipped, as its" in caplog.text) != is_made
 
 
-@pytest.mark.parametrize(("per_worker", "started"), [(tile_copies.PER_WORKER, 0), (50_000, 2), (1000, 8)])
+@pytest.mark.parametrize(("per_worker", "started"), [(tile_writer.PER_WORKER, 0), (50_000, 2), (1000, 8)])
 def test_only_as_many_workers_start_as_the_work_repays(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, per_worker: int, started: int
 ) -> None:
     for number in range(3):
         write(tmp_path / f"gt/{number}.png", number)  # of 48 kB
     asked = []
-    monkeypatch.setattr(tile_copies, "PER_WORKER", per_worker)
-    monkeypatch.setattr(tile_copies, "run_jobs", lambda *_, workers, **__: asked.append(workers) or [])
+    monkeypatch.setattr(tile_writer, "PER_WORKER", per_worker)
+    monkeypatch.setattr(tile_writer, "run_jobs", lambda *_, workers, **__: asked.append(workers) or [])
     make_copy(tmp_path / "gt", workers=8)
     assert asked == [started]
 
@@ -211,7 +211,7 @@ def test_a_full_quota_removes_the_begun_copy(
         raise OSError(errno.EDQUOT, os.strerror(errno.EDQUOT))
 
     write(tmp_path / "gt/0.png", 0)
-    monkeypatch.setattr(tile_copies, "write_copy", fail)
+    monkeypatch.setattr(tile_writer, "write_copy", fail)
     make_copy(tmp_path / "gt", workers=0)
     assert "your quota is full" in caplog.text
     assert os.listdir(tmp_path) == ["gt"]

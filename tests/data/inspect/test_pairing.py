@@ -13,9 +13,8 @@ from scenes import halved, moved, shot, to_bytes, write_folder
 from vsr.cli.main import main
 from vsr.config.findings import RefusalError, refusing
 from vsr.config.schema import Component, DatasetOptions, Options
-from vsr.data.inspect.pairing import pictures, report
-from vsr.data.inspect.pairing.faults import find_faults
-from vsr.data.inspect.pairing.report import Fault
+from vsr.data.inspect.pairing import report
+from vsr.data.inspect.pairing.faults import Fault, find_faults
 from vsr.data.sets.paired_image import PairedImageDataset
 from vsr.data.sets.paired_stereo_image import PairedStereoImageDataset
 from vsr.media.images import write_image
@@ -234,7 +233,7 @@ def test_a_run_warns_of_faulty_pairs_and_survives_a_failure_of_the_check(
     dataset = PairedImageDataset(dataroot_gt=gt, dataroot_lq=lq, scale=1, gt_size=32)
     with caplog.at_level(logging.INFO):
         report.check_pairs("train", dataset)
-        monkeypatch.setattr(pictures, "find_faults", lambda *_, reach: 1 / 0)
+        monkeypatch.setattr(report, "find_faults", lambda *_, reach: 1 / 0)
         report.check_pairs("train", dataset)
     assert len(caplog.messages) == 2
     assert caplog.messages[0].startswith(

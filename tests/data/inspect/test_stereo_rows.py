@@ -9,8 +9,8 @@ from stereo_pairs import photographed_pair
 
 from vsr.config.findings import refusing
 from vsr.config.schema import Component, DatasetOptions, Options
+from vsr.data.inspect.pairing.faults import row_faults
 from vsr.data.inspect.pairing.report import check_pairs
-from vsr.data.inspect.pairing.rows import row_faults
 from vsr.data.sets.paired_stereo_image import PairedStereoImageDataset
 from vsr.media.images import write_image
 from vsr.tools.prepare.check import check_data

@@ -19,7 +19,7 @@ from vsr.data.files.lmdb_encodings import ENCODINGS
 from vsr.data.fingerprint import fingerprint
 from vsr.data.inspect.overlap import shared_frames
 from vsr.data.sets.prediction import CharadesDataset, HumanEvaDataset, NextFrameDataset
-from vsr.data.sets.prediction_lists import hash_partition, split_by_hash, split_by_scene
+from vsr.data.sets.prediction_clips import hash_partition, split_by_hash, split_by_scene
 from vsr.media.images import read_image, write_image
 from vsr.media.reader import read_pictures
 from vsr.tools.prepare.lmdb_writer import Recipe, make_lmdb

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from vsr.data.sets.prediction_lists import charades_name, read_list, settle_lists, split_by_hash
+from vsr.data.sets.prediction_clips import charades_name, read_list, settle_lists, split_by_hash
 
 CLIPS = ["trip", "trip 3", "x, y", "café", "-5KQ", "a/b"]
 

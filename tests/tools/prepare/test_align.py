@@ -18,8 +18,8 @@ from vsr.cli.main import main
 from vsr.media.images import read_image, write_image
 from vsr.registry import DATASETS
 from vsr.tools.prepare.align import clip
+from vsr.tools.prepare.align.clip import Settings
 from vsr.tools.prepare.align.job import align
-from vsr.tools.prepare.align.settings import Settings
 
 
 def rows(out: Path) -> list[dict[str, str]]:

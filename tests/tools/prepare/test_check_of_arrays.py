@@ -13,12 +13,12 @@ import torch
 from vsr import load_options
 from vsr.cli.main import main
 from vsr.data.build import build_dataset, dataset_of
-from vsr.data.files import array_parts
+from vsr.data.files import storage
 from vsr.data.fingerprint import fingerprint
 from vsr.data.inspect.overlap import shared_frames
 from vsr.data.inspect.pairing.report import check_pairs
 from vsr.data.inventory import compare_inventories, inventory
-from vsr.data.plain import completed
+from vsr.data.wrappers import completed
 from vsr.tools.prepare.check import check_data
 from vsr.utils.resize import imresize
 
@@ -96,7 +96,7 @@ def test_the_fingerprint_depends_on_the_values_and_not_on_their_form(monkeypatch
     before = fingerprint(dataset_of(options(), "val"))
     shutil.move("val/v.npy", "v.npy")
     tifffile.imwrite("val/v.tif", scene(9).transpose(2, 0, 1), photometric="minisblack", planarconfig="separate")
-    monkeypatch.setattr(array_parts, "PART_BYTES", 10_000)
+    monkeypatch.setattr(storage, "PART_BYTES", 10_000)
     assert fingerprint(dataset_of(options(), "val")) == before
     assert fingerprint(dataset_of(options("arrays.range=[0, 2]"), "val")) != before
 
@@ -112,7 +112,7 @@ def test_a_copy_of_a_training_array_is_found_under_any_name(order):
 
 @pytest.mark.slow
 def test_neither_the_start_nor_a_crop_holds_a_large_array(monkeypatch, caplog):
-    monkeypatch.setattr(array_parts, "PART_BYTES", 100_000)
+    monkeypatch.setattr(storage, "PART_BYTES", 100_000)
     large = scene(0, 1024)
     save_pair(0, large)
     np.save("val/0.npy", large[::-1])

@@ -22,11 +22,11 @@ from faultkit import in_child, make_read_only, tmpfs
 from filelock import FileLock
 from killing import run_script
 
-from vsr.data.files.images import DiskStorage
 from vsr.data.files.lmdb_encodings import ENCODINGS
 from vsr.data.files.lmdb_reader import LmdbStorage
+from vsr.data.files.storage import DiskStorage
 from vsr.media.images import read_image, write_image
-from vsr.tools.prepare import lmdb_build, lmdb_writer
+from vsr.tools.prepare import lmdb_writer
 from vsr.tools.prepare.lmdb_sources import check_pair, find_sources
 from vsr.tools.prepare.lmdb_writer import Recipe, make_lmdb, plan_lmdb
 from vsr.utils.locks import lock_file
@@ -88,8 +88,8 @@ def test_png_is_as_basicsr_reads_it(clips: Path) -> None:
 
 @pytest.mark.fault
 def test_the_map_grows_with_what_is_written(clips: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(lmdb_build, "FIRST_MAP", 20000)
-    monkeypatch.setattr(lmdb_build, "BATCH_BYTES", 10000)
+    monkeypatch.setattr(lmdb_writer, "FIRST_MAP", 20000)
+    monkeypatch.setattr(lmdb_writer, "BATCH_BYTES", 10000)
     assert len(content(make_lmdb(recipe(clips, encoding="raw")))[0]) == 8
 
 
@@ -178,16 +178,16 @@ def test_pairs_that_do_not_fit_are_named(tmp_path: Path, lq: dict[str, tuple[int
 
 def killed(clips: Path, point: str, after: int, *, resume: bool = False) -> int:
     """Build in a fork of this process that dies at the ``after``th call of a method; return how it ended."""
-    original, calls = getattr(lmdb_build.GrowingDatabase, point), itertools.count(1)
+    original, calls = getattr(lmdb_writer.GrowingDatabase, point), itertools.count(1)
 
-    def dying(self: lmdb_build.GrowingDatabase, *arguments: Any) -> Any:
+    def dying(self: lmdb_writer.GrowingDatabase, *arguments: Any) -> Any:
         if next(calls) == after:
             os.kill(os.getpid(), signal.SIGKILL)
         return original(self, *arguments)
 
     def build() -> None:
-        lmdb_build.BATCH_BYTES = 20000
-        setattr(lmdb_build.GrowingDatabase, point, dying)
+        lmdb_writer.BATCH_BYTES = 20000
+        setattr(lmdb_writer.GrowingDatabase, point, dying)
         make_lmdb(Recipe(str(clips), f"{clips}.lmdb", "raw"), workers=2, resume=resume)
 
     return in_child(build)
@@ -243,7 +243,7 @@ def test_a_partial_file_of_a_killed_build_is_replaced(clips: Path) -> None:
 
 @pytest.mark.fault
 def test_only_missing_or_changed_images_are_written_again(clips: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(lmdb_build, "BATCH_BYTES", 1)
+    monkeypatch.setattr(lmdb_writer, "BATCH_BYTES", 1)
     broken = clips / "10" / "im1.bmp"
     good = broken.read_bytes()
     broken.write_bytes(good[:100])

@@ -19,9 +19,8 @@ from vsr.registry import DATASETS
 from vsr.tools.prepare import reds as reds_preparation
 from vsr.tools.prepare import reds_files
 from vsr.tools.prepare.downloads import Archive
-from vsr.tools.prepare.reds import RedsOptions, prepare_reds
+from vsr.tools.prepare.reds import RedsOptions, option_lines, prepare_reds
 from vsr.tools.prepare.reds_files import ARCHIVES, SUBSETS, Found, Reds, clips_below, clips_in_archive
-from vsr.tools.prepare.reds_options import option_lines
 
 FRAMES = 10  # of a clip, where REDS has 100
 SIZES = {"sharp": (16, 24), "sharp_bicubic": (4, 6), "blur": (16, 24), "blur_bicubic": (4, 6)}

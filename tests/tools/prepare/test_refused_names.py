@@ -8,7 +8,7 @@ from typing import Any
 import numpy as np
 import pytest
 
-from vsr.data.sets.prediction_lists import charades_name, settle_lists, split_by_hash
+from vsr.data.sets.prediction_clips import charades_name, settle_lists, split_by_hash
 from vsr.media.images import write_image
 from vsr.tools.prepare.generate_flow import generate_flow
 from vsr.tools.prepare.lmdb_sources import find_sources

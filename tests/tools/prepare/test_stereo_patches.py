@@ -13,7 +13,7 @@ from vsr.data.files.lmdb_reader import LmdbStorage
 from vsr.media.images import read_image, write_image
 from vsr.tools.prepare.outputs import Work
 from vsr.tools.prepare.stereo_files import StereoFiles, find_marked
-from vsr.tools.prepare.stereo_patches import PairSet, make_patches, make_test_set, patch_windows, plan_patches
+from vsr.tools.prepare.stereo_sets import PairSet, make_patches, make_test_set, patch_windows, plan_patches
 from vsr.utils.resize import imresize
 
 

@@ -11,10 +11,9 @@ import yaml
 from killing import tree
 
 from vsr.data.files.lmdb_reader import LmdbStorage
-from vsr.data.sets.vimeo90k_lr import reduced
 from vsr.media.images import read_image
 from vsr.registry import DATASETS
-from vsr.tools.prepare.vimeo90k import VimeoOptions, option_lines, prepare_vimeo90k
+from vsr.tools.prepare.vimeo90k import VimeoOptions, option_lines, prepare_vimeo90k, reduced
 from vsr.utils.resize import imresize
 
 TRAIN, TEST = ["00001/0001", "00001/0003", "00002/0001"], ["00001/0002", "00002/0004"]

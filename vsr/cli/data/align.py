@@ -43,8 +43,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(given: argparse.Namespace) -> list[str]:
     from vsr.data.files.roots import absolute
     from vsr.tools.pages.pairs_page import write_pairs_page
+    from vsr.tools.prepare.align.clip import Settings
     from vsr.tools.prepare.align.job import align, summary
-    from vsr.tools.prepare.align.settings import Settings
 
     shots = align(given.lq, given.gt, given.output, options_of(Settings, given))
     write_pairs_page(absolute(given.output), shots)

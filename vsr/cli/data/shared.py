@@ -40,7 +40,7 @@ def add_no_tiles(parser: argparse.ArgumentParser) -> None:
 
 def copy_as_tiles(given: argparse.Namespace, folders: Iterable[Path]) -> None:
     """Copy folders of training pictures as tiles, unless the flags ask for another form."""
-    from vsr.tools.prepare.tile_copies import make_copy
+    from vsr.tools.prepare.tile_writer import make_copy
 
     if given.no_tiles or given.lmdb:
         return

@@ -1,11 +1,19 @@
-"""Base classes of degradations: random parameters, processing of frames, and receptive field."""
+"""Base classes of degradations, with their random parameters and receptive field; and building one from its option."""
 
-from collections.abc import Sequence
+import functools
+import logging
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, TypeAlias
 
 import cv2
 import numpy as np
 import numpy.typing as npt
+
+from vsr.config.doubtful import advice_on_noise, check_units, doubts_about, of_noise_alone
+from vsr.registry import DEGRADATIONS
+
+log = logging.getLogger(__name__)
+
 
 Image: TypeAlias = npt.NDArray[np.float32]  # (h, w, c), 0 to 255; RGB, or any channels with color: bands
 Size: TypeAlias = tuple[int, int]  # (height, width)
@@ -135,3 +143,28 @@ class DriftingStage(Stage):
     def __init__(self, drift: float) -> None:
         self.drift = Drift(drift)
         self.of_clip = bool(self.drift)
+
+
+def build_stage(option: Mapping[str, Any]) -> Stage:
+    """Build ``{"type": name, **arguments}``; raise ValueError if the type or an argument is wrong."""
+    try:
+        stage: Stage = DEGRADATIONS.build({**option, **of_noise_alone(option)})
+    except ValueError as error:
+        if advice := advice_on_noise(option):
+            raise ValueError(f"{error}{advice}") from error
+        raise
+    return stage
+
+
+def check_stages(options: Iterable[Any], color: str, is_deep: Callable[[], bool]) -> None:
+    """Give a program that passes degradations as dicts the notes that an option file gets."""
+    for option in options:
+        if isinstance(option, Mapping):
+            check_units(option, color, is_deep)
+            for doubt in doubts_about(option):
+                _log_once(doubt)
+
+
+@functools.cache
+def _log_once(doubt: str) -> None:
+    log.info("degradations: %s", doubt)

@@ -4,19 +4,23 @@ import functools
 import logging
 import math
 from collections.abc import Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 import numpy as np
 import numpy.typing as npt
 
 from vsr.data.augment import Planes
 from vsr.data.checks import check_extra_name, check_odd, check_prob, check_range, check_shares
-from vsr.data.degradations import kernels
+from vsr.data.degradations import filters
 from vsr.data.degradations.base import DriftingStage, Image, Rng, Size, Stage
-from vsr.data.degradations.filters import filtered, gaussian_blur, reduced_blocks
+from vsr.data.degradations.filters import Kernel, filtered, gaussian_blur, reduced_blocks
 from vsr.registry import DEGRADATIONS
 
 log = logging.getLogger(__name__)
+
+
+POINTS_PER_PIXEL = 4  # of a path
+LONGEST = 255  # pixels
 
 
 @DEGRADATIONS.register
@@ -83,7 +87,7 @@ class BlurDown(Stage):
             raise ValueError(f"kernel_size: expected 1 or more, got {kernel_size}.")
         self.sigma, self.size = sigma, kernel_size
 
-    def blur(self, scale: int) -> kernels.BlockBlur:
+    def blur(self, scale: int) -> filters.BlockBlur:
         """Return the blur of each block."""
         sigma = 0.4 * scale if self.sigma is None else self.sigma
         size = self.size or 2 * math.ceil(3 * sigma) + 2 - scale % 2
@@ -92,7 +96,7 @@ class BlurDown(Stage):
             return _duf_blur(sigma, size)
         if size % 2 != scale % 2:
             raise ValueError(f"BlurDown: kernel_size: expected an odd number at scale {scale}, got {size}. Remove it.")
-        return kernels.BlockBlur(kernels.gaussian_taps(sigma, size), (scale - size) // 2, mirrored=False)
+        return filters.BlockBlur(filters.gaussian_taps(sigma, size), (scale - size) // 2, mirrored=False)
 
     def reach(self, scale: int) -> int:
         blur = self.blur(scale)
@@ -129,7 +133,7 @@ class DUFDown(BlurDown):
         check_odd("kernel_size", kernel_size)
         super().__init__(sigma=sigma, kernel_size=kernel_size)
 
-    def blur(self, scale: int) -> kernels.BlockBlur:
+    def blur(self, scale: int) -> filters.BlockBlur:
         return _duf_blur(0.4 * scale if self.sigma is None else self.sigma, self.size or 13)
 
 
@@ -158,7 +162,7 @@ class RandomBlur(DriftingStage):
         self,
         *,
         blur_kernel_size: int = 21,
-        kernel_list: Sequence[str] = kernels.KERNELS,
+        kernel_list: Sequence[str] = filters.KERNELS,
         kernel_prob: Sequence[float] = (0.45, 0.25, 0.12, 0.03, 0.12, 0.03),
         sinc_prob: float = 0.1,
         blur_sigma: Sequence[float] = (0.2, 3.0),
@@ -170,8 +174,8 @@ class RandomBlur(DriftingStage):
     ) -> None:
         check_odd("blur_kernel_size", blur_kernel_size)
         for kind in kernel_list:
-            if kind not in kernels.KERNELS:
-                raise ValueError(f"kernel_list: expected kinds among {', '.join(kernels.KERNELS)}, got '{kind}'.")
+            if kind not in filters.KERNELS:
+                raise ValueError(f"kernel_list: expected kinds among {', '.join(filters.KERNELS)}, got '{kind}'.")
         check_shares("kernel_prob", kernel_prob, len(kernel_list), "kernel_list")
         self.shapes: dict[str, Any] = {
             "kernel_list": tuple(kernel_list),
@@ -187,14 +191,14 @@ class RandomBlur(DriftingStage):
     def reach(self, scale: int) -> int:
         return self.largest // 2
 
-    def draw(self, rng: Rng) -> kernels.Shape:
-        side, sinc = kernels.draw_size(rng, self.largest), rng.random() < self.sinc_prob
-        return kernels.draw_sinc(rng, side) if sinc else kernels.draw_shaped(rng, side, **self.shapes)
+    def draw(self, rng: Rng) -> filters.Shape:
+        side, sinc = filters.draw_size(rng, self.largest), rng.random() < self.sinc_prob
+        return filters.draw_sinc(rng, side) if sinc else filters.draw_shaped(rng, side, **self.shapes)
 
-    def drifted(self, drawn: kernels.Shape, rng: Rng) -> kernels.Shape:
+    def drifted(self, drawn: filters.Shape, rng: Rng) -> filters.Shape:
         if drawn.kind == "sinc":
             return drawn._replace(
-                cutoff=self.drift(drawn.cutoff, 0.0628, rng, (kernels.least_cutoff(drawn.size), np.pi))
+                cutoff=self.drift(drawn.cutoff, 0.0628, rng, (filters.least_cutoff(drawn.size), np.pi))
             )
         first, second = (self.drift(sigma, 0.02, rng, self.shapes["blur_sigma"]) for sigma in drawn.sigma)
         theta, beta = self.drift(drawn.theta, 0.314, rng, (-np.pi, np.pi)), drawn.beta
@@ -205,7 +209,7 @@ class RandomBlur(DriftingStage):
         return drawn._replace(sigma=(first, second), theta=theta, beta=beta)
 
     def apply(self, image: Image, drawn: Any, rng: Rng, size: Size) -> Image:
-        return filtered(image, kernels.kernel_of(drawn))
+        return filtered(image, filters.kernel_of(drawn))
 
 
 @DEGRADATIONS.register
@@ -229,15 +233,15 @@ class SincFilter(DriftingStage):
     def reach(self, scale: int) -> int:
         return self.largest // 2
 
-    def draw(self, rng: Rng) -> kernels.Shape:
-        side = kernels.draw_size(rng, self.largest)
-        return kernels.Shape("sinc", side, cutoff=rng.uniform(np.pi / 3, np.pi))
+    def draw(self, rng: Rng) -> filters.Shape:
+        side = filters.draw_size(rng, self.largest)
+        return filters.Shape("sinc", side, cutoff=rng.uniform(np.pi / 3, np.pi))
 
-    def drifted(self, drawn: kernels.Shape, rng: Rng) -> kernels.Shape:
+    def drifted(self, drawn: filters.Shape, rng: Rng) -> filters.Shape:
         return drawn._replace(cutoff=self.drift(drawn.cutoff, 0.0628, rng, (np.pi / 3, np.pi)))
 
     def apply(self, image: Image, drawn: Any, rng: Rng, size: Size) -> Image:
-        return filtered(image, kernels.kernel_of(drawn))
+        return filtered(image, filters.kernel_of(drawn))
 
 
 @DEGRADATIONS.register
@@ -316,8 +320,8 @@ def _gaussian_size(sigma: float) -> int:
     return 2 * max(1, int(4 * sigma + 0.5)) + 1
 
 
-def _duf_blur(sigma: float, size: int) -> kernels.BlockBlur:
-    return kernels.BlockBlur(kernels.gaussian_taps(sigma, size), -(size // 2), mirrored=True)
+def _duf_blur(sigma: float, size: int) -> filters.BlockBlur:
+    return filters.BlockBlur(filters.gaussian_taps(sigma, size), -(size // 2), mirrored=True)
 
 
 @functools.cache
@@ -326,3 +330,102 @@ def _log_duf(size: int, scale: int) -> None:
         "BlurDown: an odd kernel_size, %d, at scale %d makes LQ in DUF's form, which weights for BD do not expect. "
         "Remove kernel_size for BD, or set type: DUFDown to keep this form", size, scale,
     )  # fmt: skip
+
+
+class Path(NamedTuple):
+    """The way of a point during one exposure.
+
+    Attributes:
+        length: In pixels.
+        direction: The angle between the middle of the path and the rows, in radians.
+        bends: The angles by which the first and the second half turn. Equal signs give a C, and others an S.
+    """
+
+    length: float
+    direction: float
+    bends: tuple[float, float] = (0.0, 0.0)
+
+
+class Motion(NamedTuple):
+    """The usual path of a clip, and how far its frames depart from it: from 0 (not at all) to 1."""
+
+    path: Path
+    shake: float
+
+
+def path_kernel(path: Path) -> Kernel:
+    """Return the share of the exposure that a path spends on each pixel."""
+    count = max(1, math.ceil(POINTS_PER_PIXEL * path.length))
+    times = np.linspace(-1, 1, count)
+    headings = path.direction + times * np.where(times < 0, *path.bends)
+    steps = path.length / count * np.stack((np.sin(headings), np.cos(headings)))  # (2, count): down and right
+    points = steps.cumsum(1)
+    points -= points.mean(1, keepdims=True)  # or LQ would be shifted against GT, by a distance that it does not show
+
+    reach = math.ceil(np.abs(points).max())
+    pixels = np.arange(-reach, reach + 1)
+    rows, columns = (1 - np.abs(points[..., None] - pixels)).clip(min=0)  # bilinear weights, (count, side) each
+    return np.asarray(rows.T @ columns / count, np.float32)
+
+
+@DEGRADATIONS.register
+class MotionBlur(Stage):
+    """Blur of a camera that moves or shakes: a curved path, which changes from frame to frame, in linear light.
+
+    The whole frame has one path. For objects that move by themselves, take ``FrameAverage`` and slow-motion footage.
+
+    Args:
+        length: [min, max] length of the path, in pixels of the input image of this degradation.
+        bend: Largest angle by which each half of the path turns, in degrees. 0: straight lines.
+        shake: [min, max] change of the path from frame to frame; each clip gets one value. 0: all frames have the same
+            path, as in a steady pan. 1: each frame has a path of its own.
+        gamma: Gamma of the camera: the image is raised to this power, blurred, and converted back; 1: no conversion.
+        prob: Probability of applying the degradation.
+    """
+
+    vary = False
+
+    def __init__(
+        self,
+        *,
+        length: Sequence[float] = (3, 19),
+        bend: float = 60,
+        shake: Sequence[float] = (0, 1),
+        gamma: float = 2.2,
+        prob: float = 1.0,
+    ) -> None:
+        check_range("bend", (bend, bend), least=0, most=360)
+        check_range("gamma", (gamma, gamma), above=0)
+        self.length = check_range("length", length, least=0, most=LONGEST)
+        self.shake = check_range("shake", shake, least=0, most=1)
+        self.bend = math.radians(bend)
+        self.gamma = gamma
+        self.prob = check_prob(prob)
+
+    def reach(self, scale: int) -> int:
+        return math.ceil(self.length[1] / 2)
+
+    def draw(self, rng: Rng) -> Motion:
+        return Motion(self._draw_path(rng), rng.uniform(*self.shake))
+
+    def apply(self, image: Image, drawn: Motion, rng: Rng, size: Size) -> Image:
+        path = _between(drawn.path, self._draw_path(rng), drawn.shake)
+        light = _power(image / np.float32(255), self.gamma)
+        return 255 * _power(filtered(light, path_kernel(path)), 1 / self.gamma)
+
+    def _draw_path(self, rng: Rng) -> Path:
+        first, second = self.bend * rng.triangular(-1, 0, 1, size=2)  # an exposure is short, so most paths bend little
+        return Path(rng.uniform(*self.length), rng.uniform(-math.pi / 2, math.pi / 2), (first, second))
+
+
+def _between(usual: Path, other: Path, share: float) -> Path:
+    """Return the usual path, changed towards another one by this share."""
+    length = usual.length + share * (other.length - usual.length)
+    direction = usual.direction + share * other.direction  # a mean of two angles would favour the rows
+    first, second = (own + share * (new - own) for own, new in zip(usual.bends, other.bends, strict=True))
+    return Path(length, direction, (first, second))
+
+
+def _power(image: Image, exponent: float) -> Image:
+    """Raise to a power, and keep the sign: resized or noisy floats may lie below 0."""
+    return np.copysign(np.abs(image) ** np.float32(exponent), image)

@@ -8,7 +8,7 @@ import torch
 from torch import Tensor
 
 from vsr.data.augment import Planes, Region
-from vsr.data.degradations.building import check_stages
+from vsr.data.degradations.base import check_stages
 from vsr.data.degradations.pipeline import Degradations
 from vsr.data.files.reading import reading_as
 from vsr.data.grey import luma, with_grey_noise

@@ -16,11 +16,9 @@ from torch import Tensor
 
 from vsr.data.batch_augment import BatchAugment, check_same_channels
 from vsr.data.checks import check_prob
-from vsr.data.degradations.base import Rng, Size, Stage
+from vsr.data.degradations.base import Rng, Size, Stage, build_stage
 from vsr.data.degradations.blur import USM, BlurDown, GaussianBlur, RandomBlur, SincFilter
-from vsr.data.degradations.building import build_stage
-from vsr.data.degradations.filters import luminance_weights
-from vsr.data.degradations.kernels import BlockBlur, Shape, kernel_of, padded
+from vsr.data.degradations.filters import BlockBlur, Shape, kernel_of, luminance_weights, padded
 from vsr.data.degradations.stages import (
     JPEG,
     SEED_IN_TRAINING,

@@ -5,8 +5,11 @@ otherwise, so that a frame has the same LQ in all windows.
 """
 
 import copy
+import functools
 import hashlib
+import logging
 import math
+import statistics
 from collections import OrderedDict
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass
@@ -15,17 +18,22 @@ from typing import Any, TypeVar, cast
 import numpy as np
 
 from vsr.data.augment import Planes, Region
-from vsr.data.degradations.base import Image, Rng, Size, Stage, as_floats
+from vsr.data.degradations.base import Image, Rng, Size, Stage, as_floats, build_stage
 from vsr.data.degradations.blur import USM, FrameAverage
-from vsr.data.degradations.building import build_stage
 from vsr.data.degradations.filters import resized, rounded
 from vsr.data.degradations.stages import SEED_IN_TRAINING, Shuffle, check_colours, extra_names
+from vsr.data.files.pairs import Pair
+
+log = logging.getLogger(__name__)
+
 
 Frame = TypeVar("Frame", bound=Hashable)  # whatever names a frame for the function that reads it
 
 # GT pixels to read around a crop if the receptive field of later degradations is unknown: this keeps most border
 # effects out of the crop, at a limited cost.
 _MARGIN = 32
+
+ReadGt = Callable[[Pair, Region | None], Planes]  # the GT of a view, within a region that is given in LQ pixels
 
 
 @dataclass(frozen=True)
@@ -34,6 +42,16 @@ class Degraded:
 
     lq: Planes
     drawn: Mapping[str, float]
+
+
+DegradedViews = tuple[list[Degraded], list[Planes]]  # LQ and GT, of the left and the right view
+
+
+DRAWS = 32  # that are tried; a larger set uses each of them several times
+MILDEST = 0.2  # share of their mean squared error; a draw that does less damage is dropped
+FRAMES = 2  # of the clip on which they are tried
+SIDE = 48  # of its frames, in LQ pixels
+RECTANGLES = 150
 
 
 class Degradations:
@@ -232,6 +250,47 @@ class Degradations:
         ]
 
 
+class StereoDegradations(Degradations):
+    """Degradations that draw their parameters once for each pair; ``vary`` and ``drift`` have no frames to act on."""
+
+    def __init__(self, options: Sequence[Mapping[str, Any]], *, scale: int) -> None:
+        super().__init__(options, scale=scale, keep=0)
+        if self.neighbours:
+            raise ValueError("degradations: expected degradations of single images, got FrameAverage. Remove it.")
+        for stage in self.stages:
+            if stage.vary:
+                log.info("degradations: ignored vary of %s, as both views get the same values", type(stage).__name__)
+            stage.vary = False
+
+    def crop_views(self, read: ReadGt, pair: Sequence[Pair], regions: Sequence[Region], rng: Rng) -> DegradedViews:
+        """Return the crops of a training sample, which have the same rows; ``rng`` is the sample's generator."""
+        first, last = sorted(regions, key=lambda region: region.left)
+        both = first._replace(width=last.left + last.width - first.left)
+        degraded, gt = self.degrade_crop(read, [[view] for view in pair], pair[0].size, both, rng)
+        parts = [region.within(both) for region in regions]
+        return (
+            [Degraded(part.of(view.lq), view.drawn) for part, view in zip(parts, degraded, strict=True)],
+            [part.scaled(self.scale).of(view) for part, view in zip(parts, gt, strict=True)],
+        )
+
+    def whole_views(self, read: ReadGt, pair: Sequence[Pair], key: str) -> DegradedViews:
+        """Return the views of a test sample, whose LQ only depends on its ``key``."""
+        gt = {view: read(view, None) for view in pair}
+        keys = [f"{key}/left", f"{key}/right"]
+        degraded = self.degrade_whole(lambda view, _: gt[view], [[view] for view in pair], pair[0].size, key, keys)
+        return degraded, [self.ground_truth(gt[view]) for view in pair]
+
+    def _degrade(
+        self, gt: Sequence[Sequence[Planes]], streams: Sequence[Rng], noises: Sequence[Sequence[Rng]], size: Size
+    ) -> list[Degraded]:
+        # Each view is a clip of its own: as the next frame, a codec would predict the right view from the left one.
+        views = []
+        for side, view in enumerate(gt):
+            own_noises = [[of_stage[side]] for of_stage in noises]
+            views += super()._degrade([view], copy.deepcopy(streams), own_noises, size)
+        return views
+
+
 def _run_stage(
     stage: Stage, stream: Rng, images: list[Image], rngs: Sequence[Rng], size: Size, drawn: Sequence[dict[str, float]]
 ) -> list[Image]:
@@ -277,3 +336,47 @@ def _planes(image: Image, depth: np.dtype[Any]) -> Planes:
     if depth == np.uint8:
         return rounded(image).transpose(2, 0, 1)
     return np.rint(image * np.float32(257)).clip(0, 65535).astype(depth).transpose(2, 0, 1)
+
+
+def spread_draws(degradations: Degradations | None, names: Sequence[str], *, is_train: bool = False) -> dict[str, str]:
+    """Return, for each clip or image, the name by which to draw its degradations. The first gets the mildest ones.
+
+    The damage of a draw is measured, so this works for any list, whatever its arguments mean.
+
+    Raises:
+        ValueError: The set has no degradations, or is a training set.
+    """
+    if is_train or degradations is None or not degradations.stages:
+        got = "a training set" if is_train else "no degradations"
+        raise ValueError(f"spread_degradations: expected a test set with degradations, got {got}. Remove it.")
+    clean = _degraded(Degradations([], scale=degradations.scale), "")
+    tried = [f"draw {number}" for number in range(DRAWS)]
+    errors = {draw: float(np.square(_degraded(degradations, draw) - clean).mean()) for draw in tried}
+    least = MILDEST * statistics.fmean(errors.values())
+    draws = sorted((draw for draw in tried if errors[draw] >= least), key=errors.__getitem__)
+    draws_per_name = len(draws) / len(names)
+    return {name: draws[int((number + 0.5) * draws_per_name)] for number, name in enumerate(names)}
+
+
+def _degraded(degradations: Degradations, draw: str) -> Planes:
+    """Return the LQ (t, 3, SIDE, SIDE) of a pan over rectangles, with white at 1."""
+
+    def read(position: int, _: None) -> Planes:
+        return np.roll(_rectangles(SIDE * degradations.scale), position, axis=2)
+
+    sources = [degradations.neighbours_of(position, FRAMES) for position in range(FRAMES)]
+    keys = [f"/{draw}/{position}" for position in range(FRAMES)]  # no real frame has these, so none is found in a cache
+    return np.stack([frame.lq for frame in degradations.degrade_whole(read, sources, (SIDE, SIDE), draw, keys)])
+
+
+@functools.cache
+def _rectangles(side: int) -> Planes:
+    """Return a picture (3, side, side) with edges and flat areas, so that blur and noise both show."""
+    rng = np.random.default_rng(0)
+    picture = np.full((3, side, side), 0.5, np.float32)
+    for _ in range(RECTANGLES):
+        top, left = rng.integers(side, size=2)
+        height, width = rng.integers(1, side // 3, size=2)
+        colour = rng.uniform(0.2, 0.8) + rng.uniform(-0.03, 0.03, (3, 1, 1))  # pale, or every codec would look harsh
+        picture[:, top : top + height, left : left + width] = colour
+    return picture

@@ -6,9 +6,8 @@ from typing import Any
 import numpy as np
 
 from vsr.data.checks import check_extra_name, check_prob, check_range, check_shares
-from vsr.data.degradations.base import DriftingStage, Image, Rng, Size, Stage
+from vsr.data.degradations.base import DriftingStage, Image, Rng, Size, Stage, build_stage
 from vsr.data.degradations.blur import USM, FrameAverage
-from vsr.data.degradations.building import build_stage
 from vsr.data.degradations.filters import CV2_MODES, jpeg, poisson_noise, resized
 from vsr.data.files.reading import require_rgb
 from vsr.registry import DEGRADATIONS

@@ -11,9 +11,16 @@ import numpy as np
 from vsr.data.augment import crop_fits
 from vsr.data.checks import check_roots
 from vsr.data.files.affixes import log_pairs
-from vsr.data.files.clip_selection import FoundClips, Partition, SelectedClip
+from vsr.data.files.clip_selection import (
+    FoundClips,
+    Partition,
+    SelectedClip,
+    note_early_ends,
+    require_frames,
+    require_used,
+    used_range,
+)
 from vsr.data.files.folders import note_change
-from vsr.data.files.images import open_storage
 from vsr.data.files.index import ClipPair, Index, Pictures, Side, index_of
 from vsr.data.files.listing import even_if_own, is_quick_start, takes_own_files, without_garbage_collection
 from vsr.data.files.names import (
@@ -21,6 +28,7 @@ from vsr.data.files.names import (
     each_once,
     gap_lines,
     gaps,
+    keyed_as,
     log_left_out,
     paired_names,
     same_names,
@@ -30,10 +38,15 @@ from vsr.data.files.pairs import Bars, PairReader
 from vsr.data.files.problems import collected, report, reported
 from vsr.data.files.roots import Clip, Roots, pair_roots, stem
 from vsr.data.files.scenes import doubtful_times, note_on_rule, scenes_of_clip
-from vsr.data.files.short_clips import note_early_ends, require_frames, require_used, used_range
-from vsr.data.files.spelling import keyed_as
-from vsr.data.files.stored_video import StoredVideo
-from vsr.data.files.video_cache import frame_size, frames_folder, frames_of_video, list_frames, reserve_videos
+from vsr.data.files.storage import open_storage
+from vsr.data.files.video_cache import (
+    StoredVideo,
+    frame_size,
+    frames_folder,
+    frames_of_video,
+    list_frames,
+    reserve_videos,
+)
 from vsr.utils.disk_space import spread
 from vsr.utils.progress import Progress
 from vsr.utils.text import amount, and_more, some

@@ -13,15 +13,13 @@ import numpy as np
 
 from vsr.data.augment import Flips, Region
 from vsr.data.files.affixes import Affixes, find_affixes, log_pairs
-from vsr.data.files.folder_search import walk
-from vsr.data.files.folders import Skipped, unpack_hint
-from vsr.data.files.images import RootStorage
+from vsr.data.files.folders import Skipped, unpack_hint, walk
 from vsr.data.files.index import ClipPair, Index
-from vsr.data.files.names import first_duplicate
+from vsr.data.files.names import first_duplicate, spelled_as
 from vsr.data.files.pairs import Pair, require_memory
 from vsr.data.files.reading import current_reading
 from vsr.data.files.roots import Clip, existing, in_order, stem
-from vsr.data.files.spelling import spelled_as
+from vsr.data.files.storage import RootStorage
 from vsr.data.sample_arrays import stacked
 from vsr.data.worker_status import note_file, prefixed
 from vsr.media.images import Array

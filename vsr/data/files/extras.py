@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, TypeAlias
 from vsr.data.augment import Flips, Planes, Region
 from vsr.data.checks import check_extra_name
 from vsr.data.files.clips import ClipSet
-from vsr.data.files.images import RootStorage
 from vsr.data.files.index import ClipPair, Index
 from vsr.data.files.roots import Clip, list_roots
+from vsr.data.files.storage import RootStorage
 
 if TYPE_CHECKING:
     from vsr.data.files.extra_files import Extra, ExtraRoot

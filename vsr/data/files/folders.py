@@ -1,20 +1,33 @@
-"""The kinds of files in folders, and the reports of all that a search of folder_search.py skips."""
+"""Walk through a root and its subfolders, list their images and videos, and report the files that are skipped."""
 
 import logging
 import os
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
 from contextvars import ContextVar
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
+from typing import Any, NamedTuple
 
-from vsr.data.files.listing import setting
-from vsr.media.array_files import UNREAD_ARRAY_SUFFIXES, unread_array_format
+from vsr.data.files.listing import facts_of, setting, takes_own_files
+from vsr.data.files.roots import in_order
+from vsr.media.array_files import ARRAY_SUFFIXES, UNREAD_ARRAY_SUFFIXES, unread_array_format
 from vsr.media.images import IMAGE_SUFFIXES, MORE_IMAGE_SUFFIXES, UNREAD_IMAGE_SUFFIXES, VIDEO_SUFFIXES
+from vsr.utils.drives import missing_part, read_again
+from vsr.utils.own_files import OwnFiles
+from vsr.utils.progress import Progress
 from vsr.utils.text import amount, some
 
 log = logging.getLogger(__name__)
+NPY = ".npy"
+
+
+_ARRAYS = {NPY: "image"}
+
+
+_TRIED = 100  # first folders of a search in which it tries whether the files can be reached
 
 # Folders that systems and devices create: thumbnails, deleted files, old versions. In lower case.
 SYSTEM_FOLDERS = frozenset(
@@ -38,7 +51,6 @@ _RAW_VIDEO = (
     "Raw video does not state its size and format. Convert it without loss, with the values of your file: "
     "ffmpeg -f rawvideo -pix_fmt yuv420p -s 1920x1080 -i FILE.yuv -c:v ffv1 FILE.mkv"
 )
-NPY = ".npy"
 UNREAD = {  # advice by suffix
     **UNREAD_IMAGE_SUFFIXES,
     **{suffix: f"The format is {advice}." for suffix, advice in UNREAD_ARRAY_SUFFIXES.items()},
@@ -53,6 +65,38 @@ _NAMED = 5  # skipped folders named in a message; the others are counted
 
 _notes: ContextVar[list[str] | None] = ContextVar("notes", default=None)
 _logged: list[str] = []  # a run searches its sets several times, but logs this once
+
+
+class ArraySearch(NamedTuple):
+    """How a search treats arrays.
+
+    Args:
+        beside_pictures: .npy files count like pictures; False: only in a root without pictures and videos.
+        is_clip: Returns whether a .npy or TIFF file holds a clip.
+    """
+
+    beside_pictures: bool
+    is_clip: Callable[[Path], bool]
+
+
+class Folder(NamedTuple):
+    """A folder that a search has found.
+
+    Args:
+        below: Its path in the root, with a slash at the end; '' for the root.
+        images: Their names in natural order. Folders with equal names share one tuple.
+    """
+
+    path: str
+    below: str
+    images: tuple[str, ...]
+    videos: tuple[str, ...]
+
+
+def walk(folder: Path, **arguments: Any) -> Iterator[tuple[Path, list[str], list[str]]]:
+    """Yield (folder, names of its images, of its videos) for the folders of ``search``, which has the arguments."""
+    for found in search(folder, **arguments):
+        yield Path(found.path), list(found.images), list(found.videos)
 
 
 @dataclass
@@ -149,6 +193,228 @@ class Skipped:
             if (text := f"{self.root}: {fact}") not in _logged:
                 _logged.append(text)
                 log.info("%s", text)
+
+
+def search(
+    root: Path,
+    *,
+    descend_below_images: bool = True,
+    every_kind: bool = False,
+    more_images: Iterable[str] = (),
+    skipped: Skipped | None = None,
+    arrays: ArraySearch | None = None,
+) -> Iterator[Folder]:
+    """Yield a folder and its subfolders; follow links, but no loops.
+
+    Names that start with a dot, ``SYSTEM_FOLDERS`` and what vsr has written (``vsr.utils.own_files``) are ignored.
+    Unreadable folders and unsupported pictures are skipped and reported at the end.
+
+    Args:
+        descend_below_images: Also search the subfolders of a folder with images; those of the first folder are always
+            searched, because they make it ambiguous what a clip is.
+        every_kind: Also yield MORE_IMAGE_SUFFIXES and MORE_VIDEO_SUFFIXES.
+        more_images: Further suffixes of images that the caller can read; used with ``every_kind``.
+        skipped: Collects what is skipped, for the caller's messages.
+        arrays: Also yield .npy files as images, and clip arrays as videos.
+    """
+    skipped = Skipped(root) if skipped is None else skipped
+    # The next suffixes are tried only if nothing was found, so that a stray file does not change a data set.
+    attempts = [EVERY | dict.fromkeys(more_images, "image")] if every_kind else [USUAL, EVERY]
+    if arrays is not None:
+        attempts = [kinds | _ARRAYS for kinds in attempts] if arrays.beside_pictures else [*attempts, _ARRAYS]
+    for kinds in attempts:
+        skipped.clear()
+        used = False
+        for found in _Search(root, kinds, skipped, arrays).folders(descend_below_images):
+            used = used or bool(found.images or found.videos)
+            yield found
+        if used or not any(suffix in attempts[-1] or suffix in EVERY for suffix in skipped.kinds):
+            break
+    skipped.report()
+
+
+def folders_with(suffix: str, root: Path) -> list[Path]:
+    """Return the folders below a root, including itself, with files of this suffix; skips the same as ``walk``."""
+    skipped = Skipped(root)
+    found = [Path(each.path) for each in _Search(root, {suffix: "image"}, skipped).folders(True) if each.images]
+    skipped.kinds.clear()  # do not report pictures beside them
+    skipped.report()
+    return found
+
+
+class _Files(NamedTuple):
+    """The files of a folder by their kind.
+
+    Args:
+        arrays: Those of the images that may be clip arrays.
+        others: Pictures and videos that are not used, by suffix.
+        unknown: All other files, by suffix.
+    """
+
+    images: tuple[str, ...]
+    videos: tuple[str, ...]
+    arrays: tuple[str, ...]
+    others: Counter[str]
+    unknown: Counter[str]
+
+
+class _Search:
+    """One pass through a root. It lists each folder once, and makes no other call for most of them."""
+
+    def __init__(
+        self, root: Path, kinds: Mapping[str, str], skipped: Skipped, arrays: ArraySearch | None = None
+    ) -> None:
+        self._root = root
+        self._own = OwnFiles(root, kind_of)
+        self._skips_own = not takes_own_files()
+        self._kinds = kinds
+        self._skipped = skipped
+        self._arrays = arrays
+        self._by_names: dict[tuple[str, ...], _Files] = {}  # most folders of a large set have the same names
+        self._listed = 0
+
+    def folders(self, descend_below_images: bool) -> Iterator[Folder]:
+        waiting = []  # only the whole root shows whether results of other sources are its data
+        for folder in self._folders(descend_below_images):
+            if self._own.imported:
+                waiting.append(folder)
+            else:
+                yield folder
+        for folder in waiting:
+            yield self._without(folder, self._own.strays(folder.path))
+
+    def _without(self, folder: Folder, own: set[str]) -> Folder:
+        if not own:
+            return folder
+        self._skipped.own += [os.path.join(folder.path, name) for name in sorted(own)]
+        images, videos = (tuple(name for name in names if name not in own) for names in (folder.images, folder.videos))
+        return folder._replace(images=images, videos=videos)
+
+    def _folders(self, descend_below_images: bool) -> Iterator[Folder]:
+        root = self._root
+        progress = Progress(f"listing {root}", None, unit="folders")
+        pending: list[tuple[str, str, tuple[str, ...]]] = [(str(root), "", ())]  # the last: real paths of its parents
+        while pending:
+            path, below, above = pending.pop()
+            progress.step()
+            try:
+                files, subfolders = read_again(partial(self._list, path), path)
+            except OSError as error:
+                if missing_part(os.path.dirname(path)) and not isinstance(error, PermissionError):
+                    raise  # the whole drive is unavailable, not only a folder
+                self._skipped.folders[path] = error.strerror or str(error)
+                continue
+            if subfolders:  # only then can it be one of its own parents
+                real = _real_path(path, above)
+                if real in above:
+                    continue
+                above = (*above, real)
+            if files.others or files.unknown:
+                self._skipped.kinds.update(files.others)
+                self._skipped.others.update(files.unknown)
+            folder = Folder(path, below, files.images, files.videos)
+            folder = self._without(folder, self._own.made_here(path, files.images + files.videos))
+            yield folder
+            if not folder.images or not below or descend_below_images:
+                pending += [(entry.path, f"{below}{entry.name}/", above) for entry in reversed(subfolders)]
+            else:
+                self._skipped.below += [Path(entry.path) for entry in subfolders]
+
+    def _list(self, path: str) -> tuple[_Files, list[os.DirEntry[str]]]:
+        """Return the files and the subfolders of a folder; none if vsr has made it."""
+        names, subfolders = [], []
+        with os.scandir(path) as entries:
+            for entry in entries:  # there may be a million: keep the calls per file few
+                if entry.is_file(follow_symlinks=False):
+                    names.append(entry.name)
+                elif entry.name[0] == ".":
+                    continue
+                elif not self._is_folder(entry):
+                    if self._is_file(entry):
+                        names.append(entry.name)
+                elif entry.name.lower() in SYSTEM_FOLDERS:
+                    self._skipped.system[entry.name] += 1
+                else:
+                    subfolders.append(entry)
+        if self._skips_own and not self._own.enter(path, {*names, *(entry.name for entry in subfolders)}):
+            self._skipped.own.append(path)
+            names, subfolders = [], []
+        key = tuple(sorted(names))
+        files = self._by_names.get(key) or self._by_names.setdefault(key, self._by_kind(key))
+        self._listed += 1
+        if self._listed <= _TRIED and (used := files.images or files.videos):
+            os.lstat(os.path.join(path, used[0]))  # a folder may be listable although its files cannot be opened
+        return self._with_clips(Path(path), files) if files.arrays else files, subfolders
+
+    def _is_folder(self, entry: os.DirEntry[str]) -> bool:
+        is_link = entry.is_symlink()
+        if is_link and suffix_of(entry.name) in IMAGE_SUFFIXES:  # following the link of each frame would take long
+            return False
+        try:
+            if not entry.is_dir():
+                return False
+        except OSError:  # a link to itself, or to a place without access
+            return False
+        if is_link:
+            facts_of(entry.path, entry)  # the entry has them now, and the check for overlap needs them
+        return True
+
+    def _is_file(self, entry: os.DirEntry[str]) -> bool:
+        """Return whether a link or a special file counts as a file. A broken picture is reported when it is read."""
+        suffix = suffix_of(entry.name)
+        is_known = suffix in self._kinds or suffix in EVERY or suffix in UNREAD
+        if is_known or not entry.is_symlink() or os.path.isfile(entry.path):
+            return True
+        self._skipped.folders[entry.path] = "a broken or unreadable link"
+        return False
+
+    def _by_kind(self, names: Iterable[str]) -> _Files:
+        images, videos = [], []
+        others, unknown = Counter[str](), Counter[str]()
+        for name in names:
+            if name[0] == ".":  # such as .DS_Store, and ._0001.png of macOS
+                continue
+            suffix = name[name.rfind(".") :]
+            kind = self._kinds.get(suffix) or self._kinds.get(suffix := suffix.lower())
+            if kind == "image":
+                images.append(name)
+            elif kind == "video":
+                videos.append(name)
+            elif suffix in EVERY or suffix in UNREAD:
+                others[suffix] += 1
+            elif name.lower().endswith(".nii.gz"):
+                others[".nii.gz"] += 1
+            elif "." in name and not is_litter(name):
+                unknown[suffix] += 1
+        if self._kinds is not USUAL and not (self._arrays and self._arrays.beside_pictures):
+            twins = _twins(images)
+            others.update(map(suffix_of, twins))
+            images = [name for name in images if name not in twins]
+        arrays = [name for name in images if name.lower().endswith(ARRAY_SUFFIXES)] if self._arrays else []
+        return _Files(in_order(images), tuple(videos), tuple(arrays), others, unknown)
+
+    def _with_clips(self, folder: Path, files: _Files) -> _Files:
+        """Count clip arrays as videos. A folder may have a million frames: if the ends have no clip, none is one."""
+        assert self._arrays is not None
+        is_clip = self._arrays.is_clip
+        if not any(is_clip(folder / name) for name in {files.arrays[0], files.arrays[-1]}):
+            return files
+        clips = {name for name in files.arrays if is_clip(folder / name)}
+        images = tuple(name for name in files.images if name not in clips)
+        return files._replace(images=images, videos=(*files.videos, *sorted(clips)))
+
+
+def _real_path(folder: str, above: Sequence[str]) -> str:
+    """Return the path of a folder without links, given those of its parents; ``realpath`` would ask for each again."""
+    if not above or os.name == "nt" or os.path.islink(folder):  # a junction of Windows is no link
+        return os.path.realpath(folder)
+    return os.path.join(above[-1], os.path.basename(folder))
+
+
+def _twins(images: Sequence[str]) -> set[str]:
+    """Return the images with a rarer suffix that have the name of one with a usual suffix, such as masks."""
+    usual = {os.path.splitext(name)[0] for name in images if suffix_of(name) in USUAL}
+    return {name for name in images if suffix_of(name) not in USUAL and os.path.splitext(name)[0] in usual}
 
 
 def noted() -> AbstractContextManager[list[str]]:

@@ -7,15 +7,24 @@ from functools import partial
 from typing import NamedTuple
 
 from vsr.data.files.affixes import find_affixes, log_pairs, several_lq
-from vsr.data.files.images import Storage
 from vsr.data.files.index import Index, Pictures, Side
 from vsr.data.files.listing import even_if_own
 from vsr.data.files.name_lists import check_suffixes_listed, read_image_list, read_pair_list
-from vsr.data.files.names import each_once, first_duplicate, log_left_out, pick, same_names, unpaired
+from vsr.data.files.names import (
+    each_once,
+    first_duplicate,
+    keyed_as,
+    log_left_out,
+    match_names,
+    pick,
+    same_names,
+    spelled_as,
+    unpaired,
+)
 from vsr.data.files.pairs import PairReader
 from vsr.data.files.problems import reported
 from vsr.data.files.roots import RootPair, absolute, stem
-from vsr.data.files.spelling import keyed_as, match_names, spelled_as
+from vsr.data.files.storage import Storage
 
 _LIST_OF_PAIRS = "Give GT and LQ the same names, or name the pairs in meta_info_file, with lines `gt, lq`."
 

@@ -13,11 +13,11 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any, NamedTuple, TypeAlias
 
-from vsr.data.files.images import Storage
 from vsr.data.files.pairs import Bars, Pair, PairReader, PairWithinBars
 from vsr.data.files.picture_files import SIDES
 from vsr.data.files.problems import collected
 from vsr.data.files.roots import Clip, stem
+from vsr.data.files.storage import Storage
 from vsr.interfaces import DataSet, with_defaults
 from vsr.utils.text import amount
 

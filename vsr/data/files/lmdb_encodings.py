@@ -30,9 +30,8 @@ import numpy as np
 from imagecodecs import ZstdError, deflate_crc32, zstd_decode, zstd_encode
 
 from vsr.data.augment import Region
-from vsr.data.files.png_crops import decode_crop
 from vsr.media.image_headers import HEADER_BYTES, PNG, most_pixels
-from vsr.media.images import END_BYTES, Array, Frame, encoded_size, whole_size
+from vsr.media.images import END_BYTES, Array, Frame, decode_crop, encoded_size, whole_size
 
 ENCODINGS = ("png", "tiles", "raw")
 TILE = 64  # approximate side in pixels; see benchmarks/data.py

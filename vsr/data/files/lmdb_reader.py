@@ -89,7 +89,7 @@ class Listing:
 
 
 class LmdbStorage:
-    """Reads images from LMDBs. For the methods see ``vsr.data.files.images.Storage``.
+    """Reads images from LMDBs. For the methods see ``vsr.data.files.storage.Storage``.
 
     Each process opens a database separately, when it reads the first image.
     """

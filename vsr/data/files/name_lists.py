@@ -5,18 +5,21 @@ that exist, and then by the form of the other lines.
 """
 
 import contextlib
+import csv
 import functools
+import io
 import re
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from collections.abc import Set as AbstractSet
+from pathlib import Path
 from typing import NamedTuple, TypeAlias
 
 from vsr.data.files.affixes import GT_WORDS, GT_WORDS_ALONE, LQ_WORDS, LQ_WORDS_ALONE
-from vsr.data.files.csv_lists import DELIMITERS, LOOKED_AT, Row, read_rows
+from vsr.data.files.names import Known, check_listable, composed, has_suffix, match_names, searchable, spelled_as
 from vsr.data.files.roots import existing, stem
-from vsr.data.files.spelling import Known, check_listable, composed, has_suffix, match_names, searchable, spelled_as
 from vsr.utils.files import read_text
+from vsr.utils.log_names import from_cell
 
 Roots: TypeAlias = Iterable[str | None]
 _Candidate: TypeAlias = tuple[int, str, str]  # the number of a line, and what may be its GT and its LQ
@@ -36,6 +39,10 @@ _ALONE = {
     CLIPS: re.compile(r"(\S+$|\S.*?(?=\s+\d+(?:\s|$)))(?:\s+(\d+)(?:\s+\(.*\))?)?"),
     IMAGES: re.compile(r"(\S.*?)(?:\s+\(\s*\d+\s*(?:,\s*\d+\s*)*\))?"),
 }
+
+
+DELIMITERS = ",;\t"
+LOOKED_AT = 100  # rows that decide between the delimiters
 
 
 class _Reading(NamedTuple):
@@ -116,6 +123,13 @@ def read_pair_list(
                 "Correct the line, or remove it."
             )
     return [pairs[number] for number in sorted(pairs)]
+
+
+class Row(NamedTuple):
+    """The number of a row's first line, and its cells without surrounding spaces."""
+
+    line: int
+    cells: list[str]
 
 
 def _heading(rows: Sequence[Row], find: Callable[[Sequence[_Candidate]], Mapping[int, object]]) -> Row | None:
@@ -314,3 +328,38 @@ def _readings(line: str, form: str) -> list[_Reading]:
     if shaped:
         readings.append(_Reading(IMAGES, head))
     return readings
+
+
+def read_rows(file: str | Path, text: str, count_known: Callable[[Sequence[Row]], int]) -> list[Row]:
+    """Return the rows of a csv file that are not empty.
+
+    Args:
+        text: The content of the file.
+        count_known: Returns how many rows name something that exists. Names may contain delimiters, so the one that
+            gives the most of such rows is taken.
+
+    Raises:
+        ValueError: No delimiter gives a valid csv file.
+    """
+    tables, errors = [], []
+    for delimiter in [mark for mark in DELIMITERS if mark in text] or DELIMITERS[0]:
+        try:
+            tables.append(_rows(text, delimiter))
+        except csv.Error as error:
+            errors.append(error)
+    if not tables:
+        raise ValueError(f"{file}: expected a csv file in UTF-8, got something else ({errors[0]}).")
+    if len(tables) == 1:
+        return tables[0]
+    return max(tables, key=lambda rows: count_known(rows[:LOOKED_AT]))
+
+
+def _rows(text: str, delimiter: str) -> list[Row]:
+    reader = csv.reader(io.StringIO(text), delimiter=delimiter, skipinitialspace=True, strict=True)
+    rows = []
+    line = 1
+    for cells in reader:
+        if any(map(str.strip, cells)):
+            rows.append(Row(line, [from_cell(cell.strip()) for cell in cells]))
+        line = reader.line_num + 1
+    return rows

@@ -14,7 +14,7 @@ import numpy as np
 
 from vsr.data.augment import Planes, Region
 from vsr.data.checks import check_at_least
-from vsr.data.files.images import Storage
+from vsr.data.files.storage import Storage
 from vsr.media.images import Frame
 from vsr.processes.launcher import local_world_size
 from vsr.utils.host_memory import free_host_memory

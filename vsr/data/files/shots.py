@@ -21,9 +21,8 @@ from typing import NamedTuple
 
 from vsr.data.augment import Region
 from vsr.data.files.name_lists import SHOT, Roots, list_lines
-from vsr.data.files.names import pick
+from vsr.data.files.names import match_names, pick
 from vsr.data.files.roots import Clip, absolute
-from vsr.data.files.spelling import match_names
 from vsr.utils.files import way_to
 from vsr.utils.provenance import content_mark, short_digest
 

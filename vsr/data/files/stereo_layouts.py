@@ -11,11 +11,11 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from vsr.data.files.images import DiskStorage
+from vsr.data.files.names import spelled_as
 from vsr.data.files.picture_files import SIDES
 from vsr.data.files.problems import report
 from vsr.data.files.roots import in_order, stem
-from vsr.data.files.spelling import spelled_as
+from vsr.data.files.storage import DiskStorage
 from vsr.utils.text import some
 
 log = logging.getLogger(__name__)
@@ -94,7 +94,7 @@ def find_views(names: Sequence[str], official: Files, argument: str, root: str, 
         official: Names of the two views, without suffix, in the folder of each pair, as in NAFSSR's patches. If there
             are none, pairs are detected by ``pairs_among``.
         argument, root: The option and its folder, for error messages.
-        packed: If no two images are a pair, each holds both views; see ``vsr.data.files.stereo_packing``.
+        packed: If no two images are a pair, each holds both views; see ``vsr.data.files.stereo_pairs``.
 
     Raises:
         ValueError: There are no pairs, a view has no partner, or it is ambiguous which two belong together.

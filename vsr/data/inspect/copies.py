@@ -1,21 +1,29 @@
-"""Detect validation photos that are recompressed or resized copies of training photos.
+"""Detect validation pictures that were made from training pictures: copies, and other cuts of one source.
 
-Two frames of a fixed camera may be as alike as a photo and its copy. But a frame also resembles others of its set.
+A copy is recompressed or resized. Two frames of a fixed camera may be as alike as a photo and its copy, but a frame
+also resembles others of its set.
+
+Cuts have names like 0801_s003 and 0801, or 0801_s004. The names only propose a pair, as unrelated sets share names such
+as 0001. The pixels decide.
 """
 
+import functools
+import itertools
 import math
+import operator
 import os
+from collections import defaultdict
 from collections.abc import Iterator, Sequence
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypeAlias
 
 import cv2
 import numpy as np
 
-from vsr.data.files.array_parts import glimpse
-from vsr.data.files.images import Storage
 from vsr.data.files.index import indexes_of
-from vsr.data.files.roots import stem
-from vsr.media.images import Array
+from vsr.data.files.part_names import part_number, whole_name
+from vsr.data.files.roots import Clip, stem
+from vsr.data.files.storage import Storage, glimpse
+from vsr.media.images import Array, Frame
 from vsr.utils.frame_indices import spread
 from vsr.utils.parallel_map import map_files
 
@@ -25,6 +33,13 @@ MOVED = 1.0  # difference of one pixel of two thumbnails, in their deviations, f
 FLAT = 0.01  # deviation of a thumbnail's detail, relative to its mean, below which it shows too little
 PHOTOS = 500  # of a set to decode, at most
 PIXELS = 40_000_000  # the same in pixels, about a second
+
+
+SEARCHED = 20_000_000  # pixels to decode and to search in, about a second
+JPEG_ERROR = 0.1  # of a sub-image that was saved as JPEG again, as a share of its contrast
+SMALLEST_PROBE = 8  # pixels
+
+Source: TypeAlias = tuple[Storage, str, str | Clip]  # with its name in the set: the path of an image, or a clip
 
 
 class _Photo(NamedTuple):
@@ -108,3 +123,102 @@ def _correlation(one: Array, other: Array) -> float:
 
 def _is_copy(original: Array, candidate: Array) -> bool:
     return _correlation(original, candidate) > COPY and bool(np.abs(original - candidate).max() < MOVED)
+
+
+def shared_part(train: Sequence[Source], val: Sequence[Source]) -> tuple[str, str] | None:
+    """Return the paths of a training picture and a validation picture that are overlapping cuts of one source."""
+    left = SEARCHED
+    for one, other in _of_one_source(train, val):
+        other_path = _frame(other)
+        path = _frame(one, like=other_path)
+        try:
+            pictures = glimpse(one[0], path), glimpse(other[0], other_path)
+        except (ValueError, OSError):  # reported when the picture is used
+            continue
+        small, large = sorted(pictures, key=lambda picture: picture.size)
+        if _overlap(small, large, is_jpeg=path.lower().endswith((".jpg", ".jpeg"))):
+            return path, other_path
+        left -= large.shape[0] * large.shape[1]
+        if left < 0:
+            break
+    return None
+
+
+def _name(source: Source) -> str:
+    return stem(source[1]) if isinstance(source[2], str) else source[1]
+
+
+def _start(name: str) -> str:
+    """Return a beginning that all cuts of a picture share. It is quick to find, as a set may have a million names."""
+    return name.rpartition("/")[2].partition("_s")[0].partition(".")[0]
+
+
+def _is_part(source: Source) -> bool:
+    """Return whether an image is a sub-image, or a clip consists of them."""
+    _, name, clip = source
+    if not isinstance(clip, str):
+        name = f"{name}/{clip.files[0]}"
+    return "_s" in name and whole_name(stem(name)) != stem(name)
+
+
+def _of_one_source(train: Sequence[Source], val: Sequence[Source]) -> Iterator[tuple[Source, Source]]:
+    """Yield validation pictures with training pictures whose names show one source, if either is a sub-image."""
+    has_val_parts = any(map(_is_part, val))
+    starts = {_start(name) for _, name, _ in val}
+    similar = [source for source in train if _start(source[1]) in starts]
+    by_whole = defaultdict(list)
+    for source in similar if has_val_parts else filter(_is_part, similar):
+        by_whole[os.path.basename(whole_name(_name(source)))].append(source)
+    # One pair for each source comes first, since a single source may have more parts than can be searched.
+    pairs = defaultdict(list)
+    for other in val if by_whole else ():
+        whole = whole_name(_name(other))
+        if alike := by_whole.get(os.path.basename(whole)):
+            pairs[whole].append((alike, other))
+    for turn in itertools.zip_longest(*pairs.values()):
+        for alike, other in filter(None, turn):
+            nearest = min(alike, key=functools.partial(_distance, other))
+            if _is_part(nearest) or _is_part(other):
+                yield nearest, other
+
+
+def _distance(one: Source, other: Source) -> tuple[int, int]:
+    """Order pictures by the last folders that their names share, then by the numbers of their parts."""
+    names = _name(one), _name(other)
+    backwards = [reversed(whole_name(name).split("/")) for name in names]
+    shared = sum(1 for _ in itertools.takewhile(bool, map(operator.eq, *backwards)))
+    return -shared, abs(part_number(names[0]) - part_number(names[1]))
+
+
+def _frame(source: Source, like: str = "") -> str:
+    """Return the path of an image; for a clip the frame with the name of the file ``like``, or else the middle one."""
+    clip = source[2]
+    if isinstance(clip, str):
+        return clip
+    wanted = whole_name(stem(os.path.basename(like)))
+    named = (at for at, file in enumerate(clip.files) if whole_name(stem(file)) == wanted)
+    return clip.path(next(named, len(clip.files) // 2))
+
+
+def _overlap(small: Frame, large: Frame, *, is_jpeg: bool) -> bool:
+    """Return whether a picture lies within a larger one, or overlaps a picture of its own size."""
+    if small.shape[2] != large.shape[2] or small.shape[0] > large.shape[0] or small.shape[1] > large.shape[1]:
+        return False
+    is_within = small.shape != large.shape
+    height, width = small.shape[:2]
+    side = max(SMALLEST_PROBE, min(height, width) // 8)
+    probe = (height, width) if is_within else (min(side, height), min(side, width))
+    plane = large[..., 0].astype(np.float32)
+    for top, left in itertools.product({0, height - probe[0]}, {0, width - probe[1]}):  # the corners
+        corner = small[top : top + probe[0], left : left + probe[1], 0].astype(np.float32)
+        _, _, (x, y), _ = cv2.minMaxLoc(cv2.matchTemplate(plane, corner, cv2.TM_SQDIFF))
+        down, right = y - top, x - left  # where the small picture begins in the large one
+        in_large = large[max(0, down) : down + height, max(0, right) : right + width]
+        in_small = small[max(0, -down) :, max(0, -right) :][: in_large.shape[0], : in_large.shape[1]]
+        contrast = float(in_large.std(axis=(0, 1)).mean())
+        error = float(np.abs(in_large.astype(np.float32) - in_small).mean())
+        # A tiny overlap may be equal by chance, and so may one of a single colour.
+        is_large_enough = in_large.size * 16 >= small.size
+        if is_large_enough and contrast > 0 and error <= (JPEG_ERROR * contrast if is_jpeg and is_within else 0):
+            return True
+    return False

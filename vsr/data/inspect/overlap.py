@@ -15,13 +15,12 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from vsr.data.file_list import file_list
-from vsr.data.files.array_parts import glimpse
-from vsr.data.files.images import Storage
 from vsr.data.files.index import Index, index_of, indexes_of, parts_of
 from vsr.data.files.listing import facts_of, without_garbage_collection
 from vsr.data.files.picture_files import RGB_BYTES
 from vsr.data.files.roots import Clip, stem
-from vsr.data.inspect.part_overlap import Source, shared_part
+from vsr.data.files.storage import Storage, glimpse
+from vsr.data.inspect.copies import Source, shared_part
 from vsr.data.inventory import Content
 from vsr.interfaces import DataSet, with_defaults
 from vsr.media.array_files import ARRAY_SUFFIXES

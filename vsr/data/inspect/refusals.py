@@ -11,11 +11,11 @@ from vsr.config.findings import found
 from vsr.config.sections.datasets import validation_keys
 from vsr.config.traits import keys_that_decide
 from vsr.data.build import dataset_of
-from vsr.data.files.array_parts import glimpse
 from vsr.data.files.index import index_of, indexes_of, parts_of
+from vsr.data.files.storage import glimpse
 from vsr.data.fingerprint import has_deep_gt
 from vsr.data.inspect.overlap import shared_frames
-from vsr.data.inspect.pairing.misnamed import is_at, lq_among
+from vsr.data.inspect.pairing.bad_truth import is_at, lq_among
 from vsr.data.inspect.pairing.report import check_pairs
 from vsr.interfaces import EvaluationSet, with_defaults
 from vsr.media.images import Frame
@@ -104,7 +104,7 @@ def _own_lq(options: Options, key: str, sets: Sets) -> None:
     is_ours = options.network_g.type in NETWORKS.table and options.model_type in MODELS.table
     if options.scale != 1 or not is_ours:
         return
-    from vsr.data.inspect.pairing.own_lq import OWN_LQ, has_own_lq
+    from vsr.data.inspect.pairing.bad_truth import OWN_LQ, has_own_lq
 
     if has_own_lq(options, key, sets[key]):
         advice = "Let dataroot_lq name the degraded files, or replace it by degradations"
@@ -117,7 +117,7 @@ def _pairs(options: Options, key: str, sets: Sets) -> None:
 
 def _clean_truth(options: Options, key: str, sets: Sets) -> None:
     if key == "train" and options.scale == 1:
-        from vsr.data.inspect.pairing.noisy_truth import noisy_truth
+        from vsr.data.inspect.pairing.bad_truth import noisy_truth
 
         if text := on_rank_0(lambda: noisy_truth(options, key, sets[key])):
             found("noisy_gt", f"datasets.train: {text}")

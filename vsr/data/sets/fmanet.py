@@ -7,7 +7,6 @@ from typing import Any, Literal
 import numpy as np
 
 from vsr.data.augment import Flips, GtSize, Planes, Region, draw_flips
-from vsr.data.channels import as_rgb8
 from vsr.data.files.clips import ClipSet, Deinterlace
 from vsr.data.files.extras import ExtraOption
 from vsr.data.files.index import ClipPair
@@ -17,6 +16,7 @@ from vsr.data.sets.reds import PARTITIONS, reds_clips
 from vsr.data.sets.train_clips import TrainClips
 from vsr.data.sets.video import VideoTestDataset
 from vsr.data.worker_status import prefixed
+from vsr.media.images import as_rgb8
 from vsr.media.optical_flow import dis_flow
 from vsr.registry import DATASETS
 

@@ -14,13 +14,13 @@ import numpy as np
 import numpy.typing as npt
 
 from vsr.data.checks import check_at_least, check_seed
-from vsr.data.files.images import DiskStorage
 from vsr.data.files.index import Index
 from vsr.data.files.pairs import PairReader
 from vsr.data.files.roots import existing
+from vsr.data.files.storage import DiskStorage
 from vsr.data.sample_arrays import Item, SampleArrays, index_and_draw
 from vsr.data.sets.base import ArraySet
-from vsr.data.sets.prediction_lists import PARTITIONS
+from vsr.data.sets.prediction_clips import PARTITIONS
 from vsr.media.array_files import map_npy
 from vsr.registry import DATASETS
 from vsr.utils.records import names_ahead

@@ -20,8 +20,7 @@ from vsr.data.augment import (
     draw_stereo_regions,
 )
 from vsr.data.checks import check_roots, check_seed
-from vsr.data.degradations.pipeline import Degraded
-from vsr.data.degradations.stereo import StereoDegradations
+from vsr.data.degradations.pipeline import Degraded, StereoDegradations
 from vsr.data.files.disparity import find_disparities, read_disparity
 from vsr.data.files.extra_files import Extra, ExtraRoot
 from vsr.data.files.extras import ExtraOption, Extras
@@ -29,9 +28,8 @@ from vsr.data.files.pairs import Pair, PairReader
 from vsr.data.files.picture_files import FLOAT_BYTES
 from vsr.data.files.reading import require_rgb
 from vsr.data.files.roots import Clip, stem
-from vsr.data.files.stereo_packing import FramePacking, PackedViews
-from vsr.data.files.stereo_pairs import index_of_views
-from vsr.data.files.video_images import open_image_storage
+from vsr.data.files.stereo_pairs import FramePacking, PackedViews, index_of_views
+from vsr.data.files.storage import open_image_storage
 from vsr.data.sample_arrays import Item, SampleArrays, index_and_draw, joined_views, stacked
 from vsr.data.sets.base import CHECKED_AT_START, IndexedSet, lq_root
 from vsr.data.worker_status import naming

@@ -13,10 +13,8 @@ import numpy.typing as npt
 
 from vsr.config.findings import found
 from vsr.data.augment import Flips, Flow, Planes, Region, draw_flips, draw_region
-from vsr.data.channels import OPENCV_CHANNELS, in_groups
 from vsr.data.checks import check_at_least, check_prob, check_range
-from vsr.data.degradations.pipeline import Degradations, named_generator
-from vsr.data.degradations.spread import spread_draws
+from vsr.data.degradations.pipeline import Degradations, named_generator, spread_draws
 from vsr.data.files.extra_files import Extra
 from vsr.data.files.extras import DRAWN_BYTES, ExtraOption, check_one_source
 from vsr.data.files.pairs import Pair
@@ -25,6 +23,7 @@ from vsr.data.sets.base import IndexedSet
 from vsr.data.sets.paired_image import PairedImageDataset
 from vsr.data.sets.train_clips import check_window
 from vsr.data.worker_status import naming
+from vsr.media.images import OPENCV_CHANNELS, in_groups
 from vsr.registry import DATASETS
 
 Rng = np.random.Generator

@@ -1,25 +1,50 @@
-"""Find the clips of one partition of a data set for prediction, and the frames that it uses."""
+"""Find the clips of one partition of a data set for prediction, and the frames that it uses.
 
+The clips are split into train, val and test by csv lists, by people, or by a hash of their names.
+"""
+
+import csv
+import difflib
+import hashlib
+import io
+import itertools
 import logging
 import os
+import re
 import sys
-from collections.abc import Sequence
+import unicodedata
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Literal, NamedTuple
+from typing import Literal, NamedTuple, TypeAlias
 
-from vsr.data.files.images import RootStorage
+from vsr.data.files.clip_selection import note_early_ends, require_used, used_range
 from vsr.data.files.listing import without_garbage_collection
-from vsr.data.files.names import each_once, gap_lines, gaps, log_left_out
+from vsr.data.files.name_lists import Row, clips_in_lines, read_rows
+from vsr.data.files.names import check_listable, each_once, gap_lines, gaps, log_left_out, match_names
+from vsr.data.files.part_names import whole_name
 from vsr.data.files.problems import report, reported
 from vsr.data.files.roots import Clip, existing
-from vsr.data.files.short_clips import note_early_ends, require_used, used_range
+from vsr.data.files.storage import RootStorage
 from vsr.data.files.video_cache import frames_of_video, list_frames, reserve_videos
-from vsr.data.sets.prediction_lists import PARTITIONS, Naming, list_name, named_once, read_list, split_by_hash
+from vsr.utils.files import atomic_write, read_text
+from vsr.utils.log_names import to_cell
+from vsr.utils.text import natural_key
 
 log = logging.getLogger(__name__)
 
 MANY_VIDEOS = 100  # number of videos above which the log recommends preparing the frames
+
+
+PARTITIONS = ("train", "val", "test")
+SHARES = {"train": 0.8, "val": 0.1, "test": 0.1}
+SPLIT_SEED = 0  # constant, so that clips stay in their partition
+
+_HEADINGS = {"clip", "clips", "file", "filename", "folder", "id", "name", "path", "video", "video_id"}
+_CAMERA = re.compile(r"_\([A-Z]+\d+\)$")
+
+Naming: TypeAlias = Callable[[str], str]
+Split: TypeAlias = Callable[[Sequence[str]], Mapping[str, Sequence[str]]]
 
 
 class Layout(NamedTuple):
@@ -159,3 +184,181 @@ def _as_written(root: str) -> str:
         return root
     alike = [other for other in path.parent.iterdir() if other.name.lower() == path.name.lower()]
     return str(alike[0]) if len(alike) == 1 else root
+
+
+def list_name(partition: str) -> str:
+    return f"{partition}_list.csv"
+
+
+# --- names ---------------------------------------------------------------------------------------
+
+
+def charades_name(name: str) -> str:
+    """Return a clip's name in lists and keys, in composed Unicode form, since systems differ in this."""
+    return unicodedata.normalize("NFC", name.replace("\\", "/").strip("/"))
+
+
+def humaneva_name(name: str) -> str:
+    """Return 'S1_Box_1_(C1)' for itself, for S1/Box_1_(C1) and for S1/Image_Data/Box_1_(C1), the official layout."""
+    return "_".join(part for part in charades_name(name).split("/") if part.lower() != "image_data")
+
+
+def is_background(name: str) -> bool:
+    """Return whether a clip of HumanEva, named by ``humaneva_name``, shows only the empty room."""
+    return "background" in name.lower().split("_")
+
+
+# --- splits --------------------------------------------------------------------------------------
+
+
+def hash_partition(name: str) -> str:
+    """Return the partition of a clip, depending only on its name: 80 % train, 10 % val, 10 % test."""
+    at = _hash_fraction(whole_name(name))  # the sub-images of a clip stay together
+    if at < SHARES["train"]:
+        return "train"
+    return "val" if at < SHARES["train"] + SHARES["val"] else "test"
+
+
+def split_by_hash(names: Sequence[str]) -> dict[str, list[str]]:
+    """Split clips so that each partition assignment is independent of the other clips."""
+    parts: dict[str, list[str]] = {partition: [] for partition in PARTITIONS}
+    for name in names:
+        parts[hash_partition(name)].append(name)
+    return parts
+
+
+def split_by_scene(names: Sequence[str]) -> dict[str, list[str]]:
+    """Split HumanEva, keeping the cameras of a scene together; with three or more scenes no partition is empty."""
+    names = [name for name in names if not is_background(name)]
+    scenes: dict[str, list[str]] = {}
+    for name in names:
+        scenes.setdefault(_CAMERA.sub("", whole_name(name)), []).append(name)
+    order = sorted(scenes, key=lambda scene: (_hash_fraction(scene), scene))
+    held_out = max(1, round(SHARES["val"] * len(order))) if len(order) >= 3 else 0
+    chosen = {"val": order[:held_out], "test": order[held_out : 2 * held_out], "train": order[2 * held_out :]}
+    members = {partition: {name for scene in chosen[partition] for name in scenes[scene]} for partition in PARTITIONS}
+    return {partition: [name for name in names if name in members[partition]] for partition in PARTITIONS}
+
+
+def split_by_people(names: Sequence[str], *, train: Mapping[str, str], test: Collection[str]) -> dict[str, list[str]]:
+    """Split Charades as its authors do, who keep people apart. A tenth of the people of their training validate.
+
+    Args:
+        train: The person in each clip of the official training list.
+        test: The clips of the official test list.
+    """
+    people = sorted(set(train.values()), key=lambda person: (_hash_fraction(person), person))
+    held_out = set(people[: max(1, round(SHARES["val"] * len(people)))] if len(people) > 1 else ())
+    partition_of = {clip: "val" if person in held_out else "train" for clip, person in train.items()}
+    partition_of |= dict.fromkeys(test, "test")
+    return {part: [name for name in names if partition_of.get(whole_name(name)) == part] for part in PARTITIONS}
+
+
+def read_people(file: Path) -> dict[str, str]:
+    """Return the person in each clip of an official list of Charades."""
+    rows = csv.DictReader(io.StringIO(read_text(file)))
+    if not {"id", "subject"} <= set(rows.fieldnames or ()):
+        raise ValueError(f"{file}: expected the columns id and subject, got {rows.fieldnames}. Download it again.")
+    return {charades_name(row["id"]): row["subject"] for row in rows}
+
+
+def _hash_fraction(name: str) -> float:
+    """Return a number in [0, 1) that only depends on the name and SPLIT_SEED."""
+    return int.from_bytes(hashlib.sha256(f"{SPLIT_SEED}:{name}".encode()).digest()[:6], "big") / 2**48
+
+
+# --- lists ---------------------------------------------------------------------------------------
+
+
+def read_list(file: Path, known: Collection[str], naming: Naming, *, root: str | Path) -> list[str]:
+    """Read the names of clips from the first column of a csv file, with or without a header and video suffixes.
+
+    Each must be there once, and be among the ``known`` clips in ``root`` after ``naming`` has normalised it.
+    """
+    names = _names_in(file, known, naming, root=root)
+    if not names:
+        raise ValueError(f"{file}: expected the name of a clip per line, got none.")
+    return names
+
+
+def settle_lists(folder: Path, known: Collection[str], naming: Naming, split: Split, *, dry_run: bool) -> list[str]:
+    """Check the lists in a folder, or write those of ``split`` if there are none; return a line about each.
+
+    The checks are those of ``read_list``, that all lists exist, and that no clip is in two of them.
+    """
+    check_listable(known, folder)
+    made = split(sorted(known, key=natural_key))
+    files = {partition: folder / list_name(partition) for partition in PARTITIONS}
+    parts = {name: _names_in(file, known, naming, root=folder) for name, file in files.items() if file.is_file()}
+    _check_disjoint(parts, files)
+    own = all(parts[partition] == made[partition] for partition in parts)  # vsr wrote them, but was interrupted
+    if not own and len(parts) < len(PARTITIONS):
+        lost = next(file for partition, file in files.items() if partition not in parts)
+        raise ValueError(f"{lost}: expected this list beside {list_name(next(iter(parts)))}, got none. Add it.")
+    if own and not dry_run:
+        folder.mkdir(parents=True, exist_ok=True)
+        for partition, file in files.items():
+            if parts.get(partition) != made[partition]:
+                with atomic_write(file, "w") as target:
+                    csv.writer(target, lineterminator="\n").writerows(
+                        [["clip"], *([to_cell(n)] for n in made[partition])]
+                    )
+    shown = made if own else parts
+    left = len(known) - sum(map(len, shown.values()))
+    return [
+        *(f"{files[partition]}: {len(shown[partition])} clips" for partition in PARTITIONS),
+        *([f"{left} clips are in no list and ignored; delete the three lists to create new ones"] if left else []),
+    ]
+
+
+def _names_in(file: Path, known: Collection[str], naming: Naming, *, root: str | Path) -> list[str]:
+    text = read_text(file)
+    lines = text.split("\n")
+
+    def first_names(rows: Sequence[Row]) -> list[str]:
+        return match_names([naming(row.cells[0]) for row in rows], known)
+
+    rows = read_rows(file, text, lambda rows: sum(name in known for name in first_names(rows)))
+    rows = [row for row in rows if row.cells[0]]
+    cells = [(row.line, row.cells[0]) for row in rows]
+    found = first_names(rows)
+    # names with commas, and BasicSR's 'clip n (h,w,c)', span several cells
+    rest = [at for at, name in enumerate(found) if name not in known]
+    whole = clips_in_lines(str(file), [(cells[at][0], lines[cells[at][0] - 1].strip()) for at in rest], known)
+    for at, name in zip(rest, whole, strict=True):
+        found[at] = name or found[at]
+    names: dict[str, int] = {}
+    for number, ((line, cell), name) in enumerate(zip(cells, found, strict=True)):
+        if name in names:
+            raise ValueError(
+                f"{file}:{line}: expected each clip once, got '{cell}', as in line {names[name]}. Remove it."
+            )
+        if name in known:
+            names[name] = line
+        elif number or cell.lower() not in _HEADINGS:
+            close = difflib.get_close_matches(name, list(known), n=1, cutoff=0.5)
+            hint = f" Did you mean '{close[0]}'?" if close else ""
+            raise ValueError(
+                f"{file}:{line}: expected a clip of {root}, got '{cell}'.{hint} Add the clip or remove the line."
+            )
+    return list(names)
+
+
+def _check_disjoint(parts: Mapping[str, Sequence[str]], files: Mapping[str, Path]) -> None:
+    for one, other in itertools.combinations(parts, 2):
+        if shared := sorted(set(parts[one]) & set(parts[other])):
+            raise ValueError(
+                f"{files[other]}: expected clips that are not in {files[one].name}, but they share {len(shared)}, "
+                f"such as '{shared[0]}'. Remove them from one of the lists."
+            )
+
+
+def named_once(names: Iterable[str], naming: Naming, *, root: str | Path) -> dict[str, str]:
+    """Return the found names by their normalised names; raise ValueError if two are equal."""
+    found: dict[str, str] = {}
+    for name in names:
+        own = naming(name)
+        if own in found:
+            raise ValueError(f"{root}: expected one clip named '{own}', got {found[own]} and {name}. Rename one.")
+        found[own] = name
+    return found

@@ -8,9 +8,7 @@ from typing import Any, Literal
 from vsr.data.files.clips import Deinterlace
 from vsr.data.files.extra_files import ExtraRoot
 from vsr.data.files.extras import ExtraOption, Extras
-from vsr.data.files.folder_search import walk
-from vsr.data.files.folders import Skipped, kind_of, unpack_hint
-from vsr.data.files.images import DiskStorage, open_storage
+from vsr.data.files.folders import Skipped, kind_of, unpack_hint, walk
 from vsr.data.files.index import Index, Pictures, Side
 from vsr.data.files.listing import even_if_own
 from vsr.data.files.name_lists import check_suffixes_listed, read_image_list
@@ -18,6 +16,7 @@ from vsr.data.files.names import first_duplicate, log_left_out, pick
 from vsr.data.files.pairs import PairReader
 from vsr.data.files.reading import require_rgb
 from vsr.data.files.roots import Clip, existing, in_order, stem
+from vsr.data.files.storage import DiskStorage, open_storage
 from vsr.data.files.video_cache import frames_of_video, reserve_videos
 from vsr.data.grey import studio_luma_array
 from vsr.data.sample_arrays import Item, SampleArrays, copied, index_and_draw

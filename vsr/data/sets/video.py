@@ -61,7 +61,7 @@ class TestClips(IndexedSet):
         # A name seeds the degradations of a clip: its own, or the one that spread_degradations gives it.
         self._seed_names = {}
         if spread:
-            from vsr.data.degradations.spread import spread_draws
+            from vsr.data.degradations.pipeline import spread_draws
 
             self._seed_names = spread_draws(degradations, self.clip_names)
         self.flows = open_flows(dataroot_flow, clips)

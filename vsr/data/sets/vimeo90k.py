@@ -11,7 +11,7 @@ import numpy as np
 
 from vsr.config import findings
 from vsr.data.augment import GtSize
-from vsr.data.files.clip_selection import Partition
+from vsr.data.files.clip_selection import NAMED, Partition
 from vsr.data.files.clips import ClipSet
 from vsr.data.files.extras import ExtraOption
 from vsr.data.files.index import ClipPair
@@ -19,7 +19,6 @@ from vsr.data.files.name_lists import list_lines
 from vsr.data.files.part_names import whole_name
 from vsr.data.files.problems import report
 from vsr.data.files.roots import Roots, existing, list_roots, pair_roots
-from vsr.data.files.short_clips import NAMED
 from vsr.data.sample_arrays import FLOW_BYTES, Item, SampleArrays, copied
 from vsr.data.sets.base import build_degradations, lq_root
 from vsr.data.sets.train_clips import TrainClips

@@ -13,15 +13,14 @@ from vsr import interfaces
 from vsr.config import DatasetOptions, Options
 from vsr.config.sections.datasets import validation_keys
 from vsr.data.build import dataset_of
-from vsr.data.files.array_parts import middle
 from vsr.data.files.clips import clips_of
 from vsr.data.files.picture_files import FLOAT_BYTES, Source
 from vsr.data.files.reading import Reading
-from vsr.data.fingerprint import fingerprint
+from vsr.data.files.storage import middle
+from vsr.data.fingerprint import Sources, fingerprint, sources_of
 from vsr.data.grey import GreyDataset
 from vsr.data.loading.loader import build_val_loader, share_of
 from vsr.data.loading.workers import WatchedLoader
-from vsr.data.sources import Sources, sources_of
 from vsr.engine.evaluation.picture_sizes import check_picture_sizes
 from vsr.engine.evaluation.progress import SetProgress
 from vsr.engine.guards.stopping import StopRequest

@@ -57,7 +57,7 @@ class Phase:
         dataset = dataset_of(options, "train", section)
         if self.crop is None:
             return dataset
-        from vsr.data.cropped import CroppedDataset  # few runs need it
+        from vsr.data.wrappers import CroppedDataset  # few runs need it
 
         return CroppedDataset(dataset, self.crop, options.scale, options.manual_seed)
 

@@ -5,9 +5,9 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
-from vsr.data.files.images import Storage
 from vsr.data.files.roots import Clip, absolute, holds_lmdb, list_roots
 from vsr.data.files.shots import Shot
+from vsr.data.files.storage import Storage
 from vsr.data.files.video_decoding import video_pictures
 from vsr.data.inspect.pairing.roles import TRAIN
 from vsr.media.images import Frame

@@ -10,12 +10,11 @@ from typing import NamedTuple
 
 import cv2
 
-from vsr.data.files.folder_search import walk
-from vsr.data.files.folders import noted
-from vsr.data.files.images import Storage
+from vsr.data.files.folders import noted, walk
 from vsr.data.files.part_names import whole_name
 from vsr.data.files.roots import absolute, holds_lmdb, in_order, stem
 from vsr.data.files.scenes import scene_ranges
+from vsr.data.files.storage import Storage
 from vsr.data.inspect.pairing.roles import pairs_among
 from vsr.media.reader import estimated_frames
 from vsr.tools.new_recipe.parts import Part

@@ -13,8 +13,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path, PurePath
 from typing import NamedTuple
 
-from vsr.data.files.folder_search import walk
-from vsr.data.files.folders import Skipped, noted
+from vsr.data.files.folders import Skipped, noted, walk
 from vsr.data.files.roots import absolute, holds_lmdb, in_order
 from vsr.data.inspect.pairing.roles import (
     GT,

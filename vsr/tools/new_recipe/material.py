@@ -11,13 +11,13 @@ from typing import Any
 
 from vsr.data.augment import Region
 from vsr.data.files.clip_selection import FoundClips
-from vsr.data.files.images import RootStorage, Storage
 from vsr.data.files.name_lists import check_list_names, list_lines
 from vsr.data.files.names import first_duplicate, gaps
 from vsr.data.files.reading import Reading
 from vsr.data.files.roots import Clip, Roots, absolute, existing, holds_lmdb, pair_roots
 from vsr.data.files.scenes import doubtful_times, scene_ranges
 from vsr.data.files.shots import Shot, check_unchanged, read_shots
+from vsr.data.files.storage import RootStorage, Storage
 from vsr.data.files.video_cache import BYTES_A_DEEP_PIXEL, BYTES_A_PIXEL, video_length
 from vsr.data.inspect.pairing.roles import TEST, VAL, pairs_among
 from vsr.media.arrays import Axes

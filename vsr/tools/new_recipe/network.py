@@ -9,7 +9,7 @@ import torch.nn.functional as F
 from torch import Tensor, nn
 
 from vsr.archs.lkvsr import contrast
-from vsr.data.inspect.pairing.geometry import levels
+from vsr.data.inspect.pairing.fitting import levels
 from vsr.inference.complexity import allocated_by
 from vsr.inference.descriptor import has_default
 from vsr.inference.inputs import frames_first

@@ -11,7 +11,7 @@ import yaml
 
 from vsr.data.degradations.pipeline import Degradations
 from vsr.data.files.roots import Clip, absolute
-from vsr.data.inspect.pairing.noisy_truth import reduced
+from vsr.data.inspect.pairing.bad_truth import reduced
 from vsr.data.inspect.pairing.roles import TEST, TRAIN, VAL
 from vsr.media.arrays import ArrayRules, to_unit_range
 from vsr.media.images import Frame

@@ -5,9 +5,8 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from pathlib import Path
 
 from vsr.data.files.affixes import several_lq
-from vsr.data.files.names import paired_names
+from vsr.data.files.names import keyed_as, paired_names, spelled_as
 from vsr.data.files.roots import absolute, stem
-from vsr.data.files.spelling import keyed_as, spelled_as
 from vsr.tools.new_recipe.parts import Part
 
 

@@ -9,8 +9,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from vsr.data.files.folder_search import walk
-from vsr.data.files.folders import is_litter, kind_of, noted
+from vsr.data.files.folders import is_litter, kind_of, noted, walk
 from vsr.data.files.roots import absolute, holds_lmdb, in_order
 from vsr.data.inspect.pairing.roles import TEST, TRAIN, VAL, role_of
 from vsr.tools.new_recipe.left_out import LeftOut

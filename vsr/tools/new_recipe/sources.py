@@ -8,7 +8,7 @@ from vsr.data.files.part_names import source_name, whole_name
 from vsr.data.files.roots import stem
 from vsr.tools.new_recipe.items import Item, Material
 from vsr.tools.new_recipe.kinds import is_sub_image
-from vsr.tools.prepare.stereo_patches import PATCH
+from vsr.tools.prepare.stereo_sets import PATCH
 
 _OWN_VALIDATION = "Move them into a folder train, and put other pictures into a folder val beside it"
 

@@ -8,8 +8,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from vsr.config.schema import ArrayOptions
-from vsr.data.files.folder_search import ArraySearch, walk
-from vsr.data.files.folders import noted
+from vsr.data.files.folders import ArraySearch, noted, walk
 from vsr.data.files.picture_files import holds_array
 from vsr.data.files.reading import Reading
 from vsr.media.array_files import ARRAY_SUFFIXES

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 import numpy as np
 
 from vsr.config.schema import ArrayOptions
-from vsr.data.inspect.pairing.noisy_truth import noise_level
+from vsr.data.inspect.pairing.bad_truth import noise_level
 from vsr.media.array_files import ARRAY_SUFFIXES
 from vsr.media.arrays import Axes
 from vsr.media.images import Frame

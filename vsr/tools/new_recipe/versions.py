@@ -9,10 +9,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from vsr.data.files.folder_search import walk
-from vsr.data.files.folders import noted
-from vsr.data.files.images import Storage
+from vsr.data.files.folders import noted, walk
 from vsr.data.files.roots import absolute, stem
+from vsr.data.files.storage import Storage
 from vsr.data.inspect.pairing.roles import GT, role_of
 from vsr.media.reader import estimated_frames, read_pictures
 from vsr.tools.new_recipe.branches import (

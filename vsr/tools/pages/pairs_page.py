@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from vsr.data.inspect.pairing.aligned import REJECTED_FOLDER, AlignedShot, Example, Fit
-from vsr.data.inspect.pairing.geometry import resized, within
+from vsr.data.inspect.pairing.fitting import resized, within
 from vsr.media.images import read_image, to_8_bits
 from vsr.reports.pages.report_page import write_html
 from vsr.reports.pages.slider import Figure, Layer

@@ -6,19 +6,22 @@
 Charades: Sigurdsson et al., Hollywood in Homes, ECCV 2016. HumanEva: Sigal et al., IJCV 87, 2010.
 """
 
+import contextlib
 import functools
 import logging
+import statistics
 import tempfile
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path, PurePosixPath
-from typing import Any
+from typing import Any, NamedTuple
 
-from vsr.data.files.folder_search import walk
-from vsr.data.files.folders import SYSTEM_FOLDERS, Skipped, unpack_hint
+import cv2
+
+from vsr.data.files.folders import SYSTEM_FOLDERS, Skipped, unpack_hint, walk
 from vsr.data.files.roots import absolute, existing, stem
-from vsr.data.files.video_decoding import LOST_FRAMES, open_video
-from vsr.data.sets.prediction_lists import (
+from vsr.data.files.video_decoding import LOST_FRAMES, decode_video, open_video
+from vsr.data.sets.prediction_clips import (
     PARTITIONS,
     Split,
     charades_name,
@@ -32,14 +35,13 @@ from vsr.data.sets.prediction_lists import (
     split_by_people,
     split_by_scene,
 )
-from vsr.media.images import IMAGE_SUFFIXES, VIDEO_SUFFIXES
+from vsr.media.images import IMAGE_SUFFIXES, VIDEO_SUFFIXES, Frame, read_image
 from vsr.media.photo_files import check_quality
 from vsr.processes import logs
-from vsr.tools.prepare.clip_frames import UNPACKED, ClipJob, Need, mean_need
 from vsr.tools.prepare.jobs import images_in, remove_all, run_jobs, target_folder
 from vsr.utils.archives import safe_unpack
-from vsr.utils.disk_space import announce_need, spread
-from vsr.utils.files import read_text
+from vsr.utils.disk_space import announce_need, in_blocks, spread
+from vsr.utils.files import flush_file, link_or_copy, read_text, temporary_beside, way_to
 from vsr.utils.provenance import FOLDER_RECORD
 from vsr.utils.text import amount, natural_key
 from vsr.utils.trash import remove_tree
@@ -51,6 +53,9 @@ SAMPLES = 12  # clips from which the size of all is estimated
 RECIPE_SIZE = 64  # the recipes for prediction reduce the frames to 64x64
 OFFICIAL_LISTS = ("Charades_v1_train.csv", "Charades_v1_test.csv")  # in Charades.zip; they name the people
 SettleLists = Callable[..., list[str]]  # ``settle_lists`` with the folder and the rules of a data set
+
+
+UNPACKED = ".unpacked"  # in the output folder: unpacked files that are not converted yet
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -159,6 +164,75 @@ def _unpack_clips(archive: Path, clips: Collection[str], folder: Path) -> None:
         return name in clips or name.rpartition("/")[0] in clips
 
     safe_unpack(archive, folder, wanted=wanted, max_members=MAX_FILES, announce=False)
+
+
+class Need(NamedTuple):
+    """What a clip takes on a disk."""
+
+    bytes: float
+    files: float
+
+
+@dataclass(frozen=True)
+class ClipJob:
+    """A clip to create.
+
+    Args:
+        source: A video, or a folder of frames. Frames that keep their size are moved if vsr has unpacked them, and
+            otherwise linked.
+        target: The folder of the clip.
+        digits: The number of digits in the names of a video's frames.
+        quality: The JPEG quality.
+        size: The shorter side to which larger frames are reduced; None: they keep their size.
+    """
+
+    source: Path
+    target: Path
+    digits: int
+    quality: int
+    size: int | None = None
+
+    def run(self) -> None:
+        if not self.source.is_dir():
+            change = functools.partial(reduced, size=self.size)
+            decode_video(
+                self.source, self.target, digits=self.digits, suffix=".jpg", quality=self.quality, threads=1,
+                change=change,
+            )  # fmt: skip
+        elif self.size is not None:
+            self._reduce_frames()
+        elif UNPACKED in self.source.parts:
+            self.source.rename(self.target)
+        else:
+            self.target.unlink(missing_ok=True)  # a broken link
+            link_or_copy(self.target, way_to(self.source, self.target.parent))
+
+    def _reduce_frames(self) -> None:
+        """Write smaller copies of the frames into a folder that appears when it is complete."""
+        partial = temporary_beside(self.target)
+        remove_tree(partial, ignore_errors=True)  # left by a killed process
+        partial.mkdir()
+        for name in images_in(self.source):
+            (partial / f"{stem(name)}.jpg").write_bytes(self._as_jpeg(self._read(name)))
+        for file in partial.iterdir():
+            flush_file(file)
+        partial.rename(self.target)
+
+    def _read(self, name: str) -> Frame:
+        frame: Frame = cv2.cvtColor(read_image(self.source / name), cv2.COLOR_RGB2BGR)  # type: ignore[assignment]
+        return frame
+
+    def _as_jpeg(self, frame: Frame) -> bytes:
+        return cv2.imencode(".jpg", reduced(frame, self.size), [cv2.IMWRITE_JPEG_QUALITY, self.quality])[1].tobytes()
+
+    def estimate(self) -> Need:
+        """Return the space that the frames will take, judged by the first one."""
+        if not self.source.is_dir():
+            with open_video(self.source) as (frames, count):
+                first = next(frames, None)
+            return Need(0, 0) if first is None else Need(count * in_blocks(len(self._as_jpeg(first))), count)
+        names = images_in(self.source)
+        return Need(len(names) * in_blocks(len(self._as_jpeg(self._read(names[0])))), len(names))
 
 
 # --- the size of the frames ----------------------------------------------------------------------
@@ -300,3 +374,22 @@ def _finish(target: Path, known: Collection[str], lists: SettleLists, settings: 
             f"(the longest has {max(counts)}): data sets skip clips with fewer than input_size x frame_interval + 1"
         )
     return lines
+
+
+def reduced(frame: Frame, size: int | None) -> Frame:
+    """Return a frame with ``size`` as its shorter side, unless it is smaller; by area, as the data sets resize."""
+    height, width = frame.shape[:2]
+    if size is None or min(height, width) <= size:
+        return frame
+    factor = size / min(height, width)
+    sides = round(width * factor), round(height * factor)
+    return cv2.resize(frame, sides, interpolation=cv2.INTER_AREA)  # type: ignore[return-value]
+
+
+def mean_need(jobs: Sequence[ClipJob]) -> Need:
+    """Return the mean space that these clips will take."""
+    needs = []
+    for job in jobs:
+        with contextlib.suppress(ValueError, OSError):  # the job reports a damaged clip, after it has done the others
+            needs.append(job.estimate())
+    return Need(*map(statistics.fmean, zip(*needs or [Need(0, 0)], strict=True)))

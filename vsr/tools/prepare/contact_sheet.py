@@ -9,12 +9,11 @@ import cv2
 import numpy as np
 
 from vsr.data.augment import Planes, Region
-from vsr.data.channels import as_rgb8
 from vsr.data.degradations.pipeline import Degradations
 from vsr.data.files.clips import ClipSet
 from vsr.data.files.roots import absolute
 from vsr.data.sets.train_clips import affecting_frames
-from vsr.media.images import Array, Frame, read_image
+from vsr.media.images import Array, Frame, as_rgb8, read_image
 
 Stages = Sequence[Mapping[str, Any]]
 

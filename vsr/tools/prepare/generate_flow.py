@@ -11,19 +11,17 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from vsr.data.augment import Flow
-from vsr.data.channels import as_rgb8
 from vsr.data.files.flow import default_flow_root, flow_name, flow_pairs, read_flow, write_flow
-from vsr.data.files.images import Storage, open_storage
 from vsr.data.files.names import first_duplicate
 from vsr.data.files.reading import reading_as
 from vsr.data.files.roots import Clip, existing, holds_lmdb, stem
+from vsr.data.files.storage import Storage, open_storage
 from vsr.data.files.video_cache import frames_of_video
 from vsr.data.worker_status import naming
-from vsr.media.images import Frame
+from vsr.media.images import Frame, as_rgb8
 from vsr.media.optical_flow import PRESETS, RAFT_ITERATIONS, dis_flow
 from vsr.registry import suggest
-from vsr.tools.prepare.estimates import no_room
-from vsr.tools.prepare.jobs import run_jobs, target_folder
+from vsr.tools.prepare.jobs import no_room, run_jobs, target_folder
 from vsr.utils.disk_space import announce_need
 from vsr.utils.files import sha256, way_to
 from vsr.utils.progress import Progress

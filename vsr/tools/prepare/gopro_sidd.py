@@ -21,7 +21,7 @@ import numpy as np
 import numpy.typing as npt
 
 from vsr.data.augment import Region
-from vsr.data.files.folder_search import walk
+from vsr.data.files.folders import walk
 from vsr.data.files.names import first_duplicate
 from vsr.data.files.roots import absolute, stem
 from vsr.media.images import image_size

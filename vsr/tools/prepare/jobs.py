@@ -1,4 +1,4 @@
-"""Shared code for preparing data: output folders, atomic files, work in several processes.
+"""What all commands that prepare data share: output folders, work in several processes, and estimates of disk space.
 
 The same command continues a killed run, with the same result as an uninterrupted one.
 """
@@ -13,6 +13,7 @@ import multiprocessing.connection
 import os
 import shutil
 import signal
+import statistics
 import threading
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ProcessPoolExecutor
@@ -25,8 +26,9 @@ import cv2
 
 from vsr.data.files.folders import is_litter
 from vsr.data.files.roots import absolute, in_order
-from vsr.media.images import IMAGE_SUFFIXES
-from vsr.utils.disk_space import lack_of_files
+from vsr.media.images import IMAGE_SUFFIXES, read_image
+from vsr.media.png_pixels import encode_png
+from vsr.utils.disk_space import BLOCK, announce_need, lack_of_files, spread
 from vsr.utils.files import DISK_FULL, way_to
 from vsr.utils.locks import LockedError, holding
 from vsr.utils.parallel_map import map_in
@@ -44,6 +46,11 @@ _METHODS = multiprocessing.get_all_start_methods()
 
 Job = TypeVar("Job")
 Result = TypeVar("Result")
+
+
+SAMPLES = 6
+SIDE = 512  # pixels: the middle of an image stands for all of it
+RAW_BYTES = 3  # of a pixel
 
 
 # --- the output folder ---------------------------------------------------------------------------
@@ -286,3 +293,34 @@ def _start_worker() -> None:
         os._exit(1)
 
     threading.Thread(target=watch, daemon=True).start()
+
+
+def announce_images(
+    target: Path, sources: Sequence[Path], *, images: int, pixels: int, lmdb: str | None = None
+) -> None:
+    """Log the space for PNG files that are cut or reduced from ``sources``, or for their LMDB in the encoding ``lmdb``.
+
+    Args:
+        images: The number of all new images.
+        pixels: The pixels of these files, in total.
+    """
+    per_pixel = RAW_BYTES if lmdb == "raw" else _png_bytes_per_pixel(sources)
+    unused_ends = images * BLOCK / 2
+    announce_need(target, pixels * per_pixel + unused_ends, f"all its {images:,} images", files=0 if lmdb else images)
+
+
+def no_room(folder: Path, needed: int, free: int, advice: str, what: str = "") -> OSError:
+    """Return the error for a job that cannot fit on its disk."""
+    text = f"{folder}: expected room for about {size_text(needed)}{what}, but {size_text(free)} are free. {advice}"
+    return OSError(errno.ENOSPC, text)
+
+
+def _png_bytes_per_pixel(sources: Sequence[Path]) -> float:
+    ratios = []
+    for source in spread(sources, SAMPLES):
+        with contextlib.suppress(ValueError, OSError):  # the job reports a damaged image, after it has done the others
+            image = read_image(source, most_bits=16)
+            top, left = (max(0, side - SIDE) // 2 for side in image.shape[:2])
+            middle = image[top : top + SIDE, left : left + SIDE]
+            ratios.append(len(encode_png(middle)) / (middle.shape[0] * middle.shape[1]))
+    return statistics.fmean(ratios or [RAW_BYTES])

@@ -13,14 +13,12 @@ import cv2
 import numpy as np
 
 from vsr.data.augment import Region
-from vsr.data.files.folder_search import walk
-from vsr.data.files.folders import Skipped, unpack_hint
+from vsr.data.files.folders import Skipped, unpack_hint, walk
 from vsr.data.files.listing import even_if_own
 from vsr.data.files.lmdb_encodings import TILE, encode
 from vsr.data.files.name_lists import read_any_list
-from vsr.data.files.names import check_template, first_duplicate, pick, same_names
+from vsr.data.files.names import check_template, first_duplicate, keyed_as, pick, same_names
 from vsr.data.files.roots import existing, holds_lmdb, in_order, stem
-from vsr.data.files.spelling import keyed_as
 from vsr.data.files.video_decoding import check_count, open_video
 from vsr.media.images import VIDEO_SUFFIXES, Frame, image_size, read_image
 from vsr.utils.frame_indices import spread

@@ -10,9 +10,9 @@ from functools import partial
 from pathlib import Path
 
 from vsr.data.files.folders import noted
-from vsr.data.files.images import Storage, open_storage
 from vsr.data.files.name_lists import check_list_names
 from vsr.data.files.roots import Clip, existing
+from vsr.data.files.storage import Storage, open_storage
 from vsr.data.files.video_decoding import COUNTED, check_count, open_video
 from vsr.utils.files import atomic_write
 from vsr.utils.parallel_map import map_files

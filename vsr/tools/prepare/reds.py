@@ -12,17 +12,19 @@ OUTPUT/unpacked/train_sharp/...                content of the zip archives
 import functools
 import logging
 import os
+import shlex
 import shutil
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from vsr.data.files.flow import default_flow_root
 from vsr.data.files.roots import absolute, existing
 from vsr.media.images import image_size
 from vsr.tools.prepare.downloads import fetch_archives, refuse_file_as_root
 from vsr.tools.prepare.jobs import images_in, run_jobs, target_folder
 from vsr.tools.prepare.lmdb_writer import Recipe
-from vsr.tools.prepare.outputs import first_faults, lmdb_of, write_lines
+from vsr.tools.prepare.outputs import first_faults, lmdb_of, quoted, write_lines
 from vsr.tools.prepare.reds_files import (
     ARCHIVES,
     COUNTS,
@@ -49,6 +51,11 @@ log = logging.getLogger(__name__)
 
 OFFICIAL4 = ("240", "241", "246", "257")  # from val, by the new numbers; BasicSR's smaller validation set
 REGROUP = ("links", "copy", "none")
+
+
+OF_RECIPES = "datasets/REDS/prepared"
+SECTIONS = "option_lines.txt"
+_BLURRED, _CLEAR = "train_blur_bicubic/X4", "train_sharp_bicubic/X4"  # FMA-Net's LQ, and the frames for its flow
 
 
 @dataclass(frozen=True)
@@ -300,3 +307,71 @@ def _lmdb(folder: Path, name: str, sets: Mapping[str, Mapping[str, Found]], enco
     target = folder / f"{name.partition('/')[0]}{'_with_val' if regrouped else ''}.lmdb"
     recipe = Recipe(str(folder / name), str(target), encoding)
     return lmdb_of(recipe, sum(clip.frames for clip in sets[name].values()), workers=workers)
+
+
+def write_option_lines(reds: Reds, flow: Path | None) -> Iterator[str]:
+    """Write ``option_lines`` into the prepared folder; yield what the user does next."""
+    yield f"prepared {', '.join(reds.sets)} in {reds.folder}"
+    if flow is not None and _BLURRED not in reds.sets:
+        yield "FMA-Net also needs train_blur_bicubic.zip and val_blur_bicubic.zip: add them, and run this again"
+    if text := option_lines(reds, flow):
+        write_lines(reds.folder / SECTIONS, text.splitlines())
+        if reds.folder == absolute(OF_RECIPES) and not reds.lmdbs:
+            yield "the recipes read this folder"
+        else:
+            yield f"the recipes read the files in {OF_RECIPES}; for these, copy lines from {reds.folder / SECTIONS}"
+
+
+def option_lines(reds: Reds, flow: Path | None = None) -> str:
+    """Return the data sets for an option file: a pair for each kind of LQ, and FMA-Net's with the root ``flow``."""
+    if "train_sharp" not in reds.sets:
+        return ""
+    kinds: list[str | None] = [name for name in reds.sets if name.startswith("train_") and name != "train_sharp"]
+    parts = [_pair(reds, name, flow) for name in kinds or [None]]
+    if _BLURRED in reds.sets and _CLEAR in reds.sets:
+        parts.append(_of_fmanet(reds, flow))
+    return "\n".join(parts)
+
+
+def _of_fmanet(reds: Reds, flow: Path | None) -> str:
+    """Return the lines for FMA-Net: blurred and sharp LQ frames, and the flow of the latter."""
+    roots = [*_roots(reds, dataroot_gt="train_sharp", dataroot_lq=_BLURRED), _backend(reds), "    val_partition: REDS4"]
+    lines = ["# FMA-Net, see options/train/FMANet", "scale: 4", "datasets:", "  train:", "    type: FMANetDataset"]
+    lines += [*roots, *_roots(reds, dataroot_lq_sharp=_CLEAR)]
+    if flow is not None:
+        lines.append(f"    dataroot_flow: {quoted(flow)}")
+    else:
+        clear = reds.folder / _CLEAR
+        lines.append(
+            "    find_flow: true # compute it during training; or once, with this command, and then use the line below:"
+        )
+        lines.append(f"    # vsr data flow {shlex.quote(str(clear))}")
+        lines.append(f"    # dataroot_flow: {quoted(default_flow_root(clear))}")
+    if all(clip in reds.sets["train_sharp"] for clip in REDS4):
+        lines += ["  val:", "    type: FMANetTestDataset", *roots]
+        lines.append("    gt_frames: all # for stage 1; remove it for stage 2")
+    return "\n".join(lines) + "\n"
+
+
+def _pair(reds: Reds, lq: str | None, flow: Path | None) -> str:
+    """Return the lines for training and for validation on REDS4 with one kind of LQ frames."""
+    low = lq is None or "bicubic" in lq
+    roots = {"dataroot_gt": "train_sharp", **({"dataroot_lq": lq} if lq is not None else {})}
+    lines = [*_roots(reds, **roots), _backend(reds)]
+    parts = [f"# {lq or 'LQ is made from GT'}", f"scale: {4 if low else 1}", "datasets:", "  train:"]
+    parts += ["    type: REDSDataset", *lines, f"    meta_info_file: {quoted(reds.folder / 'meta_info_REDS_GT.txt')}"]
+    parts += ["    val_partition: REDS4"]
+    if flow is not None and low:
+        parts += [f"    dataroot_flow: {quoted(flow)}"]
+    if all(clip in reds.sets["train_sharp"] for clip in REDS4):
+        parts += ["  val:", "    type: VideoTestDataset", *lines]
+        parts += [f"    meta_info_file: {quoted(reds.folder / 'meta_info_REDS4_test_GT.txt')}"]
+    return "\n".join(parts) + "\n"
+
+
+def _roots(reds: Reds, **names: str) -> list[str]:
+    return [f"    {key}: {quoted(reds.lmdbs.get(name, reds.folder / name))}" for key, name in names.items()]
+
+
+def _backend(reds: Reds) -> str:
+    return f"    io_backend: {{type: {'lmdb' if reds.lmdbs else 'disk'}}}"

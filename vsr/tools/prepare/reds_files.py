@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 
-from vsr.data.files.folder_search import walk
+from vsr.data.files.folders import walk
 from vsr.media.images import IMAGE_SUFFIXES
 from vsr.tools.prepare.downloads import Archive
 from vsr.utils.archives import safe_unpack

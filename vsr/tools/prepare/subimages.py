@@ -20,13 +20,12 @@ import numpy as np
 from PIL import Image
 
 from vsr.data.augment import Region
-from vsr.data.files.images import DiskStorage
 from vsr.data.files.names import check_template, first_duplicate
 from vsr.data.files.roots import existing, stem
-from vsr.data.inspect.pairing.misnamed import check_before_cutting
+from vsr.data.files.storage import DiskStorage
+from vsr.data.inspect.pairing.bad_truth import check_before_cutting
 from vsr.media.images import Frame, image_size, read_image
-from vsr.tools.prepare.estimates import announce_images
-from vsr.tools.prepare.jobs import target_folder
+from vsr.tools.prepare.jobs import announce_images, target_folder
 from vsr.tools.prepare.lmdb_sources import ImageToStore, Shared, Sources
 from vsr.tools.prepare.outputs import Work
 from vsr.utils.files import way_to

@@ -13,15 +13,14 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
-from vsr.data.files.folder_search import walk
+from vsr.data.files.folders import walk
 from vsr.data.files.roots import absolute, in_order
-from vsr.data.sets.vimeo90k_lr import reduced
 from vsr.media.images import image_size, read_image
 from vsr.tools.prepare import vid4_copy
 from vsr.tools.prepare.downloads import opened, refuse_file_as_root
-from vsr.tools.prepare.estimates import announce_images
-from vsr.tools.prepare.jobs import run_jobs, target_folder
+from vsr.tools.prepare.jobs import announce_images, run_jobs, target_folder
 from vsr.tools.prepare.outputs import write_image_once
+from vsr.tools.prepare.vimeo90k import reduced
 from vsr.utils.download import download
 from vsr.utils.progress import Progress
 from vsr.utils.provenance import FOLDER_RECORD

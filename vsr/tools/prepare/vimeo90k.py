@@ -11,21 +11,25 @@ Source: Xue et al., Video Enhancement with Task-Oriented Flow (IJCV 2019).
 
 import logging
 import os
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from itertools import groupby
+from itertools import groupby, islice
 from pathlib import Path
 
+import numpy as np
+
+from vsr.data.degradations.blur import BlurDown, DUFDown
+from vsr.data.degradations.filters import reduced_blocks
+from vsr.data.files.lmdb_reader import LmdbStorage
 from vsr.data.files.roots import absolute, existing
-from vsr.data.sets.vimeo90k_lr import LR, check_kind, lmdb_name, reduced
-from vsr.media.images import image_size, read_image
+from vsr.media.images import Frame, image_size, read_image
 from vsr.tools.prepare.downloads import Archive, fetch_archives, refuse_file_as_root
-from vsr.tools.prepare.estimates import announce_images
-from vsr.tools.prepare.jobs import run_jobs, target_folder
+from vsr.tools.prepare.jobs import announce_images, run_jobs, target_folder
 from vsr.tools.prepare.lmdb_writer import Recipe
 from vsr.tools.prepare.outputs import first_faults, lmdb_of, quoted, write_image_once, write_lines
 from vsr.utils.archives import safe_unpack
 from vsr.utils.files import read_text, way_to
+from vsr.utils.resize import imresize
 from vsr.utils.text import require_known
 
 log = logging.getLogger(__name__)
@@ -43,6 +47,11 @@ LISTS = {  # in the archive, and lists by motion that others have made from its 
 GT_LMDB = ("im4", "all")
 FRAMES = 7  # of a septuplet
 _FILES = [f"im{i}.png" for i in range(1, FRAMES + 1)]
+
+
+LR = {"bicubic": "matlabLR", "bd": "BDLR", "duf": "DUFLR"}  # common names of the folders
+_BLURS = {"bd": BlurDown(), "duf": DUFDown()}
+_COMPARED = 20  # existing frames to check
 
 
 @dataclass(frozen=True)
@@ -284,3 +293,69 @@ def _pair(made: Vimeo, kind: str | None) -> str:
         lines += [f"    meta_info_file: {quoted(made.folder / f'meta_info_Vimeo90K_{name}_GT.txt')}"]
         lines += [f"    io_backend: {{type: {'lmdb' if lmdbs else 'disk'}}}"]
     return "\n".join(lines) + "\n"
+
+
+def reduced(image: Frame, kind: str, scale: int, name: str) -> Frame:
+    """Return a downscaled uint8 image (h, w, 3), whose sides must be multiples of ``scale``; ``name`` is for errors.
+
+    Kinds: bicubic is antialiased, like MATLAB's imresize; bd is like ``BlurDown``, and duf like ``DUFDown``.
+    """
+    if image.shape[0] % scale or image.shape[1] % scale:
+        raise ValueError(
+            f"{name}: expected sides that are multiples of the scale {scale}, got {image.shape[0]}x{image.shape[1]}."
+        )
+    if kind == "bicubic":
+        return imresize(image, 1 / scale)
+    blurred = reduced_blocks(image.astype(np.float32), scale, _BLURS[kind].blur(scale))
+    return np.rint(blurred).clip(0, 255).astype(np.uint8)
+
+
+def lmdb_name(kind: str, scale: int) -> str:
+    """Return the name of the LMDB with all seven frames; for bicubic x4 it is BasicSR's."""
+    prefix = LR[kind].removesuffix("LR").removeprefix("matlab")
+    return f"vimeo90k_train_{prefix}LR7frames{'' if scale == 4 else f'_x{scale}'}.lmdb"
+
+
+def check_kind(sequences: Path, frames: Path, lmdb: Path, kind: str, scale: int, names: Iterable[str]) -> None:
+    """Raise ValueError if existing LR frames are of another ``kind``, as one folder must not mix two.
+
+    The septuplets ``names`` have their GT in ``sequences``, and their LR in ``frames`` or ``lmdb``, if these exist.
+    """
+    if kind not in _BLURS:
+        return
+    names = list(names)
+    for place, found in ((frames.parent, _of_folder(frames, names)), (lmdb, _of_lmdb(lmdb, names))):
+        pairs = ((read_image(sequences / name), low) for name, low in islice(found, _COMPARED))
+        far = _distances(pairs, scale, tuple(_BLURS))
+        nearest = min(far, key=lambda each: far[each])
+        if far[kind] > far[nearest]:
+            way = f"Rename it to {place.name.replace(LR[kind], LR[nearest])}, which --lr {nearest} continues"
+            raise ValueError(
+                f"{place}: expected LR frames of the kind '{kind}', got '{nearest}'. "
+                f"{'Give it another name' if place == lmdb else way}, or remove it; then run this command again."
+            )
+
+
+def _distances(pairs: Iterable[tuple[Frame, Frame]], scale: int, kinds: Sequence[str]) -> dict[str, float]:
+    """Return the mean difference between the LR of (GT, LR) pairs and that of each kind, in levels; 0 without pairs."""
+    found: dict[str, list[float]] = {kind: [] for kind in kinds}
+    for gt, low in pairs:
+        for kind, levels in found.items():
+            levels.append(float(np.abs(reduced(gt, kind, scale, "gt").astype(np.int16) - low).mean()))
+    return {kind: sum(levels) / max(1, len(levels)) for kind, levels in found.items()}
+
+
+def _of_folder(frames: Path, names: Iterable[str]) -> Iterator[tuple[str, Frame]]:
+    if frames.is_dir():
+        for name in names:
+            if (path := frames / name / "im1.png").is_file():
+                yield f"{name}/im1.png", read_image(path)
+
+
+def _of_lmdb(lmdb: Path, names: Iterable[str]) -> Iterator[tuple[str, Frame]]:
+    if lmdb.is_dir():
+        storage = LmdbStorage()
+        held = set(storage.images(str(lmdb), "lmdb"))
+        for name in names:
+            if f"{name}/im1.png" in held:
+                yield f"{name}/im1.png", storage.read(os.path.join(lmdb, name, "im1.png"))

@@ -92,8 +92,7 @@ def make_flows(reds: "Reds", given: argparse.Namespace) -> dict[str, Path]:
 
 @printing
 def run(given: argparse.Namespace) -> Iterator[str]:
-    from vsr.tools.prepare.reds import RedsOptions, prepare_reds
-    from vsr.tools.prepare.reds_options import write_option_lines
+    from vsr.tools.prepare.reds import RedsOptions, prepare_reds, write_option_lines
 
     if (given.flow == "raft") != (given.flow_weights is not None):
         raise argparse.ArgumentError(None, "--flow raft and --flow_weights must be given together")

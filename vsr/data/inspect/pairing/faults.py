@@ -1,20 +1,28 @@
-"""Measure what is wrong with one pair of LQ and GT.
+"""Measure what is wrong with one pair of LQ and GT, and with the two views of a stereo pair.
 
-A fault counts only if undoing it removes most of the difference between the two. Noise, blur and compression leave a
+A fault counts only if undoing it removes most of the difference between LQ and GT. Noise, blur and compression leave a
 difference that no shift, other frame or change of colour removes, so they raise no alarm.
+
+LQ and GT count as exchanged only if a plain degradation turns "LQ" into "GT". That LQ is the sharper one proves
+nothing: snow, scratches and subtitles add edges to LQ, and a codec removes the grain of a master. So exchanged pairs
+with real blur or a video codec remain undetected.
+
+In a stereo pair, depth moves a point only along its row. So the vertical distances of matched points come from the
+cameras alone, and a few numbers describe them in the whole picture.
 """
 
 import functools
+import math
 from collections.abc import Callable
 from typing import NamedTuple
 
 import cv2
 import numpy as np
+from numpy.lib.stride_tricks import sliding_window_view
 
-from vsr.data.inspect.pairing.colour import colour_samples
-from vsr.data.inspect.pairing.exchange import made_gt
-from vsr.data.inspect.pairing.geometry import (
+from vsr.data.inspect.pairing.fitting import (
     UNRELATED,
+    colour_samples,
     find_geometry,
     grey,
     levels,
@@ -25,7 +33,6 @@ from vsr.data.inspect.pairing.geometry import (
     warp,
     within,
 )
-from vsr.data.inspect.pairing.report import FIRST_PIXEL, SMEARED, SUBPIXEL, Fault
 from vsr.media.images import Array, Frame
 from vsr.media.optical_flow import dis_flow
 
@@ -41,6 +48,39 @@ REMOVES = 0.6  # share of the mismatch that may be left after a fault is undone
 _SAME, _COARSE = np.eye(3), (16, 16)
 
 Frames = Callable[[int], Frame | None]
+
+# Exchanged LQ and GT
+MIDDLE_SIDE = 256  # of the middle of the frames, in which they are compared
+GRID = 16  # pixels of the largest blocks of JPEG
+DIFFERENT = 1.0  # root mean square, in levels, below which two pictures differ too little to show anything
+ROUNDED = 0.75  # the same for what a fitted filter may leave; each rounding to 8 bits adds 0.29
+IRREVERSIBLE = 5  # times as much must be left by the best filter in the other direction
+RADIUS = 10  # of a fitted filter, in pixels, at most
+PERIODS = (1, 4, 3)  # in pixels: a blur is the same everywhere, but resizing down and up repeats with its factor
+PER_WEIGHT = 4  # pixels that are fitted for each weight of a filter
+JPEG_SIDE = 64
+NOISY = 8  # standard deviation in levels; less may be the grain of a master
+NOISY_VALUES = 4000  # fewer give no sure statistics
+TOLERANCE = 0.2  # of the ratios of variances that are 1 for white noise
+
+# The rows of stereo pairs
+MATCHED_SIDE = 800  # long side in pixels at which larger views are compared
+APART = 0.75  # LQ pixels from which rows count as different
+PRECISION = 0.3  # of the matches, in pixels of the compared pictures: less never counts
+AGREES = 1.0  # distance in these pixels within which a match supports a fit
+MATCHES = 16  # that must support it
+TRIALS = 200  # fits to random matches, of which the best is refined
+
+FIRST_PIXEL = "first pixel"  # a kind of LQ, which is a fault only for weights that were trained on another
+SUBPIXEL = "subpixel"  # a displacement that two cameras leave, however well they are aligned
+SMEARED = "smeared"  # a shift of a blurred picture, which a shaken camera leaves
+
+
+class Fault(NamedTuple):
+    """A kind of fault (see ``FAULTS`` in report.py), and the numbers that describe it."""
+
+    kind: str
+    values: tuple[float, ...] = ()
 
 
 def find_faults(lq_at: Frames, gt_at: Frames, other_view: Frame | None = None, *, reach: int = 1) -> list[Fault] | None:
@@ -227,3 +267,178 @@ def _crossed(left: Array, right: Array) -> bool:
     """Return whether nearly all points lie further right in the right view, as if they were beyond infinity."""
     flow = dis_flow(left.astype(np.uint8), right.astype(np.uint8), "fast")[0]
     return bool(np.quantile(flow, 0.1) > 0 and np.median(flow) > 1)
+
+
+def made_gt(lq_frame: Frame, gt_frame: Frame) -> str:
+    """Return 'blur', 'noise' or 'JPEG' if that makes GT from LQ, which is RGB of the same size; else ''."""
+    lq, gt = (levels(_middle(frame, MIDDLE_SIDE)) for frame in (lq_frame, gt_frame))
+    if _rms(lq - gt) < DIFFERENT:
+        return ""
+    if _is_with_noise(lq, gt):
+        return "noise"
+    if _is_compressed(_middle(lq, JPEG_SIDE), _middle(gt, JPEG_SIDE)):
+        return "JPEG"
+    return "blur" if _is_blurred(lq, gt) else ""
+
+
+def _is_blurred(original: Array, copy: Array) -> bool:
+    """Return whether a filter gives the copy up to rounding, and none leads back, as one does after sharpening."""
+    edges, copied_edges = (np.abs(picture - smooth(picture, 1)) for picture in (original, copy))
+    differs_at_edges = _correlation(np.abs(original - copy), smooth(copied_edges, 2)) > 0.1  # unlike noise
+    if _rms(copied_edges) > _rms(edges) or not differs_at_edges:  # it is quick, and most healthy pairs end here
+        return False
+    for period in PERIODS:
+        left = _unexplained(original, copy, period)
+        if left < ROUNDED:
+            return _unexplained(copy, original, period) > IRREVERSIBLE * left
+    return False
+
+
+def _unexplained(source: Array, target: Array, period: int) -> float:
+    """Return the deviation in levels that the best linear filter of ``source`` leaves; NaN if too few pixels tell."""
+    radius = min(RADIUS, min(source.shape[:2]) // (4 + 3 * period))
+    windows = sliding_window_view(source, (2 * radius + 1,) * 2, (0, 1))[::period, ::period]  # type: ignore[call-overload]
+    wanted = target[radius:-radius:period, radius:-radius:period]
+    usable = np.flatnonzero((wanted > 0) & (wanted < 255))  # no filter gives clipped values
+    weights = (2 * radius + 1) ** 2 + 1
+    if len(usable) < PER_WEIGHT * weights:
+        return np.nan
+    chosen = np.unravel_index(np.random.default_rng(0).choice(usable, PER_WEIGHT * weights, False), wanted.shape)
+    terms = np.c_[windows[chosen].reshape(-1, weights - 1), np.ones(PER_WEIGHT * weights)]
+    fit = np.linalg.solve(terms.T @ terms + 1e-3 * np.eye(weights), terms.T @ wanted[chosen])
+    return _rms(terms @ fit - wanted[chosen]) / np.sqrt(1 - 1 / PER_WEIGHT)  # the fit absorbs this share of any error
+
+
+def _is_compressed(original: Array, copy: Array) -> bool:
+    """Return whether JPEG at some quality gives the copy."""
+    lost = original - copy
+    if _rms(lost) < DIFFERENT:
+        return False
+    errors = {quality: _rms(_jpeg(original, quality) - copy) for quality in range(5, 96)}
+    quality = min(errors, key=errors.__getitem__)
+    # JPEG also takes faint noise off a picture that was a JPEG before. Then it takes off more of that noise, too.
+    with_more = _rms(_jpeg(original + lost / 2, quality) - copy)
+    return errors[quality] < 0.2 * _rms(lost) and with_more > 0.6 * _rms(lost)
+
+
+def _jpeg(picture: Array, quality: int) -> Array:
+    bgr = np.rint(picture[..., ::-1]).clip(0, 255).astype(np.uint8)
+    _, encoded = cv2.imencode(".jpg", bgr, [cv2.IMWRITE_JPEG_QUALITY, quality])
+    return np.asarray(cv2.imdecode(encoded, cv2.IMREAD_COLOR), np.float32)[..., ::-1]
+
+
+def _is_with_noise(original: Array, copy: Array) -> bool:
+    """Return whether the copy is the original plus strong white noise, which does not depend on the picture."""
+    unclipped = np.abs(original - 127.5) < 127.5 - 1.5 * _rms(copy - original)
+    noise = np.where(unclipped, copy - original, 0)
+    if unclipped.sum() < NOISY_VALUES or _rms(noise[unclipped]) < NOISY:
+        return False
+    details = original - smooth(original, 1)
+    at_edges = np.abs(details) > np.quantile(np.abs(details[unclipped]), 0.8)
+    if not at_edges[unclipped].any() or abs(_correlation(noise[unclipped], details[unclipped])) > 0.05:
+        return False
+    variance = np.square(noise).mean()
+    ratios = [np.square(noise[unclipped & at_edges]).mean() / np.square(noise[unclipped]).mean()]
+    ratios += [np.square(cv2.blur(noise, (side, side)) * side).mean() / variance for side in (2, 4, 8)]
+    if np.ptp(original, axis=2).any():  # grain is the same in all colours
+        ratios.append(np.square(noise.sum(2)).mean() / (3 * variance))
+    return all(abs(ratio - 1) < TOLERANCE for ratio in ratios)
+
+
+def _middle(picture: Array, side: int) -> Array:
+    top, left = (max(0, length - side) // (2 * GRID) * GRID for length in picture.shape[:2])
+    return picture[top : top + side, left : left + side]
+
+
+def _rms(values: Array) -> float:
+    return float(np.sqrt(np.square(values).mean()))
+
+
+def _correlation(one: Array, other: Array) -> float:
+    return float(((one - one.mean()) * other).mean() / (one.std() * other.std() + 1e-6))
+
+
+class _Matches(NamedTuple):
+    """Points of the right view, in pixels from its centre, and how much ``lower`` they are than in the left view."""
+
+    x: Array
+    y: Array
+    lower: Array
+
+
+def row_faults(left: Frame, right: Frame, lq_height: int, scale: int) -> list[Fault] | None:
+    """Return why the rows of two RGB views differ; nothing if they correspond, None if too few points match.
+
+    Args:
+        left, right: The two views, in the size of LQ or of GT.
+        lq_height, scale: The height of LQ and the scale, for the distances in LQ and GT pixels.
+    """
+    size = within(left.shape, MATCHED_SIDE)
+    matches = _match(grey(levels(left, size)), grey(levels(right, size)))
+    if matches is None:
+        return None
+    # What the right camera does if it is tilted, rolled, zoomed, and turned towards the left one.
+    terms = np.stack([np.ones_like(matches.x), matches.x, matches.y, matches.x * matches.y], 1)
+    fit, agree = _robust_fit(terms, matches.lower)
+    if agree.sum() < max(MATCHES, len(agree) / 2):
+        return None
+
+    to_lq = lq_height / size[0]
+    limit = max(APART / to_lq, PRECISION)
+    terms, lower = terms[agree], matches.lower[agree]
+    explains = np.abs(lower - terms @ fit).mean() < np.abs(lower).mean() / 2
+    if not explains or _reach(terms @ fit) < limit:
+        return []
+
+    offset, slope, stretch, keystone = fit
+    in_corners = abs(keystone) * size[0] * size[1] / 4 * to_lq
+    faults = [
+        Fault("row offset", (offset * to_lq, offset * to_lq * scale)),
+        Fault("row rotation", (math.degrees(math.atan(slope)),)),
+        Fault("row scale", (100 / (1 - stretch),)),
+        Fault("row keystone", (in_corners,)),
+    ]
+    reaches = [_reach(part) for part in (terms * fit).T]
+    least = min(max(reaches), max(limit / 2, max(reaches) / 10))  # a large cause leaves traces in the other terms
+    return [fault for fault, reach in zip(faults, reaches, strict=True) if reach >= least]
+
+
+def _reach(distances: Array) -> float:
+    """Return the distance that a tenth of the matches exceed; where nothing matches, a fit is only a guess."""
+    return float(np.quantile(np.abs(distances), 0.9))
+
+
+def _match(left: Array, right: Array) -> _Matches | None:
+    """Match the SIFT features of two grey pictures; None if there are too few."""
+    sift = cv2.SIFT.create(1000, contrastThreshold=0.02)
+    found = (sift.detectAndCompute(_full_contrast(view), None) for view in (left, right))  # type: ignore[call-overload]
+    (left_points, left_features), (right_points, right_features) = found
+    if min(len(left_points), len(right_points)) < MATCHES:
+        return None
+    nearest = cv2.BFMatcher().knnMatch(left_features, right_features, 2)
+    clear = [best for best, second in nearest if best.distance < 0.7 * second.distance]
+    # SIFT gives a point once for each of its directions.
+    places = sorted({(*right_points[match.trainIdx].pt, left_points[match.queryIdx].pt[1]) for match in clear})
+    if len(places) < MATCHES:
+        return None
+    x, y, left_y = np.transpose(places)
+    height, width = right.shape
+    return _Matches(x - (width - 1) / 2, y - (height - 1) / 2, y - left_y)
+
+
+def _full_contrast(picture: Array) -> Array:
+    """Return 8 bits with the same mean and deviation for any exposure."""
+    standard = (picture - picture.mean()) / max(float(picture.std()), 1e-3)
+    return np.asarray(np.rint(128 + 48 * standard).clip(0, 255), np.uint8)
+
+
+def _robust_fit(terms: Array, target: Array) -> tuple[Array, Array]:
+    """Return the coefficients of the terms that fit most targets (RANSAC), and which ones these are."""
+    chosen = np.random.default_rng(0).integers(len(terms), size=(TRIALS, terms.shape[1]))
+    trials = (np.linalg.pinv(terms[chosen]) @ target[chosen, None])[..., 0]
+    errors = np.minimum(np.abs(trials @ terms.T - target), AGREES)
+    fit = trials[errors.sum(1).argmin()]
+    for _ in range(3):
+        agree = np.abs(terms @ fit - target) < AGREES
+        fit = np.linalg.lstsq(terms[agree], target[agree], rcond=None)[0]
+    return fit, agree

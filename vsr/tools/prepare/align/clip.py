@@ -4,7 +4,7 @@ import itertools
 import json
 import math
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -25,13 +25,11 @@ from vsr.data.inspect.pairing.aligned import (
     Row,
 )
 from vsr.data.inspect.pairing.faults import SMALLEST
-from vsr.data.inspect.pairing.geometry import UNRELATED, find_geometry, grey, levels, within
+from vsr.data.inspect.pairing.fitting import UNRELATED, find_geometry, grey, levels, within
 from vsr.media.images import Array, Frame, image_size
-from vsr.tools.prepare.align.blends import find_blends
 from vsr.tools.prepare.align.edition import Edition, clips_digest
-from vsr.tools.prepare.align.matching import FASTEST, NO_PARTNER, SAMPLED, Match, Search, match_shot
-from vsr.tools.prepare.align.moving import Registration
-from vsr.tools.prepare.align.settings import Settings, default_scale
+from vsr.tools.prepare.align.matching import FASTEST, NO_PARTNER, SAMPLED, Match, Search, find_blends, match_shot
+from vsr.tools.prepare.align.registration import Registration
 from vsr.tools.prepare.outputs import write_image_once
 from vsr.tools.prepare.scan.cuts import AROUND, FLASH, find_cuts, thumbnail
 from vsr.utils.cores import processors
@@ -41,10 +39,38 @@ from vsr.utils.parallel_map import map_ahead
 from vsr.utils.progress import Progress
 from vsr.utils.trash import remove_tree
 
+LARGEST_SCALE = 4  # that is chosen by default: most networks, and `vsr recipes new`, have no larger one
+
+
 LONGEST = 250  # frames that are fitted together; longer shots are divided
 SEARCHED = 1 << 14  # frames of GT that are searched for a shot, at most
 THUMBNAIL = (96, 128)  # height and width, at most
 NEAR = 4  # frames on each side with which the difference of a pair is compared
+
+
+@dataclass(frozen=True)
+class Settings:
+    """The arguments of ``vsr data align``; see its help."""
+
+    scale: int | None = None
+    tolerance: float = 20
+    min_frames: int = 7
+    most: int | None = None
+    photos: bool = False
+    deinterlace: str = "auto"
+
+    def check(self) -> None:
+        """Raise ValueError for a number that is out of range."""
+        least_values = {"scale": 1, "tolerance": 1, "min_frames": 1, "most": self.min_frames}
+        for name, least in least_values.items():
+            value = getattr(self, name)
+            if value is not None and not value >= least:  # NaN is refused, too
+                raise ValueError(f"--{name}: expected {least} or more, got {value}.")
+
+
+def default_scale(zoom: float) -> int:
+    """Return the largest scale at which GT is hardly enlarged, for ``zoom`` GT pixels per LQ pixel."""
+    return min(LARGEST_SCALE, max(1, int(zoom + 0.25)))
 
 
 class Partners(NamedTuple):

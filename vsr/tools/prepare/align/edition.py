@@ -10,7 +10,7 @@ import numpy as np
 
 from vsr.data.augment import Region
 from vsr.data.files.roots import Clip, stem
-from vsr.data.inspect.pairing.geometry import Size, grey, levels, resized, smooth
+from vsr.data.inspect.pairing.fitting import Size, grey, levels, resized, smooth
 from vsr.media.images import Array, Frame, read_image
 from vsr.media.source import VideoSource
 from vsr.utils.frame_indices import spread

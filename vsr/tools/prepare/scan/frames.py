@@ -11,8 +11,8 @@ import cv2
 import numpy as np
 from numpy.typing import NDArray
 
-from vsr.data.files.images import DiskStorage
 from vsr.data.files.roots import Clip
+from vsr.data.files.storage import DiskStorage
 from vsr.data.files.video_decoding import video_pictures
 from vsr.media.images import Frame
 from vsr.media.reader import DECODING, estimated_frames

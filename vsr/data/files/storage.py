@@ -1,27 +1,26 @@
 """Find clips and images below a root, and read them, whole or in part.
 
-``RootStorage`` passes each path on to ``DiskStorage`` or to an LMDB. ``DiskStorage`` waits for a drive that is away,
-and lets picture_files.py decode the file.
+A ``Storage`` hides where they are: in folders, videos or an LMDB. Arrays that may be too large to be read whole are
+looked at in ``strips``, or by their ``middle``.
 """
 
 import copy
 import logging
+import math
 import os
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import partial
 from pathlib import Path
 from typing import Any, Protocol, TypeVar
 
 from vsr.data.augment import Region
-from vsr.data.files.folder_search import ArraySearch, search
-from vsr.data.files.folders import Skipped, kind_of, unpack_hint
-from vsr.data.files.listing import once, without_garbage_collection
+from vsr.data.files.folders import ArraySearch, Skipped, kind_of, search, unpack_hint
+from vsr.data.files.listing import once, quick_start, without_garbage_collection
 from vsr.data.files.picture_files import PicturesAndArrays, Source, file_and_frame, frame_names
 from vsr.data.files.reading import Reading, current_reading
 from vsr.data.files.roots import Clip, absolute, existing, holds_lmdb, in_order, named_clips, stem
-from vsr.data.files.stored_video import StoredVideo
 from vsr.data.files.tile_copies import TileCopies
-from vsr.data.files.video_cache import read_cached
+from vsr.data.files.video_cache import StoredVideo, frames_of_video, read_cached, reserve_videos
 from vsr.data.worker_status import note_file
 from vsr.media.images import IMAGE_SUFFIXES, VIDEO_SUFFIXES, Frame
 from vsr.registry import suggest
@@ -30,6 +29,9 @@ from vsr.utils.drives import read_again
 log = logging.getLogger(__name__)
 
 Result = TypeVar("Result")
+
+
+PART_BYTES = 1 << 23  # in memory, of a strip or of the middle
 
 
 class Storage(Protocol):
@@ -354,3 +356,81 @@ def _folder_or_file(root: str, argument: str) -> Path:
             f"{argument}: expected a folder of image files, got the LMDB '{root}'. Set io_backend: {{type: lmdb}}."
         )
     return path
+
+
+class VideosAsImages(DiskStorage):
+    """Lists the frames of a root that has videos and no images as if each video were a folder: 'a/00000000.png'."""
+
+    def __init__(self, reading: Reading) -> None:
+        super().__init__(reading)
+        self._decoded: dict[str, Path] = {}  # where the frames are, by the folder that a video stands for
+
+    def images(self, root: str, argument: str) -> list[str]:
+        path = existing(root, argument)
+        with quick_start():  # the two share one listing
+            if not self._has_only_videos(path):
+                return super().images(root, argument)
+        clips = self.clips(root, argument).values()
+        reserve_videos([clip.folder for clip in clips if clip.is_video])
+        found = []
+        for clip in clips:
+            folder, frames = frames_of_video(clip.folder) if clip.is_video else (clip.folder, clip.files)
+            self._decoded[str(path / clip.name)] = folder
+            found += [f"{clip.name}/{frame}" for frame in frames]
+        return list(in_order(found))
+
+    def read(self, path: str, region: Region | None = None) -> Frame:
+        return super().read(self._stored(path), region)
+
+    def size(self, path: str) -> tuple[int, int]:
+        return super().size(self._stored(path))
+
+    def has_fast_crops(self, path: str) -> bool:
+        return super().has_fast_crops(self._stored(path))
+
+    def source(self, path: str) -> Source:
+        return super().source(self._stored(path))
+
+    def _has_only_videos(self, root: Path) -> bool:
+        if root.is_file():
+            return kind_of(root) == "video" or bool(self.clip_of("", root).files)
+        images, skipped = self._images_in(root)
+        return bool(skipped.videos) and not images
+
+    def _stored(self, path: str) -> str:
+        if not self._decoded:
+            return path
+        folder, name = os.path.split(os.path.normpath(path))
+        return os.path.join(self._decoded[folder], name) if folder in self._decoded else path
+
+
+def open_image_storage(io_backend: Mapping[str, Any] | None) -> RootStorage:
+    """Return the storage of ``open_storage``, which also takes the frames of videos as images."""
+    storage = open_storage(io_backend)
+    storage.disk = VideosAsImages(current_reading())
+    return storage
+
+
+def strips(size: tuple[int, int], pixel_bytes: int) -> Iterator[Region]:
+    """Yield the rows of a picture of (height, width), in strips of at most PART_BYTES, or of one row."""
+    height, width = size
+    rows = max(1, PART_BYTES // (width * pixel_bytes))
+    for top in range(0, height, rows):
+        yield Region(top, 0, min(rows, height - top), width)
+
+
+def middle(size: tuple[int, int], pixel_bytes: int) -> Region:
+    """Return the middle of a picture of (height, width), of at most PART_BYTES; all of a smaller one."""
+    if math.prod(size) * pixel_bytes <= PART_BYTES:
+        return Region(0, 0, *size)
+    side = max(1, math.isqrt(PART_BYTES // pixel_bytes))
+    height, width = (min(side, length) for length in size)
+    return Region((size[0] - height) // 2, (size[1] - width) // 2, height, width)
+
+
+def glimpse(storage: Storage, path: str) -> Frame:
+    """Read a whole picture, or the middle of a large array."""
+    if not storage.is_array(path):
+        return storage.read(path)
+    size = storage.size(path)
+    return storage.read(path, middle(size, storage.pixel_bytes))

@@ -1,5 +1,9 @@
-"""Give GT the geometry and colours of LQ, and measure what still differs."""
+"""Give GT the geometry and the colours of LQ, and measure what still differs.
 
+Bad lines at the edges, and a station's logo or other text that only one edition shows, are cropped away.
+"""
+
+import math
 from collections.abc import Callable, Sequence
 
 import cv2
@@ -7,13 +11,15 @@ import numpy as np
 import torch
 
 from vsr.data.augment import Region
-from vsr.data.inspect.pairing.colour import colour_samples, fit_colours, recoloured
 from vsr.data.inspect.pairing.faults import SMALLEST
-from vsr.data.inspect.pairing.geometry import (
+from vsr.data.inspect.pairing.fitting import (
+    colour_samples,
+    fit_colours,
     grey,
     in_pixels,
     levels,
     mismatch,
+    recoloured,
     refine,
     resized,
     smooth,
@@ -23,13 +29,17 @@ from vsr.data.inspect.pairing.geometry import (
 )
 from vsr.media.images import Array, Frame
 from vsr.tools.prepare.align.edition import inside_bars, masked
-from vsr.tools.prepare.align.logos import without_logos
 
 _FIT_SIDE = 1024  # long side in pixels at which a shot is fitted
 _COMPARE_SIDE = 384  # and at which each frame is compared
 _LOCAL = (9, 9)  # pixels at that size over which a difference is averaged
 _UNMOVED = 0.04  # LQ pixels up to which GT is only cropped, not interpolated
 _SAME_COLOUR = 0.4  # mean levels up to which GT keeps its colours
+
+
+FAINTEST = 6  # levels by which a logo differs, at least
+BORDER = 0.3  # share of the width and height, at each edge, in which logos lie
+LEAST_KEPT = 0.5  # share of the region that must remain
 
 
 class Registration:
@@ -201,3 +211,53 @@ def _corners(region: Region) -> Array:
 
 def _shift(x: float, y: float) -> Array:
     return np.array([[1.0, 0, x], [0, 1, y], [0, 0, 1]])
+
+
+def without_logos(region: Region, size: tuple[int, int], differences: Array, tolerance: float) -> Region:
+    """Return the largest part of a region that avoids what differs near an edge in most frames; else all of it.
+
+    Args:
+        size: (height, width) of the LQ frames, in whose pixels the region is.
+        differences: (n, h, w) of some whole frames at any size, in levels, averaged locally.
+    """
+    reduction = size[0] / differences.shape[1]
+    reduced = Region(*(round(value / reduction) for value in region))
+    lasting = reduced.of(np.quantile(differences, 0.3, axis=0)[None])[0]
+    height, width = lasting.shape
+    top = int(BORDER * height)
+    left = int(BORDER * width)
+    centre = lasting[top : height - top, left : width - left]
+    threshold = min(tolerance, max(FAINTEST, 2 * float(centre.max())))
+    if centre.max() > threshold:
+        return region  # the editions differ in other ways
+    # A logo reaches as far as half of the threshold: its edges are soft.
+    count, labels, boxes, _ = cv2.connectedComponentsWithStats((lasting > threshold / 2).astype(np.uint8))
+    kept = region
+    for label in range(1, count):
+        if lasting[labels == label].max() > threshold:
+            x, y, box_width, box_height = boxes[label, :4].tolist()
+            rows = _enlarged(y, box_height, reduction, region.top)
+            columns = _enlarged(x, box_width, reduction, region.left)
+            kept = _beside(kept, rows, columns)
+    return kept if _area(kept) >= LEAST_KEPT * _area(region) else region
+
+
+def _enlarged(start: int, length: int, factor: float, offset: int) -> range:
+    return range(offset + math.floor((start - 1) * factor), offset + math.ceil((start + length + 1) * factor))
+
+
+def _beside(region: Region, rows: range, columns: range) -> Region:
+    """Return the largest part of a region that lies above, below, left or right of a box."""
+    bottom = region.top + region.height
+    right = region.left + region.width
+    if rows.stop <= region.top or rows.start >= bottom or columns.stop <= region.left or columns.start >= right:
+        return region
+    above = region._replace(height=rows.start - region.top)
+    below = region._replace(top=rows.stop, height=bottom - rows.stop)
+    to_the_left = region._replace(width=columns.start - region.left)
+    to_the_right = region._replace(left=columns.stop, width=right - columns.stop)
+    return max((above, below, to_the_left, to_the_right), key=_area)
+
+
+def _area(region: Region) -> int:
+    return max(0, region.height) * max(0, region.width)

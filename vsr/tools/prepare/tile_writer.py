@@ -5,7 +5,7 @@ import logging
 from collections.abc import Sequence
 from pathlib import Path
 
-from vsr.data.files.folder_search import walk
+from vsr.data.files.folders import walk
 from vsr.data.files.roots import absolute
 from vsr.data.files.tile_copies import SUFFIX, folder_of_copies, is_current, write_copy
 from vsr.tools.prepare.jobs import run_jobs, target_folder

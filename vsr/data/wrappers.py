@@ -1,4 +1,4 @@
-"""Complete the samples of data sets that were written without vsr's conventions."""
+"""Wrappers that give a user's data set what vsr's own sets have: complete samples, and crops of a given size."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -9,7 +9,7 @@ import torch
 from vsr.data.sample import to_float
 from vsr.data.sample_arrays import Item, index_and_draw
 from vsr.data.sets.base import as_tensors
-from vsr.interfaces import EvaluationSet, with_defaults
+from vsr.interfaces import EvaluationSet, size_factor, with_defaults
 from vsr.interfaces.sets import Wrapper
 from vsr.utils.seeds import derive_seed, seeded
 
@@ -85,3 +85,32 @@ def completed(dataset: Any, *, seed: int, train: bool) -> Any:
     if whole and named and draws == train and not _is_double(sample):
         return dataset
     return PlainDataset(dataset, seed=seed, draws=draws, train=train)
+
+
+class CroppedDataset(Wrapper):
+    """Crops samples that are larger than ``size``, height and width of GT, at a position from (seed, draw, index).
+
+    All tensors with the size of LQ or GT are cropped, such as optical flows.
+    """
+
+    def __init__(self, dataset: Any, size: tuple[int, int], scale: int, seed: int) -> None:
+        super().__init__(dataset)
+        self._crop, self._scale, self._seed = np.array(size) // scale, scale, seed
+
+    def __getitem__(self, item: Item) -> dict[str, Any]:
+        index, draw = index_and_draw(item)
+        sample, crop, scale = dict(self.dataset[index, draw]), self._crop, self._scale
+        size = np.array(sample["lq"].shape[-2:]) if "lq" in sample else np.array(sample["gt"].shape[-2:]) // scale
+        if any(size < crop):
+            raise ValueError(
+                "sample {}: expected GT of at least {}x{}, the gt_size of the schedule, got {}x{}. Lower it, or set "
+                "larger samples in the data set.".format(sample["key"], *crop * scale, *size * scale)
+            )
+        # The first number separates this stream from those of the sample, of MixedDataset and of ReplacingDataset.
+        corner = np.random.default_rng((3, self._seed, draw, index)).integers(size - crop + 1)
+        for name, value in sample.items():
+            factor = scale if name == "gt" else size_factor(value, tuple(size), scale)  # GT may have a few more pixels
+            if factor is not None:
+                (top, left), (bottom, right) = corner * factor, (corner + crop) * factor
+                sample[name] = value[..., top:bottom, left:right]
+        return sample
