@@ -1,9 +1,11 @@
 """Read and write images, arrays and videos.
 
-Read ``images.py`` first, which reads training images. ``arrays.py`` reads .npy files and TIFFs with any bands, and
-``photo_files.py`` photos with their metadata. Videos use PyAV: ``reader.py`` for training data, ``source.py`` for
-inputs to restore, and ``encoding/`` for results. The package may import ``processes``, ``interfaces``, ``utils`` and
-``registry``.
+- Images: read ``images.py`` first, which reads training images through ``image_headers.py`` and ``image_decoding.py``.
+  ``photo_files.py`` reads and writes photos with their metadata.
+- Arrays, which are .npy files and TIFFs with any bands: ``arrays.py`` reads them, and ``array_writing.py`` writes them.
+- Videos, by PyAV: ``reader.py`` reads training data, ``source.py`` inputs to restore, and ``encoding/`` writes results.
+
+The package may import ``processes``, ``interfaces``, ``utils`` and ``registry``.
 """
 
 import importlib

@@ -35,7 +35,7 @@ _kept: dict[tuple[Any, ...], "TiffIndex"] = {}
 
 
 def open_tiff_array(content: Content) -> "TiffArray | TiffPicture | PaletteStack":
-    """Return the reader of a TIFF file; see ``ArrayFile``."""
+    """Return the reader that suits a TIFF file. Each one is an ``ArrayFile``."""
     index = index_of(content)
     if index.needs_picture_reader:
         return TiffPicture(content, index)
@@ -44,7 +44,7 @@ def open_tiff_array(content: Content) -> "TiffArray | TiffPicture | PaletteStack
 
 
 class PaletteStack:
-    """A stack whose values are the numbers of colours, as RGB."""
+    """A stack whose values are indices into a palette. It is read as RGB."""
 
     def __init__(self, numbers: "TiffArray", palette: Array) -> None:
         self._numbers = numbers
@@ -65,10 +65,10 @@ class TiffIndex:
         dtype: The type of the values, with the byte order of the file.
         keyframe: The number of the page that describes all pages.
         block: The offset of the values, if they are one uncompressed block. Then there are no ``pieces``.
-        pieces: (pages, 2, pieces of a page): the offsets and the byte counts of the strips or tiles.
-        elsewhere: The files of those pages that lie in another one, by their numbers.
-        needs_picture_reader: The file is a picture that only ``vsr.media.image_decoding`` shows as it is meant.
-        palette: (256, 3) of uint8, if the values of a stack are no intensities, but the numbers of these colours.
+        pieces: The offset and the byte count of each strip or tile, as (pages, 2, strips or tiles of a page).
+        elsewhere: For each page that is stored in another file, the path of that file by the page's number.
+        needs_picture_reader: The file is a picture that needs ``image_decoding``, such as a rotated one.
+        palette: (256, 3) of uint8, if the values of a stack are indices into these colours, and not intensities.
     """
 
     shape: tuple[int, ...]
@@ -137,7 +137,7 @@ class TiffArray:
 
     @contextlib.contextmanager
     def _content_of(self, number: int) -> Iterator[Content]:
-        """Give the block the file with a page."""
+        """Yield the open file that holds this page."""
         if number not in self._index.elsewhere:
             yield self._content
             return
@@ -210,7 +210,11 @@ def is_picture(series: Any) -> bool:
 
 
 def holds_one_picture(file: Any, *, as_stored: bool) -> bool:
-    """Return whether a file of tifffile is for the reader of pictures; with ``as_stored`` only if that refuses it."""
+    """Return whether a ``TiffFile`` is read as an ordinary picture, and not as an array.
+
+    With ``as_stored``, a file with one page counts as an array. True then means several pages that cannot be
+    intensities, which the reader of pictures refuses.
+    """
     if file.pages.is_multipage:  # spare the search for all pages of a long stack
         first = file.pages.first
         is_stack = first.photometric == GREY and file.pages[1].hash == first.hash
@@ -227,7 +231,7 @@ def _may_be_intensities(page: Any) -> bool:
 
 
 def index_of(content: Content) -> TiffIndex:
-    """Return the index of a file. That of a long clip is kept, since finding its pages takes time for each page.
+    """Return the index of a file. The index of a long clip is cached, because making it visits every page.
 
     Raises:
         ValueError: The file is truncated or damaged, or has several arrays.
@@ -279,6 +283,7 @@ def _index(content: Content, file: Any, series: Any) -> TiffIndex:
         needs_picture_reader = is_picture(series) and series.size == page.size and not is_as_stored
         table = None if needs_picture_reader else _colour_table(page)
         palette = None
+        # A smooth table, such as Fiji's Fire, only colours intensities. Any other palette makes the values indices.
         if table is not None and page.photometric == PALETTE and not (marks.value_function or _is_smooth(table)):
             palette, table = (table.T >> 8).astype(np.uint8), None
         marks = dataclasses.replace(
@@ -330,7 +335,7 @@ def _elsewhere(series: Any) -> dict[int, str]:
 
 
 def _dimensions(content: Content, file: Any, series: Any) -> tuple[tuple[int, ...], str]:
-    """Return the shape and the axes. Plain pages (I) get those that the description of the file states.
+    """Return the shape and the axes. tifffile calls an unnamed axis of pages I; the file's description may name it.
 
     Raises:
         ValueError: The pages belong to several channels, but it is unclear to which.
@@ -357,7 +362,7 @@ def _dimensions(content: Content, file: Any, series: Any) -> tuple[tuple[int, ..
 
 
 def _check_complete(content: Content, file: Any, series: Any, block: int | None) -> None:
-    """Raise ValueError for a truncated file, of which tifffile takes the remaining pages for the whole array."""
+    """Raise ValueError for a truncated file: tifffile would return the remaining pages as if they were all."""
     size, page = math.prod(series.shape), series.keyframe
     if block is not None:
         content.check_reaches(block + size * page.dtype.itemsize)

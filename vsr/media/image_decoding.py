@@ -100,8 +100,16 @@ def _opencv(data: bytes) -> Array:
 
 
 def _pillow(data: bytes) -> Array:
-
-    return pillow_pixels(data)
+    """Return the pixels with 8 bits, (h, w) or (h, w, c): grey or RGB, and alpha. Only TIFFs are rotated upright."""
+    with without_limit():  # a TIFF is checked again when it is decoded
+        image = opened(data)
+        image.load()
+    if image.mode == "CMYK":
+        image = in_srgb(image)
+    mode = "L" if image.mode in ("1", "L", "LA") else "RGB"
+    if image.has_transparency_data:
+        mode += "A"
+    return np.array(image if image.mode == mode else image.convert(mode))
 
 
 def _tifffile(data: bytes) -> Array:
@@ -156,19 +164,6 @@ def opened(data: bytes) -> Image.Image:
             return Image.open(io.BytesIO(data))
         except UnidentifiedImageError as error:  # whose message has a memory address
             raise ValueError("Pillow does not know its form") from error
-
-
-def pillow_pixels(data: bytes) -> npt.NDArray[Any]:
-    """Return the pixels with 8 bits, (h, w) or (h, w, c): grey or RGB, and alpha. Only TIFFs are rotated upright."""
-    with without_limit():  # a TIFF is checked again when it is decoded
-        image = opened(data)
-        image.load()
-    if image.mode == "CMYK":
-        image = in_srgb(image)
-    mode = "L" if image.mode in ("1", "L", "LA") else "RGB"
-    if image.has_transparency_data:
-        mode += "A"
-    return np.array(image if image.mode == mode else image.convert(mode))
 
 
 def in_srgb(image: Image.Image) -> Image.Image:

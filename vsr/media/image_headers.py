@@ -168,7 +168,7 @@ def png_exif(data: bytes) -> bytes:
     return next(filter(None, (_exif_in(kind, data[at:end]) for kind, at, end in png_chunks(data))), b"")
 
 
-def several(count: int, what: str) -> str:
+def _several(count: int, what: str) -> str:
     """Return the trouble of a file with several frames or pages."""
     return f"{count} {what}" if count > 1 else ""
 
@@ -180,12 +180,12 @@ def _orientation(block: bytes) -> int:
     exif = Image.Exif()
     try:
         exif.load(block)
-        return valid_orientation(exif.get(ExifTags.Base.Orientation))
+        return _valid_orientation(exif.get(ExifTags.Base.Orientation))
     except _DAMAGED:
         return 1
 
 
-def valid_orientation(value: Any) -> int:
+def _valid_orientation(value: Any) -> int:
     """Return the value of the tag Orientation; 1 if it is none."""
     return int(value) if value in range(1, 9) else 1
 
@@ -247,7 +247,7 @@ def _png(data: bytes, whole: bool) -> Header | None:
         if kind == b"IEND":
             needed = end + 4
     return Header(
-        height, width, several(frames, "frames"), _orientation(exif), needed,
+        height, width, _several(frames, "frames"), _orientation(exif), needed,
         alpha=alpha, bits=max(8, depth), grey=colour in (0, 4), transparent=transparent,
     )  # fmt: skip
 
@@ -372,12 +372,12 @@ def tiff_header(file: BinaryIO) -> Header | None:
 
     try:
         with tifffile.TiffFile(file, offset=0) as tiff:
-            return header_of(tiff)
+            return _tiff(tiff)
     except Exception:  # damaged files cause many kinds
         return None
 
 
-class TiffForm(NamedTuple):
+class _TiffForm(NamedTuple):
     """How a page stores its pixels."""
 
     kind: int  # such as GREY or RGB
@@ -388,7 +388,7 @@ class TiffForm(NamedTuple):
     in_planes: bool
 
     @classmethod
-    def of(cls, page: Any) -> "TiffForm":
+    def of(cls, page: Any) -> "_TiffForm":
         kind = int(page.tags.valueof("PhotometricInterpretation", GREY))
         samples = page.samplesperpixel
         colours = {RGB: 3, INKS: 4, YCBCR: 3, 8: 3, 9: 3, 10: 3}.get(kind, 1)  # 8 to 10 are Lab
@@ -398,20 +398,20 @@ class TiffForm(NamedTuple):
         return cls(kind, samples, colours, int(np.max(page.bitspersample)), extra, page.axes == "SYX")
 
 
-def header_of(file: Any) -> Header:
-    """Return the header of a file of tifffile."""
+def _tiff(file: Any) -> Header:
+    """Return the header of a ``tifffile.TiffFile``."""
     page = file.pages.first
-    form = TiffForm.of(page)
+    form = _TiffForm.of(page)
     pages = [each.keyframe for each in file.pages[:]]  # without the slice, a circular chain would never end
     frames = page.imagedepth * sum(not (each.is_reduced or each.is_mask) for each in pages)
     pixels_end = max(offset + count for offset, count in zip(page.dataoffsets, page.databytecounts, strict=True))
     directories_end = file.pages.next_page_offset + file.tiff.offsetsize
-    decoder = _decoder(page, form)
+    decoder = _tiff_decoder(page, form)
     return Header(
         int(page.imagelength),
         int(page.imagewidth),
-        " and ".join(filter(None, [_fault(page, form), several(frames, "pages")])),
-        orientation=valid_orientation(page.tags.valueof("Orientation")),
+        " and ".join(filter(None, [_tiff_fault(page, form), _several(frames, "pages")])),
+        orientation=_valid_orientation(page.tags.valueof("Orientation")),
         needed=max(pixels_end, directories_end),
         coded_end=pixels_end if page.compression != 1 else 0,
         turned=decoder != "tifffile",
@@ -424,7 +424,7 @@ def header_of(file: Any) -> Header:
     )
 
 
-def _fault(page: Any, form: TiffForm) -> str:
+def _tiff_fault(page: Any, form: _TiffForm) -> str:
     """Describe why vsr cannot read the pixels of a page; '' if it can."""
     kind = form.kind
     has_odd_extra = (form.extra == "band" and kind != RGB) or (form.extra and kind in (INKS, YCBCR))
@@ -445,7 +445,7 @@ def _fault(page: Any, form: TiffForm) -> str:
     return odd_numbers or _TIFF_COLOURS.get(kind, f"colours of kind {kind}")
 
 
-def _decoder(page: Any, form: TiffForm) -> str:
+def _tiff_decoder(page: Any, form: _TiffForm) -> str:
     """Choose the library that reads a form of TIFF correctly. For LZW, OpenCV is twice as fast as tifffile.
 
     OpenCV mixes up planes of 16 bits, flips tiles of 8 bits in place, multiplies colours of 8 bits by alpha, and drops

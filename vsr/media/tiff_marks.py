@@ -1,4 +1,9 @@
-"""What a TIFF states about its pixels besides their values: their place on Earth, their units, and missing data."""
+"""Carry the metadata of a TIFF over to its restored version, which may have more pixels.
+
+"Marks" are the metadata that vsr keeps: the georeferencing of a GeoTIFF, the pixel size and frame interval of ImageJ
+and OME-TIFF, colour tables, and the value for missing data. ``marks_of`` reads them. ``TiffMarks.arguments_for``
+rescales them for writing: after x4, a pixel of 10 m becomes one of 2.5 m.
+"""
 
 import contextlib
 import dataclasses
@@ -12,21 +17,27 @@ from typing import Any, Literal
 import numpy as np
 
 TIFF_SUFFIXES = (".tif", ".tiff")
-TIME_STEPS = ("finterval", "TimeIncrement")  # the entries of a calibration for the time between frames
-_NO_DATA = 42113  # GDAL's tag
-INCH, _CENTIMETRE = 2, 3
+TIME_STEPS = ("finterval", "TimeIncrement")  # the time between frames, as ImageJ and OME name it
+_NO_DATA = 42113  # GDAL's tag for the value of missing pixels
+INCH, _CENTIMETRE = 2, 3  # values of the tag ResolutionUnit
+
+# ImageJ
 _OF_IMAGEJ = ("unit", "yunit", "zunit", "tunit", "spacing", "finterval", "fps", "mode", "vunit")
 _OF_VALUES = ("cf", "c0", "c1", "c2", "c3", "c4", "zeroclip")  # ImageJ's function from stored to shown values
 _STRAIGHT_LINE = 0  # a value of cf
 _SIGNED = 32768  # ImageJ adds it to int16, before it applies that function
+_TYPES_OF_IMAGEJ = (np.uint8, np.uint16, np.int16, np.float32)
+
+# OME-TIFF
 _SECONDS = {"s": 1, "ms": 1e-3, "µs": 1e-6, "ns": 1e-9, "min": 60, "h": 3600}  # by OME's units of time
 _JITTER = 0.5  # of the mean time between frames: a recording with larger deviations has no interval
 _PLANE_OF_OME = re.compile(r"<(?:\w+:)?Plane\s([^>]*)>")
 _ATTRIBUTE = re.compile(r"(\w+)=\"([^\"]*)\"")
 _OF_OME = re.compile(r"\b((?:PhysicalSize[XYZ]|TimeIncrement)(?:Unit)?)=\"([^\"]*)\"")
 _CHANNEL_OF_OME = re.compile(r"<(?:\w+:)?Channel\s[^>]*?\bName=\"([^\"]*)\"")
-_TYPES_OF_IMAGEJ = (np.uint8, np.uint16, np.int16, np.float32)
 _TYPES_OF_OME = (*_TYPES_OF_IMAGEJ, np.int8, np.int32, np.uint32, np.float64)
+
+# GeoTIFF: the codes of its tags, and their types as letters of the module struct
 PIXEL_SCALE, TIE_POINTS, TRANSFORMATION, KEYS = 33550, 33922, 34264, 34735
 CAMERA_MODEL = 50844  # the rational polynomial coefficients (RPC) of a satellite's scene
 _TYPES = {PIXEL_SCALE: "d", TIE_POINTS: "d", TRANSFORMATION: "d", KEYS: "H", 34736: "d", 34737: "s", CAMERA_MODEL: "d"}
@@ -39,11 +50,11 @@ class TiffMarks:
     """The tags of a TIFF that its result keeps, and its mark for missing data.
 
     Attributes:
-        size: The height and width of the pixels that they describe.
-        geo: The tags with the place of a GeoTIFF, by their codes.
+        size: The height and width of the picture that the marks describe.
+        geo: The georeferencing tags of a GeoTIFF, by their codes.
         resolution: Pixels per unit, across and down.
         resolution_unit: The unit, as in the tag: 1 none, 2 inch, 3 centimetre.
-        dialect: The kind of its description, if it has one of ImageJ or OME.
+        dialect: The format of the tag ImageDescription, if it is that of ImageJ or OME.
         calibration: The entries of that description that give units, distances in space and time, and OME's channels.
         value_function: The entries of ImageJ's function from the stored integers to the values that it shows.
         colour_table: The colours in which a viewer shows grey values: 3 x 256 of uint16.
@@ -53,7 +64,7 @@ class TiffMarks:
         display_range: The values that ImageJ shows as black and white.
         no_data: The value of pixels without data, as GDAL states it.
         is_turned: Whether a viewer rotates or flips the stored pixels.
-        has_lost_place: Whether a GeoTIFF was turned upright, so that its place no longer holds.
+        has_lost_place: Whether a GeoTIFF was rotated upright, which made its georeferencing invalid.
     """
 
     size: tuple[int, int] = (1, 1)
@@ -74,7 +85,7 @@ class TiffMarks:
 
     @property
     def is_stated(self) -> bool:
-        """Whether the file has a place or a calibration, which only a TIFF can keep."""
+        """Whether the file has georeferencing or a calibration, which only a TIFF can keep."""
         return bool(self.geo or self.calibration)
 
     def shown_range(self, ends: tuple[float, float], dtype: np.dtype[Any]) -> tuple[float, float] | None:
@@ -90,21 +101,20 @@ class TiffMarks:
         return dataclasses.replace(self, size=(height, width))
 
     def resolution_for(self, height: int, width: int) -> tuple[float, float] | None:
-        """Return the resolution of the same area with this size."""
+        """Return the resolution after the picture is resized to this size."""
         if self.resolution is None:
             return None
         return self.resolution[0] * width / self.size[1], self.resolution[1] * height / self.size[0]
 
     def geo_tags_for(self, height: int, width: int) -> list[tuple[Any, ...]]:
-        """Return tifffile's ``extratags`` for the same area with this size."""
+        """Return tifffile's ``extratags`` for the picture after it is resized to this size."""
         tags = _resized_geo_tags(self.geo, width / self.size[1], height / self.size[0])
         return tags if self.no_data is None else [*tags, (_NO_DATA, "s", 0, f"{self.no_data:.17g}".encode(), True)]
 
     def arguments_for(self, shape: tuple[int, ...], dtype: np.dtype[Any], axes: str) -> dict[str, Any]:
-        """Return the arguments of ``tifffile.imwrite`` for the same area in an array of this form."""
+        """Return the arguments of ``tifffile.imwrite`` that write the marks, rescaled to an array of this shape."""
         height, width = shape[axes.index("Y")], shape[axes.index("X")]
         is_rgb24 = axes.endswith("S") and shape[-1] == 3 and dtype == np.uint8
-        across, down = width / self.size[1], height / self.size[0]
         metadata: dict[str, Any] = {"axes": axes}
         arguments: dict[str, Any] = {"metadata": metadata, "extratags": self.geo_tags_for(height, width)}
         if self.resolution:
@@ -116,25 +126,34 @@ class TiffMarks:
             arguments |= self._colour_arguments(dtype, is_imagej=is_imagej)
         if is_imagej:
             arguments["imagej"] = True
-            metadata |= {key: _escaped(value) for key, value in self.calibration.items()}
-            if "S" not in axes and len(self.channel_tables) == channels:
-                metadata["LUTs"] = [np.frombuffer(table, np.uint8).reshape(3, -1) for table in self.channel_tables]
-            if dtype.kind != "f":
-                metadata |= self.value_function
-            elif self.display_range:
-                metadata["min"], metadata["max"] = self.display_range
+            metadata |= self._imagej_metadata(dtype, axes, channels)
         elif self.dialect == "ome" and dtype in _TYPES_OF_OME:
             arguments["ome"] = True
-            metadata |= self.calibration
-            for key, factor in (("PhysicalSizeX", across), ("PhysicalSizeY", down)):
-                if key in metadata:
-                    metadata[key] /= factor
-            if "Channel" in metadata and len(metadata["Channel"]["Name"]) != channels:  # the network has made others
-                del metadata["Channel"]
-            if "T" in axes and np.shape(self.times) == (shape[axes.index("T")], channels):
-                of_planes = np.ravel(self.times, order="F" if axes.startswith("C") else "C")
-                metadata["Plane"] = {"DeltaT": of_planes.tolist()}
+            metadata |= self._ome_metadata(shape, axes, channels)
         return arguments
+
+    def _imagej_metadata(self, dtype: np.dtype[Any], axes: str, channels: int) -> dict[str, Any]:
+        metadata = {key: _escaped(value) for key, value in self.calibration.items()}
+        if "S" not in axes and len(self.channel_tables) == channels:
+            metadata["LUTs"] = [np.frombuffer(table, np.uint8).reshape(3, -1) for table in self.channel_tables]
+        if dtype.kind != "f":
+            metadata |= self.value_function
+        elif self.display_range:
+            metadata["min"], metadata["max"] = self.display_range
+        return metadata
+
+    def _ome_metadata(self, shape: tuple[int, ...], axes: str, channels: int) -> dict[str, Any]:
+        metadata = dict(self.calibration)
+        across, down = shape[axes.index("X")] / self.size[1], shape[axes.index("Y")] / self.size[0]
+        for key, factor in (("PhysicalSizeX", across), ("PhysicalSizeY", down)):
+            if key in metadata:
+                metadata[key] /= factor
+        if "Channel" in metadata and len(metadata["Channel"]["Name"]) != channels:  # the network has made others
+            del metadata["Channel"]
+        if "T" in axes and np.shape(self.times) == (shape[axes.index("T")], channels):
+            of_planes = np.ravel(self.times, order="F" if axes.startswith("C") else "C")
+            metadata["Plane"] = {"DeltaT": of_planes.tolist()}
+        return metadata
 
     def _colour_arguments(self, dtype: np.dtype[Any], *, is_imagej: bool) -> dict[str, Any]:
         """Return the arguments with which a viewer shows grey values in the same colours."""
@@ -145,7 +164,7 @@ class TiffMarks:
 
 
 def marks_of(file: Any, page: Any) -> TiffMarks:
-    """Return the marks of a page of a file of tifffile."""
+    """Read the marks of a ``tifffile.TiffPage``, which belongs to the ``TiffFile`` ``file``."""
     marks = TiffMarks(
         size=(page.imagelength, page.imagewidth),
         geo=_geo_tags(page),
@@ -154,12 +173,8 @@ def marks_of(file: Any, page: Any) -> TiffMarks:
         no_data=_number(page.tags.valueof(_NO_DATA, "")),
         is_turned=page.tags.valueof("Orientation", 1) != 1,
     )
-    texts = dict(_OF_OME.findall(file.ome_metadata)) if file.is_ome else {}
-    stated = {key: html.unescape(text) if key.endswith("Unit") else _number(text) for key, text in texts.items()}
-    of_ome = {key: value for key, value in stated.items() if value}
     times = _times_of_frames(file.ome_metadata) if file.is_ome else ()
-    if "TimeIncrement" not in of_ome and (step := _regular_step(times)):
-        of_ome |= {"TimeIncrement": step, "TimeIncrementUnit": "s"}
+    of_ome = _ome_calibration(file.ome_metadata, times) if file.is_ome else {}
     # Micro-Manager writes both descriptions. Fiji opens the file by that of ImageJ, which lacks the time.
     if file.is_ome and not (file.is_imagej and file.is_micromanager):
         names = _channel_names(file.ome_metadata)
@@ -167,9 +182,11 @@ def marks_of(file: Any, page: Any) -> TiffMarks:
     settings = scanimage_settings(file)
     if not file.is_imagej and not settings:
         return marks
+
+    # The results of ScanImage and Micro-Manager are written in ImageJ's format, too.
     interval = _frame_interval(of_ome, settings)
     calibration: dict[str, Any] = {"finterval": interval} if interval else {}
-    if settings and marks.resolution_unit == _CENTIMETRE:  # in a file of its own, ImageJ ignores the tag for the unit
+    if settings and marks.resolution_unit == _CENTIMETRE:  # in its own format, ImageJ ignores the tag ResolutionUnit
         calibration["unit"] = "cm"
     of_imagej = file.imagej_metadata or {}
     calibration |= {key: value for key, value in of_imagej.items() if key in _OF_IMAGEJ}
@@ -186,8 +203,18 @@ def marks_of(file: Any, page: Any) -> TiffMarks:
     )
 
 
+def _ome_calibration(xml: str, times: tuple[tuple[float, ...], ...]) -> dict[str, Any]:
+    """Return the pixel size and the frame interval in OME's XML. A missing interval is inferred from the ``times``."""
+    texts = dict(_OF_OME.findall(xml))
+    stated = {key: html.unescape(text) if key.endswith("Unit") else _number(text) for key, text in texts.items()}
+    calibration = {key: value for key, value in stated.items() if value}
+    if "TimeIncrement" not in calibration and (step := _regular_step(times)):
+        calibration |= {"TimeIncrement": step, "TimeIncrementUnit": "s"}
+    return calibration
+
+
 def _times_of_frames(xml: str) -> tuple[tuple[float, ...], ...]:
-    """Return DeltaT in seconds for each channel of each frame of OME's only image; empty unless all have one."""
+    """Return the time stamps in OME's XML (DeltaT) in seconds, by frame and channel; empty if one is missing."""
     planes = [dict(_ATTRIBUTE.findall(plane)) for plane in _PLANE_OF_OME.findall(xml)]
     frames: dict[int, dict[int, float]] = {}
     try:
@@ -233,7 +260,7 @@ def _frame_interval(of_ome: Mapping[str, Any], of_scanimage: Mapping[str, Any]) 
 
 
 def upright_marks(marks: TiffMarks) -> TiffMarks:
-    """Return the marks of a picture after it was turned upright: those of the stored pixels then no longer hold."""
+    """Return the marks that remain after a picture is rotated upright: none, if its pixels have moved."""
     return TiffMarks(has_lost_place=bool(marks.geo)) if marks.is_turned else marks
 
 
@@ -274,17 +301,17 @@ def _number(text: str) -> float | None:
         return None
 
 
-# --- the place on Earth (OGC GeoTIFF 1.1) ----------------------------------------------------------
+# --- georeferencing (OGC GeoTIFF 1.1) --------------------------------------------------------------
 
 
 def _geo_tags(page: Any) -> dict[int, Any]:
-    """Return the tags of a page of tifffile that state its place."""
+    """Return the georeferencing tags of a page, by their codes."""
     values = {code: page.tags.valueof(code) for code in _TYPES if code in page.tags}
     return {code: tuple(value) if isinstance(value, np.ndarray) else value for code, value in values.items()}
 
 
 def _resized_geo_tags(tags: Mapping[int, Any], factor_x: float, factor_y: float) -> list[tuple[Any, ...]]:
-    """Return tifffile's ``extratags`` for the same area with so many times the columns and rows."""
+    """Return tifffile's ``extratags`` that place the picture on the same ground after resizing by these factors."""
     values = dict(tags)
     keys = np.reshape(values.get(KEYS, ()), (-1, 4))[1:]
     names_centres = any(key[0] == _RASTER_TYPE and key[3] == _PIXEL_IS_POINT for key in keys)

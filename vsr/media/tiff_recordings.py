@@ -24,7 +24,7 @@ _MOST_CHANNELS = 4  # a longer axis without a name may count frames
 
 @contextlib.contextmanager
 def recording_in(file: Any, path: str | Path) -> Iterator[Any]:
-    """Give the block the series of tifffile for the frames that begin in a file; None if it is no such recording."""
+    """Yield the frames that begin in this file as a series of tifffile; None if it is not from a microscope."""
     if "SI.hChannels.channelSave" in (settings := scanimage_settings(file)):
         yield _of_scanimage(file, settings)
     elif file.is_micromanager or _is_unclear_part(file):

@@ -108,8 +108,8 @@ def _measured_plainly(metric: Metric, restored: np.ndarray, target: np.ndarray |
 class ClipValues:
     """Passes the frames of a validation, clip by clip, to the metrics with ``start_clip``.
 
-    If a clip is split, the next process starts two frames before its share. It then has both neighbours of the last
-    frame of the share before, and its value of that frame replaces the one that was measured without the next frame.
+    Such a metric, like VMAF, needs both neighbours of a frame. If two processes split a clip, the first one lacks the
+    frame after its last. So the second process starts two frames early, and its value of that last frame counts.
     """
 
     def __init__(self, metrics: Mapping[str, Metric], *, bands: bool = False) -> None:

@@ -28,9 +28,9 @@ _FARNEBACK = (0.5, 3, 15, 3, 5, 1.2, 0)  # scale, levels, window, iterations, po
 
 
 class FollowingMetric(Metric):
-    """Measures a frame by how it follows from the one before; lower is better.
+    """Base class of the metrics that compare a frame with the previous one; lower is better.
 
-    The first frame of a clip has no such number, and none has one before which frames are missing.
+    The first frame of a clip has no value, and neither has a frame whose previous frame is missing.
 
     Args:
         definition: What the number means; printed beside it.
@@ -85,7 +85,7 @@ class FollowingMetric(Metric):
         return (image.transpose(1, 2, 0) if self.input_order == "CHW" else image)[..., ::-1]
 
 
-def checked(restored: Array, target: Array | None, before: tuple[Array, Array] | None, name: str) -> list[Array]:
+def _checked(restored: Array, target: Array | None, before: tuple[Array, Array] | None, name: str) -> list[Array]:
     """Return the previous and the current restored frame and, if there is ground truth, the same two frames of it.
 
     Args:
@@ -143,7 +143,7 @@ class TOF(FollowingMetric, OnHost):
         Raises:
             ValueError: the frames differ in size, are not such frames, or too small for a value.
         """
-        frames = checked(restored, target, before, "tOF")
+        frames = _checked(restored, target, before, "tOF")
         inner = tuple(_inner(side) for side in target.shape[:2])
         grey = [cv2.cvtColor(np.ascontiguousarray(frame), cv2.COLOR_RGB2GRAY) for frame in frames]
         flows = [cv2.calcOpticalFlowFarneback(a, b, None, *_FARNEBACK) for a, b in (grey[:2], grey[2:])]  # type: ignore[call-overload]
@@ -175,11 +175,11 @@ def _inner(side: int) -> slice:
 
 
 class WarpingError(FollowingMetric, OnHost):
-    """Mean squared difference to the frame before, moved onto this one by the flow, where nothing was hidden; x 1000.
+    """Mean squared difference to the previous frame, warped by the optical flow, without occluded pixels; x 1000.
 
-    The flow is found in the ground truth, and in the restored frames where there is none. A pixel counts as hidden
-    where the flow and its way back do not meet. It is 0 for pictures that stand still: blur lowers it, so it says
-    little without a measure of quality beside it.
+    The flow is computed on GT, or on the restored frames if there is no GT. A pixel counts as occluded where the
+    forward and the backward flow disagree. The error is 0 for a still picture. Blur lowers it, so read it beside a
+    measure of quality.
     """
 
     needs_gt = False
@@ -197,7 +197,7 @@ class WarpingError(FollowingMetric, OnHost):
         disparity: Array | None = None,
     ) -> float:
         """Return the value of RGB frames (h, w, 3) in [0, 255]; for the arguments see ``Metric``."""
-        frames = checked(restored, target, before, "warping error")
+        frames = _checked(restored, target, before, "warping error")
         first, second = map(_in_8_bits, frames[-2:])  # DIS flow takes no others
         back, forth = dis_flow(second, first), dis_flow(first, second)
         moved = _moved(frames[0].astype(np.float32), back)
@@ -252,7 +252,7 @@ class TLP(FollowingMetric):
         disparity: Array | None = None,
     ) -> float:
         """Return the value of RGB frames (h, w, 3) in [0, 255]; for the arguments see ``Metric``."""
-        frames = checked(restored, target, before, "tLP")
+        frames = _checked(restored, target, before, "tLP")
         images = torch.from_numpy(np.stack(frames)).to(self._device).permute(0, 3, 1, 2).float() / 255
         with torch.inference_mode(), tf32(False):
             restored_change, true_change = self._compare(images[::2], images[1::2]).flatten().tolist()
