@@ -10,7 +10,7 @@ import pytest
 import torch
 
 from vsr.data import build_dataset, to_device
-from vsr.data.loading.verify import items_of, read_item
+from vsr.data.loading.loader import items_of, read_item
 from vsr.data.sample import collated
 from vsr.registry import BATCH_AUGMENTS
 

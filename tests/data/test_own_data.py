@@ -14,7 +14,7 @@ from vsr import load_options
 from vsr.data import build_dataset
 from vsr.data.files.affixes import find_affixes, several_lq
 from vsr.data.inventory import compare_inventories, inventory
-from vsr.data.loading.verify import items_of, read_item
+from vsr.data.loading.loader import items_of, read_item
 from vsr.engine.planning.size_schedule import phases_of
 from vsr.registry import DATASETS, parameters_of
 

@@ -6,7 +6,7 @@ import pytest
 import torch
 
 from vsr.data import build_dataset, build_loader, degrade
-from vsr.data.loading.epochs import EpochSampler
+from vsr.data.loading.loader import EpochSampler
 from vsr.utils.resize import imresize
 
 CLIP = np.random.default_rng(0).integers(0, 256, (3, 33, 48, 3), np.uint8)

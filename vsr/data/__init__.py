@@ -3,7 +3,7 @@ batches, and ``inspect/`` refuses data that would give a wrong result.
 
 Read ``sample_arrays`` in ``sets/train_clips.py`` first: it makes a sample of REDS and of all other sets of clips. Then
 read ``files/index.py``: all that concerns the files of a set reads its index. The package may import ``config``,
-``media``, ``ops`` and all below them. Degradations, flows, lists and arrays are imported only by a set that has them.
+``media``, ``ops`` and all below them.
 """
 
 from typing import TYPE_CHECKING
@@ -13,8 +13,7 @@ from vsr.registry import DATASETS, importable
 if TYPE_CHECKING:  # for type checkers and editors; a test compares them with the registry
     from vsr.data.build import build_dataset
     from vsr.data.degradations.in_memory import degrade
-    from vsr.data.loading.epochs import build_loader
-    from vsr.data.loading.loader import build_train_loader, build_val_loader
+    from vsr.data.loading.loader import build_loader, build_train_loader, build_val_loader
     from vsr.data.loading.sampler import TrainSampler
     from vsr.data.sample import to_device
     from vsr.data.sets.fmanet import FMANetDataset as FMANetDataset
@@ -55,7 +54,7 @@ __getattr__, __dir__ = importable(
     DATASETS,
     TrainSampler="vsr.data.loading.sampler",
     build_dataset="vsr.data.build",
-    build_loader="vsr.data.loading.epochs",
+    build_loader="vsr.data.loading.loader",
     build_train_loader="vsr.data.loading.loader",
     build_val_loader="vsr.data.loading.loader",
     degrade="vsr.data.degradations.in_memory",

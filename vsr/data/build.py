@@ -26,44 +26,6 @@ from vsr.utils.text import amount
 log = logging.getLogger(__name__)
 
 
-_REDS = "reds --root datasets/REDS"
-_STEREO = "datasets/StereoSR"
-# The arguments of `vsr data prepare`, by the start of the paths in the recipes. The first match counts.
-_BY_PATH = {
-    "datasets/REDS/prepared/train_flow": f"{_REDS} --flow dis",
-    "datasets/REDS/prepared": _REDS,
-    "datasets/vimeo90k/prepared/vimeo_septuplet_BD": "vimeo90k --root datasets/vimeo90k --lr bd",
-    "datasets/vimeo90k": "vimeo90k --root datasets/vimeo90k --lr bicubic",
-    "datasets/Vid4": "vid4 --download",
-    "datasets/GoPro/train": "gopro GOPRO_Large.zip --root datasets/GoPro",
-    "datasets/GoPro/test": "gopro GOPRO_Large.zip --root datasets/GoPro",
-    "datasets/SIDD": "sidd SIDD_Medium_Srgb.zip --root datasets/SIDD",
-    f"{_STEREO}/test/KITTI2012": "stereo kitti2012 FOLDER",
-    f"{_STEREO}/test/KITTI2015": "stereo kitti2015 FOLDER",
-    f"{_STEREO}/test/Middlebury": "stereo middlebury FOLDER",
-    f"{_STEREO}/patches_x2": "flickr1024 Flickr1024.zip --scale 2",
-    _STEREO: "flickr1024 Flickr1024.zip",
-    "datasets/motorcycle": "motorcycle",
-    "datasets/Charades": "charades Charades_v1_480.zip --root datasets/Charades",
-    "datasets/HumanEva": "humaneva --root datasets/HumanEva",
-}
-_BY_TYPE = {  # for data in other places
-    "REDSDataset": "reds --root FOLDER",
-    "REDSRecurrentDataset": "reds --root FOLDER",
-    "Vimeo90KDataset": "vimeo90k --root FOLDER",
-    "Vimeo90KRecurrentDataset": "vimeo90k --root FOLDER",
-    "VideoTestVimeo90KDataset": "vimeo90k --root FOLDER",
-    "CharadesDataset": "charades Charades_v1_480.zip --root FOLDER",
-    "HumanEvaDataset": "humaneva --root FOLDER",
-}
-_KIND_OF_REDS = re.compile(r"REDS/prepared/train_((?:sharp|blur)\w*)")
-_OF_UDM10 = (
-    "UDM10's own blur4 is not this LQ. Let vsr make it from GT: set dataroot_lq: null, and for BDx4 also "
-    "degradations: [{type: BlurDown}]."
-)
-_ARCHIVE = re.compile(r"\.(zip|tar|tgz|gz)$", re.IGNORECASE)
-
-
 def build_dataset(
     options: DatasetOptions | Mapping[str, Any],
     *,
@@ -203,6 +165,46 @@ def _check_one_size(dataset: Any, batch_size: int) -> None:
             f"gt_size: expected whole pictures of one size for batches of {batch_size}, got LQ of {got}. "
             "Set batch_size_per_gpu: 1, or set gt_size to the side of a crop."
         )
+
+
+# --- the command that prepares a missing data set -----------------------------------------------------
+
+_REDS = "reds --root datasets/REDS"
+_STEREO = "datasets/StereoSR"
+# The arguments of `vsr data prepare`, by the start of the paths in the recipes. The first match counts.
+_BY_PATH = {
+    "datasets/REDS/prepared/train_flow": f"{_REDS} --flow dis",
+    "datasets/REDS/prepared": _REDS,
+    "datasets/vimeo90k/prepared/vimeo_septuplet_BD": "vimeo90k --root datasets/vimeo90k --lr bd",
+    "datasets/vimeo90k": "vimeo90k --root datasets/vimeo90k --lr bicubic",
+    "datasets/Vid4": "vid4 --download",
+    "datasets/GoPro/train": "gopro GOPRO_Large.zip --root datasets/GoPro",
+    "datasets/GoPro/test": "gopro GOPRO_Large.zip --root datasets/GoPro",
+    "datasets/SIDD": "sidd SIDD_Medium_Srgb.zip --root datasets/SIDD",
+    f"{_STEREO}/test/KITTI2012": "stereo kitti2012 FOLDER",
+    f"{_STEREO}/test/KITTI2015": "stereo kitti2015 FOLDER",
+    f"{_STEREO}/test/Middlebury": "stereo middlebury FOLDER",
+    f"{_STEREO}/patches_x2": "flickr1024 Flickr1024.zip --scale 2",
+    _STEREO: "flickr1024 Flickr1024.zip",
+    "datasets/motorcycle": "motorcycle",
+    "datasets/Charades": "charades Charades_v1_480.zip --root datasets/Charades",
+    "datasets/HumanEva": "humaneva --root datasets/HumanEva",
+}
+_BY_TYPE = {  # for data in other places
+    "REDSDataset": "reds --root FOLDER",
+    "REDSRecurrentDataset": "reds --root FOLDER",
+    "Vimeo90KDataset": "vimeo90k --root FOLDER",
+    "Vimeo90KRecurrentDataset": "vimeo90k --root FOLDER",
+    "VideoTestVimeo90KDataset": "vimeo90k --root FOLDER",
+    "CharadesDataset": "charades Charades_v1_480.zip --root FOLDER",
+    "HumanEvaDataset": "humaneva --root FOLDER",
+}
+_KIND_OF_REDS = re.compile(r"REDS/prepared/train_((?:sharp|blur)\w*)")
+_OF_UDM10 = (
+    "UDM10's own blur4 is not this LQ. Let vsr make it from GT: set dataroot_lq: null, and for BDx4 also "
+    "degradations: [{type: BlurDown}]."
+)
+_ARCHIVE = re.compile(r"\.(zip|tar|tgz|gz)$", re.IGNORECASE)
 
 
 def with_advice(error: Exception, dataset: Component) -> str:

@@ -1,4 +1,6 @@
-"""Fingerprint of a data set: number and sizes of its images, and a hash of the pixels of a sample.
+"""List the images of a data set and the files behind them, and make a fingerprint of the set.
+
+The fingerprint has the number and the sizes of the images, and a hash of the pixels of a sample:
 
     v1-400-720x1280-180x320-3f7a90c1d2e4b586
 
@@ -96,6 +98,29 @@ def _some_pairs(index: Index, count: int) -> Iterator[Pair]:
         yield from map(clip.pair, centres)
 
 
+class Sources(NamedTuple):
+    """The files of an image; None where there is none, as for LQ that is made from GT."""
+
+    lq: Source | None
+    gt: Source | None
+
+
+def sources_of(dataset: Any) -> dict[str, Sources]:
+    """Return the files of each image by its key, 'image' or 'clip/frame'; nothing if the set does not list them."""
+    try:
+        images = images_of(dataset, with_sizes=False)
+    except TypeError:
+        return {}
+    found = {}
+    for image in images:
+        gt, lq = image.gt, image.lq
+        found[image.key] = Sources(
+            lq=image.reader.lq_storage.source(lq) if lq is not None and lq != gt else None,
+            gt=image.reader.storage.source(gt) if gt is not None else None,
+        )
+    return found
+
+
 def fingerprint(dataset: Any) -> str | None:
     """Return the fingerprint of a data set, as described above; None if it does not list its images."""
     try:
@@ -151,26 +176,3 @@ def differs(found: str | None, expected: str | None) -> str:
     else:
         reason = "the same number and sizes, but other pixels"
     return f"fingerprint: expected {expected}, got {found}: {reason}. Results are not comparable with that set's."
-
-
-class Sources(NamedTuple):
-    """The files of an image; None where there is none, as for LQ that is made from GT."""
-
-    lq: Source | None
-    gt: Source | None
-
-
-def sources_of(dataset: Any) -> dict[str, Sources]:
-    """Return the files of each image by its key, 'image' or 'clip/frame'; nothing if the set does not list them."""
-    try:
-        images = images_of(dataset, with_sizes=False)
-    except TypeError:
-        return {}
-    found = {}
-    for image in images:
-        gt, lq = image.gt, image.lq
-        found[image.key] = Sources(
-            lq=image.reader.lq_storage.source(lq) if lq is not None and lq != gt else None,
-            gt=image.reader.storage.source(gt) if gt is not None else None,
-        )
-    return found

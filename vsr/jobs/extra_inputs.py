@@ -23,7 +23,7 @@ import torch
 from torch import Tensor
 
 from vsr.data.files.affixes import Affixes, find_affixes
-from vsr.data.files.extra_files import layouts_of
+from vsr.data.files.extras import layouts_of
 from vsr.data.files.folders import walk
 from vsr.inference import NetworkDescriptor
 from vsr.interfaces import Array, name_of
@@ -33,8 +33,7 @@ from vsr.jobs.inputs import is_picture
 from vsr.jobs.names import absolute
 from vsr.jobs.output_folder import short_hash
 from vsr.jobs.picture_files import NPY, PictureFiles
-from vsr.media.array_files import open_array
-from vsr.media.arrays import ArrayRules, array_header, stored_frames
+from vsr.media.arrays import ArrayRules, array_header, open_array, stored_frames
 from vsr.media.colour import is_grey
 from vsr.media.images import read_image
 from vsr.media.opening import is_animated

@@ -1,17 +1,19 @@
-"""Open .npy and TIFF files as arrays of any shape, and read parts of them. ``arrays`` makes pictures of them."""
+"""Array files as they are stored: their suffixes, the interface of their readers, and the reader of .npy.
+
+``array_tiff`` has the reader of TIFF. ``arrays`` chooses between the two, and makes pictures of what they read.
+"""
 
 import contextlib
 import io
 import math
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, BinaryIO, Protocol
 
 import numpy as np
 import numpy.typing as npt
 
-from vsr.media.image_headers import TIFF
 from vsr.media.tiff_marks import TiffMarks
 
 ARRAY_SUFFIXES = (".npy", ".tif", ".tiff")
@@ -29,8 +31,8 @@ _SIGNATURES = (  # offset, bytes, format
     (128, b"DICM", _DICOM), (344, b"n+1\0", _NIFTI), (0, b"\x89HDF", _HDF5), (0, b"PK\3\4", _NPZ),
     (0, b"MATLAB", _MATLAB),
 )  # fmt: skip
-_START_BYTES = 348  # enough for all signatures
-_NPY = b"\x93NUMPY"
+START_BYTES = 348  # enough for all signatures
+NPY_START = b"\x93NUMPY"
 
 Array = npt.NDArray[Any]
 
@@ -83,30 +85,6 @@ class ArrayFile(Protocol):
         """Return a part, which may be a view of the file. ``box`` has a start and a stop for each axis."""
 
 
-@contextlib.contextmanager
-def open_array(path: str | Path) -> Iterator[ArrayFile]:
-    """Open a .npy or TIFF file. The first bytes decide the format.
-
-    Raises:
-        FileNotFoundError: The file does not exist.
-        ValueError: It has another format, or is truncated or damaged.
-    """
-    if not Path(path).is_file():
-        found = "a folder" if Path(path).is_dir() else "nothing"
-        raise FileNotFoundError(f"{path}: expected a .npy or TIFF file, got {found}")
-    with Path(path).open("rb") as file:
-        start = file.read(_START_BYTES)
-        file.seek(0)
-        if start.startswith(_NPY):
-            yield NpyFile(Content(path, file))
-        elif start.startswith(TIFF):
-            from vsr.media.array_tiff import open_tiff_array  # tifffile takes 0.1 s to import
-
-            yield open_tiff_array(Content(path, file))
-        else:
-            raise ValueError(f"{path}: expected a .npy or TIFF file, got {_other_format(path, start)}")
-
-
 def map_npy(path: str | Path) -> Array:
     """Return the array of a .npy file without reading it. Unlike ``numpy.load``, this is safe in any thread."""
     with Path(path).open("rb") as file:
@@ -120,7 +98,8 @@ def unread_array_format(path: str | Path) -> str:
     return next((kind for suffix, kind in UNREAD_ARRAY_SUFFIXES.items() if name.endswith(suffix)), "")
 
 
-def _other_format(path: str | Path, start: bytes) -> str:
+def other_format(path: str | Path, start: bytes) -> str:
+    """Name the format of a file that is neither .npy nor TIFF by its first bytes, and say how to convert it."""
     if not start:
         return "an empty file. Copy it again"
     for offset, signature, kind in _SIGNATURES:

@@ -14,15 +14,6 @@ from vsr.media.array_files import Array
 from vsr.media.arrays import ArrayRules, Axes, advice_on_units
 from vsr.utils.levels import in_unit_range
 
-SAMPLED = 5  # frames whose values are compared with the range
-_MOST_VALUES = 100_000  # of each of them
-# In widths of the range:
-_FARTHEST = 10  # from the range to the median
-_WIDEST = 5  # of the middle 80 % of the values
-_NARROWEST = 0.01  # of nearly all values of a recording
-_ONE_GREY = 1 / 255  # of all its values
-_NORMALISED = 2  # the largest size of floats that were scaled to 1
-
 
 @dataclass(frozen=True, kw_only=True)
 class ArraySettings:
@@ -74,6 +65,18 @@ def array_settings_of(network: object) -> ArraySettings:
     """Return the settings with which a network was trained, as far as it knows them."""
     settings = getattr(network, "array_settings", None)
     return settings if isinstance(settings, ArraySettings) else ArraySettings()
+
+
+# --- values that are far from the range ---------------------------------------------------------------
+
+SAMPLED = 5  # frames whose values are compared with the range
+_MOST_VALUES = 100_000  # of each of them
+# In widths of the range:
+_FARTHEST = 10  # from the range to the median
+_WIDEST = 5  # of the middle 80 % of the values
+_NARROWEST = 0.01  # of nearly all values of a recording
+_ONE_GREY = 1 / 255  # of all its values
+_NORMALISED = 2  # the largest size of floats that were scaled to 1
 
 
 def check_values(

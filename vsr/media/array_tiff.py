@@ -26,34 +26,6 @@ from vsr.media.tiff_marks import TiffMarks, marks_of, upright_marks
 from vsr.media.tiff_recordings import KIND, channels_in_turn, joined_frames, long_axes_of_ome, recording_in
 
 MISSING = -1  # the byte count of each piece of a page that the file lacks
-_UNSIGNED = 1  # a value of the tag SampleFormat
-_MANY_PAGES = 16  # a file with fewer is parsed each time that it is opened
-_MOST_KEPT = 4096  # indexes of one process
-_SMOOTH = 0.05  # of black to white: the mean step between the colours of a table for intensities is smaller
-
-_kept: dict[tuple[Any, ...], "TiffIndex"] = {}
-
-
-def open_tiff_array(content: Content) -> "TiffArray | TiffPicture | PaletteStack":
-    """Return the reader that suits a TIFF file. Each one is an ``ArrayFile``."""
-    index = index_of(content)
-    if index.needs_picture_reader:
-        return TiffPicture(content, index)
-    array = TiffArray(content, index)
-    return array if index.palette is None else PaletteStack(array, index.palette)
-
-
-class PaletteStack:
-    """A stack whose values are indices into a palette. It is read as RGB."""
-
-    def __init__(self, numbers: "TiffArray", palette: Array) -> None:
-        self._numbers = numbers
-        self._palette = palette
-        self.shape: tuple[int, ...] = (*numbers.shape, 3)
-        self.axes, self.dtype, self.marks = numbers.axes + "S", palette.dtype, numbers.marks
-
-    def read(self, box: Sequence[slice]) -> Array:
-        return self._palette[self._numbers.read(box[:-1]), box[-1]]
 
 
 @dataclass(frozen=True)
@@ -81,6 +53,28 @@ class TiffIndex:
     elsewhere: Mapping[int, str]
     needs_picture_reader: bool
     palette: Array | None
+
+
+def open_tiff_array(content: Content) -> "TiffArray | TiffPicture | PaletteStack":
+    """Return the reader that suits a TIFF file. Each one is an ``ArrayFile``."""
+    index = index_of(content)
+    if index.needs_picture_reader:
+        return TiffPicture(content, index)
+    array = TiffArray(content, index)
+    return array if index.palette is None else PaletteStack(array, index.palette)
+
+
+class PaletteStack:
+    """A stack whose values are indices into a palette. It is read as RGB."""
+
+    def __init__(self, numbers: "TiffArray", palette: Array) -> None:
+        self._numbers = numbers
+        self._palette = palette
+        self.shape: tuple[int, ...] = (*numbers.shape, 3)
+        self.axes, self.dtype, self.marks = numbers.axes + "S", palette.dtype, numbers.marks
+
+    def read(self, box: Sequence[slice]) -> Array:
+        return self._palette[self._numbers.read(box[:-1]), box[-1]]
 
 
 class TiffPicture:
@@ -186,6 +180,15 @@ def _overlaps(part: slice, step: int) -> Iterator[tuple[int, slice, slice]]:
         origin = number * step
         start, stop = max(part.start, origin), min(part.stop, origin + step)
         yield number, slice(start - origin, stop - origin), slice(start - part.start, stop - part.start)
+
+
+# --- what a file holds, and where its pages lie -------------------------------------------------------
+
+_UNSIGNED = 1  # a value of the tag SampleFormat
+_MANY_PAGES = 16  # a file with fewer is parsed each time that it is opened
+_MOST_KEPT = 4096  # indexes of one process
+_SMOOTH = 0.05  # of black to white: the mean step between the colours of a table for intensities is smaller
+_kept: dict[tuple[Any, ...], "TiffIndex"] = {}
 
 
 def open_tiff(file: str | Path | IO[bytes]) -> Any:

@@ -16,7 +16,8 @@ from typing import Any, Literal, NamedTuple
 
 import numpy as np
 
-from vsr.media.array_files import Array, ArrayFile, NpyFile, open_array
+from vsr.media.array_files import NPY_START, START_BYTES, Array, ArrayFile, Content, NpyFile, other_format
+from vsr.media.image_headers import TIFF
 from vsr.media.tiff_marks import TiffMarks
 from vsr.utils.text import amount
 
@@ -183,6 +184,30 @@ def stored_frames(path: str | Path, rules: ArrayRules, frames: Iterable[int]) ->
         header = _header(path, file, rules)
         for frame in frames:
             yield _read(path, file, header, frame, None)
+
+
+@contextlib.contextmanager
+def open_array(path: str | Path) -> Iterator[ArrayFile]:
+    """Open a .npy or TIFF file. The first bytes decide the format.
+
+    Raises:
+        FileNotFoundError: The file does not exist.
+        ValueError: It has another format, or is truncated or damaged.
+    """
+    if not Path(path).is_file():
+        found = "a folder" if Path(path).is_dir() else "nothing"
+        raise FileNotFoundError(f"{path}: expected a .npy or TIFF file, got {found}")
+    with Path(path).open("rb") as file:
+        start = file.read(START_BYTES)
+        file.seek(0)
+        if start.startswith(NPY_START):
+            yield NpyFile(Content(path, file))
+        elif start.startswith(TIFF):
+            from vsr.media.array_tiff import open_tiff_array  # tifffile takes 0.1 s to import
+
+            yield open_tiff_array(Content(path, file))
+        else:
+            raise ValueError(f"{path}: expected a .npy or TIFF file, got {other_format(path, start)}")
 
 
 def _read(path: str | Path, file: ArrayFile, header: ArrayHeader, frame: int | None, crop: Crop | None) -> Array:

@@ -30,11 +30,6 @@ HD_SIZE = (1280, 577)  # (long side, short side): a picture is HD if it reaches 
 _EXACT = "flags=bicubic+accurate_rnd+full_chroma_int"
 
 
-LIGHT_OPTIONS = {"libx265": "x265-params", "libsvtav1": "svtav1-params"}  # encoders that can write it
-_PARAMETERS = {"libx265": ("master-display", "max-cll"), "libsvtav1": ("mastering-display", "content-light")}
-_DISPLAY = struct.Struct("=22i")  # ffmpeg's AVMasteringDisplayMetadata: ten fractions and two flags
-
-
 class Colour(NamedTuple):
     """The colour tags of a frame, as code points of H.273."""
 
@@ -104,6 +99,13 @@ def _largest_spread(picture: NDArray[np.uint8] | NDArray[np.uint16]) -> int:
     """Return the largest difference between the channels of a pixel; np.ptp is slow along so short an axis."""
     planes = list(np.moveaxis(picture, 2, 0))
     return int((functools.reduce(np.maximum, planes) - functools.reduce(np.minimum, planes)).max())
+
+
+# --- the metadata of HDR10 ----------------------------------------------------------------------------
+
+LIGHT_OPTIONS = {"libx265": "x265-params", "libsvtav1": "svtav1-params"}  # encoders that can write it
+_PARAMETERS = {"libx265": ("master-display", "max-cll"), "libsvtav1": ("mastering-display", "content-light")}
+_DISPLAY = struct.Struct("=22i")  # ffmpeg's AVMasteringDisplayMetadata: ten fractions and two flags
 
 
 @dataclass(frozen=True)

@@ -23,10 +23,6 @@ from vsr.media.png_pixels import decode_png
 Array = npt.NDArray[Any]
 
 
-_AVIF = rb"....ftypavi[fs]"
-_HEIC = rb"....ftyp(hei|hev|mif1|msf1)"
-
-
 def decode_pixels(data: bytes, name: str | Path, header: Header) -> Array:
     """Return the upright picture (h, w, c), uint8 or uint16: grey, grey and alpha, RGB, or RGB and alpha."""
     try:
@@ -122,6 +118,12 @@ def _tifffile(data: bytes) -> Array:
 
 
 _DECODERS = {"opencv": _opencv, "pillow": _pillow, "tifffile": _tifffile}
+
+
+# --- AVIF, HEIC and CMYK ------------------------------------------------------------------------------
+
+_AVIF = rb"....ftypavi[fs]"
+_HEIC = rb"....ftyp(hei|hev|mif1|msf1)"
 
 
 @functools.cache

@@ -58,15 +58,6 @@ _OTHER_KINDS = {  # by their first bytes: files of other formats that often have
 }
 _opening = threading.RLock()
 
-
-_TIFF_NUMBERS = {2: "signed values", 3: "floating-point values", **dict.fromkeys((5, 6), "complex values")}
-_TIFF_COLOURS = {  # '': read
-    **dict.fromkeys((0, 1, 2, 3, 6), ""), 5: CMYK, **dict.fromkeys((8, 9, 10), "Lab colours"),
-    **dict.fromkeys((32803, 34892), "the raw data of a sensor"),
-}  # fmt: skip
-_USUAL_CODECS = (1, 5, 8, 32773, 32946)  # none, LZW, Deflate, PackBits
-_JPEG_CODECS = (6, 7)
-
 # Values of the tag PhotometricInterpretation
 WHITE_IS_ZERO, GREY, RGB, PALETTE, INKS, YCBCR = 0, 1, 2, 3, 5, 6
 
@@ -364,6 +355,17 @@ def _jpeg_2000(data: bytes) -> Header | None:
     trouble = "" if alpha and channels == 4 else colours
     bits = max((sample[0] & 127) + 1 for sample in samples)
     return Header(bottom - top, right - left, trouble, needed=_size_with_end_mark(data, at), alpha=alpha, bits=bits)
+
+
+# --- TIFF: which forms vsr reads, and with which library ----------------------------------------------
+
+_TIFF_NUMBERS = {2: "signed values", 3: "floating-point values", **dict.fromkeys((5, 6), "complex values")}
+_TIFF_COLOURS = {  # '': read
+    **dict.fromkeys((0, 1, 2, 3, 6), ""), 5: CMYK, **dict.fromkeys((8, 9, 10), "Lab colours"),
+    **dict.fromkeys((32803, 34892), "the raw data of a sensor"),
+}  # fmt: skip
+_USUAL_CODECS = (1, 5, 8, 32773, 32946)  # none, LZW, Deflate, PackBits
+_JPEG_CODECS = (6, 7)
 
 
 def tiff_header(file: BinaryIO) -> Header | None:

@@ -40,9 +40,6 @@ _Take = Callable[[int, int | None], Generator[VideoFrame]]
 _MOST_HEADERS = 1 << 16  # that are kept; Vimeo-90K has 64612 training clips
 
 _cpu_only: set[Path] = set()  # videos on which the hardware decoder has failed
-
-
-HARDWARE_VARIABLE = "VSR_HWACCEL"
 EXACT_CODECS = ("h264", "hevc", "vp9")  # their standards define each bit of a frame, so all decoders agree
 
 
@@ -358,6 +355,11 @@ def _decode(packet: "Packet[VideoStream]") -> tuple[list[VideoFrame], bool]:
         return [], False
     sound = [frame for frame in frames if not frame.is_corrupt]
     return sound, len(sound) == len(frames) and not (packet.is_corrupt and packet.size)
+
+
+# --- hardware decoders --------------------------------------------------------------------------------
+
+HARDWARE_VARIABLE = "VSR_HWACCEL"
 
 
 def hardware_decoder() -> HWAccel | None:

@@ -35,14 +35,6 @@ _ONE_TO_ONE = {
 }  # fmt: skip
 _FINE = 10000  # time units per second
 
-# These formats state the size of each packet, so ffmpeg drops or marks a part of one.
-_SIZED_PACKETS = (MP4, "matroska,webm", "avi", "flv", "asf", "yuv4mpegpipe")
-# A packet of these codecs may be all zeros: black, or silence.
-_PLAIN = ("rawvideo", "v210", "r210", "r10k", "huffyuv", "ffvhuff", "pcm_", "adpcm_")
-_MOST_HEADER = 32  # bytes between the position of a packet and its data
-_MOST_LEADING = 16  # frames after a key frame that may refer to frames before it
-_NOISE = bytes(range(160, 224))
-
 
 @dataclass(frozen=True)
 class Timeline:
@@ -128,6 +120,17 @@ def regular_times(times: Sequence[int], unit: Fraction, rate: Fraction) -> tuple
     exact = Fraction(1, finer * rate.numerator)
     start = round(times[0] * unit / exact)
     return tuple(start + number * finer * rate.denominator for number in range(len(times))), exact
+
+
+# --- the end of a video -------------------------------------------------------------------------------
+
+# These formats state the size of each packet, so ffmpeg drops or marks a part of one.
+_SIZED_PACKETS = (MP4, "matroska,webm", "avi", "flv", "asf", "yuv4mpegpipe")
+# A packet of these codecs may be all zeros: black, or silence.
+_PLAIN = ("rawvideo", "v210", "r210", "r10k", "huffyuv", "ffvhuff", "pcm_", "adpcm_")
+_MOST_HEADER = 32  # bytes between the position of a packet and its data
+_MOST_LEADING = 16  # frames after a key frame that may refer to frames before it
+_NOISE = bytes(range(160, 224))
 
 
 class Ending(NamedTuple):

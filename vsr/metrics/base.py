@@ -21,14 +21,8 @@ LEFT_MARGIN = 64  # columns at the left of the left view that the right view doe
 
 # BT.601 luma of RGB in [0, 255], without its offset of 16.
 _LUMA = np.array([[65.481, 128.553, 24.966]]) / 255.0
-
-
-WHITE_OF_TYPES = {"uint8": 255.0, "uint16": 65535.0}
 OVERSHOOT = 2.0  # times white: networks and resampling exceed white, but not by this factor
 UNDERSHOOT = -0.25  # times white: they also go below black. Lower values point to [-1, 1]
-ROUNDING = 1e-3  # by which floats in [0, 1] may exceed 1
-DARKEST = 16.0  # the luma of black; darker floats in [0, 255] are recognised only if they are whole numbers
-ADVICE = "Pass data_range, the value of white, or convert both images to uint8"
 
 
 class OnHost(Metric):
@@ -279,6 +273,14 @@ def _in_255(restored: Array, target: Array, data_range: float | None) -> list[Ar
     if white == 1 and 0 <= target.min() <= target.max() <= 1:  # the raw output of a network; tests clamp it, too
         images = [restored.clip(0, 1), target]
     return [image.astype(np.float64) * (255 / white) for image in images]
+
+
+# --- the value of white -------------------------------------------------------------------------------
+
+WHITE_OF_TYPES = {"uint8": 255.0, "uint16": 65535.0}
+ROUNDING = 1e-3  # by which floats in [0, 1] may exceed 1
+DARKEST = 16.0  # the luma of black; darker floats in [0, 255] are recognised only if they are whole numbers
+ADVICE = "Pass data_range, the value of white, or convert both images to uint8"
 
 
 def white_of(restored: Array, target: Array, data_range: float | None) -> float:

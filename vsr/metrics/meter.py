@@ -39,11 +39,6 @@ WAITING_FRAMES = 2  # for each thread
 FEWEST_PIXELS = 128 * 128  # a smaller frame is measured sooner than it is handed to a thread
 
 
-Frames = Array | Tensor | Iterable[Array] | Iterable[Tensor]
-
-USUAL_METRICS = {"psnr": {"type": "calculate_psnr"}, "ssim": {"type": "calculate_ssim"}}
-
-
 @dataclass(frozen=True, kw_only=True)
 class Frame:
     """A restored frame with its ground truth.
@@ -325,6 +320,12 @@ def _to_save(frame: Frame, measured: np.ndarray, target: np.ndarray | None, roun
     if has_16_bits:
         return to_levels(frame.restored, 16)
     return to_floats(frame.restored) if has_floats else measured
+
+
+# --- frames in memory ---------------------------------------------------------------------------------
+
+Frames = Array | Tensor | Iterable[Array] | Iterable[Tensor]
+USUAL_METRICS = {"psnr": {"type": "calculate_psnr"}, "ssim": {"type": "calculate_ssim"}}
 
 
 def score(restored: Frames, gt: Frames, metrics: Mapping[str, Mapping[str, Any]] | None = None) -> dict[str, float]:

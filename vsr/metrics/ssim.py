@@ -25,10 +25,6 @@ _ROWS = 32  # of the map computed at once, so that the arrays stay in the cache
 _C1, _C2 = (0.01 * 255) ** 2, (0.03 * 255) ** 2
 
 
-_SIDE = 7  # of the window; all its pixels have the same weight
-_SAMPLE = _SIDE**2 / (_SIDE**2 - 1)  # sample variances, divided by n - 1
-
-
 def _gaussian() -> Array:
     positions = np.arange(-_RADIUS, _RADIUS + 1)
     weights = np.exp(-(positions**2) / (2 * 1.5**2))
@@ -222,6 +218,12 @@ def _ssim(
         whole_frame=ssim3d,
         over_channels=over_channels,
     )
+
+
+# --- scikit-image's definition ------------------------------------------------------------------------
+
+_SIDE = 7  # of the window; all its pixels have the same weight
+_SAMPLE = _SIDE**2 / (_SIDE**2 - 1)  # sample variances, divided by n - 1
 
 
 class SkimageSSIM(ImageMetric, OnHost):

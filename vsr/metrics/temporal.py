@@ -23,10 +23,6 @@ Picture = Array | Tensor
 Pair = tuple[Picture, Picture]
 
 
-_UNIT, _RIM = 32, 16  # compared sides are multiples of the first and exclude at least the second, in pixels
-_FARNEBACK = (0.5, 3, 15, 3, 5, 1.2, 0)  # scale, levels, window, iterations, poly_n, poly_sigma, flags
-
-
 class FollowingMetric(Metric):
     """Base class of the metrics that compare a frame with the previous one; lower is better.
 
@@ -111,6 +107,12 @@ def _checked(restored: Array, target: Array | None, before: tuple[Array, Array] 
     return frames
 
 
+# --- motion -------------------------------------------------------------------------------------------
+
+_UNIT, _RIM = 32, 16  # compared sides are multiples of the first and exclude at least the second, in pixels
+_FARNEBACK = (0.5, 3, 15, 3, 5, 1.2, 0)  # scale, levels, window, iterations, poly_n, poly_sigma, flags
+
+
 class TOF(FollowingMetric, OnHost):
     """Mean length of the difference of two flows, in pixels: of the restored frames, and of the ground truth.
 
@@ -172,6 +174,9 @@ def _inner(side: int) -> slice:
         )
     start = (side - length) // 2
     return slice(start, start + length)
+
+
+# --- flicker ------------------------------------------------------------------------------------------
 
 
 class WarpingError(FollowingMetric, OnHost):

@@ -19,10 +19,6 @@ from vsr.registry import DEGRADATIONS
 log = logging.getLogger(__name__)
 
 
-POINTS_PER_PIXEL = 4  # of a path
-LONGEST = 255  # pixels
-
-
 @DEGRADATIONS.register
 class GaussianBlur(Stage):
     """Gaussian blur of random width.
@@ -330,6 +326,12 @@ def _log_duf(size: int, scale: int) -> None:
         "BlurDown: an odd kernel_size, %d, at scale %d makes LQ in DUF's form, which weights for BD do not expect. "
         "Remove kernel_size for BD, or set type: DUFDown to keep this form", size, scale,
     )  # fmt: skip
+
+
+# --- motion blur along a curved path ------------------------------------------------------------------
+
+POINTS_PER_PIXEL = 4  # of a path
+LONGEST = 255  # pixels
 
 
 class Path(NamedTuple):

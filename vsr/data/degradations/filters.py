@@ -139,6 +139,9 @@ def jpeg(image: Image, quality: int) -> Image:
 KERNELS = ("iso", "aniso", "generalized_iso", "generalized_aniso", "plateau_iso", "plateau_aniso")
 
 
+# --- blur kernels -------------------------------------------------------------------------------------
+
+
 class Shape(NamedTuple):
     """The parameters of a kernel, for ``kernel_of``.
 

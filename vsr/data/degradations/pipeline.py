@@ -47,13 +47,6 @@ class Degraded:
 DegradedViews = tuple[list[Degraded], list[Planes]]  # LQ and GT, of the left and the right view
 
 
-DRAWS = 32  # that are tried; a larger set uses each of them several times
-MILDEST = 0.2  # share of their mean squared error; a draw that does less damage is dropped
-FRAMES = 2  # of the clip on which they are tried
-SIDE = 48  # of its frames, in LQ pixels
-RECTANGLES = 150
-
-
 class Degradations:
     """A list of degradations that makes LQ frames from GT frames.
 
@@ -251,7 +244,7 @@ class Degradations:
 
 
 class StereoDegradations(Degradations):
-    """Degradations that draw their parameters once for each pair; ``vary`` and ``drift`` have no frames to act on."""
+    """Degrades both views of a stereo pair alike, each with its own noise. ``vary`` and ``drift`` have no effect."""
 
     def __init__(self, options: Sequence[Mapping[str, Any]], *, scale: int) -> None:
         super().__init__(options, scale=scale, keep=0)
@@ -338,8 +331,20 @@ def _planes(image: Image, depth: np.dtype[Any]) -> Planes:
     return np.rint(image * np.float32(257)).clip(0, 65535).astype(depth).transpose(2, 0, 1)
 
 
+# --- spread_degradations ------------------------------------------------------------------------------
+
+DRAWS = 32  # that are tried; a larger set uses each of them several times
+MILDEST = 0.2  # share of their mean squared error; a draw that does less damage is dropped
+FRAMES = 2  # of the clip on which they are tried
+SIDE = 48  # of its frames, in LQ pixels
+RECTANGLES = 150
+
+
 def spread_draws(degradations: Degradations | None, names: Sequence[str], *, is_train: bool = False) -> dict[str, str]:
     """Return, for each clip or image, the name by which to draw its degradations. The first gets the mildest ones.
+
+    A clip that happens to get almost no damage has a far higher PSNR than the others. In a small test set it dominates
+    the mean, and rewards a network that does nothing. So the draws are spread from mild to strong.
 
     The damage of a draw is measured, so this works for any list, whatever its arguments mean.
 

@@ -1,6 +1,8 @@
 """Find and read the files of data sets. Read index.py first: the rows of key, GT, LQ and storage that each set has.
 
-clips.py, image_pairs.py and stereo_pairs.py build it, and pass their problems to problems.py. images.py has the storage
-(folders and LMDBs), and pairs.py reads GT and LQ from it. Also copies for fast crops (tile_copies.py), videos
-(video_*.py), flow and disparity maps, lists of names (name_lists.py) and rules for names.
+- Building the index: clips.py, image_pairs.py and stereo_pairs.py. They pass what is wrong to problems.py.
+- Finding files: roots.py and folders.py. names.py matches GT with LQ, and name_lists.py reads meta_info_file.
+- Reading: pairs.py reads GT and LQ from storage.py, which hides folders, LMDBs (lmdb_*.py) and videos (video_*.py).
+  tile_copies.py makes crops of PNG files fast.
+- Further entries of a sample: flow.py, disparity.py and extras.py.
 """

@@ -314,6 +314,9 @@ def _is_clip(root: str | None, found: Mapping[str, Clip]) -> bool:
     return root is not None and [clip.folder for clip in found.values()] == [existing(root, "")]
 
 
+# --- the frames of a clip, and clips that are too short -----------------------------------------------
+
+
 def used_range(name: str, total: int, count: int | None, frames: Sequence[int] | None) -> slice:
     """Return the frames that the meta file's count and ``frames`` [first, last] select; last may be too high."""
     if count is not None:

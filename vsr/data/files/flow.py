@@ -1,4 +1,4 @@
-"""Read and write files of optical flow between frames, in FMA-Net's format.
+"""Read and write files of optical flow between frames, in FMA-Net's format; crop and flip them for a sample.
 
 A flow file is ``{centre}_{neighbour}.npy``, named after two frames of a clip: float32 (h, w, 2), channels dx, dy in
 pixels. In memory it is (2, h, w). It always points from the centre to the neighbour, for backward warping:
@@ -123,8 +123,11 @@ def _count_bad(flow: Flow) -> int:
     return int(flow.size - np.isfinite(flow).sum())
 
 
+# --- the flows of a set of clips ----------------------------------------------------------------------
+
+
 class ClipFlows:
-    """Flows in files ``root/clip/{centre}_{neighbour}.npy``, see ``vsr.data.files.flow``.
+    """Flows in files ``root/clip/{centre}_{neighbour}.npy``, cropped and flipped like the frames of a sample.
 
     Args:
         dataroot_flow: Root of the flows, or one for each of the set's roots. A clip's folder is looked for at the same

@@ -21,13 +21,10 @@ from vsr.utils.progress import Progress
 from vsr.utils.text import amount, some
 
 log = logging.getLogger(__name__)
+
 NPY = ".npy"
-
-
 _ARRAYS = {NPY: "image"}
-
-
-_TRIED = 100  # first folders of a search in which it tries whether the files can be reached
+_TRIED = 100  # in so many folders, a search tests whether the first file can be reached
 
 # Folders that systems and devices create: thumbnails, deleted files, old versions. In lower case.
 SYSTEM_FOLDERS = frozenset(
@@ -91,12 +88,6 @@ class Folder(NamedTuple):
     below: str
     images: tuple[str, ...]
     videos: tuple[str, ...]
-
-
-def walk(folder: Path, **arguments: Any) -> Iterator[tuple[Path, list[str], list[str]]]:
-    """Yield (folder, names of its images, of its videos) for the folders of ``search``, which has the arguments."""
-    for found in search(folder, **arguments):
-        yield Path(found.path), list(found.images), list(found.videos)
 
 
 @dataclass
@@ -231,6 +222,12 @@ def search(
         if used or not any(suffix in attempts[-1] or suffix in EVERY for suffix in skipped.kinds):
             break
     skipped.report()
+
+
+def walk(folder: Path, **arguments: Any) -> Iterator[tuple[Path, list[str], list[str]]]:
+    """Yield (folder, names of its images, of its videos) for the folders of ``search``, which has the arguments."""
+    for found in search(folder, **arguments):
+        yield Path(found.path), list(found.images), list(found.videos)
 
 
 def folders_with(suffix: str, root: Path) -> list[Path]:

@@ -41,10 +41,6 @@ _ALONE = {
 }
 
 
-DELIMITERS = ",;\t"
-LOOKED_AT = 100  # rows that decide between the delimiters
-
-
 class _Reading(NamedTuple):
     """A possible interpretation of a line."""
 
@@ -328,6 +324,12 @@ def _readings(line: str, form: str) -> list[_Reading]:
     if shaped:
         readings.append(_Reading(IMAGES, head))
     return readings
+
+
+# --- csv files, as spreadsheets save them -------------------------------------------------------------
+
+DELIMITERS = ",;\t"
+LOOKED_AT = 100  # rows that decide between the delimiters
 
 
 def read_rows(file: str | Path, text: str, count_known: Callable[[Sequence[Row]], int]) -> list[Row]:

@@ -34,12 +34,6 @@ Lost = npt.NDArray[np.int64]
 Named = tuple[str, object]  # a name, and its path
 
 
-Value = TypeVar("Value")
-Known: TypeAlias = Mapping[str, object] | AbstractSet[str]
-
-_SUFFIXES = frozenset((*IMAGE_SUFFIXES, *VIDEO_SUFFIXES, *ARRAY_SUFFIXES))
-
-
 def check_template(filename_tmpl: str) -> str:
     if filename_tmpl.count("{}") != 1 or set(filename_tmpl.replace("{}", "")) & set("{}"):
         raise ValueError(f"filename_tmpl: expected one {{}} for the name of the GT file, got '{filename_tmpl}'.")
@@ -181,6 +175,13 @@ def _lost_in_time(names: Sequence[str], as_numbers: Lost | None) -> Lost | None:
         if times.is_certain or (is_regular and (explains_more or is_long)):
             found.append((not is_regular, np.count_nonzero(lost), int(lost.sum()), lost))
     return min(found, key=lambda each: each[:3])[-1] if found else as_numbers
+
+
+# --- other spellings of a name ------------------------------------------------------------------------
+
+Value = TypeVar("Value")
+Known: TypeAlias = Mapping[str, object] | AbstractSet[str]
+_SUFFIXES = frozenset((*IMAGE_SUFFIXES, *VIDEO_SUFFIXES, *ARRAY_SUFFIXES))
 
 
 def spelled_as(names: Iterable[str], known: Collection[str]) -> list[str]:

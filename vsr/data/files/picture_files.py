@@ -64,7 +64,7 @@ class Source(NamedTuple):
 
     path: str
     frame: int | None = None
-    header: "ArrayHeader | None" = None
+    header: ArrayHeader | None = None
 
 
 def frame_names(count: int) -> tuple[str, ...]:
@@ -104,8 +104,7 @@ class PicturesAndArrays:
 
     @cached_property
     def _values(self) -> "StoredValues":
-        """The reader of all but ordinary RGB pictures, which most data sets never import."""
-
+        """The reader of all but ordinary RGB pictures, which most data sets never need."""
         return StoredValues(self._reading, of_lq=self._of_lq)
 
     @property
@@ -223,7 +222,7 @@ class _Bands(NamedTuple):
 
 
 class StoredValues:
-    """Reads them for one side of a data set, GT or LQ; see ``PicturesAndArrays``."""
+    """Reads the files of GT or LQ that are no ordinary RGB: arrays, and pictures with color: bands."""
 
     def __init__(self, reading: Reading, *, of_lq: bool) -> None:
         self.rules = reading.rules(of_lq=of_lq)

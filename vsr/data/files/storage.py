@@ -31,9 +31,6 @@ log = logging.getLogger(__name__)
 Result = TypeVar("Result")
 
 
-PART_BYTES = 1 << 23  # in memory, of a strip or of the middle
-
-
 class Storage(Protocol):
     """Interface of image storage for data sets. An image is identified by its root and its path relative to it."""
 
@@ -409,6 +406,11 @@ def open_image_storage(io_backend: Mapping[str, Any] | None) -> RootStorage:
     storage = open_storage(io_backend)
     storage.disk = VideosAsImages(current_reading())
     return storage
+
+
+# --- parts of large arrays ----------------------------------------------------------------------------
+
+PART_BYTES = 1 << 23  # in memory, of a strip or of the middle
 
 
 def strips(size: tuple[int, int], pixel_bytes: int) -> Iterator[Region]:

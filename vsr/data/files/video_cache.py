@@ -448,7 +448,7 @@ class StoredVideo:
         """Return a frame (h, w, 3) as it is stored, or a part of it."""
         file = os.path.join(self.folder, stem(os.path.basename(path)) + FOR_CROPS)
         note_file(file)
-        return read_again(lambda: read_cached(lambda: _read(file, region), file), file)
+        return read_again(lambda: read_cached(lambda: _read_frame(file, region), file), file)
 
     def original(self, path: str, region: Region | None = None) -> Frame:
         """Return a frame at its own size. If it is stored reduced, this seeks in the video, which only suits checks."""
@@ -460,7 +460,7 @@ class StoredVideo:
         return np.ascontiguousarray(bgr[top : top + height, left : left + width, ::-1])
 
 
-def _read(file: str, region: Region | None) -> Frame:
+def _read_frame(file: str, region: Region | None) -> Frame:
     with open(file, "rb") as stream:
         if not os.fstat(stream.fileno()).st_size:
             raise ValueError(f"{file}: expected a frame, got an empty file. Delete its folder: vsr decodes it again.")

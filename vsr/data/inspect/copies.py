@@ -35,13 +35,6 @@ PHOTOS = 500  # of a set to decode, at most
 PIXELS = 40_000_000  # the same in pixels, about a second
 
 
-SEARCHED = 20_000_000  # pixels to decode and to search in, about a second
-JPEG_ERROR = 0.1  # of a sub-image that was saved as JPEG again, as a share of its contrast
-SMALLEST_PROBE = 8  # pixels
-
-Source: TypeAlias = tuple[Storage, str, str | Clip]  # with its name in the set: the path of an image, or a clip
-
-
 class _Photo(NamedTuple):
     storage: Storage
     path: str
@@ -123,6 +116,14 @@ def _correlation(one: Array, other: Array) -> float:
 
 def _is_copy(original: Array, candidate: Array) -> bool:
     return _correlation(original, candidate) > COPY and bool(np.abs(original - candidate).max() < MOVED)
+
+
+# --- other cuts of one picture ------------------------------------------------------------------------
+
+SEARCHED = 20_000_000  # pixels to decode and to search in, about a second
+JPEG_ERROR = 0.1  # of a sub-image that was saved as JPEG again, as a share of its contrast
+SMALLEST_PROBE = 8  # pixels
+Source: TypeAlias = tuple[Storage, str, str | Clip]  # with its name in the set: the path of an image, or a clip
 
 
 def shared_part(train: Sequence[Source], val: Sequence[Source]) -> tuple[str, str] | None:

@@ -1,12 +1,18 @@
-"""Make batches from a data set and its section of the option file."""
+"""Make batches from a data set.
+
+``build_train_loader`` and ``build_val_loader`` follow a section of the option file. ``build_loader`` is for a user's
+own training loop: every pass over it is a new epoch, with new crops and degradations.
+"""
 
 import os
 import shutil
+from collections.abc import Iterator, Mapping
 from typing import Any
 
-from torch.utils.data import Dataset, Subset
+from torch.utils.data import DataLoader, Dataset, Sampler, Subset
 
 from vsr.config.schema import DatasetOptions
+from vsr.data.files.clips import clips_of
 from vsr.data.files.index import index_of
 from vsr.data.loading.sampler import TrainSampler
 from vsr.data.loading.worker_count import worker_count
@@ -18,6 +24,9 @@ from vsr.interfaces import DataSet, with_defaults
 from vsr.processes import dist
 
 SMALL_SAMPLE = 2**17  # bytes of a sample that is read sooner than a worker hands it over
+
+
+SampleOrFrame = tuple[int, int | None]  # the index of a sample, and the position of a frame if it is a whole clip
 
 
 def build_train_loader(
@@ -117,3 +126,81 @@ def _loader(
         method=options.worker_start_method,
         **arguments,
     )
+
+
+class EpochSampler(Sampler[tuple[int, int]]):
+    """Yields (index, draw) for every sample of a training set in random order, with other draws in each pass.
+
+    The passes follow the stream of ``TrainSampler``. Several processes take turns, and all get the same number.
+
+    Attributes:
+        epoch: Number of the next pass, from 0.
+    """
+
+    def __init__(self, length: int, *, seed: int = 0, epoch: int = 0, rank: int = 0, world_size: int = 1) -> None:
+        self.length, self.seed, self.epoch = length, seed, epoch
+        self.rank, self.world_size = rank, world_size
+
+    def __len__(self) -> int:
+        return self.length // self.world_size
+
+    def set_epoch(self, epoch: int) -> None:
+        """Choose the next pass, as with ``DistributedSampler``."""
+        self.epoch = epoch
+
+    def __iter__(self) -> Iterator[tuple[int, int]]:
+        batches = TrainSampler(
+            length=self.length,
+            batch_size=1,
+            world_size=self.world_size,
+            rank=self.rank,
+            seed=self.seed,
+            start_draw=self.epoch * self.length,
+            num_batches=len(self),
+        )
+        self.epoch += 1
+        for batch in batches:
+            yield from batch
+
+
+def build_loader(dataset: Any, *, seed: int = 0, epoch: int = 0, **arguments: Any) -> DataLoader[Any]:
+    """Return a ``DataLoader`` that shuffles a training set, and gives new crops and degradations in every epoch.
+
+    Under ``torch.distributed`` each process gets its share of a training set. A test set is loaded whole and in order.
+
+    Args:
+        dataset: A data set of ``build_dataset``.
+        seed: Random seed of the order.
+        epoch: Number of the first epoch, to resume.
+        arguments: The arguments of ``DataLoader``, such as batch_size, num_workers and drop_last.
+
+    Raises:
+        ValueError: An argument would replace the order of the samples.
+    """
+    if given := sorted(arguments.keys() & {"shuffle", "sampler", "batch_sampler"}):
+        raise ValueError(f"{given[0]}: expected none, as this loader shuffles training sets itself. Remove it.")
+    if with_defaults(dataset, DataSet, is_train=True).is_train:
+        arguments["sampler"] = EpochSampler(
+            len(dataset), seed=seed, epoch=epoch, rank=dist.rank(), world_size=dist.world_size()
+        )
+    arguments.setdefault("collate_fn", collated)
+    return DataLoader(dataset, **arguments)
+
+
+def items_of(dataset: Any, rank: int, world_size: int) -> list[SampleOrFrame]:
+    """Return the items of one process's share of a test set, for ``read_item``.
+
+    A whole clip is split into its frames where that reads the same, so that memory does not grow with its length.
+    """
+    clips = clips_of(dataset)
+    share = share_of(len(dataset), rank, world_size)
+    if hasattr(dataset, "frame") and not getattr(dataset, "degradations", None) and clips is not None:
+        return [(index, position) for index in share for position in range(len(clips.clips[index]))]
+    return [(index, None) for index in share]
+
+
+def read_item(dataset: Any, item: SampleOrFrame) -> Mapping[str, Any]:
+    """Read a sample or a frame; raise ValueError or OSError, with the names of the sample and its file."""
+    index, position = item
+    sample: Mapping[str, Any] = dataset[index] if position is None else dataset.frame(index, position)
+    return sample

@@ -186,6 +186,9 @@ def _as_written(root: str) -> str:
     return str(alike[0]) if len(alike) == 1 else root
 
 
+# --- the split into train, val and test ---------------------------------------------------------------
+
+
 def list_name(partition: str) -> str:
     return f"{partition}_list.csv"
 

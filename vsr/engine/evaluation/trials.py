@@ -11,7 +11,7 @@ from torch.utils.data import default_collate
 
 from vsr.data.file_list import file_list
 from vsr.data.files.clips import clips_of
-from vsr.data.loading.verify import items_of, read_item
+from vsr.data.loading.loader import items_of, read_item
 from vsr.data.worker_status import prefixed
 from vsr.engine.evaluation.definitions import warn_of_unapplied_methods
 from vsr.engine.evaluation.frame_pictures import output_pictures

@@ -97,7 +97,7 @@ def prepare_humaneva(root: str, **how: Any) -> list[str]:
     with target_folder(folder / "image", recipe, sources=clips.values(), dry_run=settings.dry_run) as target:
         jobs = [ClipJob(path, target / name, 6, settings.quality, settings.size) for name, path in clips.items()]
         if missing := [job for job in jobs if not job.target.exists()]:
-            _announce(target, missing, mean_need(spread(missing, SAMPLES)))
+            _announce(target, missing, _mean_need(spread(missing, SAMPLES)))
         return _make(jobs, target, lists, settings)
 
 
@@ -125,7 +125,7 @@ def prepare_charades(source: str, root: str, **how: Any) -> list[str]:
         missing = {below: job for below, job in jobs.items() if not job.target.exists()}
         if missing and (encodes or packed):
             unpacked = Need(path.stat().st_size / len(jobs), len(names) / len(jobs)) if packed else Need(0, 0)
-            encoded = _mean_need(missing, path) if encodes else Need(0, 0)
+            encoded = _mean_need_in_source(missing, path) if encodes else Need(0, 0)
             _announce(target, list(missing.values()), unpacked, encoded)
         if missing and packed and not settings.dry_run:
             _unpack_clips(path, missing, top)
@@ -238,14 +238,14 @@ class ClipJob:
 # --- the size of the frames ----------------------------------------------------------------------
 
 
-def _mean_need(jobs: Mapping[str, ClipJob], source: Path) -> Need:
+def _mean_need_in_source(jobs: Mapping[str, ClipJob], source: Path) -> Need:
     """Estimate the space for one of these clips, which are named by their paths in a folder or an archive."""
     sample = spread(list(jobs), SAMPLES)
     if source.is_dir():
-        return mean_need([jobs[below] for below in sample])
+        return _mean_need([jobs[below] for below in sample])
     with tempfile.TemporaryDirectory() as folder, logs.muted(logging.INFO):
         _unpack_clips(source, sample, Path(folder))
-        return mean_need([replace(jobs[below], source=Path(folder, below)) for below in sample])
+        return _mean_need([replace(jobs[below], source=Path(folder, below)) for below in sample])
 
 
 def _announce(target: Path, missing: Sequence[ClipJob], *of_a_clip: Need) -> None:
@@ -386,7 +386,7 @@ def reduced(frame: Frame, size: int | None) -> Frame:
     return cv2.resize(frame, sides, interpolation=cv2.INTER_AREA)  # type: ignore[return-value]
 
 
-def mean_need(jobs: Sequence[ClipJob]) -> Need:
+def _mean_need(jobs: Sequence[ClipJob]) -> Need:
     """Return the mean space that these clips will take."""
     needs = []
     for job in jobs:

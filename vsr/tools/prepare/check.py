@@ -44,9 +44,6 @@ DECODED = 64  # files of a set to decode, unless all are decoded; half as many i
 REACH = 4  # LQ frames before and after its own that GT is compared with
 
 
-CHECKED_BYTES = 1 << 31  # of GT, and of LQ, of one set, besides the sample that is decoded
-
-
 @dataclass
 class SetCheck:
     """The result for one data set.
@@ -430,6 +427,11 @@ def _size_text(found: Counter[str]) -> str:
 
 def _by(size: tuple[int, int]) -> str:
     return f"{size[0]}x{size[1]}"
+
+
+# --- the values of array files ------------------------------------------------------------------------
+
+CHECKED_BYTES = 1 << 31  # of GT, and of LQ, of one set, besides the sample that is decoded
 
 
 def values_of(source: Source, rules: ArrayRules) -> Values:

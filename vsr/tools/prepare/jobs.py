@@ -48,11 +48,6 @@ Job = TypeVar("Job")
 Result = TypeVar("Result")
 
 
-SAMPLES = 6
-SIDE = 512  # pixels: the middle of an image stands for all of it
-RAW_BYTES = 3  # of a pixel
-
-
 # --- the output folder ---------------------------------------------------------------------------
 
 
@@ -293,6 +288,13 @@ def _start_worker() -> None:
         os._exit(1)
 
     threading.Thread(target=watch, daemon=True).start()
+
+
+# --- disk space ---------------------------------------------------------------------------------------
+
+SAMPLES = 6
+SIDE = 512  # pixels: the middle of an image stands for all of it
+RAW_BYTES = 3  # of a pixel
 
 
 def announce_images(

@@ -48,12 +48,7 @@ COMPARED = 100  # images whose pixels are compared with their files at the end
 VERIFY = ("sample", "all", "none")
 
 _OURS = {"data.mdb", "lock.mdb", "journal.jsonl", FOLDER_RECORD, "build.lock", "meta_info.txt"}
-
-
-BATCH_BYTES = 32 << 20  # size of a commit, each of which waits for the disk
 HEADER_BYTES = 2 * mmap.PAGESIZE  # the two pages that LMDB writes when it creates data.mdb
-FIRST_MAP = 64 << 20  # initial size limit of the LMDB; doubled when it is reached, but by MAP_STEP at most
-MAP_STEP = 1 << 30  # on Windows the file is as large as the map while it is open
 
 
 @dataclass(frozen=True)
@@ -355,6 +350,13 @@ def _verify(folder: Path, sources: Sources, mode: str) -> None:
             storage.read(str(folder / name))
     storage.close()
     log.info("%s: checked %d images, the pixels of %d", folder.name, len(names), min(count, sources.still_count()))
+
+
+# --- data.mdb and its journal -------------------------------------------------------------------------
+
+BATCH_BYTES = 32 << 20  # size of a commit, each of which waits for the disk
+FIRST_MAP = 64 << 20  # initial size limit of the LMDB; doubled when it is reached, but by MAP_STEP at most
+MAP_STEP = 1 << 30  # on Windows the file is as large as the map while it is open
 
 
 class GrowingDatabase:

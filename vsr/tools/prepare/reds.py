@@ -54,8 +54,6 @@ REGROUP = ("links", "copy", "none")
 
 
 OF_RECIPES = "datasets/REDS/prepared"
-SECTIONS = "option_lines.txt"
-_BLURRED, _CLEAR = "train_blur_bicubic/X4", "train_sharp_bicubic/X4"  # FMA-Net's LQ, and the frames for its flow
 
 
 @dataclass(frozen=True)
@@ -307,6 +305,12 @@ def _lmdb(folder: Path, name: str, sets: Mapping[str, Mapping[str, Found]], enco
     target = folder / f"{name.partition('/')[0]}{'_with_val' if regrouped else ''}.lmdb"
     recipe = Recipe(str(folder / name), str(target), encoding)
     return lmdb_of(recipe, sum(clip.frames for clip in sets[name].values()), workers=workers)
+
+
+# --- the lines for option files -----------------------------------------------------------------------
+
+SECTIONS = "option_lines.txt"
+_BLURRED, _CLEAR = "train_blur_bicubic/X4", "train_sharp_bicubic/X4"  # FMA-Net's LQ, and the frames for its flow
 
 
 def write_option_lines(reds: Reds, flow: Path | None) -> Iterator[str]:

@@ -50,13 +50,7 @@ TEST_NAMES = {"middlebury": "Middlebury", "kitti2012": "KITTI2012", "kitti2015":
 PUBLISHED = {2: 298143, 4: 49020}  # number of patches from Middlebury's 60 and Flickr1024's 800 pairs, by scale
 # The five test scenes of Middlebury, in any version: Piano-perfect, MotorcycleE.
 _MIDDLEBURY_TEST = re.compile(r"(cloth2|motorcycle|piano|pipes|sword2)", re.IGNORECASE)
-
-
-PATCH = (30, 90)  # height and width in LQ pixels
-STRIDE = 20  # distance between patches in LQ pixels
-MARGIN = (2, 4)  # unused LQ pixels before the first patch, and at least after the last one
 SCALES = (2, 4)
-_SUBSETS = {"hr": 1} | {f"lr_x{scale}": scale for scale in SCALES}  # of a test set: by how much each is reduced
 
 
 def prepare_flickr1024(
@@ -223,6 +217,14 @@ def _unpacked(source: str, output: str, argument: str, *, named: str = "", dry_r
     for archive in archives:
         safe_unpack(archive, folder, dry_run=dry_run)
     return without_wrapping(folder) if folder.is_dir() else None
+
+
+# --- patches and test sets ----------------------------------------------------------------------------
+
+PATCH = (30, 90)  # height and width in LQ pixels
+STRIDE = 20  # distance between patches in LQ pixels
+MARGIN = (2, 4)  # unused LQ pixels before the first patch, and at least after the last one
+_SUBSETS = {"hr": 1} | {f"lr_x{scale}": scale for scale in SCALES}  # of a test set: by how much each is reduced
 
 
 class PairSet(NamedTuple):

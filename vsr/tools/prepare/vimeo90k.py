@@ -50,8 +50,6 @@ _FILES = [f"im{i}.png" for i in range(1, FRAMES + 1)]
 
 
 LR = {"bicubic": "matlabLR", "bd": "BDLR", "duf": "DUFLR"}  # common names of the folders
-_BLURS = {"bd": BlurDown(), "duf": DUFDown()}
-_COMPARED = 20  # existing frames to check
 
 
 @dataclass(frozen=True)
@@ -293,6 +291,12 @@ def _pair(made: Vimeo, kind: str | None) -> str:
         lines += [f"    meta_info_file: {quoted(made.folder / f'meta_info_Vimeo90K_{name}_GT.txt')}"]
         lines += [f"    io_backend: {{type: {'lmdb' if lmdbs else 'disk'}}}"]
     return "\n".join(lines) + "\n"
+
+
+# --- the kinds of LR frames ---------------------------------------------------------------------------
+
+_BLURS = {"bd": BlurDown(), "duf": DUFDown()}
+_COMPARED = 20  # existing frames to check
 
 
 def reduced(image: Frame, kind: str, scale: int, name: str) -> Frame:

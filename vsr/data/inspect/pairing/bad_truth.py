@@ -34,22 +34,6 @@ COMPARED = 64  # pairs of a set: subtitles or scratches may be in few frames, an
 OWN_LQ = "the LQ files are the GT files, and nothing degrades them, so there is nothing to restore"
 
 
-LOOKED_AT = 1000  # names of files, among which pairs are searched
-COMPARED_BY_NAME = 3  # pairs of names, and first pictures of each name
-_SMALL = (48, 48)
-
-Pictures = Callable[[str], Iterable[Frame]]  # those of a file or folder, by its path below the root
-
-
-NOISY = 8  # levels of 255; the median is below 1 for Set5, about 2 for the textures of T91, and 4 for film grain
-SAMPLED = 16  # pictures
-BLOCK = 16  # side in pixels
-CALM_SHARE = 0.1  # of the blocks: those with the least detail, in which noise is all that varies
-MOST_SIDE = 1024  # of the part of a picture that is measured
-# J. Immerkaer, Fast noise variance estimation, 1996. It ignores ramps and edges, and keeps white noise.
-_SECOND_DIFFERENCES = np.outer([1, -2, 1], [1, -2, 1]).astype(np.float32) / 6
-
-
 def _are_copies(one: str, other: str) -> bool:
     """Return whether two paths lead to the same file, or to equal copies."""
     if os.path.realpath(one) == os.path.realpath(other):
@@ -86,6 +70,14 @@ def _is_one_picture(image: Row) -> bool:
         return False
     reader = image.reader
     return _are_copies(gt, lq) or np.array_equal(glimpse(reader.storage, gt), glimpse(reader.lq_storage, lq))
+
+
+# --- LQ among the GT ----------------------------------------------------------------------------------
+
+LOOKED_AT = 1000  # names of files, among which pairs are searched
+COMPARED_BY_NAME = 3  # pairs of names, and first pictures of each name
+_SMALL = (48, 48)
+Pictures = Callable[[str], Iterable[Frame]]  # those of a file or folder, by its path below the root
 
 
 def check_before_cutting(root: Path, files: Collection[str], *, keeps_names: bool = False) -> None:
@@ -138,6 +130,17 @@ def _show_the_same(lq: Frame, gt: Frame) -> bool:
     if not one.std() or not other.std():
         return False
     return mismatch(one / one.std(), other / other.std(), np.eye(3)) < UNRELATED
+
+
+# --- noisy GT -----------------------------------------------------------------------------------------
+
+NOISY = 8  # levels of 255; the median is below 1 for Set5, about 2 for the textures of T91, and 4 for film grain
+SAMPLED = 16  # pictures
+BLOCK = 16  # side in pixels
+CALM_SHARE = 0.1  # of the blocks: those with the least detail, in which noise is all that varies
+MOST_SIDE = 1024  # of the part of a picture that is measured
+# J. Immerkaer, Fast noise variance estimation, 1996. It ignores ramps and edges, and keeps white noise.
+_SECOND_DIFFERENCES = np.outer([1, -2, 1], [1, -2, 1]).astype(np.float32) / 6
 
 
 def noise_level(picture: Frame) -> float:

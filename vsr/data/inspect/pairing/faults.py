@@ -49,28 +49,6 @@ _SAME, _COARSE = np.eye(3), (16, 16)
 
 Frames = Callable[[int], Frame | None]
 
-# Exchanged LQ and GT
-MIDDLE_SIDE = 256  # of the middle of the frames, in which they are compared
-GRID = 16  # pixels of the largest blocks of JPEG
-DIFFERENT = 1.0  # root mean square, in levels, below which two pictures differ too little to show anything
-ROUNDED = 0.75  # the same for what a fitted filter may leave; each rounding to 8 bits adds 0.29
-IRREVERSIBLE = 5  # times as much must be left by the best filter in the other direction
-RADIUS = 10  # of a fitted filter, in pixels, at most
-PERIODS = (1, 4, 3)  # in pixels: a blur is the same everywhere, but resizing down and up repeats with its factor
-PER_WEIGHT = 4  # pixels that are fitted for each weight of a filter
-JPEG_SIDE = 64
-NOISY = 8  # standard deviation in levels; less may be the grain of a master
-NOISY_VALUES = 4000  # fewer give no sure statistics
-TOLERANCE = 0.2  # of the ratios of variances that are 1 for white noise
-
-# The rows of stereo pairs
-MATCHED_SIDE = 800  # long side in pixels at which larger views are compared
-APART = 0.75  # LQ pixels from which rows count as different
-PRECISION = 0.3  # of the matches, in pixels of the compared pictures: less never counts
-AGREES = 1.0  # distance in these pixels within which a match supports a fit
-MATCHES = 16  # that must support it
-TRIALS = 200  # fits to random matches, of which the best is refined
-
 FIRST_PIXEL = "first pixel"  # a kind of LQ, which is a fault only for weights that were trained on another
 SUBPIXEL = "subpixel"  # a displacement that two cameras leave, however well they are aligned
 SMEARED = "smeared"  # a shift of a blurred picture, which a shaken camera leaves
@@ -269,6 +247,22 @@ def _crossed(left: Array, right: Array) -> bool:
     return bool(np.quantile(flow, 0.1) > 0 and np.median(flow) > 1)
 
 
+# --- exchanged LQ and GT ------------------------------------------------------------------------------
+
+MIDDLE_SIDE = 256  # of the middle of the frames, in which they are compared
+GRID = 16  # pixels of the largest blocks of JPEG
+DIFFERENT = 1.0  # root mean square, in levels, below which two pictures differ too little to show anything
+ROUNDED = 0.75  # the same for what a fitted filter may leave; each rounding to 8 bits adds 0.29
+IRREVERSIBLE = 5  # times as much must be left by the best filter in the other direction
+RADIUS = 10  # of a fitted filter, in pixels, at most
+PERIODS = (1, 4, 3)  # in pixels: a blur is the same everywhere, but resizing down and up repeats with its factor
+PER_WEIGHT = 4  # pixels that are fitted for each weight of a filter
+JPEG_SIDE = 64
+NOISY = 8  # standard deviation in levels; less may be the grain of a master
+NOISY_VALUES = 4000  # fewer give no sure statistics
+TOLERANCE = 0.2  # of the ratios of variances that are 1 for white noise
+
+
 def made_gt(lq_frame: Frame, gt_frame: Frame) -> str:
     """Return 'blur', 'noise' or 'JPEG' if that makes GT from LQ, which is RGB of the same size; else ''."""
     lq, gt = (levels(_middle(frame, MIDDLE_SIDE)) for frame in (lq_frame, gt_frame))
@@ -356,6 +350,16 @@ def _rms(values: Array) -> float:
 
 def _correlation(one: Array, other: Array) -> float:
     return float(((one - one.mean()) * other).mean() / (one.std() * other.std() + 1e-6))
+
+
+# --- the rows of a stereo pair ------------------------------------------------------------------------
+
+MATCHED_SIDE = 800  # long side in pixels at which larger views are compared
+APART = 0.75  # LQ pixels from which rows count as different
+PRECISION = 0.3  # of the matches, in pixels of the compared pictures: less never counts
+AGREES = 1.0  # distance in these pixels within which a match supports a fit
+MATCHES = 16  # that must support it
+TRIALS = 200  # fits to random matches, of which the best is refined
 
 
 class _Matches(NamedTuple):

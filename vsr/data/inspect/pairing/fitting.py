@@ -22,10 +22,6 @@ _POINTS = 12000  # pixels of a picture that a step uses, at least
 _FEATURE_SIDE, _FEATURES = 640, 12  # long side at which features are found; how many must agree
 
 
-_SIDE = 96  # long side at which colours are compared: noise, blur and subsampled chroma hardly matter there
-_STRIP = 1 << 14  # pixels that are converted together, within a core's cache
-
-
 def levels(frame: Frame, size: Size | None = None) -> Array:
     """Return a frame of 8 or 16 bits as float32 in levels of 255, resized to ``size``."""
     white = 257 if frame.dtype == np.uint16 else 1
@@ -171,6 +167,12 @@ def _by_features(lq: Array, gt: Array) -> Array | None:
 
 def _standard(values: Array) -> Array:
     return (values - values.mean()) / (values.std() + 1e-3)
+
+
+# --- colours ------------------------------------------------------------------------------------------
+
+_SIDE = 96  # long side at which colours are compared: noise, blur and subsampled chroma hardly matter there
+_STRIP = 1 << 14  # pixels that are converted together, within a core's cache
 
 
 def colour_samples(lq: Array, gt: Array, margin: float = 2) -> Array:

@@ -242,6 +242,9 @@ def _mostly_first_pixel(compared: Sequence[Compared]) -> bool:
     return 2 * sum(Fault(FIRST_PIXEL) in pair.faults for pair in compared) > len(compared)
 
 
+# --- reading the pictures to compare ------------------------------------------------------------------
+
+
 def pair_faults(
     reader: PairReader, views: Callable[[int], Sequence[Pair]], index: int, length: int, reach: int, pixels: float
 ) -> list[Fault] | None:

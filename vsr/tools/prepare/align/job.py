@@ -38,13 +38,6 @@ log = logging.getLogger(__name__)
 WORK, TABLE, REPORT = ".work", "pairs.csv", "report.html"  # in the output folder
 
 
-USUAL_SHOT = 100  # frames; the cuts are not known yet
-SECONDS_A_PAIR, SECONDS_A_MEGAPIXEL = 0.05, 0.2  # of processor time on one core: for each pair, and for its GT
-MOST_ENLARGED = 8  # times by which --scale may enlarge GT
-HOPELESS = 3  # times the free space from which a job is refused; cartoons take a third of the estimate
-_ADVICE = "--most 30 writes only the first 30 frames of each shot"
-
-
 def align(lq: str, gt: str, output: str, settings: Settings) -> list[AlignedShot]:
     """Write pairs into ``output``/lq and /gt, and what became of each LQ frame into pairs.csv; return the shots.
 
@@ -169,6 +162,15 @@ def _log_peculiarities(fits: Sequence[Fit], clips: Sequence[str], root: Path) ->
             "%s: no longer has %s of an earlier run: %s. To get them again, remove the folder", root,
             amount(len(removed), "clip"), some(removed),
         )  # fmt: skip
+
+
+# --- disk space and time ------------------------------------------------------------------------------
+
+USUAL_SHOT = 100  # frames; the cuts are not known yet
+SECONDS_A_PAIR, SECONDS_A_MEGAPIXEL = 0.05, 0.2  # of processor time on one core: for each pair, and for its GT
+MOST_ENLARGED = 8  # times by which --scale may enlarge GT
+HOPELESS = 3  # times the free space from which a job is refused; cartoons take a third of the estimate
+_ADVICE = "--most 30 writes only the first 30 frames of each shot"
 
 
 @dataclass(frozen=True)

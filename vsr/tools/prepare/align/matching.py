@@ -25,11 +25,6 @@ _GUESSES = [  # geometries that such a search tries
 ]
 
 
-LEAST_WEIGHT = 0.2  # of the second frame in a mixture
-EXPLAINED = 0.25  # share of the squared difference from GT that the second frame must explain
-VISIBLE = 1.5  # levels by which the second frame must change some pixel of a thumbnail
-
-
 class Match(NamedTuple):
     """The GT frame of each frame of a shot, or NO_PARTNER; the geometry; the usual mismatch."""
 
@@ -235,6 +230,13 @@ def _cheapest_path(costs: Array, steps: Array) -> Array:
     for origin in reversed(origins):
         path.append(origin[path[-1]])
     return np.array(path[::-1])
+
+
+# --- blended frames, which a change of frame rate leaves ----------------------------------------------
+
+LEAST_WEIGHT = 0.2  # of the second frame in a mixture
+EXPLAINED = 0.25  # share of the squared difference from GT that the second frame must explain
+VISIBLE = 1.5  # levels by which the second frame must change some pixel of a thumbnail
 
 
 def find_blends(shot: Array, gt: Edition, partners: Sequence[int], geometry: Array) -> list[bool]:

@@ -37,11 +37,6 @@ _UNMOVED = 0.04  # LQ pixels up to which GT is only cropped, not interpolated
 _SAME_COLOUR = 0.4  # mean levels up to which GT keeps its colours
 
 
-FAINTEST = 6  # levels by which a logo differs, at least
-BORDER = 0.3  # share of the width and height, at each edge, in which logos lie
-LEAST_KEPT = 0.5  # share of the region that must remain
-
-
 class Registration:
     """The geometry and colours of a shot, fitted to some of its pairs (LQ, GT) from a rough geometry.
 
@@ -211,6 +206,13 @@ def _corners(region: Region) -> Array:
 
 def _shift(x: float, y: float) -> Array:
     return np.array([[1.0, 0, x], [0, 1, y], [0, 0, 1]])
+
+
+# --- logos --------------------------------------------------------------------------------------------
+
+FAINTEST = 6  # levels by which a logo differs, at least
+BORDER = 0.3  # share of the width and height, at each edge, in which logos lie
+LEAST_KEPT = 0.5  # share of the region that must remain
 
 
 def without_logos(region: Region, size: tuple[int, int], differences: Array, tolerance: float) -> Region:

@@ -34,9 +34,6 @@ DEINTERLACE = "# deinterlace: "  # begins a line of the list if data sets need t
 
 KINDS = ("shot", "blurred", "repeated", "fade", "flat", "black")  # of a frame; a later one takes precedence
 SHOT, BLURRED, REPEATED, FADE, FLAT, BLACK = range(len(KINDS))
-BLUR = 0.5  # share of the usual sharpness below which frames are blurred
-SMOOTHED = 9  # frames of which most must be blurred
-EDGE = 2  # pixels next to a bar that are dropped with it: they are often darker
 
 
 def scan_folder(root: str) -> Path:
@@ -167,6 +164,13 @@ def _box(shot: Shot) -> str:
     """Return the place of the picture within the bars, in CSS."""
     shares = zip(("top", "left", "height", "width"), shot.region, 2 * shot.size, strict=True)
     return ";".join(f"{name}:{pixels / side:.1%}" for name, pixels, side in shares)
+
+
+# --- dividing a clip ----------------------------------------------------------------------------------
+
+BLUR = 0.5  # share of the usual sharpness below which frames are blurred
+SMOOTHED = 9  # frames of which most must be blurred
+EDGE = 2  # pixels next to a bar that are dropped with it: they are often darker
 
 
 def find_stretches(clips: Sequence[Frames], *, keep: Collection[str] = ()) -> Iterator[list[Stretch]]:
