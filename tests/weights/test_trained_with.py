@@ -135,7 +135,7 @@ def test_a_damaged_record_is_refused():
     content = torch.load(CHECKPOINT, weights_only=True)
     content.vsr = '{"arrays": {"range": [1]}}'
     torch.save(content, "sent/away/a.pth")
-    with pytest.raises(ValueError, match=r"a\.pth: expected the range and the bands of its training"):
+    with pytest.raises(ValueError, match=r"a\.pth: expected the network and the range of its training"):
         vsr.load_network("sent/away/a.pth")
 
 

@@ -95,7 +95,7 @@ def run(given: argparse.Namespace) -> int:
     from vsr.models.support.as_network import load_to_restore
     from vsr.processes import logs
     from vsr.runs.weights.find import weights_to_hand_out
-    from vsr.runs.weights.load import options_beside
+    from vsr.runs.weights.load import options_to_restore
     from vsr.runs.weights.tested import check_chosen, names_weights, with_trained_network
     from vsr.utils.files import atomic_write, sha256
     from vsr.weights.files import ENTRY
@@ -121,7 +121,7 @@ def run(given: argparse.Namespace) -> int:
         raise ValueError(f"{target}: expected another file for the export, got its checkpoint. Name another one.")
     if options is not None:
         options = with_trained_network(options, source, given.overrides)
-    options = options or options_beside(source)
+    options = options or options_to_restore(source, bare=given.bare)
     origin = _digest(_settings(given, options, param_key).encode()) + b" " + weights
     _check_target(target, origin, overwrite=given.overwrite)
     network = load_to_restore(source, options, param_key=param_key, keep=given.keep, bare=given.bare)

@@ -1,6 +1,5 @@
 """Remove folders and file names from options and texts that leave the machine."""
 
-import os
 import re
 import typing
 from collections.abc import Mapping
@@ -9,17 +8,13 @@ from typing import Any
 
 from vsr.config.traits import Setting, top_level
 from vsr.registry import DATASETS
-from vsr.utils.logins import without_logins
+from vsr.utils.logins import FILE_SUFFIX, OUTSIDE, is_path, without_logins
 from vsr.utils.names import weights_name
 from vsr.weights.published import TABLE
 
 STAND_IN = "private_"  # with a number, in place of a name
-_OUTSIDE = r"(?:[/\\]|~\w*[/\\]|(?:\.[/\\])?\.\.[/\\]|[A-Za-z]:[/\\]|\w+://)"  # start of a path outside the project
-_ABSOLUTE = re.compile(rf"^{_OUTSIDE}(?:.*[/\\](?=[^/\\]))?")  # the folders of such a path
-_WITHIN = re.compile(rf"""(?<![^\s(=\['"]){_OUTSIDE}(?=\S)(?:[^,;:()'"]*[/\\])?""")  # the same within a text
-_SUFFIX = re.compile(
-    r"(?i)\.(?:pth?|safetensors|ckpt|np[yz]|lmdb|h5|mat|txt|csv|json|ya?ml|png|jpe?g|tiff?|webp|mp4|mkv|mov|avi)$"
-)
+_ABSOLUTE = re.compile(rf"^{OUTSIDE}(?:.*[/\\](?=[^/\\]))?")  # the folders of such a path
+_WITHIN = re.compile(rf"""(?<![^\s(=\['"]){OUTSIDE}(?=\S)(?:[^,;:()'"]*[/\\])?""")  # the same within a text
 
 
 def without_folders(value: Any, place: str = "") -> Any:
@@ -54,7 +49,7 @@ class FileNames:
         is_published = any(name == _last_name(entry.file) for entry in TABLE.values())
         if is_published or PureWindowsPath(name or ".").match(weights_name("*")):
             return name
-        suffix = _SUFFIX.search(name)
+        suffix = FILE_SUFFIX.search(name)
         return self._stand_ins.setdefault(path, f"{STAND_IN}{len(self._stand_ins) + 1}{suffix[0] if suffix else ''}")
 
     def hide_in_options(self, options: Mapping[str, Any]) -> dict[str, Any]:
@@ -65,7 +60,7 @@ class FileNames:
     def hide_in_text(self, text: str) -> str:
         """Return a text with the stand-ins for the files that were hidden so far. Other names may be ordinary words."""
         for path, stand_in in self._stand_ins.items():
-            if _SUFFIX.search(stand_in):
+            if FILE_SUFFIX.search(stand_in):
                 text = re.sub(rf"(?<![\w.-])(?:[\w./\\-]*[/\\])?{re.escape(_last_name(path))}\b", stand_in, text)
         return text
 
@@ -82,7 +77,7 @@ class FileNames:
             return value
         if value == setting.declared.default or value in _choices(setting.declared.hint):
             return value
-        return self.hide(value) if in_files or _is_path(value) else value
+        return self.hide(value) if in_files or is_path(value) else value
 
 
 def _arguments_for_files(setting: Setting) -> set[str]:
@@ -99,11 +94,6 @@ def _choices(hint: Any) -> list[Any]:
     if typing.get_origin(hint) is typing.Literal:
         return list(typing.get_args(hint))
     return [choice for part in typing.get_args(hint) for choice in _choices(part)]
-
-
-def _is_path(text: str) -> bool:
-    """Return whether an option without a trait names a file; 'google/vit' names a model on a hub."""
-    return bool(_ABSOLUTE.match(text) or _SUFFIX.search(text)) or ("/" in text and os.path.exists(text))
 
 
 def _last_name(path: str) -> str:

@@ -1,5 +1,6 @@
-"""Remove logins and tokens from addresses. Only the client that opens an address gets them."""
+"""Remove logins and tokens from addresses, and recognise paths. Only the client that opens an address gets a login."""
 
+import os
 import re
 from collections.abc import Mapping
 from typing import Any
@@ -14,6 +15,16 @@ _LOGIN = re.compile(
 _SECRET_NAME = r"[\w.-]*(?:token|key|secret|password|passwd|pwd|signature|credential)|sig|auth|jwt|pass"
 _SECRET = rf"(?i:{_SECRET_NAME})=[^\s&#'\"]*(?<![,.:;)\]}}])"  # the punctuation of a message stays
 _IN_QUERY = re.compile(rf"(?<=[?&]){_SECRET}&|[?&]{_SECRET}")
+
+OUTSIDE = r"(?:[/\\]|~\w*[/\\]|(?:\.[/\\])?\.\.[/\\]|[A-Za-z]:[/\\]|\w+://)"  # start of a path outside the project
+FILE_SUFFIX = re.compile(
+    r"(?i)\.(?:pth?|safetensors|ckpt|np[yz]|lmdb|h5|mat|txt|csv|json|ya?ml|png|jpe?g|tiff?|webp|mp4|mkv|mov|avi)$"
+)
+
+
+def is_path(text: str) -> bool:
+    """Return whether an option without a trait names a file; 'google/vit' names a model on a hub."""
+    return bool(re.match(OUTSIDE, text) or FILE_SUFFIX.search(text)) or ("/" in text and os.path.exists(text))
 
 
 def without_logins(value: Any) -> Any:

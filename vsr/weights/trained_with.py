@@ -1,30 +1,44 @@
-"""What the tensors of a checkpoint do not show: how its data were scaled, and what a predictor returns.
+"""What the tensors of a checkpoint do not show: its network, how its data were scaled, and what a predictor returns.
 
 A checkpoint carries this as one JSON text: a .pth file as an attribute of its dict, which other programs ignore, and a
-.safetensors file in its metadata. Weights for ordinary pictures have no such record.
+.safetensors file in its metadata. Up to vsr 0.5, weights for ordinary pictures had no such record.
+Checkpoints are handed on. So the record has no path and no secret, and reading it imports no module of a user's.
 """
 
 import dataclasses
 import json
 import logging
-from collections.abc import Mapping
+import re
+import shlex
+import sys
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Self
 
-from vsr.config import Options, findings
-from vsr.config.dump import stored_options, to_data
+from vsr import registry
+from vsr.config import OptionError, Options, findings, load_options
+from vsr.config.dump import is_within, stored_options, to_data
 from vsr.media.array_settings import ArraySettings, range_text
+from vsr.processes import logs
 from vsr.registry import NETWORKS
+from vsr.utils.command import with_flag
 from vsr.utils.files import format_of
+from vsr.utils.logins import is_path
+from vsr.utils.plain_trees import tree_leaves
+from vsr.utils.source_files import files_of
 from vsr.weights.files import ENTRY, read_entries
-from vsr.weights.model_class import base_of_vsr
+from vsr.weights.model_class import base_of_vsr, class_named, defines, restores_in_own_way
 
 log = logging.getLogger(__name__)
 
 FORMAT = 1  # not written: the text is compared to recognise a converted or published file
 # Arguments with checkpoints for parts of a network: not needed when the whole network is loaded.
 PARTS_FROM = frozenset({"spynet_path", "spynet_pretrained", "edvr_path", "load_path"})
+_CHECKPOINTS = (".pth", ".pt", ".ckpt", ".safetensors")
+_SECRET = re.compile(r"(?i)(secret|passw(or)?d|credentials?|(api|access|auth|hf|secret)_?(key|token)|^token)$")
+_SETTINGS = ("scale", "color", "arrays")
+_SPANDREL = "vsr.archs.from_spandrel"
 RETURNS = {  # by prediction.test_type
     "nextframe": "the next frames",
     "subtract": "differences, which have to be added to the last input frame, as vsr itself does",
@@ -54,17 +68,155 @@ class PredictionSettings:
 
 
 @dataclass(frozen=True, kw_only=True)
+class Restorer:
+    """The options that turn the tensors of a checkpoint into a restoration.
+
+    Attributes:
+        network: network_g.
+        model_type: The model class of the training.
+        extra: The options of that class, if it restores in its own way.
+        base: The class of vsr that ``model_type`` is, or inherits from; None: unknown, or the run had a fork.
+        settings: scale, color, arrays, the test_type of a predictor, and whether the run has measured the average.
+        own: The module of each class of the user's that restoring needs, by the name of the class.
+        imports, training_imports: The ``imports`` that restoring may need, and the others.
+        left_out: The options that cannot be stored, such as paths.
+    """
+
+    network: Mapping[str, Any]
+    model_type: str = ""
+    extra: Mapping[str, Any] | None = None
+    base: str | None = None
+    settings: Mapping[str, Any] = field(default_factory=dict)
+    own: Mapping[str, str] = field(default_factory=dict)
+    imports: Sequence[str] = ()
+    training_imports: Sequence[str] = ()
+    left_out: Sequence[str] = ()
+    is_of_fork: bool = False
+
+    def __post_init__(self) -> None:
+        modules = [*self.own.values(), *self.imports, *self.training_imports]
+        if not all(isinstance(name, str) for name in (self.network["type"], self.model_type, *modules, *self.left_out)):
+            raise ValueError("expected the names of classes and modules")
+
+    @classmethod
+    def of(cls, data: Mapping[str, Any]) -> Self:
+        """Return the record for the plain data of options that have a network_g."""
+        model_type = str(data.get("model_type") or "")
+        is_of_fork = bool(data.get("basicsr"))
+        # A forward of its own is refused if it gives other pictures: in the training, or else when it restores.
+        is_settled = set(data.get("datasets") or ()) != {"train"} or "unused_forward" in (data.get("accept") or ())
+        needs_check = not is_settled and defines(class_named(model_type), "forward")
+        needs_class = not is_of_fork and (restores_in_own_way(model_type) or needs_check)
+        network = without_starting_weights(data["network_g"])
+        extra = data.get("extra") if needs_class else None
+        left_out = [*_private_keys("network_g", network), *_private_keys("extra", extra or {})]
+
+        words = _words([network, extra, model_type if needs_class else None])
+        entries = _own_entries()
+        own = {name: entry.__module__ for name, entry in entries if name in words}
+        imports = list(data.get("imports") or ())
+        training_imports = _training_imports(imports, own, [entry.__module__ for _, entry in entries])
+
+        settings = {key: data[key] for key in _SETTINGS if key in data}
+        settings["val"] = {"weights": (data.get("val") or {}).get("weights", "ema")}
+        if test_type := (data.get("prediction") or {}).get("test_type"):
+            settings["prediction"] = {"test_type": test_type}
+        return cls(
+            network={key: value for key, value in network.items() if f"network_g.{key}" not in left_out},
+            model_type=model_type,
+            extra=extra and {key: value for key, value in extra.items() if f"extra.{key}" not in left_out},
+            base=None if is_of_fork else base_of_vsr(model_type),
+            settings=settings,
+            own=own,
+            imports=[module for module in imports if module not in training_imports],
+            training_imports=training_imports,
+            left_out=left_out,
+            is_of_fork=is_of_fork,
+        )
+
+    @property
+    def needs_class(self) -> bool:
+        """Whether the user's model class restores in its own way, or may do so."""
+        return self.model_type in self.own
+
+    def network_option(self, source: Path) -> Mapping[str, Any] | None:
+        """Return network_g, which can be built; None: the tensors must show it.
+
+        Raises:
+            ValueError: One of its classes is not imported, or the record lacks an argument.
+        """
+        name = self.network["type"]
+        if self.is_of_fork and not registry.is_own(NETWORKS, name):
+            if name in NETWORKS.table:  # the fork's class may have other arguments than vsr's
+                return None
+            raise ValueError(
+                f"{source}: expected its network {name}, which a fork of BasicSR has. Name an option file that has "
+                "the fork in basicsr: -opt FILE."
+            )
+        lacking = [key for key in self.left_out if is_within(key, ["network_g"])]
+        if lacking and name in NETWORKS.table and name not in self.own:
+            return None
+        self._check(source, _words(self.network), lacking)
+        return self.network
+
+    def options(self, source: Path, *, bare: bool) -> Options | None:
+        """Return options that restore; None if only ``network_option`` is known, whose errors it raises.
+
+        Args:
+            bare: Take vsr's model class in place of the user's.
+        """
+        network = self.network_option(source)
+        if network is None or self.is_of_fork:
+            return None
+        # Only these keys: a record that somebody has forged could name imports, a fork or a base.
+        data = {key: self.settings[key] for key in (*_SETTINGS, "prediction", "val") if key in self.settings}
+        data |= {"name": "checkpoint", "model_type": self.base, "network_g": without_starting_weights(network)}
+        data["imports"] = [module for module in self.imports if module in sys.modules or module == _SPANDREL]
+        takes_class = self.needs_class and not bare
+        if takes_class:
+            self._check(source, self.own, self.left_out, f"\nFor the network alone: {with_flag('--bare')}")
+            data |= {"model_type": self.model_type, "extra": self.extra}
+        try:
+            with logs.muted(logging.WARNING):  # the training has shown all that there is to say
+                return load_options(data)
+        except OptionError as error:
+            if takes_class:
+                raise OptionError([f"{source}: its options do not fit today's classes:", *error.problems]) from error
+            log.debug("%s: only its network is taken from its record: %s", source, error)
+            return None
+
+    def _check(self, source: Path, names: Iterable[str], lacking: Sequence[str], otherwise: str = "") -> None:
+        """Raise ValueError unless the user's classes among these names are imported, and no option is lacking."""
+        imported = {name for name, _ in _own_entries()}
+        missing = {name: self.own[name] for name in sorted(names) if name in self.own and name not in imported}
+        missing = {name: module for name, module in missing.items() if module != _SPANDREL}
+        if missing:
+            modules = [module for module in self.imports or dict.fromkeys(missing.values()) if module != "__main__"]
+            flags = shlex.join(word for module in modules or ["MODULE"] for word in ("--import", module))
+            raise ValueError(
+                f"{source}: expected the code that it was trained with, but {', '.join(missing)} is not imported. "
+                f"Weights run no code unasked. If you trust that code, put it on PYTHONPATH and add {flags}; in "
+                f"Python, import it first.{otherwise}"
+            )
+        if lacking:
+            raise ValueError(
+                f"{source}: expected all options of its network, but a checkpoint stores no path and no secret, and "
+                f"so lacks {', '.join(lacking)}. Name an option file that has them: -opt FILE.{otherwise}"
+            )
+
+
+@dataclass(frozen=True, kw_only=True)
 class TrainedWith:
     """The options of a training that a user of its weights needs.
 
     Attributes:
         prediction: The settings of a predictor; None for any other network.
-        network: network_g, if it is one of vsr's. The tensors do not always show the bands or the number of frames.
+        restorer: The network and the model class; None: only the tensors show them.
     """
 
     arrays: ArraySettings = field(default_factory=ArraySettings)
     prediction: PredictionSettings | None = None
-    network: Mapping[str, Any] | None = None
+    restorer: Restorer | None = None
 
     @classmethod
     def of(cls, options: Options | Mapping[str, Any]) -> Self:
@@ -75,26 +227,25 @@ class TrainedWith:
         arrays["show_bands"] = (data.get("val") or {}).get("show_bands", ())
         if prediction:  # its data sets have no LQ files
             arrays["lq_range"] = None
-        network = data.get("network_g") or {}
-        is_known = network.get("type") in NETWORKS.table and not data.get("basicsr")
-        arguments = {key: value for key, value in network.items() if key not in PARTS_FROM}
-        record = cls(arrays=_record(ArraySettings, arrays), prediction=prediction)
-        return dataclasses.replace(record, network=arguments) if is_known and not record.is_ordinary else record
+        restorer = Restorer.of(data) if (data.get("network_g") or {}).get("type") else None
+        return cls(arrays=_record(ArraySettings, arrays), prediction=prediction, restorer=restorer)
 
     @classmethod
     def from_text(cls, text: str) -> Self:
         data = json.loads(text)
         format_of(data, FORMAT, f"the record '{ENTRY}' of a checkpoint")
-        network = data.get("network")
+        restorer = data.get("restorer")
+        if not restorer and data.get("network") and data["network"]["type"] in NETWORKS.table:  # up to vsr 0.5
+            restorer = {"network": data["network"]}
         return cls(
             arrays=_record(ArraySettings, data["arrays"]),
             prediction=_record(PredictionSettings, data["prediction"]) if data.get("prediction") else None,
-            network=network if network and network["type"] in NETWORKS.table else None,
+            restorer=_record(Restorer, restorer) if restorer else None,
         )
 
     @property
     def is_ordinary(self) -> bool:
-        """Whether the weights restore ordinary pictures, so that their tensors are all that a user needs."""
+        """Whether the weights restore ordinary pictures, so that a program only has to call their network."""
         return self.arrays == ArraySettings() and self.prediction is None
 
     def entries(self) -> dict[str, str]:
@@ -103,10 +254,12 @@ class TrainedWith:
         for name in ("unbounded", "floats"):  # the text of other weights stays as it is in their published files
             if not data["arrays"][name]:
                 del data["arrays"][name]
-        return {} if self.is_ordinary else {ENTRY: json.dumps(data)}
+        if self.restorer is None:
+            del data["restorer"]
+        return {} if self.is_ordinary and self.restorer is None else {ENTRY: json.dumps(data)}
 
     def with_options(self, options: "TrainedWith") -> "TrainedWith":
-        """Return the record with those settings of an option file that the weights do not depend on."""
+        """Return the record with the network of an option file, and its settings that the weights do not depend on."""
         now = options.arrays
         arrays = dataclasses.replace(
             self.arrays,
@@ -115,7 +268,7 @@ class TrainedWith:
             floats=self.arrays.floats or (now.floats and self.arrays.unbounded),
             show_bands=now.show_bands or self.arrays.show_bands,
         )
-        return dataclasses.replace(self, arrays=arrays)
+        return dataclasses.replace(self, arrays=arrays, restorer=options.restorer)
 
     def lines(self, *, bare: bool = True) -> list[str]:
         """Describe the training; with ``bare``, also how a program has to scale the values around the network."""
@@ -167,7 +320,7 @@ def stored_with(path: Path) -> TrainedWith | None:
         return TrainedWith.of(stored_options(entries)) if {"step", "draw", "options"} <= entries.keys() else None
     except (ValueError, TypeError, KeyError, AttributeError) as error:
         raise ValueError(
-            f"{path}: expected the range and the bands of its training in the record '{ENTRY}', got something else "
+            f"{path}: expected the network and the range of its training in the record '{ENTRY}', got something else "
             f"({error}). Copy the file again, or save only its tensors."
         ) from error
 
@@ -207,3 +360,59 @@ def _record(kind: Any, data: Mapping[str, Any]) -> Any:
     """Build a dataclass from those entries that are its fields; lists become tuples."""
     values = {each.name: data[each.name] for each in dataclasses.fields(kind) if each.name in data}
     return kind(**{name: tuple(value) if isinstance(value, list) else value for name, value in values.items()})
+
+
+# --- what a ``Restorer`` stores --------------------------------------------------------------------
+
+
+def without_starting_weights(network: Mapping[str, Any]) -> dict[str, Any]:
+    """Return network_g without the checkpoints that its parts start from: the trained weights replace those."""
+    known = registry.parameters_of(NETWORKS.get(network["type"])) if registry.is_own(NETWORKS, network["type"]) else {}
+    optional = [name for name, parameter in known.items() if parameter.default is None]
+    files = [name for name in optional if str(network.get(name)).endswith(_CHECKPOINTS)]
+    of_weights = [name for name in files if re.search("pretrain|weight|ckpt|checkpoint|load|init", name)]
+    return {key: value for key, value in network.items() if key not in PARTS_FROM and key not in of_weights}
+
+
+def _private_keys(section: str, arguments: Mapping[str, Any]) -> list[str]:
+    """Return the key paths of the arguments that have a path, a secret, or a value that JSON lacks."""
+    return [f"{section}.{key}" for key, value in arguments.items() if not _can_store(key, value)]
+
+
+def _can_store(key: str, value: Any) -> bool:
+    if isinstance(value, Mapping):
+        return all(_can_store(name, entry) for name, entry in value.items())
+    if isinstance(value, list | tuple):
+        return all(_can_store(key, entry) for entry in value)
+    if isinstance(value, str):
+        return not value or not (is_path(value) or _SECRET.search(key))
+    return isinstance(value, int | float | None)
+
+
+def _words(data: Any) -> set[str]:
+    return {leaf for leaf in tree_leaves(data) if isinstance(leaf, str)}
+
+
+def _own_entries() -> list[tuple[str, Any]]:
+    """Return the name and the class or function of all that a user's code has registered."""
+    tables = [table for table in vars(registry).values() if isinstance(table, registry.Registry)]
+    return [(name, table.get(name)) for table in tables for name in table if name not in table.table]
+
+
+def _training_imports(imports: Sequence[str], needed: Mapping[str, str], registering: Sequence[str]) -> list[str]:
+    """Return the imports that register classes, but none that is needed. Any other may patch the network.
+
+    Args:
+        needed: The module of each class that restoring needs, by its name.
+        registering: The modules of all classes of the user's.
+    """
+    unplaced = {name for name, module in needed.items() if not is_within(module, imports)}
+
+    def holds(package: str, modules: Iterable[str]) -> bool:
+        return any(is_within(module, [package]) for module in modules)
+
+    def leads_to_unplaced(module: str) -> bool:
+        return bool(unplaced) and not unplaced.isdisjoint(re.findall(r"\w+", " ".join(files_of([], [module]).values())))
+
+    others = [module for module in imports if holds(module, registering) and not holds(module, needed.values())]
+    return [module for module in others if not leads_to_unplaced(module)]

@@ -9,7 +9,7 @@ import yaml
 
 from vsr.interfaces import spec_of
 from vsr.registry import NETWORKS
-from vsr.runs.weights.load import find_option
+from vsr.runs.weights.load import find_option, restorer_of
 from vsr.runs.weights.settings import trained_with
 from vsr.utils.optional import installed_version
 from vsr.weights.detect import deduce_option
@@ -56,7 +56,9 @@ def describe_use(path: str | Path, content: str | None = None) -> list[str]:
     except ValueError as error:
         return [f"cannot be loaded without options: {str(error).removeprefix(f'{path}: ')}"]
     named = yaml.safe_dump(option, default_flow_style=True, sort_keys=False, width=math.inf).strip()
-    imported = ["imports: [vsr.archs.from_spandrel]"] if option["type"] == "Spandrel" else []
+    restorer = restorer_of(Path(path))
+    modules = restorer.imports if restorer else ["vsr.archs.from_spandrel"] if option["type"] == "Spandrel" else []
+    imported = [f"imports: [{', '.join(modules)}]"] if modules else []
     command = f"vsr restore INPUT --weights {shlex.quote(str(path))}"
     return [*imported, f"network_g: {named}", *trained_with(Path(path)).lines(), command]
 
@@ -65,6 +67,8 @@ def _describe_weights(path: Path, content: Any) -> str:
     found = find_network(content)
     if found is None:
         return "a file without weights of a network"
+    if restorer := restorer_of(path):
+        return f"weights of {restorer.network['type']}, for path.pretrain_network_g"
     weights, _ = translate({unwrap(name): value for name, value in found[1].items()})
     try:
         option, _ = deduce_option({name: tuple(value.shape) for name, value in weights.items()})

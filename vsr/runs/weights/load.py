@@ -4,6 +4,7 @@ import contextlib
 import logging
 import os
 from collections.abc import Mapping
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -11,10 +12,13 @@ import torch
 from torch import Tensor, nn
 
 from vsr.config import Options, load_options
-from vsr.config.received import refuse_imports
+from vsr.config.dump import override
+from vsr.config.received import refuse_code, refuse_imports
 from vsr.interfaces import spec_of
 from vsr.media.array_settings import ArraySettings
+from vsr.processes import logs
 from vsr.registry import NETWORKS
+from vsr.runs.folder import is_of_run, read_options
 from vsr.runs.weights.edited_network import check_network
 from vsr.runs.weights.find import Named, find_checkpoint, path_to_hand_out
 from vsr.runs.weights.of_run import warn_of_starting_weights
@@ -31,9 +35,20 @@ from vsr.weights.input_kind import state_size_multiple
 from vsr.weights.loaded_from import remember_checkpoint
 from vsr.weights.model_class import base_of_vsr, measures_average, restores_in_own_way
 from vsr.weights.read import read_network
-from vsr.weights.trained_with import PARTS_FROM, TrainedWith, stored_with
+from vsr.weights.trained_with import PARTS_FROM, Restorer, TrainedWith, stored_with
 
 log = logging.getLogger(__name__)
+
+# They may name classes whose modules restoring does not import.
+_NOT_FOR_RESTORING = (
+    "train",
+    "network_d",
+    "datasets",
+    "val.metrics",
+    "val.best",
+    "val.early_stop",
+    "path.pretrain_network_d",
+)
 
 
 def load_network(
@@ -59,8 +74,8 @@ def load_network(
             A published name, a URL or hf://owner/repo/file is downloaded once. A run folder or the result of
             ``vsr.train`` stands for its weights.
         options: The network's ``{"type": ..., **arguments}``, or an option file or its path. None: the options.yml
-            beside the checkpoint or in its run folder; without one, the network is detected from the tensors, and
-            assumptions are logged.
+            beside the checkpoint or in its run folder; without one, the network that a checkpoint of vsr names. Any
+            other network is detected from the tensors, and assumptions are logged.
         device: Device for the network.
         param_key: Entry of the checkpoint; None: params_ema, else params, else the whole. With ``val.weights: raw`` in
             the option file, params come first.
@@ -131,7 +146,7 @@ def _found_options(
 ) -> Options | Mapping[str, Any] | None:
     """Return ``options``, loaded if it is a path; without any, those that belong to the checkpoint."""
     if options is None:
-        return options_beside(path)
+        return options_to_restore(path, bare=True)
     return load_options(options) if isinstance(options, str | Path) else options
 
 
@@ -141,18 +156,62 @@ def options_beside(path: Path) -> Options | None:
     Raises:
         ValueError: They have errors, or name code that is not the user's own.
     """
-    for file in (path.parent / OPTIONS, path.parent.parent / OPTIONS) if path.exists() else ():
-        if file.is_file():
-            refuse_imports(file)
-            return load_options(file)
-    return None
+    file = _option_file(path)
+    if file is None:
+        return None
+    refuse_imports(file)
+    return load_options(file)
+
+
+def options_to_restore(path: Path, *, bare: bool = False) -> Options | None:
+    """Return ``options_beside`` without the code that only the training needs; for a lone checkpoint, its own options.
+
+    Args:
+        bare: A lone checkpoint does not need the user's model class.
+
+    Raises:
+        ValueError: See ``options_beside``. Or a lone checkpoint names a class that is not imported.
+    """
+    file = _option_file(path)
+    restorer = restorer_of(path)
+    if restorer is None:
+        return options_beside(path)
+    if file is None:
+        return restorer.options(path, bare=bare)
+    stated = read_options(file.parent)
+    classes = (stated.get("model_type"), (stated.get("network_g") or {}).get("type"))
+    is_as_trained = classes == (restorer.model_type, restorer.network["type"]) and not stated.get("base")
+    if not is_as_trained or stated.get("basicsr") or restorer.base is None:
+        return options_beside(path)
+    if restorer.needs_class and not restorer.training_imports and is_of_run(path):  # it may read any option
+        return options_beside(path)
+
+    # The checkpoint can only take modules away: those that stay are named by the file, and need the user's consent.
+    imports = [module for module in stated.get("imports") or () if module not in restorer.training_imports]
+    refuse_code({"imports": imports}, file.parent)
+    changes: dict[str, Any] = {"imports": imports, **dict.fromkeys(_NOT_FOR_RESTORING)}
+    if not restorer.needs_class:
+        changes |= {"model_type": restorer.base, "extra": None}
+    with logs.muted(logging.INFO):  # which would list the overrides
+        return load_options(file, [override(key, value) for key, value in changes.items()])
+
+
+def restorer_of(path: Path) -> Restorer | None:
+    """Return the network and the model class that a checkpoint names."""
+    stored = stored_with(path)
+    return stored.restorer if stored else None
+
+
+def _option_file(path: Path) -> Path | None:
+    files = (path.parent / OPTIONS, path.parent.parent / OPTIONS) if path.exists() else ()
+    return next((file for file in files if file.is_file()), None)
 
 
 def _takes_average(path: Path, options: Options | Mapping[str, Any] | None) -> bool:
     """Return whether params_ema comes before params: unless the results of the run are those of its raw weights."""
     if options is None:
         with contextlib.suppress(ValueError):  # a conversion does not need the run's code
-            options = options_beside(path)
+            options = options_to_restore(path, bare=True)
     return not isinstance(options, Options) or measures_average(options)
 
 
@@ -187,7 +246,8 @@ def _with_option(
     weights: Mapping[str, Tensor] = read_weights(path, param_key, averaged=averaged, bgr=bgr, foreign_bgr=stated)
     if options is None:
         weights = in_own_names(weights, str(path))
-        options = trained_with(path).network
+        restorer = trained_with(path).restorer
+        options = restorer.network_option(path) if restorer else None
     return _network_option(options, weights, str(path)), weights
 
 
@@ -215,8 +275,8 @@ def convert(
 
     Args:
         path, param_key, bgr, options: See ``load_network``.
-        target: A .pth file, which gets ``{"params": ...}``, or a .safetensors file. Both keep the range, the bands
-            and the test_type of the training.
+        target: A .pth file, which gets ``{"params": ...}``, or a .safetensors file. Both keep the network, the
+            range, the bands and the test_type of the training.
         overwrite: Replace an existing target that has other content. The files that are read are never replaced.
 
     Raises:
@@ -239,7 +299,12 @@ def convert(
     stored = read_weights(path, param_key, averaged=_takes_average(path, options), bgr=bgr, foreign_bgr=stated)
     weights = in_own_names(stored, str(path))
     trained = _settings(path, options)
-    weights = fitting_option(_network_option(options or trained.network, weights, str(path)), weights, str(path))
+    if isinstance(options, Mapping):
+        trained = replace(trained, restorer=Restorer.of({"network_g": NETWORKS.named(options)}))
+    elif options is None and trained.restorer:
+        with contextlib.suppress(ValueError):  # without the user's class, the tensors may still show a network
+            options = trained.restorer.network_option(path)
+    weights = fitting_option(_network_option(options, weights, str(path)), weights, str(path))
     if overwrite or not os.path.lexists(target):
         write_file(target, weights, trained.entries())
     elif not holds(target, weights, trained.entries()):

@@ -26,7 +26,14 @@ from vsr.runs.places import refuse_lost
 from vsr.runs.record import as_trained, read_record
 from vsr.runs.status import status_of
 from vsr.runs.weights.find import Named, find_weights
-from vsr.runs.weights.load import averaged_entry, find_option, load_network, options_beside
+from vsr.runs.weights.load import (
+    averaged_entry,
+    find_option,
+    load_network,
+    options_beside,
+    options_to_restore,
+    restorer_of,
+)
 from vsr.runs.weights.of_run import check_gain
 from vsr.runs.weights.trained_network import (
     changes_of_output,
@@ -209,6 +216,8 @@ def _with_options_of_run(options: Options, weights: Path, overrides: Sequence[st
 def _with_own_way(options: Options, weights: Path) -> Options:
     """Give options that have a model class of vsr the class of their weights, if that restores in its own way."""
     stored = read_options(root_of(weights) if is_of_run(weights) else weights.parent)
+    if not stored and (restorer := restorer_of(weights)) and restorer.needs_class:
+        stored = {"model_type": restorer.model_type}
     if stored.get("model_type", options.model_type) in registry.MODELS.table and not stored.get("basicsr"):
         return options
     try:
@@ -303,9 +312,11 @@ def _is_of_training(override: str) -> bool:
 
 
 def _options_of_weights(checkpoint: Path) -> Options | None:
-    """Return the options beside a checkpoint; for a run, those with which it was trained."""
+    """Return the options of a checkpoint; for a run, those with which it was trained."""
+    if not is_of_run(checkpoint):
+        return options_to_restore(checkpoint)
     options = options_beside(checkpoint)
-    if options and is_of_run(checkpoint) and changes_since_run(checkpoint, options, _OF_THE_RESULT):
+    if options and changes_since_run(checkpoint, options, _OF_THE_RESULT):
         with contextlib.suppress(OptionError):  # the trained options may no longer load
             return load_options(_trained_options(root_of(checkpoint)))
     return options
