@@ -7,9 +7,7 @@ import pytest
 from commands import run_test_main, train_main
 from kit import kill, launch, run, still_running, wait_for_steps
 
-from vsr.cli.launch import _own_place
 from vsr.cli.main import leave
-from vsr.config import load_options
 from vsr.models.restoration import RestorationModel
 from vsr.processes import dist
 
@@ -166,13 +164,3 @@ def test_the_processes_of_a_killed_torchrun_die_with_it(tiny: Path, tmp_path: Pa
         assert not still_running(str(tiny), seconds=10)
     finally:
         kill(process)
-
-
-def test_an_error_in_the_users_own_code_is_located(tmp_path: Path) -> None:
-    code = compile("def forward():\n    a, b = 1, 2, 3\nforward()\n", "/lab/net.py", "exec")
-    with pytest.raises(ValueError, match="unpack") as caught:
-        exec(code, {"__name__": "net"})
-    assert _own_place(caught.value) == " (/lab/net.py:2, in forward)"
-    with pytest.raises(FileNotFoundError) as caught_in_vsr:
-        load_options(tmp_path / "none.yml")
-    assert _own_place(caught_in_vsr.value) == ""

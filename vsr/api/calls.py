@@ -30,6 +30,7 @@ from vsr.engine.finished import as_finished
 from vsr.engine.stages import check_repeated_test
 from vsr.engine.validating.callback import CallbackFunction, check_callback
 from vsr.processes import dist, logs, slurm
+from vsr.processes.errors import users_error
 from vsr.runs.checkpoints import step_of
 from vsr.runs.folder import best_weights, has_started, is_test, newest_weights, read_log, run_root
 from vsr.runs.places import refuse_lost
@@ -95,7 +96,7 @@ def train(
 
     Raises:
         ValueError, OSError: The options or the data have a mistake, which the message names. Or a run has this
-            name, and was trained in another way.
+            name, and was trained in another way. An error in your own code is raised as it is.
         KeyboardInterrupt: Ctrl-C has stopped the run. Its state is saved.
         InterruptedError: Another signal, such as SIGTERM, has stopped the run. Its state is saved.
     """
@@ -257,6 +258,7 @@ def _stands_for_its_run(result: TrainResult) -> bool:
 def _as_a_guest() -> Iterator[None]:
     """Train or test in this block, inside another program: show the log, and restore what a run changes."""
     slurm.adopt()
+    own = None
     with _ONE_AT_A_TIME, logs.shown(), keeping_tf32(), keeping_denormals(), keeping_random_state(), torch.enable_grad():
         had_group = torch.distributed.is_initialized()
         try:
@@ -265,9 +267,13 @@ def _as_a_guest() -> Iterator[None]:
         except Exception as error:
             atexit.unregister(dist.shutdown)  # NCCL would wait in it for processes that wait for this one
             log.debug("traceback of the error", exc_info=error)
-            if note := _note_on_flags(str(error)):
+            own = users_error(error)
+            if own is None and (note := _note_on_flags(str(error))):
                 error.add_note(note)
-            raise
+            if own is None or own is error:
+                raise
+    if own is not None:  # outside of the except block, which would chain vsr's error to it
+        raise own
     if torch.distributed.is_initialized() and not had_group:  # it stays for the next call
         atexit.register(dist.shutdown)
 

@@ -6,16 +6,14 @@ import ctypes
 import logging
 import os
 import sys
-import sysconfig
 import time
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
-from traceback import walk_tb
 
 from vsr.cli.main import START_AGAIN
 from vsr.config import Options, load_options
 from vsr.processes import dist, failures, hangs, logs, machines, slurm
-from vsr.processes.errors import SharedError
+from vsr.processes.errors import SharedError, plain_text, users_error, users_traceback, where_traceback_is
 
 log = logging.getLogger(__name__)
 
@@ -93,7 +91,7 @@ def _report_at_start(error: BaseException) -> int:
     """Like ``_report``, before the processes have met. Of those with the same error, only the first logs it."""
     if isinstance(error, KeyboardInterrupt):
         return _report(error)
-    text = _plain(error) or type(error).__name__
+    text = plain_text(error) or type(error).__name__
     if dist.is_main():
         status = _report(error)
         failures.announce(text)
@@ -113,12 +111,14 @@ def _report(error: BaseException) -> int:
     if isinstance(error, KeyboardInterrupt):
         log.error("stopped. The same command continues from the last state")
         return 130
-    is_missing_package = isinstance(error, ImportError) and not _own_place(error)  # its text says what to install
-    if not is_missing_package and not isinstance(error, ValueError | OSError | RuntimeError):
+    if not dist.lost_another(error) and (own := users_error(error)):
+        dist.report_to_launcher(f"{type(own).__name__}: {plain_text(own)}")
+        log.error("%s", users_traceback(own))
+        log.debug("whole traceback of the error above", exc_info=error)
+        return 1
+    if not isinstance(error, ValueError | OSError | RuntimeError | ImportError):
         dist.report_to_launcher(f"{type(error).__name__}: {error}")
-        place = _own_place(error)
-        text = f"error in your own code{place}" if place else "internal error; please report it with this traceback"
-        log.error("%s", text, exc_info=error)
+        log.error("internal error; please report it with this traceback", exc_info=error)
         return 1
     if dist.lost_another(error):
         reason = str(error).strip()[-500:]  # NCCL's reason is at the end; it may be the only one
@@ -135,7 +135,7 @@ def _report(error: BaseException) -> int:
             cause = "another process has ended, or does not answer within dist.timeout"
             dist.report_to_launcher(f"{cause}: {reason}")
         return 1
-    dist.report_to_launcher(_plain(error))
+    dist.report_to_launcher(plain_text(error))
     if isinstance(error, failures.MachineLeftError):
         if machines.is_first_here():
             log.error("%s", error)
@@ -145,9 +145,10 @@ def _report(error: BaseException) -> int:
             log.error("stopped with an error that rank 0 reports")
         time.sleep(HEAD_START)
         return 1
-    # Keep the traceback in the log file, in case this is a bug. Only rank 0 has a log file.
-    traceback = error if isinstance(error, RuntimeError) and not dist.is_main() else None
-    log.error("error: %s%s", _plain(error), _own_place(error), exc_info=traceback)
+    if isinstance(error, RuntimeError) and not dist.is_main():  # only rank 0 has a log file
+        log.error("error: %s", plain_text(error), exc_info=error)
+        return 1
+    log.error("error: %s%s", plain_text(error), where_traceback_is(error, logs.file_in_use()))
     log.debug("traceback of the error above", exc_info=error)
     return 1
 
@@ -162,24 +163,6 @@ def debugging(options: Options) -> Options:
         val=replace(options.val, val_freq=DEBUG_EVERY),
         logger=replace(options.logger, print_freq=1, save_checkpoint_freq=DEBUG_EVERY),
     )
-
-
-def _plain(error: BaseException) -> str:
-    """Return an error's message without the traceback that a loader's worker adds."""
-    text = str(error)
-    return text.rpartition(f"\n{type(error).__name__}: ")[2].strip() if "Original Traceback" in text else text
-
-
-def _own_place(error: BaseException) -> str:
-    """Return where in the user's own modules an error was raised, ' (file:line, in function)'; '' if not in them."""
-    place, libraries = "", tuple({sysconfig.get_path(name) for name in ("stdlib", "purelib", "platlib")})
-    for frame, line in walk_tb(error.__traceback__):
-        file = frame.f_code.co_filename
-        if frame.f_globals.get("__name__", "").partition(".")[0] == "vsr":
-            place = ""
-        elif not file.startswith(("<", *libraries)):
-            place = f" ({file}:{line}, in {frame.f_code.co_name})"
-    return place
 
 
 def _explain(given: argparse.Namespace) -> None:

@@ -25,6 +25,7 @@ from typing import Any, NoReturn
 
 import vsr
 from vsr.processes import hangs
+from vsr.processes.errors import users_error, users_traceback, where_traceback_is
 from vsr.processes.orphans import die_with_torchrun
 from vsr.registry import suggest
 from vsr.utils import working_folder
@@ -128,8 +129,14 @@ def run_command(name: str, arguments: Sequence[str] | None = None, *, prog: str 
         with contextlib.suppress(OSError, ValueError):
             os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())  # avoids an error message at exit
         return ERROR
-    except (ValueError, OSError, ImportError, RuntimeError) as error:
-        sys.stderr.write(f"error: {without_logins(str(error))}\n")
+    except Exception as error:
+        if own := users_error(error):
+            text = users_traceback(own)
+        elif isinstance(error, ValueError | OSError | ImportError | RuntimeError):
+            text = f"error: {error}{where_traceback_is(error)}"
+        else:
+            raise
+        sys.stderr.write(f"{without_logins(text)}\n")
         return ERROR
     except KeyboardInterrupt:
         sys.stderr.write(f"{vars(module).get('STOPPED', 'stopped')}\n")

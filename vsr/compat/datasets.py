@@ -4,6 +4,7 @@ import dataclasses
 import inspect
 import os
 import sys
+import traceback
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
@@ -57,7 +58,9 @@ class PortedDataset(Dataset[dict[str, Any]]):
             with seeded(seed):  # every process must get the same order of files
                 self.dataset = self._build(opt)
         except KeyError as error:
-            raise ValueError(f"expected the option {error} for {type(self).__name__}, got none. Add it.") from error
+            if traceback.extract_tb(error.__traceback__)[-1].name != "__missing__":  # another dict than ``Watched``
+                raise
+            raise ValueError(f"expected the option {error} for {type(self).__name__}, got none. Add it.") from None
         if not len(self.dataset):
             raise ValueError(f"expected samples in {type(self).__name__}, got none. Check its paths.")
         self.seed, self.is_train = seed, opt["phase"] == "train"

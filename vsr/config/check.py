@@ -18,6 +18,7 @@ from vsr.config.dump import to_data
 from vsr.config.fields import Component, key_of, keys_of, rest_of
 from vsr.config.reader import Mark, Node, one, plain, show
 from vsr.config.schema import FileOptions, Options
+from vsr.processes.errors import users_packages
 from vsr.registry import Registry, measures_images, parameters_of, suggest, takes_any_option
 from vsr.utils import working_folder
 
@@ -317,15 +318,17 @@ class Checker:
         for module in modules if isinstance(modules, list) else []:
             if not isinstance(module, str):
                 continue  # reported by the check of the section
+            users_packages.add(module.partition(".")[0])
             try:
                 working_folder.import_module(module)
                 self.imported.append(module)
             except Exception as error:  # a module may raise anything
-                self.cause = self.cause or error
                 self._missing = True
                 hint = "Add its folder to PYTHONPATH." if _absent(error, module) else "Fix the module."
                 if _absent(error, "basicsr"):
                     hint = "Import these names from vsr.compat.basicsr, or add --basicsr (docs/coming-from-basicsr.md)."
+                else:
+                    self.cause = self.cause or error
                 self.add(
                     root.where("imports"), f"module {show(module)} could not be imported: {_one_line(error)}. {hint}"
                 )

@@ -11,6 +11,8 @@ from vsr.data.sample_arrays import Item, index_and_draw
 from vsr.data.sets.base import as_tensors
 from vsr.interfaces import EvaluationSet, size_factor, with_defaults
 from vsr.interfaces.sets import Wrapper
+from vsr.processes.errors import progress_of
+from vsr.utils.breakpoints import skipping_breakpoints
 from vsr.utils.seeds import derive_seed, seeded
 
 # A set that indexes an array would take (0, 0) for the first channel of its first sample. It refuses this number.
@@ -51,29 +53,49 @@ def _is_double(sample: Mapping[str, Any]) -> bool:
     return getattr(sample.get("lq"), "dtype", None) == torch.float64
 
 
-def _first_training_sample(dataset: Any) -> tuple[Any, bool]:
-    """Return a sample of a training set, and whether the set expects (index, draw)."""
+def _first_sample(dataset: Any, *, train: bool) -> tuple[Any, bool]:
+    """Return a sample, or the error of reading it, and whether the set expects (index, draw).
+
+    A set with a fault fails with both kinds of item. It expects the kind with which its code came further.
+    """
+    with_draw = _sample_or_error(dataset, (0, _LARGE_DRAW)) if train else None
+    if train and not isinstance(with_draw, Exception):
+        return with_draw, True
+    with_index = _sample_or_error(dataset, 0)
+    if not train or not isinstance(with_index, Exception):
+        return with_index, False
+    if isinstance(with_index, TypeError):
+        with_draw = _sample_or_error(dataset, (0, 0))
+        if not isinstance(with_draw, Exception):
+            return with_draw, True
+    assert isinstance(with_draw, Exception)
+    is_bad_file = isinstance(with_draw, ValueError | OSError) and _progress(with_draw) == _progress(with_index)
+    draws = is_bad_file or _progress(with_draw) > _progress(with_index)
+    return with_draw if draws else with_index, draws
+
+
+def _sample_or_error(dataset: Any, item: Item) -> Any:
     try:
-        return dataset[0, _LARGE_DRAW], True
-    except Exception:  # the user's code may raise anything for a tuple; a real fault comes again below
-        pass
-    try:
-        return dataset[0], False
-    except TypeError as error:  # it needs the tuple, or has a fault
-        try:
-            return dataset[0, 0], True
-        except TypeError:
-            raise error from None
+        with skipping_breakpoints():
+            return dataset[item]
+    except Exception as error:  # the user's code may raise anything
+        return error
+
+
+def _progress(error: Exception) -> tuple[list[int], bool]:
+    return progress_of(error), not isinstance(error, TypeError)  # which the wrong kind of item usually causes
 
 
 def completed(dataset: Any, *, seed: int, train: bool) -> Any:
     """Return a user's data set with complete samples: itself, or a ``PlainDataset`` of it."""
     if not len(dataset):
         raise ValueError(f"expected samples in {type(dataset).__name__}, got none. Check its paths.")
-    try:
-        sample, draws = _first_training_sample(dataset) if train else (dataset[0], False)
-    except (ValueError, OSError):  # a damaged file, which on_bad_sample may skip
-        return dataset
+    sample, draws = _first_sample(dataset, train=train)
+    if isinstance(sample, ValueError | OSError):  # a damaged file, which on_bad_sample may skip
+        return dataset if draws == train else PlainDataset(dataset, seed=seed, draws=draws, train=train)
+    if isinstance(sample, Exception):
+        dataset[(0, 0) if draws else 0]  # again, so that a breakpoint before the error is met
+        raise sample
     if not isinstance(sample, Mapping) or "lq" not in sample:
         got = f"a dict with {', '.join(map(str, sample))}" if isinstance(sample, Mapping) else type(sample).__name__
         raise ValueError(

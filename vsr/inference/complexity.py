@@ -21,6 +21,7 @@ from vsr.interfaces import example_extras, spec_of
 from vsr.ops import accelerated, library
 from vsr.ops.folding import folded
 from vsr.registry import NETWORKS
+from vsr.utils.breakpoints import skipping_breakpoints
 from vsr.utils.memory import on_meta
 from vsr.utils.seeds import seeded
 from vsr.utils.torch_private import SEES_OPERATORS, TorchDispatchMode, tree_leaves, tree_map_only
@@ -170,7 +171,7 @@ def _count(network: nn.Module, shapes: Sequence[Sequence[int]], *, on_meta: bool
     else:
         inputs = _example_inputs(network, shapes)
     extras = tree_map_only(Tensor, lambda tensor: tensor.to(inputs[0].device), example_extras(network, inputs[0]))
-    with library.job(), torch.no_grad(), evaluating(network), _Counter() as counter:
+    with library.job(), skipping_breakpoints(), torch.no_grad(), evaluating(network), _Counter() as counter:
         result = torch.func.functional_call(network, weights, inputs, extras)
     return _picture_of(result), counter
 

@@ -21,6 +21,7 @@ from vsr.media.array_files import ARRAY_SUFFIXES
 from vsr.media.array_settings import ArraySettings
 from vsr.media.photo_files import FORMATS
 from vsr.media.tiff_marks import TIFF_SUFFIXES
+from vsr.processes.errors import users_error, users_traceback
 from vsr.utils.text import amount
 
 log = logging.getLogger(__name__)
@@ -191,5 +192,8 @@ class Outcome:
 
     def fail(self, source: Path, error: Exception) -> None:
         """Note and log the error of one source."""
+        is_new = str(error) not in self.failed.values()  # a bug fails every source alike
+        if is_new and (own := users_error(error)):
+            log.error("%s", users_traceback(own))
         self.failed[source] = str(error)
         log.error("%s", error if str(source) in str(error) else f"{source}: {error}")

@@ -24,6 +24,7 @@ from vsr.utils.frame_indices import generate_frame_indices
 from vsr.weights.input_kind import state_temporal_by_sample
 
 PADDING = "reflection_circle"  # as in the windows of test sets
+TRIED_FRAMES = 4  # of a whole clip, to find out what a user's network takes
 
 
 @MODELS.register
@@ -168,19 +169,21 @@ class VideoModel(RestorationModel):
 
     def check_sample(self, sample: Batch, where: str, *, train: bool) -> None:
         check_is_video(sample, where)
-        if train:
-            self._state_temporal_by(sample)
+        self._state_temporal_by(sample, train=train)
         method = "forward" if train else "restore"
         has_own_method = getattr(type(self), method) is not getattr(VideoModel, method)
         picks_frames = has_own_method and has_own_objective(type(self))  # further frames may be its targets
         check_fits_network(sample, where, self.network_g, self.options, train=train, picks_frames=picks_frames)
         super().check_sample(sample, where, train=train)
 
-    def _state_temporal_by(self, sample: Batch) -> None:
+    def _state_temporal_by(self, sample: Batch, *, train: bool) -> None:
         """Find out what a user's network takes if the trial on the CPU could not: it may need a GPU, or other sizes."""
+        is_window = "gt" in sample and sample["gt"].dim() == 3
+        frames = sample["lq"] if train or is_window else sample["lq"][:TRIED_FRAMES]
+        calls_network_itself = replaces(self, "forward", "restore", "prepare", "arranged", "train_step", "feed_data")
         for network in (self.network_g, self.network_ema):
             if network is not None:
-                state_temporal_by_sample(network, to_float(sample["lq"]))
+                state_temporal_by_sample(network, frames, is_window=is_window, may_guess=not calls_network_itself)
         self.network_spec = spec_of(self.network_g)
 
 

@@ -22,6 +22,7 @@ import torch
 from torch import Tensor, nn
 
 from vsr.ops import library, replaceable
+from vsr.utils.breakpoints import skipping_breakpoints
 
 log = logging.getLogger(__name__)
 
@@ -102,7 +103,7 @@ def agree(
         return True
 
     # A new thread has none of this one's modes, and neither a profiler nor activation checkpointing sees it.
-    with ThreadPoolExecutor(1) as thread:
+    with skipping_breakpoints(), ThreadPoolExecutor(1) as thread:
         return thread.submit(compare).result()
 
 

@@ -233,6 +233,12 @@ def muted(level: int, *, exactly: bool = False) -> Iterator[None]:
         logging.disable(before)
 
 
+def file_in_use() -> Path | None:
+    """Return the log file of this process; None if it only logs to the screen."""
+    handlers = logging.getLogger("vsr").handlers
+    return next((Path(each.baseFilename) for each in handlers if isinstance(each, logging.FileHandler)), None)
+
+
 def close_files_in(folder: Path) -> None:
     """Close log files in a folder that is about to be moved."""
     logger = logging.getLogger("vsr")

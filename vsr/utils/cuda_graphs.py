@@ -13,12 +13,13 @@ import warnings
 from collections.abc import Callable, Hashable, Iterator, Sequence
 from contextvars import ContextVar
 from dataclasses import dataclass, field
-from typing import Any, TypeVar
+from typing import Any, NoReturn, TypeVar
 
 import numpy as np
 import torch
 from torch import Tensor
 
+from vsr.utils.breakpoints import replacing_breakpoints
 from vsr.utils.torch_private import foreach_copy_, tree_flatten, tree_leaves, tree_unflatten
 
 log = logging.getLogger(__name__)
@@ -179,7 +180,8 @@ class Graphs:
         before: _Snapshot | None = None
         try:
             before = _Snapshot(state, self._device)
-            return self._try(function, inputs, way, before)
+            with replacing_breakpoints(_refuse_breakpoint):
+                return self._try(function, inputs, way, before)
         except Exception as error:  # if it is the function's own, the eager call raises it again
             cause = _cause_of(error)
         self.give_up(cause)
@@ -257,6 +259,10 @@ class Graphs:
 
 class _UnfitError(RuntimeError):
     """A function runs, but its replay would not do the same."""
+
+
+def _refuse_breakpoint() -> NoReturn:
+    raise _UnfitError("its code has a breakpoint, at which a replay would not stop")
 
 
 def _cause_of(error: BaseException) -> str:

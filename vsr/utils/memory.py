@@ -10,6 +10,7 @@ from traceback import walk_stack, walk_tb
 
 import torch
 
+from vsr.utils.breakpoints import skipping_breakpoints
 from vsr.utils.host_memory import free_host_memory
 
 _TEXTS = re.compile(
@@ -133,7 +134,7 @@ def empty_cache() -> None:
 @contextlib.contextmanager
 def on_meta() -> Iterator[None]:
     """Create tensors on the meta device in this block."""
-    with torch.device("meta"), warnings.catch_warnings():
+    with torch.device("meta"), skipping_breakpoints(), warnings.catch_warnings():
         # PyTorch warns for each tensor that a constructor loads, such as those of a pretrained SpyNet.
         warnings.filterwarnings("ignore", message=".*copying from a non-meta parameter")
         yield

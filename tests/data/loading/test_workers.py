@@ -115,7 +115,8 @@ def test_the_error_names_the_sample_and_no_process_is_left(trouble: str, trainin
     sample = r"sample clip/0003 \(index 3, draw \d+\)" if training else r"sample clip/0003 \(item 3\)"
     text = text.replace("SAMPLE", sample).replace("FILE", "/data/clip/0003.png")
     message = str(caught.value)
-    assert re.search(rf"datasets\.{name}\b.*\bworker \d", message), message
+    assert message.startswith(f"datasets.{name}: "), message
+    assert kind is not WorkerError or re.search(r"\bworker \d", message), message  # other errors are repeated here
     assert re.search(text, message), message
     assert children() <= before  # although the error and its frames are still there
     assert time.monotonic() - start < 8

@@ -1,6 +1,5 @@
 """Start the workers of a loader by fork, forkserver or spawn."""
 
-import logging
 import multiprocessing
 import os
 import signal
@@ -66,15 +65,13 @@ class Inherited(NamedTuple):
         videos: Videos opened by the parent.
     """
 
-    log_file: str | None
+    log_file: Path | None
     videos: dict[str, Any]
 
     @classmethod
     def of_here(cls) -> "Inherited":
         """Return the state of this process."""
-        handlers = logging.getLogger("vsr").handlers
-        files = (handler.baseFilename for handler in handlers if isinstance(handler, logging.FileHandler))
-        return cls(next(files, None), videos_in_use())
+        return cls(logs.file_in_use(), videos_in_use())
 
 
 def begin(inherited: Inherited) -> None:
@@ -91,7 +88,7 @@ def begin(inherited: Inherited) -> None:
     use_videos(inherited.videos)
     logs.setup()
     if inherited.log_file:
-        logs.to_file(Path(inherited.log_file))
+        logs.to_file(inherited.log_file)
 
 
 def _end_after(sentinel: int) -> None:

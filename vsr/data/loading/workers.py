@@ -1,7 +1,9 @@
 """A DataLoader that reports which sample a worker died, hung or failed at, and leaves no worker behind."""
 
+import bdb
 import contextlib
 import functools
+import itertools
 import logging
 import multiprocessing
 import signal
@@ -9,7 +11,7 @@ import sys
 import threading
 import time
 from collections.abc import Iterator
-from typing import Any
+from typing import Any, NoReturn
 
 import torch
 from torch.utils.data import DataLoader, Dataset, get_worker_info
@@ -18,8 +20,10 @@ from vsr.data import worker_status as activity
 from vsr.data.loading import worker_start
 from vsr.data.worker_status import prefixed
 from vsr.processes import orphans
+from vsr.processes.errors import IN_A_WORKER, users_error
 from vsr.utils import torch_private
 from vsr.utils.allocator import keep_freed_memory
+from vsr.utils.breakpoints import on_breakpoint
 from vsr.utils.progress import note_progress
 
 log = logging.getLogger(__name__)
@@ -78,6 +82,7 @@ class WatchedLoader(DataLoader[Any]):
         batches = self._running = self._started()
         _stop_raising_in_the_middle_of_anything(batches)
         done = False
+        count = 0
         try:
             while True:
                 try:
@@ -85,10 +90,30 @@ class WatchedLoader(DataLoader[Any]):
                 except StopIteration:
                     done = True
                     return
+                except Exception as error:
+                    if not isinstance(error, bdb.BdbQuit) and users_error(error) is None:
+                        raise
+                    of_worker = error
+                    break
+                count += 1
                 yield batch
         finally:
             if not (done and self.persistent_workers):
                 self.close()
+
+        rest = self._loaded_here(count)
+        if isinstance(of_worker, bdb.BdbQuit):
+            log.info("%s: a worker has met a breakpoint, so the samples are now loaded without workers", self._key)
+            yield from rest
+        else:
+            next(rest, None)  # raises the user's error as itself, of which the worker has sent only the text
+            raise of_worker
+
+    def _loaded_here(self, first: int) -> Iterator[Any]:
+        """Yield the batches from the number ``first`` on, loaded in this process."""
+        assert self.batch_sampler is not None
+        for items in itertools.islice(self.batch_sampler, first, None):
+            yield self.collate_fn([self.dataset[item] for item in items])
 
     def _started(self) -> Any:
         """Start the workers, or the next epoch of persistent ones."""
@@ -198,9 +223,15 @@ class _Named(Dataset[Any]):
         try:
             with prefixed(where):
                 return self.dataset[item]
-        except (ValueError, OSError):
+        except bdb.BdbQuit:
             raise
-        except Exception as error:  # a bug in the data set, or insufficient memory
+        except Exception as error:
+            if worker is not None and (own := users_error(error)):
+                own.add_note(IN_A_WORKER)
+                raise own from own.__cause__
+            if isinstance(error, ValueError | OSError):
+                raise
+            # A bug in the data set, or insufficient memory.
             raise RuntimeError(f"{where}: {text}: {type(error).__name__}: {error}") from error
         finally:
             activity.end()
@@ -223,6 +254,7 @@ def _prepare(notes: activity.Activity, worker: int, *, die_with_parent: bool) ->
     cv2.setNumThreads(0)
     torch.set_num_threads(1)
     keep_freed_memory()
+    on_breakpoint(_leave_to_main_process)
     # Ctrl-C reaches all processes of a terminal, but the main one still needs batches.
     for number in signal.Signals:
         if number.name in ("SIGINT", "SIGUSR1", "SIGHUP", "SIGBREAK"):
@@ -230,6 +262,11 @@ def _prepare(notes: activity.Activity, worker: int, *, die_with_parent: bool) ->
     # A scheduler may signal all processes of a job at once; the main one needs batches to complete its step.
     if sys.platform != "win32":  # Windows terminates processes without a signal
         signal.signal(signal.SIGTERM, lambda *_: signal.alarm(LAST_SECONDS))
+
+
+def _leave_to_main_process() -> NoReturn:
+    """Raise what a debugger raises that has no keyboard, as in a worker. The loader then loads the sample itself."""
+    raise bdb.BdbQuit
 
 
 def _stop_raising_in_the_middle_of_anything(batches: Any) -> None:

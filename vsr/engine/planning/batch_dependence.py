@@ -25,6 +25,7 @@ from vsr.models.support.criteria import terms_of_pair
 from vsr.models.support.own_code import replaces
 from vsr.processes import dist, logs
 from vsr.utils import torch_private
+from vsr.utils.breakpoints import skipping_breakpoints
 from vsr.utils.memory import empty_cache, out_of_memory
 from vsr.utils.seeds import keeping_random_state, seed_torch
 
@@ -75,7 +76,8 @@ def _examine(model: RestorationModel, phases: Sequence[PhaseSample], *, own_term
     has_own_losses = replaces(model, "losses")
     if own_terms and (has_own_losses or not is_complete):
         try:
-            of_model = _kinds_in_steps(model, phases)
+            with skipping_breakpoints():
+                of_model = _kinds_in_steps(model, phases)
         except Exception as error:  # the user's code may raise anything, and two samples may not fit
             of_model = {}
             if has_own_losses:

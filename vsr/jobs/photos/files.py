@@ -6,6 +6,7 @@ import logging
 import math
 import os
 import time
+import traceback
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
@@ -319,7 +320,8 @@ def _tried(step: Callable[[PhotoTask], None]) -> Callable[[PhotoTask], PhotoTask
             try:
                 step(task)
             except (ValueError, OSError, RuntimeError, MemoryError) as error:
-                task.error = error.with_traceback(None)  # which would keep the pictures in memory
+                traceback.clear_frames(error.__traceback__)  # they would keep the pictures in memory
+                task.error = error
         return task
 
     return run

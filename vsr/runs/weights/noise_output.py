@@ -25,6 +25,7 @@ from vsr.runs.output import TRAINED, UNTRAINED, Output, Reading, Shapes
 from vsr.runs.record import Record
 from vsr.runs.source import has_own_code
 from vsr.utils import names
+from vsr.utils.breakpoints import skipping_breakpoints
 from vsr.utils.devices import choose_device
 from vsr.utils.precision import tf32
 from vsr.utils.seeds import keeping_random_state, seeded
@@ -140,6 +141,7 @@ def attempt(find: Callable[[], Found]) -> Found | None:
             library.job(),
             dist.alone(),
             dist.hidden(),
+            skipping_breakpoints(),
             warnings.catch_warnings(action="ignore"),
         ):
             return find()
