@@ -2,7 +2,6 @@
 
 from pathlib import Path
 
-import numpy as np
 import pytest
 import torch
 from kit import ROOT, logged_steps, validations
@@ -57,19 +56,17 @@ def test_both_networks_of_the_gan_learn_and_are_saved(monkeypatch: pytest.Monkey
 
 @pytest.mark.long
 def test_restoration_is_measured_beside_bicubic_on_frames_that_are_degraded_alike_each_time() -> None:
-    photographs = {"mu_pris_param": np.linspace(0.5, 2, 36)[None], "cov_pris_param": np.diag(np.linspace(0.1, 1, 36))}
-    np.savez("photographs.npz", **photographs)  # the published model would be fetched
     sizes = ["network_g.mid_channels=8", "network_g.num_propagation_blocks=1", "datasets.train.gt_size=32"]
     sizes += ["datasets.train.gt_downscale=4"]
     sizes += ["datasets.val.frames=[130, 131]", "datasets.val.gt_downscale=4"]
-    short = ["train.total_iter=2", "val.val_freq=2", "val.metrics.niqe.weights=photographs.npz"]
+    short = ["train.total_iter=2", "val.val_freq=2"]
     kept = [text for text in SHORT if text != "datasets.val=null"]
     options = load_options("options/demo/realbasicvsr_bunny.yml", [*kept, *sizes, *short])
     train(options)
     run = Path("experiments") / "realbasicvsr_bunny"
     trained = read_measured(run / "validation")["BunnyDegraded"]
-    assert set(trained.baseline) == {"psnr", "niqe"}
+    assert set(trained.baseline) == {"psnr"}
     run_test(options)
     tested = read_measured(Path("results") / "realbasicvsr_bunny")["BunnyDegraded"]
     assert tested.baseline == trained.baseline
-    assert validations(run)[2, "BunnyDegraded"]["niqe"] == trained.totals["niqe"]
+    assert validations(run)[2, "BunnyDegraded"]["psnr"] == trained.totals["psnr"]

@@ -272,6 +272,19 @@ def test_networks_have_the_published_number_of_parameters() -> None:
         assert (COUNTS[network.type](network.args) - tables) / 1e6 == pytest.approx(millions, rel=2e-3), file
 
 
+@pytest.mark.parametrize("file", [file for file in FILES if file.startswith("options/demo/")])
+def test_a_demo_starts_without_a_download(file: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Its networks, losses and metrics are built as the file states them, on a machine with empty caches."""
+    for variable in ("VSR_CACHE", "TORCH_HOME"):
+        monkeypatch.setenv(variable, str(tmp_path))
+    monkeypatch.setattr("urllib.request.urlopen", lambda *_, **__: pytest.fail(f"{file} downloads a file"))
+    options = loaded(file)
+    assert isinstance(options.path.pretrain_network_g, StageOptions | None)  # only another demo
+    from_scratch = dataclasses.replace(options, path=dataclasses.replace(options.path, pretrain_network_g=None))
+    model = MODELS.build({"type": options.model_type}, options=from_scratch, device=torch.device("cpu"))
+    assert set(model.metrics) >= set(options.val.metrics)
+
+
 @pytest.fixture(scope="session")
 def tree(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """A folder with synthetic data for all runs."""

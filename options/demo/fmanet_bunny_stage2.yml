@@ -1,7 +1,7 @@
 # FMA-Net trained in two stages: stage 2, with both networks, starts from the best weights of fmanet_bunny_stage1.yml.
 #   python train.py -opt options/demo/fmanet_bunny_stage2.yml
 #   python test.py  -opt options/demo/fmanet_bunny_stage2.yml
-# After 400 steps (about 4 minutes of CPU time) it reaches 26.53 dB on the end of the clip; bicubic upsampling 26.11 dB.
+# Takes about four minutes on one CPU core.
 name: fmanet_bunny_stage2
 model_type: FMANetModel
 scale: 4

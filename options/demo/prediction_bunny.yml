@@ -1,8 +1,6 @@
 # A U-Net with memories of three frames predicts what the next frame adds to the last one, of a clip's beginning that it
 # has not seen.
 #   python train.py -opt options/demo/prediction_bunny.yml
-# Measured: loss 0.00630 after the last step; a copy of the last frame 0.00714. (Step 400, the best of 4 validations on
-# these frames: 0.00622.)
 # Sized for minutes on two CPU cores: 56x32 pixels, few channels. Pictures of predictions and of the memories' weights
 # are in experiments/prediction_bunny/Results.
 name: prediction_bunny

@@ -1,11 +1,8 @@
 # A small RealBasicVSR learns to restore noisy, compressed frames of a clip, x2, and is validated on its last ones.
 #   python train.py -opt options/demo/realbasicvsr_bunny.yml
 #   python test.py  -opt options/demo/realbasicvsr_bunny.yml
-# Measured after 1600 steps: PSNR 26.98 dB, bicubic 23.64 dB; NIQE 6.37, bicubic 6.53, GT 3.00 (lower is better).
-# test.py takes the weights with the best PSNR in validation, those of step 1200: 27.3 dB and 6.30.
-# Training and validation take 546 CPU-seconds with one thread.
-# Most of the noise is gone; a faint grain remains. Not reached: the fine texture of grass, leaves and bark, and a NIQE near
-# that of GT, which is what the GAN stage in options/train/RealBasicVSR is for.
+# Takes about nine minutes on one CPU core. Most of the noise goes. For the fine texture of grass and leaves, see the GAN
+# stage in options/train/RealBasicVSR.
 # Without weights of the optical flow, features stay where they are, which suits a camera that stands still.
 name: realbasicvsr_bunny
 model_type: VideoModel
@@ -55,8 +52,8 @@ train:
   total_iter: 1600
   losses:
     pixel: {type: L1Loss, loss_weight: 1.0, reduction: mean}
-    fft: {type: FFTLoss, loss_weight: 0.05} # 0.6 dB more than L1 alone
-    cleaning: {type: CleaningLoss, loss_weight: 0.1} # published: 1; 0.1 gives a lower NIQE here
+    fft: {type: FFTLoss, loss_weight: 0.05}
+    cleaning: {type: CleaningLoss, loss_weight: 0.1} # the paper has 1
   optim_g: {type: Adam, lr: 2e-3, betas: [0.9, 0.99]}
   scheduler: {type: CosineAnnealingRestartLR, periods: [1600], restart_weights: [1], eta_min: 1e-6}
   ema_decay: 0.99
@@ -66,7 +63,6 @@ val:
   compare_bicubic: true
   metrics:
     psnr: {type: calculate_psnr, crop_border: 0, test_y_channel: false}
-    niqe: {type: calculate_niqe} # lower is better
 
 logger:
   print_freq: 100
