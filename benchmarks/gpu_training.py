@@ -21,8 +21,7 @@ import torch.nn.functional as F
 from gpu_authors import has_checkouts, step_of_basicsr, their_step
 from gpu_parts import ROOT, Row, failure, layer, peak_memory, rate
 from naive_fmanet import Naive
-from networks import plain_block
-from stereo_attention import all_weights
+from networks import all_weights, plain_block
 from torch import Tensor
 from torch.autograd import DeviceType
 from torch.profiler import ProfilerActivity, profile, record_function

@@ -11,10 +11,8 @@ from vsr.inference.restore import restore, restore_segment
 from vsr.inference.runner import FrameSource, Runner
 from vsr.inference.settings import AHEAD, BEHIND, AnyNetwork, Precision, Settings, Tiling, computing
 
-restore_part = restore_segment
-
 __all__ = [
     "AHEAD", "BEHIND", "AnyNetwork", "FrameSource", "NetworkDescriptor", "NetworkIdentity", "Precision", "RunMode",
     "Runner", "Settings", "Tiling", "check_restores", "computing", "describe_network", "frames_first", "restore",
-    "restore_part", "restore_segment",
+    "restore_segment",
 ]  # fmt: skip

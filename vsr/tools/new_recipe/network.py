@@ -158,7 +158,7 @@ def changes_colours(material: Material) -> bool:
 
 
 def _recurrent(scale: int, *, on_cpu: bool) -> Chosen:
-    """Return a new, stable GatedLKVSR: for a CPU that of benchmarks/default_network.py, else a larger one."""
+    """Return a new, stable GatedLKVSR, which is smaller for a CPU."""
     num_feat, blocks = (48, 2) if on_cpu else (64, 3)
     option = {"type": "GatedLKVSR", "num_feat": num_feat, "num_block": blocks, "num_decoder_block": blocks + 1}
     option |= {"scale": scale, "stable": True}
@@ -167,7 +167,7 @@ def _recurrent(scale: int, *, on_cpu: bool) -> Chosen:
 
 
 def _window(*, on_cpu: bool) -> Chosen:
-    """Return a new LKVSR of scale 1: for a CPU that of benchmarks/default_network.py, else a larger one."""
+    """Return a new LKVSR of scale 1, which is smaller for a CPU."""
     num_feat, num_block = (32, 8) if on_cpu else (64, 12)
     option = {"type": "LKVSR", "num_feat": num_feat, "num_block": num_block, "num_frame": 5, "scale": 1}
     sizes = Sizes(batch=4, frames=5, crop=48) if on_cpu else None
@@ -175,7 +175,7 @@ def _window(*, on_cpu: bool) -> Chosen:
 
 
 def _quick_deblur() -> Chosen:
-    """Return a new QuickDeblur, as it has raced in benchmarks/default_network.py."""
+    """Return a new QuickDeblur with the sizes and the learning rate for a CPU."""
     option = {"type": "QuickDeblur", "num_feat": 80, "num_block": 4}
     return Chosen(build_network(option), option, weights=None, sizes=Sizes(batch=3, frames=1, crop=96), rate=2e-3)
 
