@@ -348,6 +348,7 @@ def reduced(options: Options) -> list[str]:
         return overrides
     overrides += [f"datasets.train.{name}={json.dumps(value)}" for name, value in small_samples(options).items()]
     overrides += ["datasets.train.batch_size_per_gpu=1", "datasets.train.dataset_enlarge_ratio=1"]
+    overrides.append("train.reference_batch_per_gpu=1")  # batch norms would need the recipe's
     if options.network_d is not None:
         overrides.append("network_d={type: UNetDiscriminatorSN, num_in_ch: 3, num_feat: 4}")  # for images of any size
     if options.train.freeze is not None:

@@ -10,7 +10,7 @@ from kit import assert_same_run, history, run
 from tiny_networks import WindowNet
 
 from vsr.archs.nafssr import StochasticDepth
-from vsr.config import load_options
+from vsr.config import dump_options, load_options
 from vsr.engine.building import plan_memory
 from vsr.engine.planning.batch_fitting import batch_candidates
 from vsr.engine.planning.size_schedule import phases_of
@@ -67,6 +67,56 @@ def test_any_memory_gives_the_recipes_weights(tiny, tmp_path, memory, most, chos
     assert memory.sizes[-1] == chosen
     memory.most = 99
     assert_like_the_recipe(tiny, tmp_path, "tiny")
+
+
+def recipe_file(tiny, *more):
+    """Return a file that states RECIPE itself."""
+    file = tiny.with_name("recipe.yml")
+    file.write_text(dump_options(load_options(tiny, [*RECIPE, *more])), encoding="utf-8")
+    return file
+
+
+LOWERED = "datasets.train.batch_size_per_gpu=2"
+PHASE = "datasets.train.schedule.b={from_step: 3, batch_size_per_gpu: 3}"
+
+
+@pytest.mark.parametrize(("in_recipe", "by_hand"), [([], []), ([], ["train.accumulate=4"]), ([PHASE], [])])
+def test_a_batch_that_is_lowered_by_hand_gives_the_recipes_weights(tiny, tmp_path, memory, in_recipe, by_hand):
+    train(load_options(recipe_file(tiny, *in_recipe), [LOWERED, *by_hand]))
+    assert max(memory.sizes) == 2
+    assert_like_the_recipe(tiny, tmp_path, "tiny", *in_recipe)
+
+
+def test_a_run_continues_with_a_lowered_batch_and_without_it(tiny, tmp_path):
+    file = recipe_file(tiny)
+    for steps, more in ((1, []), (3, [LOWERED]), (4, [])):
+        train(load_options(file, [f"train.total_iter={steps}", *more]))
+    assert_like_the_recipe(tiny, tmp_path, "tiny")
+
+
+def test_a_run_that_took_its_lowered_batch_for_the_recipes_continues_so(tiny, tmp_path):
+    file = recipe_file(tiny)
+    as_before = [LOWERED, "train.reference_batch_per_gpu=null"]
+    train(load_options(file, [*as_before, "name=whole"]))
+    train(load_options(file, [*as_before, "train.total_iter=2", "datasets.val=null"]))
+    train(load_options(file, [LOWERED]))
+    assert_same_run(tmp_path / "experiments/whole", tmp_path / "experiments/tiny", 4)
+
+
+def test_a_lowered_batch_is_refused_if_no_factor_gives_the_recipes_gradient(tiny):
+    file = recipe_file(tiny, "train.batch_augment=[{type: Mixup}]", "train.total_iter=1")
+    with pytest.raises(ValueError, match=r"is not that of the recipe .* batches of 2 instead of 4 change Mixup"):
+        train(load_options(file, [LOWERED]))
+    train(load_options(file, [LOWERED, "accept=[other_batch]"]))
+
+
+def test_only_a_batch_that_divides_the_recipes_total_anew_has_the_recipes_beside_it(tiny):
+    file = recipe_file(tiny)
+    lowered = {"base": str(file), "datasets": {"train": {"batch_size_per_gpu": 2}}}
+    assert load_options(lowered, ["datasets.train.batch_size_per_gpu=1"]).training.reference_batch_per_gpu == 4
+    for own in ("train.reference_batch=null", "train.reference_batch=2", PHASE):
+        for overrides in ([own, LOWERED], [LOWERED, own]):
+            assert load_options(file, overrides).training.reference_batch_per_gpu is None
 
 
 def test_an_own_loss_that_sums_and_a_schedule_of_batches_keep_their_gradient(tiny, tmp_path, memory):

@@ -14,6 +14,7 @@ from vsr.utils.files import same_file
 log = logging.getLogger(__name__)
 
 MAX_CHAIN = 10  # files
+BATCH_OF_RECIPE = "reference_batch_per_gpu"
 
 Counterpart = Callable[[Node, str], Any]  # gives what a section of the base has for a key of the file above it
 
@@ -77,13 +78,37 @@ def last_with(key: str, layers: Sequence[Node]) -> Node:
 
 def merged(files: Sequence[Node], overrides: Sequence[Node], problems: list[str]) -> Node:
     """Merge a chain of files, and then overrides, into the first file, and return that."""
-    root, *above = files
-    for file in above:
-        mark_merging(file, root)
-        merge(root, file, problems, is_file=True)
-    for override in overrides:
-        merge(root, override, problems)
+    root, *above = [*files, *overrides]
+    for number, layer in enumerate(above, 1):
+        is_file = number < len(files)
+        if is_file:
+            mark_merging(layer, root)
+        keep_batch_of_recipe(root, layer, [*files[number:], *overrides])
+        merge(root, layer, problems, is_file=is_file)
     return root
+
+
+def keep_batch_of_recipe(root: Node, layer: Node, others: Sequence[Node]) -> None:
+    """Set train.reference_batch_per_gpu, if ``layer`` is about to divide the recipe's total into other batches.
+
+    A user who also states another total or the batches of later phases, there or in ``others``, has an own recipe.
+    """
+    train = root.section("train")
+    total = train.get("reference_batch")
+    before, now = (each.at("datasets", "train", "batch_size_per_gpu") for each in (root, layer))
+    if total is None or type(before) is not int or now in (None, before) or train.get(BATCH_OF_RECIPE) is not None:
+        return
+
+    def has_own_batches(each: Node) -> bool:
+        stated, data = each.section("train"), each.section("datasets", "train")
+        has_phases = "mini_batch_sizes" in data or any(
+            isinstance(entry, Node) and "batch_size_per_gpu" in entry for entry in data.section("schedule").values()
+        )
+        return has_phases or BATCH_OF_RECIPE in stated or stated.get("reference_batch", total) != total
+
+    is_overridden = train.where("reference_batch").is_override  # by an earlier override, which is merged already
+    if not (is_overridden or any(map(has_own_batches, [layer, *others]))):
+        train.put(BATCH_OF_RECIPE, before, root.section("datasets", "train").where("batch_size_per_gpu"))
 
 
 def mark_merging(layer: Node, below: Node, counterpart: Counterpart = Node.get) -> None:

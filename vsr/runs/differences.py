@@ -83,9 +83,17 @@ def _of_options(before: Record, now: Record) -> Iterator[Difference]:
             continue
         if each.key == "train.fit_batch" and (each.before, each.now) == (False, None):  # a run keeps its value
             continue
+        if each.key == "train.reference_batch_per_gpu" and _recipe_batch(before) == _recipe_batch(now):
+            continue
         is_whole_set = each.key.startswith("datasets.") and each.key.count(".") == 1
         words = ("was removed" if each.now is None else "was added") if is_whole_set else ""
         yield Difference(part="options", words=words, **vars(each))
+
+
+def _recipe_batch(run: Record) -> int | None:
+    """Return the batch of one GPU whose gradient a run takes. It is stated only where the run has another."""
+    own = ((run.options.get("datasets") or {}).get("train") or {}).get("batch_size_per_gpu")
+    return (run.options.get("train") or {}).get("reference_batch_per_gpu") or own
 
 
 def _effect(option: Difference, before: Record, now: Record, of_start: Sequence[Difference]) -> Effect:

@@ -40,7 +40,6 @@ def test_a_training_step_that_does_not_fit_ends_in_one_message_with_sizes_and_op
     assert "step 1: the memory of cpu does not suffice for batches of lq 6x3x3x8x8 and gt 6x3x16x16" in error
     assert "(WindowNet, 1,532 parameters, in float32)" in error
     assert "Set train.fit_batch: true" in error
-    assert "or datasets.train.batch_size_per_gpu: 3 with train.accumulate: 2" in error
     assert "or train.checkpoint_activations: true (the same steps" in error
     assert "train.precision: bfloat16" in error
     assert "or a smaller datasets.train.gt_size. (CUDA out of memory. Tried to allocate 20.00 GiB.)" in error
@@ -188,4 +187,4 @@ def test_a_training_that_exceeds_a_memory_limit_says_what_to_do(tiny: Path, clip
 
     assert in_child(limited, timeout=200) == 0
     output = (clips / "told.txt").read_text(encoding="utf-8")
-    assert "batch_size_per_gpu: 4 with train.accumulate: 2" in output
+    assert "Set train.fit_batch: true" in output

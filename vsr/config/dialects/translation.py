@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from vsr.config.base import last_with, mark_merging, merge
+from vsr.config.base import keep_batch_of_recipe, last_with, mark_merging, merge
 from vsr.config.check import Checker
 from vsr.config.dialects import forks, unread
 from vsr.config.dialects.basicsr import refuse_absent, translate
@@ -48,6 +48,7 @@ def translated(
         if is_file:
             mark_merging(layer, root, _counterpart)  # before the translation, which may rename sections
         translate(layer, problems, over=root, gpus_2019=gpus)
+        keep_batch_of_recipe(root, layer, [*files[number:], *overrides])
         merge(root, layer, problems, is_file=is_file, keep={mark for mark in moved if moved[mark] > number})
 
     if of_basicsr:

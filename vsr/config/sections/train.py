@@ -127,10 +127,14 @@ class TrainOptions:
     accumulate: int = option(1, "result", least=1, decides="batch")
     # Total batch size that this file was written for: the samples per step of all processes together.
     reference_batch: int | None = option(None, "result", least=1, decides="batch")
+    # The batch of one GPU that this file was written for, on which summed losses and batch norms depend. null:
+    # batch_size_per_gpu. If --set or a file with a base changes batch_size_per_gpu, but keeps reference_batch, vsr
+    # enters the earlier value here.
+    reference_batch_per_gpu: int | None = option(None, "result", least=1, decides="batch")
     # Choose the batch size and the gradient accumulation for the number of processes and the available memory (VRAM). A
     # step then has the samples and the gradient of reference_batch. If reference_batch is null, a step has
     # batch_size_per_gpu x accumulate samples, on any number of processes. null: true if a step would not have the
-    # samples of reference_batch otherwise.
+    # samples or the gradient of reference_batch otherwise.
     fit_batch: bool | None = option(None, "result")
     # Multiply all numbers of steps (iterations) by reference_batch / actual samples per step. A smaller batch then
     # trains for more steps.

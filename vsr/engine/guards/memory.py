@@ -110,20 +110,13 @@ def _advice(model: RestorationModel) -> str:
 
 
 def _smaller_batches(options: Options) -> list[str]:
-    """Return the ways to take the same samples per step in smaller batches."""
+    """Return the way to smaller batches, if there is one. Dividing them by hand would change sums and batch norms."""
     section = options.datasets["train"]
     batch = section.batch_size_per_gpu
     has_phases = bool(section.schedule or section.iters)
     if fits_batch(options) or (batch == 1 and not has_phases):
         return []
-    ways = ["train.fit_batch: true (finds a batch that fits, and accumulates the recipe's)"]
-    if has_phases:
-        return ways
-    parts = next(divisor for divisor in range(2, batch + 1) if batch % divisor == 0)
-    if batch // parts > 1 or not options.training.batch_augment:  # Mixup refuses a batch of 1
-        accumulate = options.training.accumulate * parts
-        ways.append(f"datasets.train.batch_size_per_gpu: {batch // parts} with train.accumulate: {accumulate}")
-    return ways
+    return ["train.fit_batch: true (finds a batch that fits, and accumulates the recipe's)"]
 
 
 def _smaller_samples(options: Options) -> str:

@@ -10,6 +10,7 @@ from typing import Any
 import psutil
 import torch
 
+from vsr.config.base import BATCH_OF_RECIPE
 from vsr.config.findings import found
 from vsr.engine.guards.memory import memory_advice, trial_step
 from vsr.engine.planning.batch_dependence import Dependence, dependence_of, draws_once_a_batch
@@ -66,6 +67,8 @@ def fit_batches(
         key = phase.describe_step(sample)
         # A CPU gains little from larger batches, and the system kills a process that takes too much memory.
         may_grow = model.device.type == "cuda" and _has_one_size(phase)
+        is_lowered = phase.section.batch_size_per_gpu < phase.recipe_batch  # by the user, who wants to save memory
+        may_grow = may_grow and not is_lowered
         may_grow = may_grow and (known.get(key, 0) > phase.recipe_batch or dependence().allows_growth)
         candidates = batch_candidates(phase, processes, may_grow=may_grow, is_gan=model.adversary is not None)
         if known.get(key) in candidates and not dist.any_process(not _fits(model, phase, sample, known[key])):
@@ -88,7 +91,10 @@ def _check_gradient(phase: Phase, size: int, obstacles: list[str], candidates: l
     """Refuse batches of ``size`` if they cannot add up to the gradient of the recipe's."""
     if not obstacles:
         return
-    if phase.recipe_batch in candidates:
+    if phase.recipe_batch != min(phase.section.batch_size_per_gpu, phase.samples):
+        cause = f"datasets.train.batch_size_per_gpu is not that of the recipe (train.{BATCH_OF_RECIPE})"
+        remedy = "Keep the recipe's; train.checkpoint_activations, train.precision or a smaller gt_size save memory"
+    elif phase.recipe_batch in candidates:
         cause = "its batch does not fit into the memory"
         remedy = "Save memory by train.checkpoint_activations, train.precision or a smaller gt_size"
     elif phase.samples % phase.recipe_batch:
@@ -115,7 +121,7 @@ def batch_candidates(phase: Phase, processes: int, *, may_grow: bool, is_gan: bo
     Raises:
         ValueError: There is none.
     """
-    largest = phase.samples if may_grow else phase.recipe_batch
+    largest = phase.samples if may_grow else min(phase.section.batch_size_per_gpu, phase.samples)
     busiest = {}  # by size: the samples of the process that gets most
     for size in range(1, largest + 1):
         batches, rest = divmod(phase.samples, size)

@@ -8,6 +8,7 @@ from dataclasses import replace
 from typing import Any
 
 from vsr.config import Options
+from vsr.config.base import BATCH_OF_RECIPE
 from vsr.config.dump import override, to_data
 from vsr.config.fields import Component
 from vsr.config.traits import Setting, top_level
@@ -18,6 +19,7 @@ from vsr.runs.differences import Difference
 DRAWS = f"network_g.{PER_SAMPLE}"
 ACCEPT = "accept"
 FIT_BATCH = "train.fit_batch"
+RECIPE_BATCH = f"train.{BATCH_OF_RECIPE}"
 PRECISION = "train.precision"
 MIXED_NOISE = {"gaussian_noise_prob": 0.5, "gray_noise_prob": 0.4}  # before 0.5.0, also where a file stated one kind
 
@@ -31,6 +33,8 @@ def kept_values(options: Options, stored: Mapping[str, Any]) -> dict[str, Any]:
         kept[FIT_BATCH] = False
         # Only runs from before 0.5.0 store a false that their file lacks.
         kept |= _mixed_noise(options, stored) | _long_average(options)
+    if _began_with_own_batch(options, stored):
+        kept[RECIPE_BATCH] = None
     precision = (stored.get("train") or {}).get("precision")
     if options.training.precision == "auto" and precision:
         kept[PRECISION] = precision
@@ -39,6 +43,13 @@ def kept_values(options: Options, stored: Mapping[str, Any]) -> dict[str, Any]:
     if draws_per_batch and (stored.get("network_g") or {}).get(PER_SAMPLE):
         kept[DRAWS] = True
     return kept
+
+
+def _began_with_own_batch(options: Options, stored: Mapping[str, Any]) -> bool:
+    """Return whether a run has taken its changed batch for the recipe's, as all did before 0.6.0."""
+    of_recipe = options.training.reference_batch_per_gpu
+    batch = ((stored.get("datasets") or {}).get("train") or {}).get("batch_size_per_gpu")
+    return bool(of_recipe and batch) and batch != of_recipe and not (stored.get("train") or {}).get(BATCH_OF_RECIPE)
 
 
 def _long_average(options: Options) -> dict[str, Any]:
@@ -71,6 +82,8 @@ def with_kept(options: Options, kept: Mapping[str, Any]) -> Options:
         network = replace(network, args={**network.args, PER_SAMPLE: kept[DRAWS]})
     if FIT_BATCH in kept:
         options = replace(options, train=replace(options.training, fit_batch=False))
+    if RECIPE_BATCH in kept:
+        options = replace(options, train=replace(options.training, reference_batch_per_gpu=None))
     if PRECISION in kept:
         options = replace(options, train=replace(options.training, precision=kept[PRECISION]))
     sets = dict(options.datasets)

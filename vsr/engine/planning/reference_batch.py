@@ -30,10 +30,18 @@ def fits_batch(options: Options) -> bool:
     train = options.training
     if train.fit_batch is not None:
         return train.fit_batch
-    if train.reference_batch is None or train.reference_batch == stated_batch(options) * dist.world_size():
+    has_the_total = train.reference_batch == stated_batch(options) * dist.world_size()
+    is_divided_alike = train.reference_batch_per_gpu in (None, options.datasets["train"].batch_size_per_gpu)
+    if train.reference_batch is None or (has_the_total and is_divided_alike):
         return False
     takes_larger = stated_batch(options) > train.reference_batch and "other_batch" in options.accept
     return not (takes_larger or train.scale_iterations or has_own_step(options))
+
+
+def recipe_batch(options: Options) -> int:
+    """Return the batch of one process whose gradient a run takes, apart from a schedule."""
+    stated = options.datasets["train"].batch_size_per_gpu
+    return (options.training.reference_batch_per_gpu or stated) if fits_batch(options) else stated
 
 
 def has_own_step(options: Options) -> bool:
@@ -96,7 +104,7 @@ def report_batch(options: Options) -> None:
                 "train.reference_batch. For the larger batch, set that to %d",
                 _as_product(options, dist.world_size()), samples, stated,
             )  # fmt: skip
-        elif fits_batch(options) and train.fit_batch is None:
+        elif fits_batch(options) and train.fit_batch is None and stated < samples:
             log.info(
                 "train.fit_batch: each step takes the %d samples of train.reference_batch, which takes longer on "
                 "fewer GPUs. --hours shortens the run; train.fit_batch: false keeps batch_size_per_gpu", samples,

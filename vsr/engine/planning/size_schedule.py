@@ -12,7 +12,7 @@ from vsr.config import Component, DatasetOptions, Options
 from vsr.config.schema import ScheduleEntry
 from vsr.data.build import dataset_of
 from vsr.data.sample import collated
-from vsr.engine.planning.reference_batch import samples_a_step
+from vsr.engine.planning.reference_batch import recipe_batch, samples_a_step
 from vsr.utils.torch_private import tree_leaves
 
 log = logging.getLogger(__name__)
@@ -26,7 +26,7 @@ class Phase:
         section: datasets.train with the sizes of these steps.
         crop: Height and width of GT, if the schedule sets them.
         samples: The samples of a step, over all processes.
-        recipe_batch: batch_size_per_gpu as the options state it. With train.fit_batch ``section`` may have another.
+        recipe_batch: The batch of one GPU whose gradient a step takes. ``section`` may have another one.
     """
 
     first: int
@@ -88,7 +88,7 @@ def values_of(sample: Mapping[str, Any], name: str) -> int:
 
 def phases_of(options: Options) -> list[Phase]:
     """Return the phases that a run reaches, in order; without a schedule there is one."""
-    section = options.datasets["train"]
+    section = replace(options.datasets["train"], batch_size_per_gpu=recipe_batch(options))
     total = options.training.total_iter
     phases = [Phase(1, total, section, None)]
     for entry in sorted([*section.schedule.values(), *_progressive(section)], key=lambda entry: entry.from_step):
@@ -107,11 +107,15 @@ def phases_of(options: Options) -> list[Phase]:
 
 
 def _with_samples(phase: Phase, options: Options) -> Phase:
-    """Set the samples of a step: they grow and shrink with the phase's batch."""
+    """Set the samples of a step, which grow and shrink with the recipe's batch in the phase; and the user's batch."""
     batch = phase.section.batch_size_per_gpu
-    first_batch = options.datasets["train"].batch_size_per_gpu
+    first_batch = recipe_batch(options)
     samples = max(1, samples_a_step(options) * batch // first_batch)
-    return replace(phase, samples=samples, recipe_batch=min(batch, samples))
+    phase = replace(phase, samples=samples, recipe_batch=min(batch, samples))
+    stated = options.datasets["train"].batch_size_per_gpu
+    if batch == first_batch:
+        return phase.with_batch(stated)
+    return phase.with_batch(min(batch, stated)) if stated < first_batch else phase
 
 
 def _progressive(section: DatasetOptions) -> list[ScheduleEntry]:
