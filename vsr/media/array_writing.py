@@ -19,7 +19,7 @@ _MOST_TIFF_BYTES = 2**32 - 2**25  # larger data need BigTIFF
 
 
 def result_type(dtype: np.dtype[Any], of_input: ArrayRules, of_result: ArrayRules) -> np.dtype[Any]:
-    """Return the type for the result of an input: its own, or float32 if that is too narrow for another range."""
+    """Return the dtype of a result: that of its input, or float32 if that cannot hold the result's range."""
     if of_result.floats:
         return np.dtype(np.float32)
     if of_input.range == of_result.range:

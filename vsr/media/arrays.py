@@ -336,7 +336,7 @@ def outside_text(
 def advice_on_units(low: float, high: float, rules: ArrayRules, *, is_whole: bool) -> str:
     """Return the advice for data in other units than the range, of which values from ``low`` to ``high`` were seen."""
     ends: tuple[float, float]
-    if is_whole and 0 <= round(low) < high / 2:  # counts from 0: their bits also hold the frames not yet seen
+    if is_whole and 0 <= round(low) < high / 2:  # a sensor's counts: its whole bit depth also fits unseen frames
         ends = 0, 2 ** round(high).bit_length() - 1
     else:
         digits = 1 - math.floor(math.log10(high - low or abs(high) or 1))
@@ -452,7 +452,7 @@ def check_one_channel(folder: Path, names: Sequence[str]) -> None:
     parts = {name: _CHANNEL_IN_NAME.split(name, maxsplit=1) for name in names}  # before, the word, after
     frames = {name: (part[0], part[-1]) for name, part in parts.items() if len(part) > 1}
     in_order = [name for name in names if name in frames]
-    # Only a longer word proves it if the channels do not take turns: c01 and c02 may be two cells.
+    # Files that are not neighbours in the order count as channels only if named ch or channel: c01 may be a cell.
     by_frame = sorted((name for name in frames if len(parts[name][1]) > 1), key=frames.__getitem__)
     if len(set(frames.values())) < 2:  # the number counts the frames
         return

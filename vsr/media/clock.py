@@ -10,7 +10,7 @@ from fractions import Fraction
 LONGEST_GAP = 10  # seconds; in a recording a longer one without sound is a jump of the times, as for ffmpeg
 _LOOK_AHEAD = 32  # packets within which times return to their course after damage
 _APART = 3.0  # seconds by which neighbouring packets of two tracks may differ
-_CONTINUES = 0.5  # seconds
+_CONTINUES = 0.5  # seconds by which a packet may miss its expected time, and still continue its track
 
 
 @dataclass(frozen=True)
@@ -54,11 +54,11 @@ def has_long_gap(times: Sequence[int], unit: Fraction) -> bool:
 
 
 def mended_times(times: Sequence[float | None], lengths: Sequence[float], tolerance: float) -> list[float]:
-    """Replace missing times, and those that leave their course and soon return, with the end of the packet before.
+    """Replace missing time stamps, and short runs of outliers, with the end of the previous packet.
 
     Args:
         lengths: The duration of each packet.
-        tolerance: The largest deviation that is on course.
+        tolerance: The largest deviation that is no outlier.
     """
 
     def returns(number: int, expected: float) -> bool:

@@ -37,9 +37,11 @@ _SHIFTED = "film with shifted fields"
 _NOISE = 4  # levels of 255 in a pixel
 _MOTION = 0.002  # levels above the noise, on average
 _BLOCK = (4, 4)
-_FITS = 0.5  # a gain that shows a fit of two fields
-_CLEAR = 0.25  # a lean that shows the order of combed fields
-_PLAIN = 0.35  # a lean that alone shows interlacing
+# The "gain" is how much less combing a top field has with a neighbouring frame's bottom field than with its own.
+# The "lean" is the gain of the previous frame minus that of the next one. Its sign gives the order of the fields.
+_FITS = 0.5  # the gain from which two fields belong together
+_CLEAR = 0.25  # the lean from which combed fields have a clear order
+_PLAIN = 0.35  # the lean that proves interlacing by itself
 
 
 @dataclass(frozen=True)

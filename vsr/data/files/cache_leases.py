@@ -127,7 +127,7 @@ def new_frames(folder: Path) -> Path:
 
 @contextlib.contextmanager
 def decoding(folder: Path) -> Iterator[None]:
-    """Be the only process that decodes into a folder in this block. Waiting for one that makes progress is no hang."""
+    """Lock a folder for decoding. Waiting for another process does not count as a hang while that one decodes."""
     lock = _lock_of(folder)
     growing = temporary_beside(new_frames(folder))
     changed = None
@@ -214,7 +214,7 @@ def _used(root: Path) -> set[str]:
 
 
 def _is_of_a_video(path: Path) -> bool:
-    """Return whether vsr has made a folder. $VSR_CACHE may name a place where the user has a folder frames, too."""
+    """Return whether vsr has made a folder: $VSR_CACHE/frames may also hold the user's own folders."""
     if path.name.startswith(".") or not path.is_dir():
         return False
     return is_cache_folder(path) or "bytes" in read_record(path)  # the record may be lost

@@ -272,7 +272,7 @@ def _for_parts(
 
 
 def _regrouped(found: Mapping[str, Clip]) -> dict[str, Clip]:
-    """Return the clips of REDS that folders hold, where only the names of the frames tell them apart.
+    """Split folders that mix several clips of REDS into these clips, by the names of the frames.
 
     The frames 000/00000007_s002, as ``vsr data subimages`` cuts them, form the clip 000_s002. The frames 000_00000007
     in a single folder, as NAFNet arranges them, form the clip 000.

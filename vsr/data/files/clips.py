@@ -166,7 +166,7 @@ class ClipSet(Index):
             return found, found.select(meta_info_file, clips, exclude_clips, partition), takes_own_files()
 
         found, selected, has_own = even_if_own(select, by_name=is_chosen or bool(exclude_clips))
-        if has_own and not is_chosen:  # to exclude one of vsr's files does not select the others
+        if has_own and not is_chosen:  # exclude_clips may name a file that vsr wrote; its other files stay skipped
             of_user = FoundClips(self.roots, self.storage, self.depth).names
             selected = [clip for clip in selected if clip.name in of_user]
         return found, selected
@@ -296,7 +296,7 @@ class ClipSet(Index):
         return clip
 
     def _shots(self, whole: ClipPair, shots: Sequence["Shot"], frames: Sequence[int] | None) -> list[ClipPair]:
-        """Return the shots of a clip, without their bars; ``frames`` selects of each those that it has."""
+        """Return the shots of a clip without their black bars, each limited to the range ``frames``."""
         for shot in shots:
             shot.check_length(whole.name, len(whole))
         parts: dict[Shot, ClipPair] = {}
@@ -349,7 +349,7 @@ class ClipSet(Index):
         return Clip(clip.name, folder, files, numbered=True)
 
     def _store(self, video: Path, folder: Path) -> None:
-        """Let the storage read the frames with paths in ``folder`` from their form for crops."""
+        """Make the storage read the frames of ``folder`` from the cached copy that is quick to crop."""
         factor = self._factors[video]
         self.storage.disk.videos[str(folder)] = StoredVideo(
             video=video,

@@ -447,7 +447,7 @@ class Extra:
 
 
 def layouts_of(array: Array) -> list[Array]:
-    """Return the planes (c, h, w) that an array may stand for. Of two, that with the fewer channels is first."""
+    """Return the ways to read an array as planes (c, h, w), beginning with the one that has the fewest channels."""
     if array.ndim == 2:
         return [array[None]]
     return sorted([array.transpose(2, 0, 1), array], key=len) if array.ndim == 3 else []

@@ -375,7 +375,7 @@ def _septuplet_frames(listed: Sequence[str], path: Path) -> list[str]:
 
 
 def _checked(path: Path, listing: Listing, database: Database) -> Listing:
-    """Compare the list with the database, as far as this is fast. `vsr data check` compares all, and drops the lost."""
+    """Check a sample of the listed keys in the database. `vsr data check` checks all, and drops missing ones."""
     if found := collected():
         lost = dict.fromkeys(key for key in listing.keys if database.get(key) is None)
         found.problems += [_NO_KEY.format(path, key) for key in lost]

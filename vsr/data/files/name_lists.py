@@ -129,7 +129,7 @@ class Row(NamedTuple):
 
 
 def _heading(rows: Sequence[Row], find: Callable[[Sequence[_Candidate]], Mapping[int, object]]) -> Row | None:
-    """Return the first row if it names columns. A pair whose images are missing must not pass for that."""
+    """Return the first row if it is a header, such as "GT,LQ"; None if it names images, even missing ones."""
     first = next((row for row in rows if not _NO_PAIR.fullmatch(",".join(row.cells))), None)
     if first is None or len(set(first.cells) - {""}) < 2:
         return None
@@ -230,7 +230,7 @@ def _read(
     lines = list_lines(path, argument)
     if form == CLIPS:
         if any(" frames " in line and re.search(SHOT, line) for _, line in lines):
-            once = False  # the clips of a list of shots are wanted, and each may have several
+            once = False  # a list of shots may name a clip several times
         lines = [(number, _clip_part(line)) for number, line in lines]
     found: Sequence[_Reading | None] = [None] * len(lines)
     if known is not None:

@@ -47,13 +47,13 @@ Result = TypeVar("Result")
 
 BYTES_A_PIXEL = 1.5  # estimated size of a frame as PNG
 BYTES_A_DEEP_PIXEL = 5  # the same with 16 bits per channel
-UNCOMPRESSED = 2  # size of an uncompressed frame, of those estimates at most
-OVERESTIMATE = 3  # frames of cartoons and slides take this much less than those estimates
+UNCOMPRESSED = 2  # an uncompressed frame takes at most this many times those estimates
+OVERESTIMATE = 3  # the factor by which those estimates are too high for cartoons and slides
 LARGE = 1e9  # bytes of frames from which the log names their folder
 _FEWER_FRAMES = "Use shorter or fewer videos, or let `vsr recipes new` choose excerpts."
 
 _uncompressed: set[Path] = set()  # folders of frames
-_rooms: dict[Path, Room] = {}  # that of its set, for each folder that was reserved and not yet decoded
+_rooms: dict[Path, Room] = {}  # for each folder that is reserved but not decoded yet: the room of its data set
 
 
 class _Use(NamedTuple):
@@ -415,7 +415,7 @@ def _stored(folder: Path) -> int:
 
 
 def _size(path: Path, folder: Path, factor: int | None = None, frames: int | None = None) -> float:
-    """Estimate the size in bytes of ``frames`` of a video as files; None: of all, by those in the cache if any."""
+    """Estimate the bytes of so many ``frames`` of a video as files, from those in the cache if any; None: of all."""
     if frames is None:
         known = read_record(folder).get("frames")
         frames = known if isinstance(known, int) else media.reader.estimated_frames(path)
@@ -428,7 +428,7 @@ def _size(path: Path, folder: Path, factor: int | None = None, frames: int | Non
 
 @dataclass(frozen=True, kw_only=True)
 class StoredVideo:
-    """A video in the cache, in the form of ``frames_of_video`` with a factor.
+    """The cached frames of a video as a training reads them: already reduced by gt_downscale, and quick to crop.
 
     Its frames keep the paths of their PNG files, which need not exist: so all sets name a frame in the same way.
 

@@ -94,7 +94,7 @@ def _shown(dataset: Any, path: str) -> str:
 def _shared_files(train_set: Any, val_set: Any) -> set[str]:
     """Return the ground truth files that both sets use, links resolved."""
     parts, val_parts = parts_of(train_set).values(), parts_of(val_set).values()
-    if all(map(_clip_folders, parts)):  # then the folders show for most sets that no frame needs a look
+    if all(map(_clip_folders, parts)):  # sets in different folders share no file, which is quick to check
         val_folders = {_identity(folder) for part in val_parts for folder in _clip_folders(part) or _folders_of(part)}
         if val_folders.isdisjoint(_identity(folder) for part in parts for folder in _clip_folders(part)):
             return set()
@@ -142,7 +142,7 @@ def _last_name(name: str) -> str:
 
 
 def _folders(dataset: Any, names: Container[str] | None = None) -> Iterator[_Frames]:
-    """Yield the ground truth of a set by clip, and single images by folder; those with other ``names`` may lack."""
+    """Yield the GT of a set by clip, and single images by folder. Those that are not in ``names`` may be skipped."""
     for index in indexes_of(dataset).values():
         for storage, name, clip in _clips(index):
             if names is None or _last_name(name) in names:
@@ -341,11 +341,14 @@ def recorded_frames(train: Content, test_set: Any, *, has_whole_videos: bool) ->
 
 
 def _of_recorded_sizes(train: Content, test_set: Any) -> str:
-    """Describe the images with recorded names, if all have their recorded sizes. It knows more sizes than bytes."""
+    """Describe the images whose names are in the inventory, if all of them also have the recorded sizes.
+
+    This finds more than ``_of_recorded_bytes``, because the inventory has the sizes of more files than their bytes.
+    """
     files = (file for file in file_list(test_set) if file[0] in train.files and file[0].startswith("gt/"))
     images = {name: path for name, path in files if os.path.basename(name) == os.path.basename(path)}  # no videos
     sizes = {train.files[name] for name in images}
-    if len(sizes) < AGREEING:  # uncompressed images have few sizes, whatever they show
+    if len(sizes) < AGREEING:  # equal sizes prove nothing for uncompressed images
         return ""
     for name, path in images.items():
         if _file_size(path) != train.files[name]:

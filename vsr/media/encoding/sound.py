@@ -91,7 +91,7 @@ def _decoder_for(head: bytes) -> str | None:
 
 
 class Sound:
-    """A sound track on its way to a new file: ``hear`` all its packets, ``add`` it, then pass them to ``packets``.
+    """Copies or converts a sound track. Call ``hear`` for each of its packets, then ``add``, then ``packets``.
 
     Attributes:
         notes: A line for each thing that is repaired, converted or dropped.

@@ -195,7 +195,7 @@ class _Event(NamedTuple):
 
 
 class Subtitles:
-    """A subtitle track on its way to a new file: ``hear`` all its packets, ``add`` it, then take its ``packets``.
+    """Copies or converts a subtitle track. Call ``hear`` for each of its packets, then ``add``, then ``packets``.
 
     Attributes:
         notes: A line for each thing that is repaired or dropped.
