@@ -15,7 +15,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from vsr.ops import build, library_cache
+from vsr.ops import build, library
 
 # The CUDA releases of PyTorch's builds. For each: conda-forge's oldest GCC, the oldest and the newest that can work,
 # and conda-forge's newest.
@@ -58,7 +58,7 @@ def result(folder: Path, cuda: str, gcc: str, glibc: str, sysroot: Path | None =
         print(error, file=sys.stderr)
         return "refused"
     try:
-        library_cache.built(folder / "libraries" / (sysroot.name if sysroot else glibc), recipe, compiler)
+        library.built(folder / "libraries" / (sysroot.name if sysroot else glibc), recipe, compiler)
     except build.BuildError as error:
         print(error, file=sys.stderr)
         return "FAILS"

@@ -14,11 +14,11 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 replay = importlib.import_module("vsr.models.support.replay")
-replayable = importlib.import_module("vsr.ops.replayable")
+graph_rules = importlib.import_module("vsr.ops.graph_rules")
 
 PACKAGES = ("archs", "losses", "models")
 BASES = ("training_parts", "inference_parts", "showing")  # of the model classes, in models/support
-LAYERS = ("deform_conv", "folding", "recompute", "winograd", "conv3d")  # in ops
+LAYERS = ("deform_conv", "folding", "recompute", "winograd")  # in ops
 
 
 def digests() -> dict[str, str]:
@@ -27,8 +27,8 @@ def digests() -> dict[str, str]:
     files += [ROOT / f"vsr/models/support/{name}.py" for name in BASES]
     files += [ROOT / f"vsr/ops/{name}.py" for name in LAYERS]
     files += [ROOT / f"{module.replace('.', '/')}.py" for module in replay.OF_EVERY_STEP]
-    return {file.relative_to(ROOT).as_posix(): replayable.digest_of(file.read_text("utf-8")) for file in sorted(files)}
+    return {file.relative_to(ROOT).as_posix(): graph_rules.digest_of(file.read_text("utf-8")) for file in sorted(files)}
 
 
 if __name__ == "__main__":
-    replayable.RELEASED.write_text(json.dumps(digests(), indent=1) + "\n", encoding="utf-8")
+    graph_rules.RELEASED.write_text(json.dumps(digests(), indent=1) + "\n", encoding="utf-8")

@@ -22,7 +22,7 @@ from vsr.engine.evaluation.methods import network_of
 from vsr.engine.evaluation.sets import LoadedSet
 from vsr.inference import restore_segment
 from vsr.inference.complexity import allocated_by
-from vsr.inference.runaway import RunawayWatch
+from vsr.inference.recurrent import RunawayWatch
 from vsr.jobs.videos.segments import segments_of
 from vsr.models.video import VideoModel
 from vsr.runs.weights.load import build_network

@@ -15,7 +15,7 @@ from videos import write_video
 
 import vsr
 from vsr.cli.main import main
-from vsr.inference import Runner, Settings, Tiling, fast, replays
+from vsr.inference import Runner, Settings, Tiling, fast
 from vsr.interfaces import RecurrentNetwork, WindowNetwork
 from vsr.jobs.videos import frame_files, segments
 
@@ -214,7 +214,7 @@ def test_damaged_weights_still_fail(gpu, tmp_path):
     "name", [pytest.param(name, marks=() if name in USUAL else pytest.mark.long) for name in named("restoration")]
 )
 def test_replays_give_the_eager_frames(name, gpu, lines, monkeypatch):
-    monkeypatch.setattr(replays, "EAGER_CALLS", 1)
+    monkeypatch.setattr(fast, "EAGER_CALLS", 1)
     network = build(name).cuda()
     clip = dark(8, side=16)
     how = {"chunk": 4, "chunk_overlap": 3} if not isinstance(network, RecurrentNetwork) else {}
@@ -239,7 +239,7 @@ def test_only_long_jobs_replay_also_in_half_precision(kind, how, gpu, monkeypatc
     assert not restore(2)[1]["graph"]
     replayed, launches = restore(16)
     assert launches["graph"] >= 6
-    monkeypatch.setattr(replays, "EAGER_CALLS", 1000)
+    monkeypatch.setattr(fast, "EAGER_CALLS", 1000)
     assert_identical(replayed, restore(16)[0])
 
 

@@ -19,7 +19,7 @@ from vsr.cli.main import main
 from vsr.engine.train import train
 from vsr.models.restoration import RestorationModel
 from vsr.models.support import replay
-from vsr.ops import replayable, warp
+from vsr.ops import graph_rules, warp
 from vsr.runs.folder import read_options, run_root
 from vsr.utils.cuda_graphs import Graphs
 
@@ -296,10 +296,10 @@ def test_an_edited_file_a_patch_and_a_hook_keep_a_network_of_vsr_eager(tiny, mon
         patch.setattr(type(network), "forward", replay_lab.GainNet.forward)
         assert "the code of EDSR" in replay.obstacle(model, [network])
 
-    files_of = replayable.files_of
+    files_of = graph_rules.files_of
     edited = lambda *given: {name: text + "x = 1" * ("blocks" in name) for name, text in files_of(*given).items()}  # noqa: E731
-    monkeypatch.setattr(replayable, "files_of", edited)
-    monkeypatch.setattr(replayable, "_are_unedited", replayable._are_unedited.__wrapped__)
+    monkeypatch.setattr(graph_rules, "files_of", edited)
+    monkeypatch.setattr(graph_rules, "_are_unedited", graph_rules._are_unedited.__wrapped__)
     assert "the code of EDSR" in replay.obstacle(model, [network])
     monkeypatch.setattr(type(network), "replayable", True, raising=False)
     assert replay.obstacle(model, [network]) is None

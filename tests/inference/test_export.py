@@ -11,7 +11,7 @@ from killing import run_script
 from test_contracts import NAMES, build, sides
 from torch import Tensor, nn
 
-from vsr.inference import export_checks
+from vsr.inference import export
 from vsr.inference.export import export_onnx, export_program, onnx_translations, save_program
 from vsr.ops.deform_conv import ModulatedDeformConv2d
 
@@ -272,13 +272,13 @@ def test_a_deformable_convolution_needs_opset_19(tmp_path: Path) -> None:
 @pytest.mark.slow
 @pytest.mark.fault
 def test_a_model_that_computes_something_else_is_not_written(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    right = export_checks.onnx_runner
+    right = export.onnx_runner
 
     def wrong(content: bytes) -> Any:
         run, name = right(content)
         return lambda *x: [y + 1e-3 for y in run(*x)], name
 
-    monkeypatch.setattr(export_checks, "onnx_runner", wrong)
+    monkeypatch.setattr(export, "onnx_runner", wrong)
     with pytest.raises(
         RuntimeError, match=r"MSRResNet: expected the ONNX model in onnxruntime .* to differ .* by 0.0001"
     ):

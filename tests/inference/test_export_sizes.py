@@ -6,7 +6,7 @@ from torch import nn
 
 from vsr.archs.local import LocalAvgPool2d
 from vsr.inference.export import export_onnx, export_program
-from vsr.inference.export_sizes import AnySizePool
+from vsr.inference.export_forms import AnySizePool
 from vsr.inference.players import export_for_players, for_players
 from vsr.runs.weights.load import build_network
 

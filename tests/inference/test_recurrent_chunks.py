@@ -9,7 +9,7 @@ from torch import Tensor, nn
 
 from vsr.archs.basicvsr import BasicVSR
 from vsr.inference import restore
-from vsr.inference.recurrent import States
+from vsr.inference.chunks import States
 from vsr.interfaces import Chunk, RecurrentNetwork
 from vsr.runs.weights.load import build_network
 
@@ -41,7 +41,8 @@ class Recurrent(RecurrentNetwork):
 @pytest.mark.parametrize("options", [{}, {"tile": 8, "tile_overlap": 4}, {"self_ensemble": True}])
 @pytest.mark.parametrize(("chunk", "ahead"), [(1, 0), (3, 0), (5, 2), (7, 6), (30, 4)])
 def test_chunks_give_what_the_whole_clip_gives(chunk: int, ahead: int, options: dict[str, Any], monkeypatch) -> None:
-    monkeypatch.setattr("vsr.inference.runaway.MARGIN", 1e9)  # its check would add calls: these results are no pictures
+    # These results are no pictures, so the check for a runaway would add calls.
+    monkeypatch.setattr("vsr.inference.recurrent.MARGIN", 1e9)
     for total in (1, 2, 5, 7, 12):
         clip = torch.rand(total, 3, 11, 18, dtype=torch.float64)
         network = Recurrent(reach=ahead)

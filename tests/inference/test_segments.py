@@ -67,7 +67,7 @@ def test_segments_through_an_image_network_read_no_other_frames() -> None:
 
 @pytest.mark.parametrize("chunk", [5, 8, 30])
 def test_a_recurrent_network_gathers_its_state_before_the_segment(chunk: int, monkeypatch) -> None:
-    monkeypatch.setattr("vsr.inference.runaway.MARGIN", 1e9)  # these results are no pictures
+    monkeypatch.setattr("vsr.inference.recurrent.MARGIN", 1e9)  # these results are no pictures
     clip = Frames(torch.rand(23, 3, 8, 8, dtype=torch.float64))
     network = Recurrent(reach=2)  # forgets half of its state with each frame
     whole = restore(network, clip.frames)

@@ -11,7 +11,7 @@ from vsr.config import load_options
 from vsr.config.effects import differences
 from vsr.engine.planning.kept_options import how_to_keep
 from vsr.engine.train import train
-from vsr.ops.replayable import RELEASED
+from vsr.ops.graph_rules import RELEASED
 from vsr.runs.differences import Difference
 
 

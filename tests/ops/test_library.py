@@ -17,7 +17,7 @@ from filelock import FileLock
 from kit import ROOT
 from ops.conftest import Workshop
 
-from vsr.ops import build, library, library_cache
+from vsr.ops import build, library
 from vsr.processes import logs
 
 FORK = multiprocessing.get_context("fork")  # spares the import of torch, and keeps what was patched
@@ -174,7 +174,7 @@ def test_a_library_that_is_damaged_is_named_and_compiled_again(
         assert (state.library, state.new, workshop.compiled) == (made, True, 1 + number)
         (warning,) = warnings(caplog)
         assert f"{made}: {message}" in warning
-        assert library_cache.refusal(made, workshop.recipe()) == ""
+        assert library.refusal(made, workshop.recipe()) == ""
 
 
 @pytest.mark.fault
@@ -257,8 +257,8 @@ def test_a_user_without_a_home_folder_can_compile(workshop: Workshop, monkeypatc
 
 
 def test_waiting_for_another_process_times_out(workshop: Workshop, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(library_cache, "WAIT_SECONDS", 0.2)
-    folder = library_cache.cache_folder(workshop.cache / "ops", workshop.recipe(), build.find_compiler("cpu"))
+    monkeypatch.setattr(library, "WAIT_SECONDS", 0.2)
+    folder = library.cache_folder(workshop.cache / "ops", workshop.recipe(), build.find_compiler("cpu"))
     folder.parent.mkdir(parents=True)
     with FileLock(f"{folder}.lock"):
         state = library.find("cpu")
@@ -363,7 +363,7 @@ def test_kernels_from_a_machine_without_a_gpu_are_found_on_the_gpu(
     (workshop.sources / "tiny.cu").write_text("")
     nvcc = workshop.tool("nvcc", "echo 'release 13.0'; while [ $# -gt 0 ]; do [ $1 = -o ] && echo > $2; shift; done")
     monkeypatch.setenv("NVCC", str(nvcc))
-    made = library_cache.built(
+    made = library.built(
         workshop.cache / "ops", build.recipe("cuda", build.installed_torch()), build.find_compiler("cuda")
     )
     monkeypatch.setattr(build, "present_gpus", lambda: ("6.1", "8.9"))  # the first one shows the desktop
@@ -381,11 +381,11 @@ def test_code_for_other_gpus_than_the_one_here_is_neither_compiled_nor_used(
     recipe = build.recipe("cuda", build.installed_torch())
     assert recipe is not None
     for_a100 = build.compile_library(recipe, build.find_compiler("cuda"), workshop.temporary, workshop.root / "log")
-    assert library_cache.refusal(for_a100, recipe) == ""
+    assert library.refusal(for_a100, recipe) == ""
     monkeypatch.setattr(build, "present_gpus", lambda: ("9.0",))
     recipe = build.recipe("cuda", build.installed_torch())
     assert recipe is not None
-    assert library_cache.refusal(for_a100, recipe).startswith("built for GPUs 8.0, not for 9.0; rebuild")
+    assert library.refusal(for_a100, recipe).startswith("built for GPUs 8.0, not for 9.0; rebuild")
     before = workshop.compiled
     assert "TORCH_CUDA_ARCH_LIST leaves out 9.0" in library.find("cuda").cause
     assert workshop.compiled == before

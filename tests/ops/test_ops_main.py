@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 from ops.conftest import Workshop
 
-from vsr.ops import library, library_cache
+from vsr.ops import library
 from vsr.ops.__main__ import main
 
 
@@ -32,7 +32,7 @@ def test_it_compiles_into_the_cache_once(workshop: Workshop, capsys: pytest.Capt
 
 def test_it_writes_to_the_given_folder(workshop: Workshop, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["build", "--output", str(workshop.root / "a" / "b")]) == 0
-    assert library_cache.refusal(workshop.root / "a" / "b" / "vsr_cpu.so", workshop.recipe()) == ""
+    assert library.refusal(workshop.root / "a" / "b" / "vsr_cpu.so", workshop.recipe()) == ""
     assert not workshop.cache.exists()
 
 

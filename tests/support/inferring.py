@@ -2,9 +2,9 @@
 
 import torch
 
-from vsr.inference.extras import Inputs
+from vsr.inference.extra_inputs import Inputs
 from vsr.inference.inputs import frames_first
-from vsr.inference.runaway import RunawayWatch, Warned
+from vsr.inference.recurrent import RunawayWatch, Warned
 from vsr.inference.settings import Tiling, check_tile
 from vsr.inference.tiles import Mosaic, Partition
 from vsr.interfaces import spec_of

@@ -1,20 +1,18 @@
-"""What vsr knows about a network, kept beside it: its facts, its identity, and how it may run."""
+"""Describe a network without changing it: its attributes, its hashes, and the quickest way to run it."""
 
 import enum
 import functools
+from collections.abc import Collection
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from torch import nn
 
 from vsr.inference import shortcuts
+from vsr.inference.identity import NetworkIdentity, identity_of
 from vsr.inference.inputs import arguments_of, frames_first
 from vsr.inference.settings import AnyNetwork
 from vsr.interfaces import RECURRENT_STEPS, WINDOW_STEPS, NetworkSpec, RecurrentNetwork, WindowNetwork, spec_of
 from vsr.ops.replaceable import is_hooked
-
-if TYPE_CHECKING:
-    from vsr.inference.identity import NetworkIdentity
 
 WRAPPERS = (nn.DataParallel, nn.parallel.DistributedDataParallel)
 
@@ -42,10 +40,8 @@ class NetworkDescriptor:
     required_extras: tuple[str, ...]
 
     @functools.cached_property
-    def identity(self) -> "NetworkIdentity":
+    def identity(self) -> NetworkIdentity:
         """Hashes of the classes and arguments, the code and the weights."""
-        from vsr.inference.identity import identity_of  # only restore jobs ask for it
-
         return identity_of(self.network)
 
     @functools.cached_property
@@ -62,6 +58,22 @@ class NetworkDescriptor:
     def warms_up_forward_only(self) -> bool:
         """Whether the frames before a segment need only the forward branches of the loop."""
         return self.mode is RunMode.LOOP and shortcuts.warms_up_forward_only(frames_first(self.network))
+
+    def check_extras(self, extras: Collection[str], twin: AnyNetwork) -> None:
+        """Raise ValueError if an extra input is missing, and TypeError if the ``twin`` that runs does not take one."""
+        name = type(self.network).__name__
+        for required in self.required_extras:
+            if required not in extras:
+                raise ValueError(
+                    f"{required}: expected this extra input for {name}, got none. Pass it in Python, as in "
+                    f"vsr.restore(network, frames, {required}=...), or give the network's argument a default."
+                )
+        for given in extras:
+            if given not in self.spec.extra_inputs and given not in arguments_of(twin):
+                raise TypeError(
+                    f"unexpected keyword argument '{given}': it is no option, and not among the extra_inputs of "
+                    f"{name}, {self.spec.extra_inputs}."
+                )
 
 
 def describe_network(network: AnyNetwork | NetworkDescriptor) -> NetworkDescriptor:

@@ -17,10 +17,10 @@ from typing import Any
 import torch
 from torch import Tensor
 
-from vsr.inference.extras import Inputs
+from vsr.inference.chunks import ChunkProgress, OnFrames, bytes_of
+from vsr.inference.extra_inputs import Inputs
 from vsr.inference.inputs import trial_frames
-from vsr.inference.recurrent import ChunkProgress, LoopRunner, OnFrames, bytes_of
-from vsr.inference.runaway import RunawayWatch
+from vsr.inference.recurrent import LoopRunner, RunawayWatch
 from vsr.interfaces import Chunk
 from vsr.interfaces.propagation import is_backward
 from vsr.utils.files import atomic_write

@@ -11,9 +11,10 @@ import functools
 import inspect
 import io
 import logging
+import math
 import operator
 import warnings
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -22,22 +23,30 @@ import torch
 from torch import Tensor, nn
 from torch.export import ExportedProgram, ShapesCollection
 
-from vsr.inference import export_checks as checks
-from vsr.inference.export_bicubic import bicubic_translation
-from vsr.inference.export_checks import UntraceableError
-from vsr.inference.export_forms import Form, FreeForm
-from vsr.inference.export_sizes import pooled_for_any_size, turns_of
+from vsr.inference.export_forms import Form, FreeForm, pooled_for_any_size, turns_of
 from vsr.inference.inputs import evaluating, frames_first
-from vsr.interfaces import spec_of
+from vsr.interfaces import outputs_of, spec_of
 from vsr.ops import library
+from vsr.ops.bicubic import bicubic_filters
 from vsr.ops.deform_definition import by_grid_sample
 from vsr.ops.folding import folded
 from vsr.utils.files import atomic_write
 from vsr.utils.precision import full_float32
+from vsr.utils.torch_private import tree_leaves
+
+log = logging.getLogger(__name__)
 
 DEFORM_CONV_OPSET = 19  # the first opset with DeformConv
 LEAST_OPSET = 18  # minimum of torch's exporter
 HALF_TOLERANCE = 0.05  # of float16 against float32: above its rounding, and far below an overflow
+
+BICUBIC = torch.ops.aten.upsample_bicubic2d.vec
+REACH = 2  # pixels to each side that bicubic interpolation reads
+SCALES = (2, 3, 4)
+
+MOST_CHECKED_PIXELS = 1 << 20  # a larger frame may take minutes and all memory
+
+Run = Callable[[Sequence[Tensor]], Any]  # runs a network or its export on the inputs of a form
 
 
 @dataclass(frozen=True)
@@ -106,17 +115,17 @@ def export_program(
     network = frames_first(folded(network))
     with evaluating(network), torch.no_grad(), full_float32():
         form = Form(network, size, batch, num_frame, channels, dynamic)
-        checks.try_out(form)
+        try_out(form)
         if form.spec.extra_inputs:
             network = _WithNamedInputs(network, form.argument_names, only_tensors=False)
         program = _trace(network, form)
         run = functools.partial(form.call, program.module())
         try:
-            difference = checks.compare(run, form, form.checks(), tolerance, "the program")
+            difference = compare(run, form, form.checks(), tolerance, "the program")
         except AssertionError as error:  # a condition on sizes that only fails at run time
             raise UntraceableError(form, error) from error
-        difference = max(difference, checks.compare_at_turns(run, form, tolerance, "the program"))
-    return program, Exported(form.names(), form.step, 0, "torch", difference, limits=checks.limits_of(form))
+        difference = max(difference, compare_at_turns(run, form, tolerance, "the program"))
+    return program, Exported(form.names(), form.step, 0, "torch", difference, limits=limits_of(form))
 
 
 def save_program(program: ExportedProgram, path: str | Path) -> None:
@@ -201,11 +210,11 @@ def write_onnx(form: Form, path: str | Path, *, opset: int, precision: str, defo
         if half:  # on a CPU onnxruntime computes float16 in float32, so only PyTorch shows an overflow
             network = copy.deepcopy(network).half()
             tolerance = max(tolerance, HALF_TOLERANCE)
-            checks.compare(
+            compare(
                 functools.partial(form.call, network), form, form.checks(), tolerance, "its float16 form", half=True
             )
         outputs: tuple[str, ...] = ()
-        result = checks.try_out(form)
+        result = try_out(form)
         if form.output_names is None and (form.spec.extra_inputs or not isinstance(result, Tensor)):
             form.input_names = form.argument_names
             network = _WithNamedInputs(network, form.argument_names, only_tensors=True)
@@ -223,17 +232,17 @@ def write_onnx(form: Form, path: str | Path, *, opset: int, precision: str, defo
         model = _translate(form, program, translations, opset)
         form.name_axes(model)
         content = model.SerializeToString()
-        run, runner = checks.onnx_runner(content)
+        run, runner = onnx_runner(content)
         what = f"the ONNX model in {runner}"
         try:
-            difference = checks.compare(run, form, form.checks(), tolerance, what, half=half)
+            difference = compare(run, form, form.checks(), tolerance, what, half=half)
         except Exception as error:  # also pybind types of onnxruntime
             if isinstance(form, FreeForm):  # the trace holds a decision that is only right for some sizes
                 raise UntraceableError(form, error) from error
             raise
-        difference = max(difference, checks.compare_at_turns(run, form, tolerance, what, half=half))
+        difference = max(difference, compare_at_turns(run, form, tolerance, what, half=half))
     _write(path, content)
-    return Exported(form.names(), form.step, opset, runner, difference, outputs, checks.limits_of(form))
+    return Exported(form.names(), form.step, opset, runner, difference, outputs, limits_of(form))
 
 
 def onnx_translations() -> dict[Callable[..., Any], Callable[..., Any]]:
@@ -276,7 +285,7 @@ class _WithNamedInputs(nn.Module):
 
         def forward(*pictures: Tensor, **extras: Tensor) -> Any:
             result = self.network(*pictures, **extras)
-            return tuple(checks.tensors_of(result).values()) if only_tensors else result
+            return tuple(tensors_of(result).values()) if only_tensors else result
 
         parameters = [inspect.Parameter(name, inspect.Parameter.POSITIONAL_OR_KEYWORD) for name in names]
         forward.__signature__ = inspect.Signature(parameters)  # type: ignore[attr-defined]
@@ -288,7 +297,7 @@ def _trace(network: nn.Module, form: Form, *, half: bool = False) -> ExportedPro
     form.find_step()
     if form.step:
         network, form.turns = pooled_for_any_size(network, form.dynamic_side)
-    inputs = checks.in_half(form.traced()) if half else form.traced()
+    inputs = in_half(form.traced()) if half else form.traced()
     shapes: Any = ShapesCollection()  # type: ignore[no-untyped-call]
     for tensor, axes in zip(inputs, form.shapes(), strict=True):
         shapes[tensor] = axes
@@ -325,7 +334,7 @@ def _translate(form: Form, program: ExportedProgram, translations: dict[Any, Any
         while cause.__cause__ is not None:
             cause = cause.__cause__
         raise ValueError(
-            f"{form.name}: expected a network of operators that ONNX has, but: {checks.first_words(cause)}. "
+            f"{form.name}: expected a network of operators that ONNX has, but: {first_words(cause)}. "
             "Export a torch.export program instead."
         ) from error
     assert made is not None, "torch.onnx.export returns a program unless it is given a file"
@@ -338,7 +347,7 @@ def _translate(form: Form, program: ExportedProgram, translations: dict[Any, Any
 
 def _output_names(result: Any, input_names: Sequence[str]) -> list[str]:
     """Return the names of a result's tensors; in ONNX an output cannot have the name of an input."""
-    return [f"{name}_out" if name in input_names else str(name) for name in checks.tensors_of(result)]
+    return [f"{name}_out" if name in input_names else str(name) for name in tensors_of(result)]
 
 
 @contextlib.contextmanager
@@ -353,3 +362,161 @@ def _quiet() -> Iterator[None]:
             yield
     finally:
         logger.setLevel(level)
+
+
+# ---------------------------------------------------------------- bicubic enlargement in ONNX
+
+
+def bicubic_translation(program: ExportedProgram) -> dict[Callable[..., Any], Callable[..., Any]]:
+    """Return an entry for ``custom_translation_table``, if it fits each bicubic interpolation of a program.
+
+    It writes a convolution and a pixel shuffle: on a CPU, ONNX Runtime's cubic Resize at x4 takes longer than all the
+    layers of a small network.
+    """
+    graphs = [module.graph for module in program.graph_module.modules() if isinstance(module, torch.fx.GraphModule)]
+    calls = [node for graph in graphs for node in graph.nodes if node.target is BICUBIC]
+    return {BICUBIC: _enlarge} if all(_is_plain_enlargement(*call.args) for call in calls) else {}
+
+
+def _is_plain_enlargement(x: Any, size: Any, align_corners: Any, factors: Any) -> bool:
+    has_fixed_channels = isinstance(x.meta["val"].shape[1], int)
+    has_whole_scale = size is None and factors[0] == factors[1] and factors[0] in SCALES
+    return has_fixed_channels and has_whole_scale and not align_corners
+
+
+def _enlarge(x: Any, size: Any, align_corners: Any, factors: Sequence[float]) -> Any:
+    from onnxscript import ir
+    from onnxscript import opset18 as op
+
+    del size, align_corners  # see _is_plain_enlargement
+    channels, scale = x.shape[1], int(factors[0])
+    values: Any = ir.tensor(bicubic_filters(scale).repeat(channels, 1, 1, 1).numpy())
+    filters: Any = op.Constant(value=values)
+    border: Any = op.Constant(value_ints=2 * [0, 0, REACH, REACH])
+    padded = op.Pad(x, border, mode="edge")
+    places = op.Conv(padded, op.CastLike(filters, x), group=channels)
+    return op.DepthToSpace(places, blocksize=scale, mode="CRD")
+
+
+# ---------------------------------------------------------------- compare an export with its network
+
+
+class UntraceableError(ValueError):
+    """A network cannot be traced with these dynamic axes."""
+
+    def __init__(self, form: Form, error: Exception) -> None:
+        what = f"with a dynamic {' and '.join(form.dynamic)}" if form.dynamic else "at a fixed size"
+        advice = form.advice if form.dynamic else "Its forward must not depend on values of tensors"
+        self.reason = f"{form.name}: expected a network that torch.export can trace {what}, but: {first_words(error)}."
+        super().__init__(f"{self.reason} {advice}.")
+
+
+def first_words(error: BaseException) -> str:
+    """Return the first meaningful line of a message, or else the error's type."""
+    lines = [line.strip(" -") for line in str(error).splitlines() if line.strip()]
+    if len(lines) > 1 and lines[0].startswith("Constraints violated"):  # the next line has the details
+        lines = lines[1:]
+    return (lines[0] if lines else type(error).__name__).rstrip(".")[:300]
+
+
+def try_out(form: Form) -> Any:
+    """Return the result of the network for the form's inputs."""
+    inputs = form.tensors()
+    try:
+        return form.call(form.network, inputs)
+    except (ValueError, RuntimeError) as error:
+        shapes = " and ".join(str(tuple(x.shape)) for x in inputs)
+        advice = " Its method example_inputs may give other extra inputs." if form.spec.extra_inputs else ""
+        raise ValueError(f"{form.name}: expected to run on {shapes} before its export, but: {error}{advice}") from error
+
+
+def compare(
+    run: Run, form: Form, inputs: Sequence[Sequence[Tensor]], tolerance: float, what: str, *, half: bool = False
+) -> float:
+    """Return the largest relative difference; raise RuntimeError if it is above ``tolerance``."""
+    largest = 0.0
+    for given in inputs:
+        results = tensors_of(run(in_half(given) if half else given))
+        expected = tensors_of(form.call(form.network, given))
+        for got, wanted in zip(results.values(), expected.values(), strict=True):
+            got = got.double().cpu()
+            wanted = wanted.double().cpu()
+            if got.shape != wanted.shape:
+                raise RuntimeError(f"{form.name}: expected {tuple(wanted.shape)} of {what}, got {tuple(got.shape)}.")
+            difference = float((got - wanted).abs().max() / max(1.0, float(wanted.abs().max())))
+            largest = max(largest, difference)
+            if not difference <= tolerance:
+                raise RuntimeError(
+                    f"{form.name}: expected {what} to differ from the network by {tolerance:g} at most, "
+                    f"got {difference:.3g} for an input of {tuple(given[0].shape)}. Nothing was written."
+                )
+    return largest
+
+
+def compare_at_turns(run: Run, form: Form, tolerance: float, what: str, *, half: bool = False) -> float:
+    """Like ``_compare``, beyond each size at which the network changes its computation; raise UntraceableError."""
+    largest = 0.0
+    for (height, width), condition in form.turns:
+        if height * width > MOST_CHECKED_PIXELS:
+            continue
+        try:
+            largest = max(largest, compare(run, form, [form.shaded((height, width))], tolerance, what, half=half))
+        except Exception as error:  # also pybind types of onnxruntime
+            reason = f"its trace holds only if {condition}, and not for {height} rows and {width} columns"
+            raise UntraceableError(form, ValueError(reason)) from error
+    return largest
+
+
+def limits_of(form: Form) -> tuple[str, ...]:
+    return tuple(turn.condition for turn in form.turns if math.prod(turn.size) > MOST_CHECKED_PIXELS)
+
+
+def onnx_runner(content: bytes) -> tuple[Run, str]:
+    """Return a function that runs an ONNX model on tensors, and its name."""
+    import onnx
+
+    try:
+        import onnxruntime
+    except ImportError:
+        log.info("onnxruntime is not installed; comparing with the slow reference evaluator")
+    else:
+        try:
+            options = onnxruntime.SessionOptions()
+            options.log_severity_level = 3
+            session: Any = onnxruntime.InferenceSession(content, options, providers=["CPUExecutionProvider"])
+            names = [value.name for value in session.get_inputs()]
+            return _by_name(session, names), f"onnxruntime {onnxruntime.__version__}"
+        except Exception as error:  # pybind types, for an operator that this version lacks
+            log.info("onnxruntime cannot run the model; using the slow reference evaluator: %s", first_words(error))
+    from onnx.reference import ReferenceEvaluator
+
+    model = onnx.load_from_string(content)
+    names = [value.name for value in model.graph.input]
+    return _by_name(ReferenceEvaluator(model), names), f"onnx.reference {onnx.__version__}"
+
+
+def _by_name(session: Any, names: list[str]) -> Run:
+    def run(inputs: Sequence[Tensor]) -> list[Tensor]:
+        given = {name: x.cpu().numpy() for name, x in zip(names, inputs, strict=True)}
+        return [torch.from_numpy(y) for y in session.run(None, given)]
+
+    return run
+
+
+def tensors_of(result: Any) -> dict[str, Tensor]:
+    """Return the tensors of a network's result by name: those of a list in their order, of a dict 'restored' first."""
+    outputs = outputs_of(result)
+    if isinstance(result, Mapping):
+        outputs = {"restored": outputs["restored"], **outputs}
+    tensors = {}
+    for name, output in outputs.items():
+        if isinstance(output, Tensor):
+            tensors[name] = output
+        else:  # such as a list of flows
+            inner = [leaf for leaf in tree_leaves(output) if isinstance(leaf, Tensor)]
+            tensors |= {f"{name}_{i}": tensor for i, tensor in enumerate(inner)}
+    return tensors
+
+
+def in_half(inputs: Sequence[Tensor]) -> tuple[Tensor, ...]:
+    return tuple(x.half() if x.is_floating_point() else x for x in inputs)

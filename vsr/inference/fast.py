@@ -5,28 +5,34 @@ same whichever process restores a segment, also after a stop.
 """
 
 import contextlib
+import functools
 import logging
-from collections.abc import Callable, Iterator, Sequence
-from typing import TYPE_CHECKING
+from collections import Counter
+from collections.abc import Callable, Hashable, Iterator, Sequence
+from typing import Any
 
 import torch
 import torch.nn.functional as F
 from torch import Tensor, nn
 
-from vsr.inference.bus import Download, one_behind
-from vsr.inference.extras import Inputs
-from vsr.inference.replays import Replays
+from vsr.inference.chunks import States
+from vsr.inference.extra_inputs import Inputs
+from vsr.inference.inputs import Download, one_behind
 from vsr.inference.settings import AnyNetwork, Precision, Settings, Tiling, fast_precision
+from vsr.inference.shortcuts import replacing
 from vsr.inference.tiles import Partition
 from vsr.interfaces import NetworkSpec, name_of
-from vsr.ops.replayable import obstacle_in
+from vsr.interfaces.propagation import Step
+from vsr.ops.graph_rules import obstacle_in
+from vsr.utils.cuda_graphs import Graphs, kinds_of
 from vsr.utils.levels import extremes_sum
 from vsr.utils.precision import half_precision
-
-if TYPE_CHECKING:
-    from vsr.inference.recurrent import States
+from vsr.utils.torch_private import tree_leaves
 
 log = logging.getLogger(__name__)
+
+EAGER_CALLS = 8  # of one kind before it gets a graph: a capture takes the time of several calls
+MOST_COUNTED = 1000  # kinds of calls; each of a million photos may have another size
 
 SIDE = 128  # pixels of the part of the frames that is tried
 FRAMES = 8  # of a clip that are tried: the errors of a recurrent network add up
@@ -39,8 +45,89 @@ SMALL = 4 * SIDE**2  # pixels of a photo that would not repay a trial of its own
 Trial = Callable[[Sequence[Inputs], Precision], Tensor]  # restores batches, and returns the result of the last one
 
 
+class Replays:
+    """Replays the calls that one runner repeats as CUDA graphs: tiles, recurrent steps, or the steps of windows."""
+
+    def __init__(self, device: torch.device) -> None:
+        self.graphs = Graphs(device, "--fast", is_alone=False)
+        self._calls: Counter[Hashable] = Counter()
+        self._is_inside = False
+
+    @contextlib.contextmanager
+    def of(self, twin: Any, *, by_windows: bool) -> Iterator[None]:
+        """Replay the calls of a twin in this block.
+
+        Args:
+            by_windows: A ``FeatureCache`` runs it, which decides on the host which frames are extracted.
+        """
+        steps = [module for module in twin.modules() if isinstance(module, Step)]
+        with contextlib.ExitStack() as replaced:
+            for step in steps:
+                replaced.enter_context(replacing(step, "forward", functools.partial(self._step, step.forward)))
+            names = [] if steps else ["forward"]
+            if by_windows:
+                names = ["extract", "reconstruct"]
+            for name in names:
+                replaced.enter_context(replacing(twin, name, self._replaying(getattr(twin, name), name)))
+            yield
+
+    def _replaying(self, method: Callable[..., Any], name: str) -> Callable[..., Any]:
+        @functools.wraps(method, updated=())  # callers read the names of its arguments
+        def replayed(*args: Any, **extras: Any) -> Any:
+            return self._call(method, name, args, extras)
+
+        return replayed
+
+    def _step(self, forward: Callable[..., Any], method: Callable[..., Any], *args: Any) -> Any:
+        """Call a ``Step``. The extra inputs of its frame are inputs of the graph."""
+        extras: dict[str, Any] = {}
+        if isinstance(method, functools.partial) and not method.args:
+            extras, method = method.keywords, method.func
+
+        def step(*args: Any, **extras: Any) -> Any:
+            return forward(functools.partial(method, **extras) if extras else method, *args)
+
+        return self._call(step, method, args, extras)
+
+    def _call(self, function: Callable[..., Any], name: Hashable, args: tuple[Any, ...], extras: dict[str, Any]) -> Any:
+        inputs = (args, extras)
+        if self._is_inside or not self.graphs.is_on or not _is_plain(inputs):
+            return function(*args, **extras)
+        is_half, dtype = torch.is_autocast_enabled("cuda"), torch.get_autocast_dtype("cuda")
+        key = (name, is_half and dtype)
+        kind = (key, kinds_of(inputs))
+
+        def without_cache(inputs: tuple[Any, Any]) -> Any:
+            # The converted weights in autocast's cache are freed at the end of its block: a graph must not read them.
+            with torch.autocast("cuda", dtype, enabled=is_half, cache_enabled=False):
+                return function(*inputs[0], **inputs[1])
+
+        self._is_inside = True
+        try:
+            if self._calls[kind] == EAGER_CALLS:
+                return self.graphs.call(without_cache, inputs, key=key)
+            outputs = function(*args, **extras)
+        finally:
+            self._is_inside = False
+        if len(self._calls) > MOST_COUNTED:
+            self._calls.clear()
+        if tree_leaves(outputs):  # the ``encode`` of many networks computes nothing
+            self._calls[kind] += 1
+        if not _is_plain(outputs):
+            self.graphs.give_up("the network returns other things than tensors on the GPU, in lists, tuples and dicts")
+        return outputs
+
+
+def _is_plain(tree: Any) -> bool:
+    """Return whether a graph sees all of these values: it cannot copy the tensors within another object."""
+    return all(
+        leaf.is_cuda if isinstance(leaf, Tensor) else leaf is None or isinstance(leaf, int | float | str)
+        for leaf in tree_leaves(tree)
+    )
+
+
 class Fast:
-    """What one runner takes on a GPU.
+    """Chooses the half precision and the graphs of one runner on a GPU.
 
     Attributes:
         half: The half precision that the network computes in now; None: that of the settings.
@@ -155,7 +242,7 @@ class Fast:
         return True
 
     def without_overflow(
-        self, attempt: Callable[[int], Iterator[Tensor]], states: "States | None" = None
+        self, attempt: Callable[[int], Iterator[Tensor]], states: States | None = None
     ) -> Iterator[Tensor]:
         """Yield the frames of an attempt; from an overflow on, those of another one without half precision.
 

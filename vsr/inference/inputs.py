@@ -1,10 +1,16 @@
-"""Check and prepare network and frames before restoring, with advice on how to convert unsuitable ones."""
+"""Check a network and its frames before restoring, and move the frames to the device and back.
+
+An error says how to convert an unsuitable network or frame. With --fast, frames go to and from a GPU on CUDA streams
+of their own, while the GPU computes the next frame: see ``upload_aside`` and ``Download``.
+"""
 
 import contextlib
+import functools
 import inspect
+import itertools
 import math
 from collections import deque
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from typing import Any, TypeVar
 
 import torch
@@ -23,6 +29,8 @@ _OTHER_KINDS = {
     "prediction": "a network that predicts frames. As the only or first network, `vsr restore` gives it a clip: "
     "a video, a folder of frames, or an array of them",
 }
+
+Item = TypeVar("Item")
 
 
 def check_restores(network: Any, given: Collection[str] = ()) -> None:
@@ -238,3 +246,83 @@ def explain_channels(network: Any, frame: Tensor) -> str | None:
 
 def describe(value: object) -> str:
     return f"{tuple(value.shape)} of {value.dtype}" if isinstance(value, Tensor) else type(value).__name__
+
+
+def upload_aside(tensor: Tensor, device: torch.device) -> Tensor:
+    """Copy a tensor to a GPU beside the work that it has queued. All later work waits for the copy."""
+    computing, copying = torch.cuda.current_stream(device), _stream(device, "up")
+    with torch.cuda.stream(copying):
+        there = upload(tensor, device)
+    computing.wait_stream(copying)
+    there.record_stream(computing)  # else the next upload could get its memory while it is still read
+    return there
+
+
+class Download:
+    """A copy to the host that begins when the queued work has made the tensor, and delays no later work."""
+
+    def __init__(self, tensor: Tensor) -> None:
+        self._tensor = tensor
+        self._arrival: torch.cuda.Event | None = None
+        if not tensor.is_cuda:
+            return
+        copying = _stream(tensor.device, "down")
+        copying.wait_stream(torch.cuda.current_stream(tensor.device))
+        self._tensor = torch.empty(tensor.shape, dtype=tensor.dtype, device="cpu", pin_memory=True)
+        with torch.cuda.stream(copying):
+            self._tensor.copy_(tensor, non_blocking=True)
+        tensor.record_stream(copying)
+        self._arrival = torch.cuda.Event()
+        self._arrival.record(copying)
+
+    def result(self) -> Tensor:
+        """Wait for the copy, and return it."""
+        if self._arrival is None:
+            return self._tensor
+        if not self._arrival.query():
+            self._arrival.synchronize()
+        return self._tensor.clone()  # the caller may keep it, and pinned memory is scarce
+
+
+def one_behind(items: Iterable[Item]) -> Iterator[Item]:
+    """Yield each item once the next one is made, so that a GPU has work while the host waits for a result."""
+    held: deque[Item] = deque()
+    for item in items:
+        held.append(item)
+        if len(held) > 1:
+            yield held.popleft()
+    yield from held
+
+
+def downloaded(groups: Iterable[Sequence[Tensor]]) -> Iterator[list[Tensor]]:
+    """Yield the tensors of each group on the CPU. They cross the bus while the next group is computed."""
+    for downloads in one_behind([Download(tensor) for tensor in group] for group in groups):
+        yield [download.result() for download in downloads]
+
+
+@functools.cache
+def _stream(device: torch.device, direction: str) -> torch.cuda.Stream:
+    return torch.cuda.Stream(device)  # type: ignore[no-untyped-call]
+
+
+def delivered(
+    restored: Iterator[Tensor], moved: Moved, report: Callable[[int], object] | None = None
+) -> Iterator[Tensor]:
+    """Return the restored frames on the device that the frames came from."""
+
+    def deliver(frame: Tensor) -> Tensor:
+        if report:
+            report(1)
+        return frame.to(moved.home)
+
+    return map(deliver, restored)  # a generator would hold the last frame
+
+
+def delivered_aside(restored: Iterator[Tensor], moved: Moved) -> Iterator[Tensor]:
+    """Like ``delivered``, but a frame goes from a GPU to the host while the next one is computed."""
+    for first in restored:  # only now it is known where the frames came from
+        frames = itertools.chain([first], restored)
+        if first.is_cuda and moved.home.type == "cpu":
+            yield from (frame for [frame] in downloaded(zip(frames)))
+        else:
+            yield from delivered(frames, moved)

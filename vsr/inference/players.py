@@ -15,8 +15,7 @@ import torch.nn.functional as F
 from torch import Tensor, nn
 
 from vsr.inference.descriptor import RunMode, describe_network
-from vsr.inference.export import Exported, write_onnx
-from vsr.inference.export_checks import UntraceableError
+from vsr.inference.export import Exported, UntraceableError, write_onnx
 from vsr.inference.export_forms import CHECKED, Form, FreeForm
 from vsr.inference.inputs import evaluating, frames_first
 from vsr.interfaces import Chunk, RecurrentNetwork, outputs_of, spec_of

@@ -12,7 +12,7 @@ import torch
 from torch import Tensor, nn
 
 from vsr.inference.complexity import macs_per_pixel
-from vsr.inference.extras import Inputs
+from vsr.inference.extra_inputs import Inputs
 from vsr.inference.fast import Fast
 from vsr.inference.inputs import evaluating, explain_channels, frames_first
 from vsr.inference.settings import AnyNetwork, Precision, Settings, computing, fast_precision

@@ -8,9 +8,9 @@ import numpy as np
 import torch
 from torch import Tensor
 
+from vsr.inference.chunks import OnFrames
 from vsr.inference.descriptor import NetworkDescriptor
 from vsr.inference.inputs import describe
-from vsr.inference.recurrent import OnFrames
 from vsr.inference.runner import FrameSource, Runner
 from vsr.inference.settings import AHEAD, BEHIND, AnyNetwork, Precision, Settings, Tiling, speed_settings
 from vsr.interfaces import Array

@@ -14,27 +14,37 @@ from typing import Any, Protocol, cast
 import torch
 from torch import Tensor
 
-from vsr.inference.bus import downloaded
-from vsr.inference.chunks import Cut, cut_clip, even_borders, overlapping, separately, windows
-from vsr.inference.descriptor import NetworkDescriptor, RunMode, describe_network
-from vsr.inference.estimate import TrialResult
-from vsr.inference.extras import Inputs, extras_between, with_extras
-from vsr.inference.fast import Fast
-from vsr.inference.inputs import Moved, arguments_of, check_restores, device_of
-from vsr.inference.plan import Planner
-from vsr.inference.prepared import PreparedNetwork, on_device, work_per_pixel
-from vsr.inference.recurrent import (
+from vsr.inference import exact
+from vsr.inference.chunks import (
     ChunkProgress,
-    LoopRunner,
+    Cut,
     OnFrames,
+    SegmentCutter,
     States,
     bytes_of,
+    cut_clip,
+    even_borders,
     forward_states,
+    overlapping,
+    separately,
+    windows,
+)
+from vsr.inference.descriptor import NetworkDescriptor, RunMode, describe_network
+from vsr.inference.extra_inputs import Inputs, extras_between, with_extras
+from vsr.inference.fast import Fast
+from vsr.inference.inputs import Moved, check_restores, delivered, delivered_aside, device_of
+from vsr.inference.plan import Planner, TrialResult
+from vsr.inference.prepared import PreparedNetwork, on_device, work_per_pixel
+from vsr.inference.recurrent import (
+    AFRESH,
+    LoopRunner,
+    RunawayError,
+    RunawayWatch,
+    Warned,
     log_stabilizing,
     stabilized,
     stronger_fades,
 )
-from vsr.inference.runaway import AFRESH, RunawayError, RunawayWatch, Warned
 from vsr.inference.settings import AnyNetwork, Precision, Settings
 from vsr.inference.shortcuts import FeatureCache
 from vsr.inference.tiles import select_output
@@ -45,8 +55,6 @@ from vsr.ops import library
 from vsr.utils.frame_indices import shortest_clip
 from vsr.utils.memory import empty_cache
 
-CHUNK = 60  # frames of a segment at a time, with the context frames
-FEWEST = 2  # restored frames of the shortest chunk
 SHORT = 15  # frames of BasicVSR's training clips; clips up to this length need no stabilisation
 
 Batch = tuple[Inputs, Sequence[Hashable] | None]  # with the keys of a ``FeatureCache``
@@ -117,7 +125,7 @@ class Runner:
             watched: Warn if the result of a clip runs away. That waits for a GPU, which a training step must not do.
         """
         extras = extras or {}
-        self._check_extras(extras)
+        self.descriptor.check_extras(extras, self.network)
         inputs = Inputs.of_batch(x, extras, self.spec.scale)
         self._announce(inputs, frames=len(x) * (x.shape[1] if self.temporal == "clip" else 1))
         if self._fast:
@@ -152,7 +160,7 @@ class Runner:
             count = len(frames)
         if self._fast:
             self._fast.begin(count)
-        deliver = _downloaded if self._fast and count != 1 else _delivered
+        deliver = delivered_aside if self._fast and count != 1 else delivered
         inputs = map(partial(self._announce, times=count or 1), with_extras(moved, extras, self.spec, count))
         if self.temporal != "clip":
             return deliver(self._restore_each(inputs), moved)
@@ -199,27 +207,24 @@ class Runner:
         if takes_clips and settings.exact:
             assert states is not None, "exact needs a folder"
             return self._restore_exactly(clip, extras, range(first, stop), Path(states), watch, report)
-        if min(settings.ahead, settings.behind, settings.chunk) < 0 or 0 < settings.chunk <= self._context:
-            raise ValueError(
-                f"chunk: expected more frames than the {self._context} context frames, got chunk {settings.chunk}, "
-                f"ahead {settings.ahead} and behind {settings.behind}. Use longer chunks, or fewer context frames."
-            )
+        loop_context = self._loop.loop.context if self._loop else None
+        cutter = SegmentCutter(settings, self._planner, loop_context)
         if first == stop:
             return iter(())
 
         if takes_clips:
             moved, inputs = self._read(clip, extras, max(0, first - settings.behind), min(total, stop + settings.ahead))
-            cuts = self._planned_cuts(inputs, first, stop, total)
+            cuts = cutter.cuts(inputs, range(first, stop), total, self.descriptor)
             fades = stronger_fades(self._on_device)
             if watch and not fades and self._loop is None:
-                return _delivered(self._restore_shortening(cuts, watch, report), moved)
-            return _delivered(self._restore_chunks(cuts, watch, first, report, fades), moved)
+                return delivered(self._restore_shortening(cuts, watch, report), moved)
+            return delivered(self._restore_chunks(cuts, watch, first, report, fades), moved)
 
         half = self.num_frame // 2
         start = max(0, min(first - half, total - self.num_frame))  # windows at the clip's ends need all frames there
         end = min(total, max(stop + half, self.num_frame))
         moved, inputs = self._read(clip, extras, start, end)
-        return _delivered(self._restore_each(inputs, first, start, stop - first), moved, report)
+        return delivered(self._restore_each(inputs, first, start, stop - first), moved, report)
 
     # ---------------------------------------------------------------- calls of the network
 
@@ -301,43 +306,6 @@ class Runner:
         )
 
     # ---------------------------------------------------------------- clips
-
-    @property
-    def _context(self) -> int:
-        """The frames of a segment's chunk that are not restored. A loop has states instead of earlier frames."""
-        return self.settings.ahead if self._loop else self.settings.ahead + self.settings.behind
-
-    def _planned_cuts(self, frames: Iterator[Inputs], first: int, stop: int, total: int) -> Iterator[Cut[Inputs]]:
-        """Cut a segment into chunks as long as the memory allows; ``frames`` begin ``behind`` frames before it."""
-        settings = self.settings
-        start = max(0, first - settings.behind)
-        first_frame = next(frames)
-        frames = itertools.chain([first_frame], frames)
-        length = self._restored_per_chunk(first_frame, stop - start, total)
-        if self._loop is None:
-            borders = even_borders(first, stop, length)
-            yield from cut_clip(frames, borders, ahead=settings.ahead, behind=settings.behind, start=start)
-            return
-        if start < first and self.descriptor.warms_up_forward_only:  # that needs no later frames
-            warming = itertools.islice(frames, first - start)
-            yield from cut_clip(warming, even_borders(start, first, length), ahead=0, behind=0, start=start)
-            start = first
-        borders = even_borders(start, stop, length)
-        yield from cut_clip(frames, borders, ahead=settings.ahead, behind=self._loop.loop.context, start=start)
-
-    def _restored_per_chunk(self, frame: Inputs, to_run: int, total: int) -> int:
-        """Plan for the memory; return how many of the ``to_run`` frames of a segment a chunk may restore."""
-        settings = self.settings
-        context = self._context
-        limit = settings.chunk or max(CHUNK, 2 * context)
-        longest = min(limit, total + context)
-        shortest = longest if settings.chunk else min(longest, context + FEWEST)
-        lengths = range(longest, shortest - 1, -1)
-        fitting = self._planner.fit(frame.as_batch().as_batch(), lengths, context, loops=self._loop is not None)
-        has_several_chunks = to_run > limit - settings.ahead
-        if self._loop and not settings.chunk and has_several_chunks:
-            limit -= settings.ahead // 5  # context frames need memory that a clip in one chunk does not need
-        return min(limit, fitting) - context
 
     def _restore_chunks(
         self,
@@ -432,8 +400,6 @@ class Runner:
         watch: RunawayWatch | None,
         report: OnFrames | None,
     ) -> Iterator[Tensor]:
-        from vsr.inference import exact
-
         runner = exact.exact_runner(self._loop, self.network)
         if self.settings.chunk < 0:
             raise ValueError(f"chunk: expected a number of frames, or 0, got {self.settings.chunk}.")
@@ -453,14 +419,14 @@ class Runner:
             borders = exact.Borders(runner, read, frame, len(clip), length, folder, watch)
             return borders.restore(segment.start + done, segment.stop, report)
 
-        return _delivered(self._planner.retrying(attempt, as_clip.lq), moved)
+        return delivered(runner.retrying(attempt, as_clip.lq), moved)
 
     # ---------------------------------------------------------------- shared
 
     def _start(self, extras: Extras, *, stabilize: bool) -> None:
         """Check the network and the settings for a stream or a segment, and choose the form that runs."""
         check_restores(self.network, extras)
-        self._check_extras(extras)
+        self.descriptor.check_extras(extras, self.network)
         shortest_clip(self.num_frame, self.settings.padding)  # checks both
         self._use(stabilize=stabilize)
 
@@ -505,21 +471,6 @@ class Runner:
     def _uncompiled(self) -> contextlib.AbstractContextManager[Any]:
         return torch.compiler.set_stance("force_eager") if self.settings.compile else contextlib.nullcontext()
 
-    def _check_extras(self, extras: Extras) -> None:
-        name = type(self.descriptor.network).__name__
-        for required in self.descriptor.required_extras:
-            if required not in extras:
-                raise ValueError(
-                    f"{required}: expected this extra input for {name}, got none. Pass it in Python, as in "
-                    f"vsr.restore(network, frames, {required}=...), or give the network's argument a default."
-                )
-        for given in extras:
-            if given not in self.spec.extra_inputs and given not in arguments_of(self.network):
-                raise TypeError(
-                    f"unexpected keyword argument '{given}': it is no option, and not among the extra_inputs of "
-                    f"{name}, {self.spec.extra_inputs}."
-                )
-
     def _read(self, clip: FrameSource, extras: Extras, first: int, stop: int) -> tuple[Moved, Iterator[Inputs]]:
         """Return frames of a clip, and the same with their extra inputs; only one of the two may be iterated."""
         moved = self._moved(clip.read(first, stop))
@@ -557,24 +508,3 @@ class Runner:
     def _output_bytes(self, returned: Any) -> int:
         output = select_output(returned, self.settings.output)
         return output.numel() * max(4, output.element_size())  # parts are summed in float32 at least
-
-
-def _delivered(restored: Iterator[Tensor], moved: Moved, report: OnFrames | None = None) -> Iterator[Tensor]:
-    """Return the restored frames on the device that the frames came from."""
-
-    def deliver(frame: Tensor) -> Tensor:
-        if report:
-            report(1)
-        return frame.to(moved.home)
-
-    return map(deliver, restored)  # a generator would hold the last frame
-
-
-def _downloaded(restored: Iterator[Tensor], moved: Moved) -> Iterator[Tensor]:
-    """Like ``_delivered``, but a frame goes from a GPU to the host while the next one is computed."""
-    for first in restored:  # only now it is known where the frames came from
-        frames = itertools.chain([first], restored)
-        if first.is_cuda and moved.home.type == "cpu":
-            yield from (frame for [frame] in downloaded(zip(frames)))
-        else:
-            yield from _delivered(frames, moved)

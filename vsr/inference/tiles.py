@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 import torch
 from torch import Tensor
 
-from vsr.inference.extras import Inputs
+from vsr.inference.extra_inputs import Inputs
 from vsr.inference.inputs import upload
 from vsr.inference.settings import Tiling
 from vsr.interfaces import NetworkSpec, outputs_of

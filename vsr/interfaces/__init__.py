@@ -20,6 +20,7 @@ import numpy.typing as npt
 
 from vsr.interfaces.network_spec import NetworkSpec as NetworkSpec
 from vsr.interfaces.network_spec import Temporal as Temporal
+from vsr.interfaces.network_spec import name_of as name_of
 from vsr.interfaces.network_spec import spec_of as spec_of
 
 if TYPE_CHECKING:
@@ -233,12 +234,6 @@ def as_metric(thing: Any) -> Metric:
     adapted = with_defaults(metric, Metric)
     adapted.measure = measure  # type: ignore[method-assign]
     return adapted
-
-
-def name_of(thing: Any) -> str:
-    """Return the name of a function, also of one whose options are set, or of the class of an object."""
-    function = getattr(thing, "func", thing)  # of functools.partial
-    return getattr(function, "__name__", type(thing).__name__)
 
 
 class _View:

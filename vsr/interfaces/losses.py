@@ -5,7 +5,7 @@ from typing import Any
 
 from torch import Tensor, nn
 
-from vsr.interfaces import name_of
+from vsr.interfaces.network_spec import name_of
 
 
 class Loss(nn.Module):

@@ -120,3 +120,9 @@ def _positive_integer(value: Any) -> int | None:
     if isinstance(value, Real) and float(value) >= 1 and float(value).is_integer():
         return int(float(value))
     return None
+
+
+def name_of(thing: Any) -> str:
+    """Return the name of a function, also of one whose options are set, or of the class of an object."""
+    function = getattr(thing, "func", thing)  # of functools.partial
+    return getattr(function, "__name__", type(thing).__name__)

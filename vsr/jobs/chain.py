@@ -22,9 +22,8 @@ from torch.nn import functional as F
 
 from vsr.data.grey import luma
 from vsr.inference import AnyNetwork, FrameSource, NetworkDescriptor, Runner, Settings, Tiling
-from vsr.inference.bus import downloaded, upload_aside
-from vsr.inference.inputs import upload
-from vsr.inference.recurrent import OnFrames
+from vsr.inference.chunks import OnFrames
+from vsr.inference.inputs import downloaded, upload, upload_aside
 from vsr.interfaces import Array
 from vsr.interfaces.network_io import Extras
 from vsr.jobs.feed import Extra, Feed, Trial

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import torch
 
-from vsr.ops import build, library, library_cache
+from vsr.ops import build, library
 from vsr.ops.build import BuildError, Recipe
 from vsr.utils.files import cache_root
 
@@ -54,19 +54,19 @@ def _build(recipe: Recipe, output: Path | None, force: bool) -> str:
     """
     packaged = library.PACKAGED / recipe.file_name
     if output is None and packaged.is_file():
-        if not force and not library_cache.refusal(packaged, recipe):
+        if not force and not library.refusal(packaged, recipe):
             return f"already there: {packaged} (--force compiles it again)"
         output = library.PACKAGED if os.access(library.PACKAGED, os.W_OK) else None
     compiler = build.find_compiler(recipe.kind, recipe.torch)
-    folder = output or library_cache.cache_folder(cache_root() / "ops", recipe, compiler)
+    folder = output or library.cache_folder(cache_root() / "ops", recipe, compiler)
     made = folder / recipe.file_name
-    if output is None and not force and not library_cache.refusal(made, recipe):
+    if output is None and not force and not library.refusal(made, recipe):
         return f"already there: {made} (--force compiles it again)"
     start = time.monotonic()
     print(f"{recipe.kind}: compiling {len(recipe.units)} files with {compiler.version} ...", flush=True)
     if output is None:
         log = folder.with_name(f"{folder.name}.log")
-        library_cache.built(cache_root() / "ops", recipe, compiler, force=force)
+        library.built(cache_root() / "ops", recipe, compiler, force=force)
     else:
         log = folder / f"vsr_{recipe.kind}.log"
         folder.mkdir(parents=True, exist_ok=True)

@@ -21,7 +21,7 @@ from torch import Tensor, nn
 from torch.nn.utils.parametrize import is_parametrized
 
 from vsr.interfaces import Network
-from vsr.ops import comparison, conv3d, replaceable, winograd
+from vsr.ops import comparison, replaceable, winograd
 from vsr.ops.replaceable import is_hooked as is_hooked
 from vsr.ops.replaceable import is_plain as is_plain
 from vsr.ops.replaceable import written_class
@@ -61,7 +61,7 @@ def accelerate_modules(modules: Sequence[nn.Module]) -> None:
                 if isinstance(layer, winograd.Conv2d):
                     vars(layer)["channels_last"] = True
                 elif type(layer) is nn.Conv3d:
-                    layer.__class__ = conv3d.Conv3d
+                    layer.__class__ = winograd.Conv3d
 
 
 @dataclass(frozen=True)

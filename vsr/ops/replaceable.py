@@ -1,4 +1,4 @@
-"""Decides whether other code may compute in place of a layer or of PyTorch's operators, without anyone noticing."""
+"""Check whether a fast path may replace a layer or an operator: no hook, patch or tracer must depend on the call."""
 
 from types import FunctionType
 

@@ -1,7 +1,8 @@
 """Convolutions for float32 on the CPU with a quarter of the multiplications, by Winograd's minimal filtering.
 
 Results are as exact as those of ``F.conv2d``, and differ from them by rounding. The Python bodies define the ops; the
-compiled library registers the kernels. ``usable`` returns whether these are the faster way.
+compiled library registers the kernels. ``usable`` returns whether these are the faster way. ``Conv2d`` and
+``Conv3d`` are the layers that call them.
 """
 
 import functools
@@ -20,6 +21,8 @@ LEAST_PIXELS = 256  # per image, so that its result does not depend on the batch
 LEAST_CHANNELS = 48  # in and out, if both change their memory format for the kernel; below, that costs more
 SIDES = (3, 5, 7)  # of the kernels of layers
 _OF_PYTORCH = torch_private.methods_of_convolution(nn.Conv2d)  # to detect a patch
+
+_OF_PYTORCH_3D = torch_private.methods_of_convolution(nn.Conv3d)  # to detect a patch
 
 
 def usable(x: Tensor, weight: Tensor) -> bool:
@@ -242,3 +245,56 @@ def _weight_gradients(ctx: Any, grad: Tensor) -> tuple[Tensor | None, ...]:
 
 
 weight_gradient_op.register_autograd(_weight_gradients, setup_context=_weight_context)
+
+
+class Conv3d(nn.Conv3d):
+    """``nn.Conv3d`` by 2D convolutions: for a clip of one frame, or a 3x3x3 kernel on a CPU. They return channels last.
+
+    ``accelerate`` gives this class to the 3D convolutions within a module that has ``channels_last = True``.
+    """
+
+    def forward(self, input: Tensor) -> Tensor:
+        if input.dim() != 5 or not self._is_as_in_pytorch():
+            return super().forward(input)
+        if input.shape[2] == self.weight.shape[2] == 1 and self.padding[0] == 0:
+            images = self._one_frame(input.squeeze(2))
+            n, c, h, w = images.shape
+            # After ``unsqueeze``, an activation in place would cost two copies in the backward pass.
+            clips: Tensor = torch_private.unsafe_view(images, (n, c, 1, h, w))
+            return clips
+        if keeps_size(self, 3, 3, 3) and usable(input[:, :, 0], self.weight):
+            return self._frame_by_frame(input)
+        return super().forward(input)
+
+    def _is_as_in_pytorch(self) -> bool:
+        is_patched = "_conv_forward" in vars(self) or torch_private.methods_of_convolution(nn.Conv3d) != _OF_PYTORCH_3D
+        return self.padding_mode == "zeros" and type(self) is Conv3d and not is_patched
+
+    def _one_frame(self, images: Tensor) -> Tensor:
+        weight = self.weight.squeeze(2)
+        if usable(images, self.weight) and keeps_size(self, 1, 3, 3):
+            return conv2d(images, weight, self.bias)
+        return F.conv2d(images, weight, self.bias, self.stride[1:], self.padding[1:], self.dilation[1:], self.groups)
+
+    def _frame_by_frame(self, clip: Tensor) -> Tensor:
+        """Add up the 2D convolutions of each frame and its two neighbours."""
+        frames = [frame.contiguous(memory_format=torch.channels_last) for frame in clip.unbind(2)]
+        before, own, after = self.weight.unbind(2)
+        outputs = []
+        for i, frame in enumerate(frames):
+            out = conv2d(frame, own, self.bias)
+            for j, weight in ((i - 1, before), (i + 1, after)):
+                if 0 <= j < len(frames):
+                    out = conv2d(frames[j], weight, None, add=out)
+            outputs.append(out.permute(0, 2, 3, 1))
+        return torch.stack(outputs, 1).permute(0, 4, 1, 2, 3)
+
+
+def keeps_size(conv: nn.Conv3d, *sides: int) -> bool:
+    """Whether a 3D convolution has a kernel of these sides, and no other setting than zeros that keep the size."""
+    return (
+        conv.weight.shape[2:] == sides
+        and conv.padding == tuple(side // 2 for side in sides)
+        and conv.stride == conv.dilation == (1, 1, 1)
+        and (conv.padding_mode, conv.groups) == ("zeros", 1)
+    )

@@ -26,7 +26,6 @@ from vsr.ops import (
     deform_conv,
     gate,
     library,
-    library_cache,
     naf_block,
     window_attention,
     winograd,
@@ -282,7 +281,7 @@ def gpu_kernels() -> str:
     theirs = " ".join(torch.cuda.get_arch_list()) or "none"
     if torch.cuda.is_available() and os.environ.get("VSR_OPS") != "off":
         state = library.find("cuda")
-        ours = " ".join(library_cache.architectures_of(state.library)) if state.library else f"none: {state.cause}"
+        ours = " ".join(library.architectures_of(state.library)) if state.library else f"none: {state.cause}"
     else:
         try:
             ours = f"none loaded; would be compiled for {' '.join(build.gpu_architectures(build.present_gpus()))}"

@@ -11,9 +11,9 @@ from vsr.archs import fmanet, fmanet_blocks
 from vsr.archs.fast.tiles import needs_tiles, tiled
 from vsr.archs.fmanet_blocks import RDB, RRDB, DenseLayer, per_frame
 from vsr.ops.comparison import noise
-from vsr.ops.conv3d import Conv3d, keeps_size
 from vsr.ops.fast_paths import Example, is_conv, is_plain, replaces, small_images
 from vsr.ops.recompute import may_recompute_on_cpu, recomputed_on_cpu
+from vsr.ops.winograd import Conv3d, keeps_size
 
 TILE = 96  # largest side in pixels on a CPU
 

@@ -12,7 +12,7 @@ from torch import Tensor
 from torch.nn import functional as F
 
 from vsr.inference import AnyNetwork, Precision, Runner, Tiling, check_restores
-from vsr.inference.extras import extras_between
+from vsr.inference.extra_inputs import extras_between
 from vsr.interfaces import name_of
 from vsr.jobs.chain import FLOAT_BITS, Chain, resize
 from vsr.jobs.feed import Feed

@@ -9,8 +9,8 @@ from torch import nn
 from vsr.config import Options, TrainOptions
 from vsr.ops.build import BuildError, find_compiler
 from vsr.ops.compiling import WITHOUT_GRAPHS
+from vsr.ops.graph_rules import unknown_module
 from vsr.ops.replaceable import written_class
-from vsr.ops.replayable import unknown_module
 from vsr.utils.precision import half_precision
 from vsr.weights.model_class import class_named
 

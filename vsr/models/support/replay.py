@@ -13,7 +13,7 @@ from torch import Tensor, nn
 from torch.optim import Optimizer
 
 from vsr.models.support import average, criteria, gradients
-from vsr.ops.replayable import advice, is_released, obstacle_in, says_so
+from vsr.ops.graph_rules import advice, is_released, obstacle_in, says_so
 from vsr.utils.cuda_graphs import Graphs, is_capturing
 from vsr.utils.source_files import is_users
 from vsr.utils.torch_private import foreach_copy_, tree_leaves

@@ -1,7 +1,8 @@
-"""Which code a CUDA graph may replay, in training and in restoring.
+"""Decide which code a CUDA graph may replay, in training and in inference.
 
-A replay runs no Python, and no trial can find an ``if step > 50000``. So code is replayed only if it is vsr's own,
-unedited; or if its class itself says ``replayable = True``, which also vouches for the modules within.
+A replay runs no Python, so it would skip a line such as ``if step > 50000``, and a short trial would not notice. So
+only vsr's own, unedited code is replayed, and classes that state ``replayable = True``. That attribute also covers the
+modules within the class.
 """
 
 import functools
