@@ -200,7 +200,7 @@ class Fast:
         return None
 
     def _try(self, inputs: Inputs, trial: Trial) -> str | None:
-        """Take the first half precision whose result agrees with that of float32; else return why there is none."""
+        """Use the first half precision whose result agrees with float32. If none does, return the reason."""
         self.half = None
         part = _richest_part(inputs, self._spec)
         if part is None:
@@ -235,7 +235,7 @@ class Fast:
             self.half, self.replays = taken
 
     def free_graphs(self) -> bool:
-        """Give up the graphs for want of memory; return whether they held any."""
+        """Free the graphs because memory has run out; return whether they held any memory."""
         if self.replays is None or not self.replays.graphs.holds_memory:
             return False
         self.replays.graphs.give_up("the memory does not suffice for one")
@@ -244,7 +244,7 @@ class Fast:
     def without_overflow(
         self, attempt: Callable[[int], Iterator[Tensor]], states: States | None = None
     ) -> Iterator[Tensor]:
-        """Yield the frames of an attempt; from an overflow on, those of another one without half precision.
+        """Yield restored frames. After an overflow, restore the remaining ones without half precision.
 
         Args:
             attempt: Gets the number of frames that are done, and yields the others.

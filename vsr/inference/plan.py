@@ -31,14 +31,14 @@ SIMILAR = 1.25  # a trial with up to this many times the pixels of another one s
 
 CPU = torch.device("cpu")
 SHARE = 0.7  # usable share of a CPU's free memory: operators also need scratch memory, which is not measured
-GPU_SHARE = 0.85  # there it is measured, and running out is no disaster
+GPU_SHARE = 0.85  # of a GPU's: its scratch memory is measured, and a failed attempt is repeated
 MOST_PER_PIXEL = 50_000  # bytes, above the need of known networks: with that much room nothing is measured
 MOST_PER_FURTHER_FRAME = 2_000  # bytes per pixel
 LEAST = 64  # pixels: a smaller tile would be mostly overlap. Also the side of the frames that are measured first
 TILE_COUNTS = (*range(1, 9), 12, 16, 24, 32, 48, 64, 96, 128)  # along a side
 MARGIN = 64  # pixels that count as work around each tile, so that fewer tiles win
 OFFLOAD = 1.1  # work with features that wait in CPU memory, relative to that without
-BORDER = 20  # frames of work that a border between chunks counts as if there are no context frames
+BORDER = 20  # without context frames, a border between chunks counts as the work of so many frames
 
 _ADVICE = {
     "tile": "Use a smaller chunk, precision='{half}', no self_ensemble, or a device with more memory.",
@@ -190,7 +190,7 @@ class MemoryEstimate:
         return sum(tensor.numel() * tensor.element_size() for tensor in tensors) / frames
 
     def _working_at_most(self, size: tuple[int, int]) -> float:
-        """Each trial gives an upper limit, as if all that it took grew with the pixels."""
+        """Return an upper limit, which assumes that all memory of a trial grows with the number of pixels."""
         pixels = math.prod(size)
         return min(peak * max(1, pixels / math.prod(measured)) for measured, peak in self._peaks.items())
 

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from operator import itemgetter
 from pathlib import Path
-from typing import Protocol
+from typing import Protocol, TypeVar
 
 import numpy as np
 import torch
@@ -37,8 +37,9 @@ from vsr.utils.background import working_ahead
 from vsr.utils.levels import check_finite, extremes_sum, in_unit_range, packed_levels
 
 log = logging.getLogger(__name__)
-
 CHANNELS = ("red", "green", "blue")
+
+Item = TypeVar("Item")
 
 AHEAD = 8  # maximum number of frames queued for restoring or writing
 FLOAT_BITS = 32  # of a sink that takes frames with any bands, not rounded
@@ -148,7 +149,7 @@ class Chain:
 
     @property
     def context(self) -> int:
-        """The most frames before or after a segment that its result depends on, without ``exact``."""
+        """How many frames before and after a segment affect its result at most, unless ``exact`` is set."""
         around = max(self.settings.ahead, self.settings.behind)
         return sum(max(around, network.spec.num_frame or 0) for network in self.networks)
 
@@ -225,7 +226,7 @@ class Chain:
                 check_finite(its_extremes, f"frame {number + 1} of the result")
                 yield picture if bits == FLOAT_BITS else picture.view(f"uint{bits}")
 
-        return last.meter.timed(checked())
+        return _timed(checked(), last.meter)
 
     def _fitting_runner(self, runner: Runner, source: Frames | SomeFrames, segment: range) -> "Runner | GreyRunner":
         """Return a runner that takes the frames of a segment, even if they are RGB and its network is grey."""
@@ -280,7 +281,7 @@ class GreyRunner:
             restored = runner.segment(grey, first, stop, states=states, report=report, extras=extras)
             return (frame.expand(3, -1, -1) for frame in restored)
 
-        # With exact, each runner passes through the whole clip before the next one starts: no memory could hold it.
+        # With exact, each runner reads the whole clip before the next starts: shared frames would fill the memory.
         if not (runner.settings.exact and runner.temporal == "clip"):
             clip = _SharedClip(clip)
         planes = []
@@ -342,7 +343,7 @@ class _SharedClip:
 
 @dataclass
 class _Restored:
-    """The frames of a clip after a network, restored whenever they are read."""
+    """A clip as one network restores it. The network runs whenever frames are read."""
 
     runner: Runner | GreyRunner
     clip: FrameSource
@@ -360,7 +361,7 @@ class _Restored:
     def read(self, first: int, stop: int) -> Iterator[Tensor]:
         """Yield frames for the next network."""
         frames = self.restore(range(first, stop))
-        return self.meter.timed(frame if self.unbounded else frame.clamp(0, 1) for frame in frames)
+        return _timed((frame if self.unbounded else frame.clamp(0, 1) for frame in frames), self.meter)
 
     def restore(self, segment: range) -> Iterator[Tensor]:
         """Yield frames in float32, not clamped."""
@@ -443,6 +444,15 @@ class _Tensors:
             return upload_aside(to_frame(picture), self._device)
         signed = upload_aside(to_frame(picture.view(np.int16)), self._device)  # torch has few operators for uint16
         return (signed.int() & 0xFFFF) / 0xFFFF
+
+
+def _timed(items: Iterator[Item], meter: Meter) -> Iterator[Item]:
+    """Yield the items. The meter runs while one is computed, and not while the caller uses it."""
+    meter.resume()
+    for item in items:
+        meter.pause()
+        yield item
+        meter.resume()
 
 
 def _has_no_colour(picture: Array) -> bool:

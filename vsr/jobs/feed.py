@@ -1,4 +1,4 @@
-"""What the networks of a job get of one source besides its frames, and trial runs with that."""
+"""The size, bands and extra inputs of one source (``Feed``), and a test run that finds the scale (``Trial``)."""
 
 import dataclasses
 import itertools

@@ -4,10 +4,10 @@ import logging
 import shutil
 import time
 from collections import deque
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from vsr.media.pictures import Picture
 from vsr.processes import dist
@@ -19,8 +19,6 @@ log = logging.getLogger(__name__)
 FRAMES = 24  # measuring ends after so many frames,
 SECONDS = 10.0  # or after this time
 SAMPLE = 8  # frames that are encoded to measure their size
-
-Item = TypeVar("Item")
 
 
 class Space(NamedTuple):
@@ -136,9 +134,8 @@ class Meter:
         if not self._first.frames:
             self._first = self._last
 
-    def timed(self, items: Iterator[Item]) -> Iterator[Item]:
+    def resume(self) -> None:
         self._since = time.perf_counter()
-        for item in items:
-            self.seconds += time.perf_counter() - self._since
-            yield item
-            self._since = time.perf_counter()
+
+    def pause(self) -> None:
+        self.seconds += time.perf_counter() - self._since

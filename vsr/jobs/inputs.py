@@ -119,7 +119,7 @@ class Found:
         return lengthened(source, f"{ADDED}{suffix}")
 
     def check_output(self, output: Path) -> None:
-        """Raise ValueError if the output has the name of a file that vsr cannot write, or not from these inputs."""
+        """Raise ValueError if vsr cannot write the output's format, or cannot make it from these inputs."""
         suffix = output.suffix.lower()
         if is_pipe(output):
             return
@@ -311,7 +311,7 @@ class Inputs:
     def _add_folder(self, found: Found, folder: Path, output: "_Output", *, as_clips: bool) -> None:
         """Add the videos below a folder, and its pictures as photos or as clips."""
         for listing in self._listings(folder, self._files):
-            # A picture beside stacks is no frame, but such as their projection.
+            # A single picture beside stacks is no frame. It may be their projection, for example.
             has_stacks = any(video.suffix.lower() in ARRAY_SUFFIXES for video in listing.videos)
             if as_clips and not has_stacks and not all(map(self._moves, listing.pictures)):
                 gifs = listing.gifs
@@ -393,7 +393,7 @@ class _Output:
         self.skipped: list[Path] = []
 
     def without_results(self, named: list[Path]) -> list[Path]:
-        """Return the paths except the output and its results, which a pattern has matched; in place, all of them."""
+        """Drop the output and its results from the matches of a pattern. A job in place keeps them."""
         if all(map(self._contains, named)):
             return named
         return self._without(named, lambda path: self._contains(path) and self._is_result(path))

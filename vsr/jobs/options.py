@@ -53,7 +53,7 @@ class Size:
 
     @property
     def pixel_aspect(self) -> Fraction | None:
-        """That of the result: 1 if a side is given; None: that of the source."""
+        """The pixel aspect ratio of the result: 1 if a side is given. None keeps that of the source."""
         return Fraction(1) if self.height or self.width else None
 
     def of_result(

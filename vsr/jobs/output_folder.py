@@ -42,7 +42,7 @@ class StoredOrigin(TypedDict):
     """A source in a record."""
 
     path: str  # from the folder of the record
-    version: str  # while it is the same, the content need not be read
+    version: str  # from the dates and sizes of its files; only if it differs is the content read again
     sha256: str
 
 
@@ -80,7 +80,7 @@ class Origin:
         return self._read_version() != self._version and self._read_sha256() != self._sha256
 
     def check_unchanged(self) -> None:
-        """Raise ValueError if a result would consist of two contents of this source."""
+        """Raise ValueError if the source was edited during the job: the result would mix two versions."""
         if self.changed():
             raise ValueError(
                 f"{self.path}: expected the same content until the end of the job, got another. Start again."
@@ -106,7 +106,7 @@ class Origin:
 class InputFiles:
     """Contains the ``file_id`` of each file that a job reads: of these files, and of the frames in these folders.
 
-    They are looked up when the name of a result is first found taken, which is before anything is replaced.
+    The ids are read only when the name of a result is already taken. That happens before any file is replaced.
     """
 
     def __init__(self, paths: Iterable[Path]) -> None:
@@ -369,7 +369,7 @@ class ResultFolder:
         append_line(self.folder, {"file": "", "job": command, "weights": None})
 
     def _admit(self, name: str, sources: Sequence[Path], status: os.stat_result, digest: str) -> None:
-        """Record a file: without a record it is the user's."""
+        """Add a file to the record. vsr takes any file without an entry for one of the user's."""
         origins = [self.origin(source).stored() for source in sources]
         networks = self._record_networks()
         entry = Entry(status.st_size, self.job_hash.value, status.st_mtime_ns, digest, origins, networks)
@@ -386,7 +386,7 @@ class ResultFolder:
         return record.digest
 
     def _foreign(self, name: str, origins: Sequence[Origin], *, of_any_job: bool = False) -> str:
-        """Describe an existing file if it is not an untouched result that this job replaces; else return ''."""
+        """Describe an existing file that this job may not replace; return '' if it may."""
         if (self.folder / name).is_symlink():
             return "a link"
         entry = self._entry(name, trust_date=False)
@@ -405,7 +405,7 @@ class ResultFolder:
         return f"{OF_EDITED_JOB}: {self._edits(entry)}" if entry.job_hash == self.job_hash.value else OF_OTHER_JOB
 
     def _is_bare(self, entry: Entry) -> bool:
-        """Return whether this job runs a model class, and the result is of a version that could not."""
+        """Return whether an earlier vsr made the result without the model class that this job runs."""
         record = self.job_hash.record
         return entry.job_hash == UNKNOWN_JOB and record is not None and record.has_model_class
 

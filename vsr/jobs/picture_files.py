@@ -155,12 +155,12 @@ class PictureFiles:
         return result_form(like, self.arrays.input_rules, self.arrays.result_rules)
 
     def file_values(self, picture: Array, like: ArrayHeader, missing: Array | None = None) -> Array:
-        """Map a result in [0, 1] to the range of GT, in the type of its input, and mark what that is ``missing``."""
+        """Map a result in [0, 1] to the range of GT and the type of its input, and mark the ``missing`` data."""
         header, rules = self.result_form(like)
         return with_no_data(from_unit_range(picture, header.dtype, rules), missing, like.marks.no_data)
 
     def keeps_values(self, name: str | Path, like: ArrayHeader) -> bool:
-        """Return whether a format holds the ``file_values`` of a result; else it shows the range as black to white."""
+        """Return whether a format can store the ``file_values``. Other formats map the range to black and white."""
         if Path(name).suffix.lower() in ARRAY_SUFFIXES:
             return True
         dtype = self.result_form(like)[0].dtype

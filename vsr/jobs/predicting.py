@@ -98,7 +98,7 @@ class Predictor:
         return text
 
     def __call__(self, frames: Sequence[Tensor], extras: Mapping[str, Any]) -> Tensor:
-        """Return the frames (n, c, h, w) after those at ``positions``, not clamped, on the device of these.
+        """Predict the next frames (n, c, h, w) from those at ``positions``: not clamped, on the input's device.
 
         Args:
             frames: (c, h, w), uint8 or floats in [0, 1].
@@ -148,7 +148,7 @@ def extra_at(entries: Sequence[Tensor], source: tuple[int, int], size: tuple[int
 
 
 def predict_frames(predictor: Predictor, frames: Any, **extras: Any) -> Any:
-    """Predict after frames in memory, as ``vsr.inference.restore`` takes them; the result has their form."""
+    """Predict the frames that follow a tensor, an array or an iterable of frames; the result has the same form."""
     if isinstance(frames, Tensor | np.ndarray) and frames.ndim != 4:
         raise ValueError(
             "frames: expected a clip, a tensor (t, c, h, w) or an array (t, h, w, c), for a network that predicts "

@@ -1,7 +1,12 @@
 """Operators that PyTorch lacks: defined in PyTorch, with optional compiled kernels for CPUs and NVIDIA GPUs.
 
-Read ``deform_conv.py`` first; ``library.py`` loads the kernels. The package may import ``processes``, ``interfaces``,
-``utils`` and ``registry``.
+- Operators: read ``deform_conv.py`` first. ``warp.py``, ``dynamic_filter.py`` and ``window_attention.py`` are others.
+- Compiled kernels: ``library.py`` finds, caches and loads them, and ``build.py`` compiles them.
+- Faster forms of a network: ``fast_paths.py`` puts them on, ``replaceable.py`` and ``comparison.py`` check that they
+  compute the same, and ``twins.py`` keeps the user's network unchanged.
+- ``graph_rules.py`` decides which code a CUDA graph may replay.
+
+The package may import ``processes``, ``interfaces``, ``utils`` and ``registry``.
 """
 
 from vsr.ops.deform_conv import modulated_deform_conv2d

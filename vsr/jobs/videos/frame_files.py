@@ -330,7 +330,7 @@ class FrameSequence:
             self._results.write(name, data, self._sources)
 
     def finish(self, segments: Sequence[range]) -> bool:
-        """Return whether all frames are there; if so, let no frames of other jobs pass for a part of the sequence."""
+        """Return whether all frames are there. If so, remove or report the frames of other jobs beside them."""
         count = segments[-1].stop
         if not self.exists(range(count)):
             return False
