@@ -1,7 +1,16 @@
 """Run any callable on tensors: padding, tiles, self-ensemble, windows, chunks, and exports.
 
-Read ``runner.py`` first. The package may import ``ops``, ``config`` and all below them, but not ``media``: it knows no
-files of pictures.
+Read ``runner.py`` first: all frames pass through its ``Runner``. ``restore.py`` has the public functions around it.
+
+- Before a run: ``settings.py``, ``descriptor.py`` (what kind of network it is), ``prepared.py`` (the twin that runs),
+  and ``plan.py`` (the chunks and tiles that fit into memory).
+- The frames: ``inputs.py`` checks and moves them, ``extra_inputs.py`` adds the network's other inputs, ``chunks.py``
+  cuts them in time, and ``tiles.py`` in space.
+- Ways to run: ``shortcuts.py`` (cached features), ``recurrent.py``, ``exact.py`` (--exact) and ``fast.py`` (--fast).
+- Facts about a network: ``complexity.py`` and ``identity.py``.
+- Exports: ``export.py``, with ``export_forms.py``; and ``players.py`` for video players.
+
+The package may import ``ops``, ``config`` and all below them, but not ``media``: it knows no files of pictures.
 """
 
 from vsr.inference.descriptor import NetworkDescriptor, RunMode, describe_network

@@ -34,7 +34,7 @@ _PHOTO_SETTINGS = ("self_ensemble", "precision", "half")
 _CLIP_SETTINGS = (*_PHOTO_SETTINGS, "padding", "chunk", "chunk_overlap", "ahead", "behind", "exact")
 _SIZE = ("outscale", "height", "width")
 _CLIP_OPTIONS = (*_SIZE, "start", "duration", "hdr", "deinterlace", "codec", "crf", "pix_fmt", "lossless", "fps")
-# Not clip: unless the values are unbounded, the result without it is the same, or an error.
+# 'clip' is missing: for bounded values, it only turns an error into a result, and changes no other result.
 _ARRAY_SETTINGS = ("bands", "range", "lq_range", "axes", "unbounded", "floats")
 _PHOTO_OPTIONS = (*_SIZE, "alpha", "quality")
 FATAL = (errno.ENOSPC, errno.EDQUOT, errno.EROFS)  # errors that would affect all other results
@@ -136,7 +136,7 @@ class RestoreJob:
 
     @property
     def leading_spec(self) -> NetworkSpec:
-        """That of the network that decides what the inputs are: one for pairs or clips, if there is one."""
+        """The spec that decides whether the inputs are pairs, clips or photos; see ``leading_spec``."""
         if self.predictor:
             return dataclasses.replace(self.predictor.spec, temporal="window", takes_photos=False)
         return leading_spec(network.spec for network in self.networks)
