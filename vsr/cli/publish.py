@@ -6,6 +6,7 @@ and to a private repository unless you add --public.
 examples:
   vsr publish experiments/edvr_l1 --licence cc-by-4.0
   vsr publish experiments/edvr_l1 shared/edvr --licence mit --weights experiments/edvr_l1/models/net_g_300000.pth
+  vsr publish experiments/my_network --licence mit --code
   vsr publish experiments/edvr_l1 --licence mit --push my_lab/edvr
 """
 
@@ -25,6 +26,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--pictures", action="store_true",
         help="also publish the report of the test, with pictures of your data, and the names of your files and clips",
+    )  # fmt: skip
+    parser.add_argument(
+        "--code", action="store_true",
+        help="also publish those of your Python files that restoring needs, as the run has stored them, and list them",
     )  # fmt: skip
     parser.add_argument("--push", metavar="OWNER/REPO", help="upload the folder to the Hugging Face Hub")
     access = parser.add_mutually_exclusive_group()
@@ -48,7 +53,7 @@ def run(given: argparse.Namespace) -> int:
     (source,) = read_runs([given.run])
     folder = Path(given.folder or Path("published", source.name))
     weights = Path(given.weights) if given.weights else None
-    publish(source, folder, licence=given.licence, weights=weights, pictures=given.pictures)
+    publish(source, folder, licence=given.licence, weights=weights, pictures=given.pictures, code=given.code)
     print(folder)
     if given.push:
         print(push(folder, given.push, private=not given.public, pictures=given.pictures))

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from vsr.utils.hub import CARD, EXAMPLE, OPTIONS, REPOSITORY, hub_library, short_reason
-from vsr.utils.names import REPORT
+from vsr.utils.names import REPORT, SOURCE
 from vsr.utils.text import and_more
 
 _IS_PUBLIC = "--push: expected a private repository, but {} is public. Name another one, or add --public."
@@ -57,8 +57,8 @@ def push(folder: Path, repository: str, *, private: bool = True, pictures: bool 
         elif is_private and not private and (earlier := set(_earlier_files(api, repository, folder, rewritten))):
             refusal = _WOULD_SHOW.format(repository, and_more(sorted(earlier)))
         else:
-            # The report of an earlier push would describe other weights.
-            api.upload_folder(repo_id=repository, folder_path=folder, commit_message=_TITLE, delete_patterns=REPORT)
+            outdated = [REPORT, f"{SOURCE}/*"]  # those of an earlier push would belong to other weights
+            api.upload_folder(repo_id=repository, folder_path=folder, commit_message=_TITLE, delete_patterns=outdated)
             if is_private and not private:
                 api.update_repo_settings(repository, private=False)
     except Exception as error:  # as in fetch_from_hub
@@ -77,7 +77,8 @@ def _earlier_files(api: Any, repository: str, folder: Path, rewritten: Collectio
     Args:
         rewritten: The files whose earlier versions show nothing more, if vsr or the Hub has written them.
     """
-    digests = {file.name: _digests(file.read_bytes()) for file in folder.iterdir() if file.is_file()}
+    files = filter(Path.is_file, folder.rglob("*"))
+    digests = {file.relative_to(folder).as_posix(): _digests(file.read_bytes()) for file in files}
     for commit in _commits(api, repository):
         for file in api.model_info(repository, revision=commit.commit_id, files_metadata=True).siblings or ():
             name = file.rfilename

@@ -3,7 +3,7 @@
 import logging
 import re
 import shlex
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from html import escape, unescape
 from pathlib import Path, PureWindowsPath
@@ -20,18 +20,19 @@ from vsr.reports.private import STAND_IN, FileNames, without_folders, without_fo
 from vsr.runs.checkpoints import checkpoint_entries, step_of, weights_digest
 from vsr.runs.folder import has_started, is_of_run
 from vsr.runs.weights.find import weights_to_hand_out
-from vsr.runs.weights.load import convert
+from vsr.runs.weights.load import convert, restorer_of
 from vsr.tools.comparing.checks import results_of
 from vsr.tools.comparing.runs import Run
+from vsr.tools.restoring_code import Code, restoring_code
 from vsr.tools.tables.markup import markdown, markdown_code
 from vsr.tools.tables.table import make_table
 from vsr.utils.files import atomic_write, temporary_beside
 from vsr.utils.hub import CARD, EXAMPLE, WEIGHTS
-from vsr.utils.names import MODELS, OPTIONS, REPORT
+from vsr.utils.names import MODELS, OPTIONS, REPORT, SOURCE
 from vsr.utils.trash import remove_tree
 from vsr.weights.files import ENTRY, read_file
 from vsr.weights.model_class import class_named, is_ported, measures_average
-from vsr.weights.trained_with import TrainedWith, stored_with
+from vsr.weights.trained_with import PARTS_FROM, Restorer, TrainedWith, stored_with
 
 log = logging.getLogger(__name__)
 
@@ -44,13 +45,15 @@ import sys
 from pathlib import Path
 
 import vsr
-
+{imports}
 outcome = vsr.restore(str(Path(__file__).parent), sys.argv[1], sys.argv[2])
 sys.exit(1 if outcome.failed else 0)
 '''
 
 
-def publish(run: Run, folder: Path, *, licence: str, weights: Path | None = None, pictures: bool = False) -> None:
+def publish(
+    run: Run, folder: Path, *, licence: str, weights: Path | None = None, pictures: bool = False, code: bool = False
+) -> None:
     """Write the folder atomically; the help of ``vsr publish`` explains the arguments.
 
     Raises:
@@ -76,8 +79,14 @@ def publish(run: Run, folder: Path, *, licence: str, weights: Path | None = None
     part.mkdir(parents=True)
     try:
         convert(source, part / WEIGHTS, options=trained)
+        restorer = restorer_of(part / WEIGHTS)
+        assert restorer is not None, "the options have named the network"
+        own_code = _write_code(part / SOURCE, run.root, step, restorer) if code else None
+        if _modules(restorer) and not code:
+            log.info("its users need your %s; --code adds the files", ", ".join(_modules(restorer)))
         names = FileNames()
-        options = shared(run.options if pictures else names.hide_in_options(run.options))
+        options = _for_receiver(run.options, restorer)
+        options = shared(options if pictures else names.hide_in_options(options))
         if not pictures:
             names.hide(source.name)
             log.info("publishing weights and totals; --pictures adds the test's report and the names of your files")
@@ -88,8 +97,9 @@ def publish(run: Run, folder: Path, *, licence: str, weights: Path | None = None
         card = model_card(
             run, options, source, licence,
             report=report is not None, results=results, step=step, folder=folder.name, names=names,
+            modules=own_code.modules if own_code else _modules(restorer), code=own_code,
         )  # fmt: skip
-        for name, text in {REPORT: report, CARD: card, EXAMPLE: _EXAMPLE}.items():
+        for name, text in {REPORT: report, CARD: card, EXAMPLE: _example(own_code)}.items():
             if text is not None:
                 with atomic_write(part / name, "w") as file:
                     file.write(text)
@@ -98,6 +108,45 @@ def publish(run: Run, folder: Path, *, licence: str, weights: Path | None = None
         part.rename(folder)
     finally:
         remove_tree(part, ignore_errors=True)
+
+
+def _modules(restorer: Restorer) -> list[str]:
+    """Return the modules that the receiver must import. A program may have imported them in place of ``imports``."""
+    modules = restorer.imports or dict.fromkeys(() if restorer.is_of_fork else restorer.own.values())
+    return [module for module in modules if module != "__main__" and not module.startswith("vsr.")]
+
+
+def _for_receiver(options: Mapping[str, Any], restorer: Restorer) -> dict[str, Any]:
+    """Return the options with all modules that restoring needs, and without the weights that an own network loads."""
+    needed = {*restorer.network, *PARTS_FROM, *(key.removeprefix("network_g.") for key in restorer.left_out)}
+    network = {key: value if key in needed else None for key, value in options["network_g"].items()}
+    imports = list(dict.fromkeys([*(options.get("imports") or ()), *_modules(restorer)]))
+    return {**options, "imports": imports, "network_g": network}
+
+
+def _write_code(folder: Path, root: Path, step: int | None, restorer: Restorer) -> Code | None:
+    """Write and list the files that restoring needs; None if it needs none."""
+    code = restoring_code(root, step, restorer)
+    if not code.files:
+        log.info("--code: restoring needs none of your files")
+        return None
+    log.info("--code: publishing these files, as the run has stored them:")
+    for name, text in code.files.items():
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        with atomic_write(folder / name, "w") as file:
+            file.write(text)
+        remarks = ["without the imports that restoring does not use"] * (name in code.shortened)
+        remarks += ["add the data files that it reads"] * ("__file__" in text)
+        log.info("  %s", "; ".join([f"{SOURCE}/{name}", *remarks]))
+    return code
+
+
+def _example(code: Code | None) -> str:
+    if code is None:
+        return _EXAMPLE.format(imports="")
+    lines = [f'sys.path.insert(0, str(Path(__file__).parent / "{SOURCE}"))']
+    lines += [f"import {module}" for module in code.modules]
+    return _EXAMPLE.format(imports="\n{}\n".format("\n".join(lines)))
 
 
 def _check_further_networks(source: Path, options: Options) -> None:
@@ -131,6 +180,8 @@ def model_card(
     step: int | None,
     folder: str,
     names: FileNames,
+    modules: Sequence[str] = (),
+    code: Code | None = None,
 ) -> str:
     """Return the model card in the published ``folder``: purpose of the network, usage, results, data and licence.
 
@@ -139,6 +190,8 @@ def model_card(
         report: Whether report.html is published.
         step: The step of the weights; None: unknown.
         names: The file names that the card hides.
+        modules: The user's modules that restoring needs.
+        code: The files that are published for them.
     """
     network = options["network_g"]["type"]
     identifier = "-".join(licence.lower().split())  # the Hub rejects Apache-2.0, and CC BY 4.0
@@ -151,7 +204,7 @@ def model_card(
         summary += f" The training was {markdown(run.budget_note)}."
 
     paragraphs = [f"---\n{yaml.safe_dump(front, sort_keys=False)}---", f"# {markdown(run.name)}", summary]
-    paragraphs += ["## Use", *_usage(options, folder, stored_with(weights) or TrainedWith.of(options))]
+    paragraphs += ["## Use", *_usage(options, folder, stored_with(weights) or TrainedWith.of(options), modules, code)]
     paragraphs += ["## Results", _results(results, names)]
     if report:
         paragraphs.append(f"Each clip, curves and pictures: [{REPORT}]({REPORT}).")
@@ -170,7 +223,9 @@ def _purpose(options: Mapping[str, Any]) -> str:
     return f"restores {material}"
 
 
-def _usage(options: Mapping[str, Any], folder: str, trained: TrainedWith) -> list[str]:
+def _usage(
+    options: Mapping[str, Any], folder: str, trained: TrainedWith, modules: Sequence[str], code: Code | None
+) -> list[str]:
     """Return two paragraphs: the command that uses the published folder, and what it needs."""
     if folder.startswith("-"):  # it would be read as a flag
         folder = f"./{folder}"
@@ -180,7 +235,14 @@ def _usage(options: Mapping[str, Any], folder: str, trained: TrainedWith) -> lis
     command = f"vsr restore in.{suffix} out.{suffix} --weights {shlex.quote(folder)}"
 
     needs = f"`--weights` names this folder; `{EXAMPLE}` does the same from Python."
-    if modules := [module for module in options.get("imports") or () if not module.startswith("vsr.archs.")]:
+    if code:
+        command += "".join(f" --import {shlex.quote(module)}" for module in modules)
+        command = f"PYTHONPATH={shlex.quote(f'{folder}/{SOURCE}')} {command}"
+        files = ", ".join(markdown_code(f"{SOURCE}/{name}") for name in code.files)
+        needs += f" `--import` and `{EXAMPLE}` run the code in {files}, so read it first."
+        if code.packages:
+            needs += f" It imports {', '.join(map(markdown_code, sorted(code.packages)))}."
+    elif modules:
         needs += f" The modules {', '.join(map(markdown_code, modules))} must be importable."
         needs += " If you trust them, name each with `--import`, or import it in Python."
     if options.get("basicsr"):

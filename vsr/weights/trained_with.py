@@ -268,7 +268,9 @@ class TrainedWith:
             floats=self.arrays.floats or (now.floats and self.arrays.unbounded),
             show_bands=now.show_bands or self.arrays.show_bands,
         )
-        return dataclasses.replace(self, arrays=arrays, restorer=options.restorer)
+        ours, theirs = self.restorer, options.restorer
+        is_same = ours and theirs and (ours.network, ours.model_type) == (theirs.network, theirs.model_type)
+        return dataclasses.replace(self, arrays=arrays, restorer=ours if is_same else theirs)
 
     def lines(self, *, bare: bool = True) -> list[str]:
         """Describe the training; with ``bare``, also how a program has to scale the values around the network."""
