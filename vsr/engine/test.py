@@ -31,12 +31,19 @@ from vsr.engine.seen_frames import check_unseen
 from vsr.engine.test_report import Report, Subject, begin_report, subject_of
 from vsr.models.support.build import build_model
 from vsr.ops import library
-from vsr.processes import dist, hangs
+from vsr.processes import dist, hangs, logs
+from vsr.processes.transfer import on_rank_0
 from vsr.reports.summary import Results
 from vsr.reports.tracking.signs_of_life import breaking_silence
+from vsr.runs.checkpoints import checkpoint_digests, step_of
+from vsr.runs.folder import is_of_run, numbered_weights, root_of, run_root
 from vsr.runs.source import check_loaded_code, files_of_run
+from vsr.runs.weights.of_run import OF_STEP, run_weights
 from vsr.runs.weights.settings import trained_with
 from vsr.utils.devices import describe_device
+from vsr.utils.files import same_file
+from vsr.utils.hub import WEIGHTS
+from vsr.utils.names import LATEST, MODELS, weights_name
 from vsr.utils.records import Record
 
 log = logging.getLogger(__name__)
@@ -86,6 +93,10 @@ def run_test(
     accepted = check_start(options, "test", keep=keep)
     options, weights = tested_weights(options, named, overrides)
     edits = accepted_edits(options, weights, keep=keep)
+    name = on_rank_0(lambda: _name_of_test(options, weights))
+    if name != options.name:
+        log.info("the run %s stands for other weights than %s, so this test is named %s", options.name, weights, name)
+        options = replace(options, name=name)
     if edits:  # the run's true results stay
         options = replace(options, name=options.name.removesuffix(EDITED) + EDITED)
 
@@ -109,6 +120,30 @@ def run_test(
         results = _measure({test_set: network_of(model) for test_set in test_sets}, report)
         log_lag_of_test(options, weights, subject.step)
         return Tested(folder=folder.root, weights=weights, sets=results)
+
+
+def _name_of_test(options: Options, weights: Path) -> str:
+    """Return the name of a test. If a run has that name, it stays for the weights that this run stands for.
+
+    Another checkpoint of the run gives NAME_step_5000. Any other is named by its run, or else by its file.
+    """
+    with logs.muted(logging.INFO):  # these may not be the tested weights
+        of_run = run_weights(run_root(options) / MODELS)
+        of_their_run = run_weights(weights.parent) if is_of_run(weights) else None
+    if of_run is None or same_file(of_run, weights):
+        return options.name
+    digests = checkpoint_digests(weights)
+    if digests and digests == checkpoint_digests(of_run):  # a copy, or the file of the best step
+        return options.name
+    if of_their_run is None:
+        return f"{options.name}_{weights.absolute().parent.name if weights.name == WEIGHTS else weights.stem}"
+
+    name = options.name if same_file(of_run.parent, weights.parent) else f"{options.name}_{root_of(weights).name}"
+    if same_file(of_their_run, weights):
+        return name
+    is_latest = weights.name == weights_name(LATEST)
+    step = max(numbered_weights(weights.parent), default=None) if is_latest else step_of(weights)
+    return f"{name}_{weights.stem}" if step is None else f"{name}{OF_STEP}{step}"
 
 
 @hangs.watching()

@@ -9,6 +9,9 @@ from commands import run_test_main
 
 import vsr
 from vsr.runs.weights.tested import options_for_weights
+from vsr.tools.comparing.checks import own_test
+from vsr.tools.comparing.runs import read_compared
+from vsr.tools.sweep.membership import Membership, write_membership
 
 SHORT = {"train.total_iter": 2, "train.scheduler": None}
 SMALL = {"type": "MSRResNet", "num_feat": 4, "num_block": 1, "upscale": 2}
@@ -97,3 +100,20 @@ def test_missing_weights_name_the_finished_runs_of_the_network(tiny, recipe):
 def test_weights_are_named_once(recipe):
     with pytest.raises(ValueError, match="Remove one of them"):
         vsr.test(recipe, {"path.pretrain_network_g": "a.pth"}, weights="b.pth")
+
+
+@pytest.mark.slow
+def test_a_test_of_another_checkpoint_stands_beside_that_of_the_run(tiny, tmp_path):
+    run = vsr.train(tiny, SHORT | {"logger.save_checkpoint_freq": 1, "val.val_freq": 2})
+    write_membership(run.folder, Membership(variant="wide", number=0, baseline=True))
+    models = run.folder / "models"
+    own = vsr.test(tiny)
+    name = own.folder.name
+    earlier = vsr.test(tiny, weights=models / "net_g_1.pth")
+    copied = vsr.test(tiny, weights=shutil.copy(models / "net_g_1.pth", tmp_path / "mine.pth"))
+    assert sorted(own.folder.parent.iterdir()) == [own.folder, copied.folder, earlier.folder]
+    assert (earlier.folder.name, copied.folder.name) == (f"{name}_step_1", f"{name}_mine")
+
+    assert own_test(read_compared(run.folder)).root.resolve() == own.folder.resolve()
+    assert [read_compared(each.folder).membership.variant for each in (own, earlier)] == ["wide", "wide_step_1"]
+    assert vsr.test(tiny, weights=models / "net_g_2.pth").folder.name == name  # the step of the best weights

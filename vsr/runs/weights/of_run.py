@@ -16,6 +16,7 @@ from vsr.utils import names
 log = logging.getLogger(__name__)
 
 SHARPEN_GT = "SharpenGT"
+OF_STEP = "_step_"  # with a step, ends the name of a test of another checkpoint than the run stands for
 # The fall of a metric that ruins a fine-tuning: 1 dB, and about as much of others. Noise between steps is far smaller.
 _FAR_BELOW = {"psnr": 1.0, "ssim": 0.03}
 _FAR_SHARE = 0.12  # of the starting value of any other metric; an error grows by that with each dB

@@ -20,6 +20,7 @@ from vsr.runs.differences import EDITED_OUTPUT, differences
 from vsr.runs.folder import has_started, is_test, root_of
 from vsr.runs.output import TRAINED
 from vsr.runs.record import Record
+from vsr.runs.weights.of_run import OF_STEP
 from vsr.tools.comparing.trainings import Training, training_of_run, training_of_test, unchanged_run
 from vsr.tools.sweep.membership import Membership, read_membership
 from vsr.utils.names import values_name
@@ -90,7 +91,11 @@ def read_compared(root: Path, name: str | None = None) -> Run:
     """Return ``read_run`` with the place of the run in its sweep."""
     stored = read_run(root, name)
     trained_in = root_of(stored.weights) if stored.weights and is_test(root) else root
-    return Run(**vars(stored), membership=read_membership(trained_in))
+    membership = read_membership(trained_in)
+    if membership and root.name.startswith(trained_in.name + OF_STEP):  # it is no further seed of the run's variant
+        variant = membership.variant + root.name.removeprefix(trained_in.name)
+        membership = replace(membership, variant=variant, baseline=False)
+    return Run(**vars(stored), membership=membership)
 
 
 def read_runs(folders: Sequence[str | Path]) -> list[Run]:
