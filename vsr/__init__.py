@@ -123,10 +123,7 @@ def __getattr__(name: str) -> Any:
         return getattr(importlib.import_module(_LAZY[name]), name)
     if name in _SUBPACKAGES:
         return importlib.import_module(f"vsr.{name}")
-    from vsr.api.guesses import OF_VSR, hint_for
-
-    advice = hint_for(name, OF_VSR) or f" Its functions and classes: {', '.join(_LAZY)}"
-    raise AttributeError(f"module 'vsr' has no attribute '{name}'.{advice}")
+    raise AttributeError(f"module 'vsr' has no attribute '{name}'. Its functions and classes: {', '.join(_LAZY)}")
 
 
 def __dir__() -> list[str]:

@@ -13,8 +13,6 @@ from torch import nn
 import vsr
 from vsr.archs import from_spandrel
 from vsr.archs.from_spandrel import EXTRA, PUBLISHED, Spandrel, recognise
-from vsr.config import load_options
-from vsr.config.dialects.hints import OF_SPANDREL_EXTRA
 from vsr.config.findings import refusing
 from vsr.inference.export import export_program
 from vsr.interfaces import outputs_of
@@ -162,11 +160,8 @@ def test_the_missing_extra_package_is_named(tiny: Path, monkeypatch: pytest.Monk
     with pytest.raises(ValueError, match=r"for Restormer, but it is not installed\. pip install spandrel_extra_arches"):
         Spandrel(arch="Restormer")
     torch.save({"down3_4.body.0.weight": torch.zeros(1)}, tiny.with_name("net.pth"))
-    with pytest.raises(ValueError, match=r"got those of Restormer\. .* pip install spandrel_extra_arches"):
+    with pytest.raises(ValueError, match="spandrel and spandrel_extra_arches load many more"):
         vsr.load_network(tiny.with_name("net.pth"))
-    with pytest.raises(ValueError, match=r"write {type: Spandrel, arch: Restormer}"):
-        load_options(tiny, ["network_g={type: Restormer}"])
-    assert tuple(EXTRA) == OF_SPANDREL_EXTRA
 
 
 @NETWORKS.register

@@ -140,7 +140,7 @@ def test_a_resumed_run_that_compares_has_the_same_weights_and_prints_the_differe
 ):
     train(options_of(tiny, name="plain"))
     interrupted(monkeypatch, options_of(tiny), before=6)
-    with caplog.at_level(logging.INFO, "vsr"):
+    with caplog.at_level(logging.DEBUG, "vsr"):
         train(options_of(tiny, ALONE))
     plain, compared = (tmp_path / "experiments" / name for name in ("plain", "tiny"))
 

@@ -9,6 +9,7 @@ from typing import Any
 import numpy as np
 import pytest
 import torch
+from commands import train_main
 from differences import assert_identical
 from kit import validations, write_frames
 from runs_in_parts import interrupted, options_of
@@ -57,7 +58,7 @@ def test_the_best_of_each_metric_is_remembered_and_that_of_the_first_keeps_its_w
     scripted(monkeypatch, {"psnr": [30.0, nan, 31.0, 30.5], "ssim": [0.9, 0.8, nan, 0.7]})
     kept = []
     monkeypatch.setattr("vsr.engine.checkpoint.save_weights", lambda folder, model, name: kept.append(name))
-    with caplog.at_level("INFO"):
+    with caplog.at_level("DEBUG", "vsr"):
         train(options_of(tiny, *SHORT, "val.val_freq=1"))
     assert [name for name in kept if name == "net_g_best.pth"] == ["net_g_best.pth"] * 2
     memory = remembered(tmp_path)
@@ -248,6 +249,17 @@ def test_a_long_validation_logs_its_progress(monkeypatch: pytest.MonkeyPatch, ca
         "REDS4: 3 of 6 frames, about 75 s left",
         "REDS4, input: 1 of 2 frames, about 25 s left",  # the time runs on from the pass before
     ]
+
+
+def test_the_terminal_gets_the_totals_and_the_log_file_the_table(tiny: Path, tmp_path: Path, capsys) -> None:
+    assert train_main(["-opt", str(tiny), "--set", "train.total_iter=1", "train.ema_decay=0"]) == 0
+    shown = capsys.readouterr().err.splitlines()
+    first = next(number for number, line in enumerate(shown) if " val: " in line)
+    psnr = validations(tmp_path / "experiments/tiny")[1, "val"]["psnr"]
+    assert f"step 1  val: psnr {psnr:.3f} (bicubic " in shown[first]
+    assert f"best so far: psnr {psnr:.3f} on val, at step 1" in shown[first + 1]
+    assert not any(line.startswith("total ") for line in shown)
+    assert "\ntotal " in (tmp_path / "experiments/tiny/train.log").read_text()
 
 
 def test_the_table_lists_infinite_and_missing_values() -> None:

@@ -2,6 +2,7 @@
 
 import json
 import logging
+import re
 import shutil
 from pathlib import Path
 
@@ -18,7 +19,7 @@ from vsr.config import load_options
 from vsr.media.images import read_image
 from vsr.media.source import VideoSource
 from vsr.models.prediction import PredictionModel, constant_frame
-from vsr.models.support.prediction_verdict import default_metric, log_verdict
+from vsr.models.support.prediction_verdict import default_metric
 from vsr.reports.summary import Results
 from vsr.runs.weights.load import convert
 from vsr.utils.records import Record
@@ -214,27 +215,20 @@ def test_the_first_metric_selects_unless_the_loss_is_l1_or_the_run_has_selected_
 
 
 @pytest.mark.slow
-def test_a_network_that_predicts_nothing_is_called_blank(caplog):
+def test_a_network_that_predicts_nothing_stands_beside_a_constant_frame(caplog):
     write_data()
     network = vsr.build_network(OPTIONS["network_g"])
     torch.save({"params": {name: 0 * value for name, value in network.state_dict().items()}}, "black.pth")
     with caplog.at_level(logging.INFO, "vsr"):
         vsr.test({**OPTIONS, "path": {"pretrain_network_g": "black.pth"}})
-    assert "The predictions are blank" in caplog.text
-    assert "train it longer" not in caplog.text
+    assert re.search(r"baselines: copy-last [\d.]+, .*constant [\d.]+", caplog.text)
     assert "\nconstant " in caplog.text
 
 
-def test_the_constant_frame_of_sparse_frames_is_their_background_and_has_to_be_beaten(caplog):
+def test_the_constant_frame_of_sparse_frames_is_their_background():
     lq = torch.full((1, 3, 1, 4, 4), 0.25)
     lq[..., 0, 0] = 1
     assert torch.equal(constant_frame({"lq": lq, "gt": lq[:, :2]}), torch.full((1, 2, 1, 4, 4), 0.25))
-    baselines = {"copy-last": {"loss": 0.1, "mse": 40.0}, "constant": {"loss": 0.05, "mse": 25.0}}
-    for mse, is_beaten in ((20.0, True), (30.0, False)):  # its L1 is worse than both, but it has not trained on that
-        caplog.clear()
-        log_verdict("V", {"loss": 0.2, "mse": mse}, baselines, load_options(OPTIONS), higher=False, is_blank=False)
-        assert ("no better than a constant frame" not in caplog.text) == is_beaten
-        assert "worse than copying" not in caplog.text
 
 
 def test_a_larger_error_is_a_negative_gain():

@@ -43,26 +43,6 @@ class HasAMethodThatNeverRuns(VideoModel):
         return 0.5
 
 
-class SetsAProperty(VideoModel):
-    def __init__(self, **arguments):
-        self.streams = 2
-        super().__init__(**arguments)
-
-
-@pytest.mark.parametrize(
-    ("kind", "name"),
-    [
-        (HidesAMethod, "weights"),
-        (HidesAMethodInTheClass, "rate"),
-        (HasAMethodThatNeverRuns, "schedule"),
-        (SetsAProperty, "streams"),
-    ],
-)
-def test_a_class_that_cannot_work_is_refused(build, kind, name):
-    with pytest.raises(ValueError, match=f"model_type {kind.__name__}: .* got {name}, .* Rename it"):
-        build(kind)
-
-
 def test_a_finished_run_of_such_a_class_can_be_tested(build):
     with refusing([]):
         assert not build(HidesAMethod, train=False)
@@ -90,16 +70,16 @@ class HasItsOwnMethods(VideoModel):
     def rate(self, step):
         return 0.5
 
-    def compare(self, first, second):
-        return first - second
-
 
 @pytest.mark.parametrize(
     ("kind", "names"),
     [
+        (HidesAMethod, ["weights"]),
+        (HidesAMethodInTheClass, ["rate"]),
+        (HasAMethodThatNeverRuns, ["schedule"]),
         (SetsItLate, ["schedule"]),
         (SetsItTooEarly, ["_layers", "offsets"]),
-        (HasItsOwnMethods, ["compare", "criteria", "rate"]),
+        (HasItsOwnMethods, ["criteria", "rate"]),
     ],
 )
 def test_each_replaced_name_is_refused_unless_accepted(build, kind, names, caplog):

@@ -21,7 +21,6 @@ from vsr.engine.train import train
 from vsr.media.images import read_image
 from vsr.models.restoration import RestorationModel
 from vsr.models.support.prediction_results import flow_picture, results_folder, weight_pictures
-from vsr.models.support.prediction_verdict import log_verdict
 from vsr.registry import MODELS, NETWORKS
 
 
@@ -257,7 +256,6 @@ def test_baselines_are_logged_beside_every_loss(
     train(load_options(option, ["name=bad"]))
     printed = [r for r in caplog.records if "baselines: copy-last" in r.getMessage()]
     assert [r.levelname for r in printed] == ["INFO"] * 2
-    assert all("is worse than copying the last frame" in r.getMessage() for r in printed)
     entry = validations(tmp_path / "experiments" / "bad")[2, "val"]
     assert entry["loss of copy-last"] == pytest.approx(entry["l1 of copy-last"], abs=1e-6)
     assert {"loss of mean-of-memory", "l1 of mean-of-memory", "psnr of copy-last"} < set(entry)
@@ -277,25 +275,6 @@ def test_baselines_are_logged_beside_every_loss(
     assert len(list((shown / "weight_image" / "1").iterdir())) == 2 * 4  # level 2 and the bottleneck, slots
     assert [r.levelname for r in caplog.records if "baselines: copy-last" in r.getMessage()] == ["INFO"]
     assert "loss 0.00100, baselines: copy-last 0." in printed[0].getMessage()
-
-
-@pytest.mark.parametrize(
-    ("network", "advised"),
-    [
-        ({}, True),
-        ({"noskip": [False, True, False]}, True),
-        ({"noskip": [False, False, False]}, False),
-        ({"encoder": "resnet"}, False),  # refuses them
-    ],
-)
-def test_skips_are_advised_where_there_may_be_more(
-    option: Path, caplog: pytest.LogCaptureFixture, network: dict[str, Any], advised: bool
-) -> None:
-    given = [*DEFAULTS, *(f"network_g.{key}={str(value).lower()}" for key, value in network.items())]
-    options = load_options(option, given)
-    log_verdict("val", {"loss": 2.0}, {"copy-last": {"loss": 1.0}}, options, higher=False, is_blank=False)
-    (printed,) = (r.getMessage() for r in caplog.records if "is worse than copying" in r.getMessage())
-    assert printed.endswith("train it longer, or enable skips (network_g.noskip)" if advised else "train it longer")
 
 
 def test_weights_are_shown_as_bars_and_maps_with_their_scale_below() -> None:

@@ -188,15 +188,12 @@ def test_esrgan_of_2018_is_for_x3_if_its_name_or_the_options_say_so(tmp_path: Pa
 @pytest.mark.parametrize(
     ("name", "network"),
     [
-        ("layers.0.swin1.norm1.weight", "DRCT"),
-        ("feats.1.block_1.c1_r.sk.weight", "SPANPlus"),
-        ("feats.1.lk.conv.weight", "PLKSR or RealPLKSR"),
-        ("down3_4.body.0.weight", "Restormer"),
-        ("model.2.weight", "KAIR or BasicSR of 2018"),
+        ("block_1.esa.conv1.weight", "RLFN"),
+        ("layers.0.residual_group.blocks.0.attn.kv.weight", "SRFormer"),
         ("generator.upsample.0.upsample_conv.weight", "OpenMMLab, whose EDSR"),
     ],
 )
-def test_networks_that_vsr_lacks_are_named(name: str, network: str, tmp_path: Path) -> None:
+def test_networks_that_would_pass_for_one_of_vsr_are_refused(name: str, network: str, tmp_path: Path) -> None:
     torch.save({"params": {name: torch.zeros(1), "model.0.weight": torch.zeros(1)}}, tmp_path / "net.pth")
     with pytest.raises(ValueError, match=f"got those of {network}"):
         vsr.load_network(tmp_path / "net.pth")

@@ -14,7 +14,6 @@ from typing import Any
 
 import torch
 
-from vsr.api.guesses import OF_TEST, OF_TRAIN, with_hints
 from vsr.api.results import TestResult, TrainResult, history_of, metrics_of
 from vsr.config import Options, load_options
 from vsr.config.dump import to_data
@@ -61,7 +60,6 @@ _ONE_AT_A_TIME = threading.RLock()
 _FROZEN_BY_PYTHON = 1000  # objects at most: Python 3.12 hides a few hundred from the garbage collector by itself
 
 
-@with_hints(OF_TRAIN)
 def train(
     options: Source,
     overrides: Overrides = (),
@@ -191,7 +189,6 @@ def _options_of_run(file: Path) -> Options:
         return unchecked_options(file)
 
 
-@with_hints(OF_TEST)
 def test(
     options: Source | TrainResult, overrides: Overrides = (), *, weights: Named | None = None, keep: bool = False
 ) -> TestResult:

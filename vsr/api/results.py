@@ -4,9 +4,8 @@ import os
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from vsr.api.guesses import OF_TEST_RESULT, OF_TRAIN_RESULT, no_attribute
 from vsr.config import Options
 from vsr.runs.origin import read_origin
 from vsr.runs.places import REPLACED, Content, Place, moved_away, refuse_lost, replaced
@@ -82,11 +81,6 @@ class TrainResult:
             raise moved_away(self.folder, "nothing")
         return str(weights)
 
-    if not TYPE_CHECKING:  # which then still finds a mistyped name
-
-        def __getattr__(self, name):
-            raise no_attribute(self, name, OF_TRAIN_RESULT)
-
 
 @dataclass(frozen=True, kw_only=True)
 class TestResult:
@@ -107,11 +101,6 @@ class TestResult:
     metrics: dict[str, dict[str, float]]
     report: FollowedPath = FollowedPath()
     records: dict[str, list[Record]] = field(repr=False)
-
-    if not TYPE_CHECKING:
-
-        def __getattr__(self, name):
-            raise no_attribute(self, name, OF_TEST_RESULT)
 
 
 def history_of(entries: Iterable[dict[str, Any]]) -> list[dict[str, Any]]:

@@ -13,7 +13,7 @@ from typing import Any
 import vsr.registry
 from vsr.config import annotations
 from vsr.config.annotations import MismatchError
-from vsr.config.doubtful import advice_on_noise
+from vsr.config.doubtful import advice_on_key, advice_on_noise
 from vsr.config.dump import to_data
 from vsr.config.fields import Component, key_of, keys_of, rest_of
 from vsr.config.reader import Mark, Node, one, plain, show
@@ -75,7 +75,6 @@ class Checker:
         self.of_fork = False  # whether the file is for a fork of BasicSR, which ignores unknown keys and types
         self.own_step = False  # whether the model class has its own training step, to which fewer rules apply
         self.unchecked: frozenset[str] = frozenset()  # tables whose components a fork's model class builds itself
-        self._scale: Any = 1  # the option `scale` of the file
         self.imported: list[str] = []  # modules in `imports`
         self._missing = False  # whether one of them could not be imported
 
@@ -89,7 +88,6 @@ class Checker:
 
     def options(self, root: Node) -> Options:
         """Check a whole file, whose ``imports`` are imported already; invalid parts are INVALID."""
-        self._scale = root.get("scale", 1)
         return self.section(Options, root, root.mark)
 
     def section(self, cls: Any, value: Any, mark: Mark) -> Any:
@@ -113,7 +111,7 @@ class Checker:
                 self.add(node.where(key), f"expected {expected}, got nothing. Add this key.{_on_replacing(node)}")
         for key in [key for key in node if key not in fields and not rest]:
             known = [*fields, *keys_of(FileOptions)] if cls is Options else fields
-            self.add(node.where(key), f"unknown key.{self._hint(node, key) or _home(key, cls) or suggest(key, known)}")
+            self.add(node.where(key), f"unknown key.{_home(key, cls) or suggest(key, known)}")
         return cls(**found)
 
     def _value(self, field: Any, hint: Any, value: Any, mark: Mark) -> Any:
@@ -179,10 +177,8 @@ class Checker:
             return Component(type=name, args=args)
         if name not in table.names():
             if not self._missing:  # its module may register the name
-                from vsr.config.dialects.hints import advice_on_network
-
                 hint = self._unregistered(table_name, name) or advice_on_noise(node)
-                hint = hint or advice_on_network(name) + suggest(name, table.names()) + self.how_to_load()
+                hint = hint or suggest(name, table.names()) + self.how_to_load()
                 self.add(node.where("type"), f"expected the name of {one(table.kind)}, got {show(name)}.{hint}")
             return INVALID
         entry = self.entry(table, name, node.where("type"))
@@ -255,15 +251,9 @@ class Checker:
                 log.warning("%s: ignored: not an argument of the %s %s", node.where(key), table.kind, name)
                 continue
             names = [*known, *(skip - {"type"}), *(() if self.own_step else common)]
-            hint = self._hint(node, key) or suggest(key, names)
+            hint = advice_on_key(node, key, table_name) or suggest(key, names)
             self.add(node.where(key), f"not an argument of the {table.kind} {name}.{hint}")
         return args
-
-    def _hint(self, node: Node, key: str) -> str:
-        """Return the equivalent of an unknown key, if it is known from another program."""
-        from vsr.config.dialects.hints import advice
-
-        return advice(node.where(key).path, node[key], self._scale, node)
 
     def _argument(self, hint: Any, default: Any, value: Any, mark: Mark) -> Any:
         if value is None and default is None:  # 'x: int = None' allows None

@@ -12,8 +12,9 @@ log = logging.getLogger(__name__)
 DEFAULT_CRF = [18, 35]  # of VideoCompression; the options.yml of a run states it beside any bitrate
 LEAST_EMA_DECAY = 0.1  # OpenMMLab's momentum is 1 - decay
 # Guesses at the argument for Gaussian noise, and at its type, from other programs.
-SIGMA = ("sigma", "sigma_range", "sigma_test", "noise_level", "noise_sigma", "noise_std")
-SIGMA_OF_A_STAGE = (*SIGMA, "std", "level")
+_SIGMA = ("sigma", "sigma_range", "sigma_test", "noise_level", "noise_sigma", "noise_std")
+_SIGMA_OF_A_STAGE = (*_SIGMA, "std", "level")
+_SIDE_OF_LQ = ("lq_size", "lr_size", "L_size", "lq_patch_size", "lr_patch_size", "patch_size")  # of other programs
 _GAUSSIAN_NOISE = ("GaussianNoise", "GaussNoise", "RandomGaussianNoise", "AWGN")
 
 
@@ -112,7 +113,7 @@ def use_noise_alone(root: Node) -> None:
             component.put(name, value, mark)
 
 
-def gaussian_noise(sigma: Any) -> str:
+def _gaussian_noise(sigma: Any) -> str:
     """Return the degradation for plain Gaussian noise of this standard deviation or this range, as YAML."""
     ends = list(sigma) if isinstance(sigma, list | tuple) else [sigma, sigma]
     if len(ends) != 2 or not all(isinstance(end, int | float) for end in ends):
@@ -124,10 +125,19 @@ def gaussian_noise(sigma: Any) -> str:
 
 def advice_on_noise(stage: Mapping[str, Any]) -> str:
     """Return how to write a degradation that is a wrong guess at Gaussian noise, after a space; '' for any other."""
-    sigma = next((stage[key] for key in SIGMA_OF_A_STAGE if key in stage), None)
+    sigma = next((stage[key] for key in _SIGMA_OF_A_STAGE if key in stage), None)
     if stage.get("type") in _GAUSSIAN_NOISE or (stage.get("type") == "Noise" and sigma is not None):
-        return f" Plain Gaussian noise is {gaussian_noise(sigma)}, on a scale of 0 to 255."
+        return f" Plain Gaussian noise is {_gaussian_noise(sigma)}, on a scale of 0 to 255."
     return ""
+
+
+def advice_on_key(component: Mapping[str, Any], key: str, table_name: str) -> str:
+    """Return advice on an unknown key if the most similar name would train something else; '' for any other key."""
+    if table_name == "DATASETS" and key in _SIDE_OF_LQ:
+        return " Write gt_size, in pixels of GT: the side of the LQ crop times scale."
+    if table_name == "DATASETS" and key in _SIGMA:
+        return f" Write degradations: [{_gaussian_noise(component[key])}], on a scale of 0 to 255."
+    return advice_on_noise(component) if key in _SIGMA_OF_A_STAGE else ""
 
 
 def _is_one_value(ends: Any) -> bool:

@@ -17,7 +17,6 @@ from vsr.models.restoration import Batch, RestorationModel
 from vsr.models.support import prediction_verdict as verdict
 from vsr.models.support.batching import is_for_batches, takes_batches
 from vsr.models.support.inference_parts import OnFrame, Restore, Totals
-from vsr.models.support.measures import higher_is_better
 from vsr.models.support.prediction_checks import check_network, check_prediction, check_sequence
 from vsr.models.support.prediction_results import write_pictures, write_run_results
 from vsr.models.support.prediction_rollout import Forecast, Rollout, as_frame, with_time
@@ -211,8 +210,6 @@ class PredictionModel(RestorationModel):
         Each batch of the loader gets an entry without frames, which is filled when the batch is predicted.
         """
         predict = restore or self.restore_at_precision
-        is_network = restore is None  # and not a baseline
-        contrast = verdict.Contrast()
         unfilled = deque[dict[str, Unrounded | None]]()
 
         def with_entries(batches: Iterable[Batch]) -> Iterator[Batch]:
@@ -228,19 +225,13 @@ class PredictionModel(RestorationModel):
             for entry, of_sample in zip(entries, self._unrounded_frames(frames, batch), strict=False):
                 for key, unrounded in zip(list(entry), of_sample, strict=True):
                     entry[key] = unrounded
-                    if is_network:
-                        contrast.add(unrounded.frame, unrounded.target)
             return frames
 
         if is_for_batches(predict):
             takes_batches(predict_and_fill)
-        records = super().validate(
+        return super().validate(
             with_entries(loader), restore=predict_and_fill, on_frame=on_frame, lead=lead, after_gaps=after_gaps
         )
-        section = self.options.datasets.get(self.set_key)
-        if is_network and section:
-            self._is_blank.setdefault(section.name or self.set_key, contrast.is_blank())
-        return records
 
     def _unrounded_frames(self, frames: Tensor, batch: Batch) -> Iterator[list[Unrounded]]:
         """Yield the predicted frames of each sample with GT; if they were not made from flows, assume zero flow."""
@@ -294,12 +285,7 @@ class PredictionModel(RestorationModel):
         others = dict(baselines)
         of_copy = others.pop("input", {})  # the baseline 'input' repeats the last frame
         by_baseline = {COPY: of_copy, **others}
-
-        metric = verdict.judging_metric(self.options)
-        higher = higher_is_better(self.options, self.metrics, metric) if metric in self.metrics else False
-        is_blank = self._is_blank.pop(set_name, False)
-        if higher is not None:
-            verdict.log_verdict(set_name, totals, by_baseline, self.options, higher=higher, is_blank=is_blank)
+        verdict.log_beside_baselines(set_name, totals, by_baseline, self.options)
 
         values = {}
         for baseline, its_totals in by_baseline.items():
@@ -338,7 +324,6 @@ class PredictionModel(RestorationModel):
         self.item_loss = ItemLoss(definition)
         self.metrics = {LOSS: self.item_loss, **self.metrics}
         self._flow = None
-        self._is_blank: dict[str, bool] = {}  # by the name of a set, from its validation until ``compare``
         if train:
             self._check_losses()
 

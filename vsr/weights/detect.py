@@ -15,13 +15,12 @@ from torch import Tensor
 
 from vsr.weights import detect_clips as clips
 from vsr.weights import detect_images as images
-from vsr.weights.other_networks import EXTRA_PACKAGE, IN_SPANDREL, IN_SPANDREL_EXTRA, name_other
 from vsr.weights.shapes import Assumed, Shapes
 
 log = logging.getLogger(__name__)
 
 _ADVICE = 'Name the network: options={"type": ..., ...}, or the path of an option file.'
-_PACKAGE = "Or try the package spandrel, which supports many more: pip install spandrel."
+_PACKAGE = "The packages spandrel and spandrel_extra_arches load many more networks."
 _FOR_X3 = re.compile(r"^3x|(?<!\d)x3$", re.IGNORECASE)  # as ESRGAN's users name their files: 3x_Anime, RRDB_x3
 
 
@@ -57,17 +56,12 @@ def deduce(weights: Mapping[str, Tensor], *, source: str) -> dict[str, Any]:
 def _of_spandrel(weights: Mapping[str, Tensor], text: str, error: UnknownNetworkError) -> dict[str, Any]:
     """Return the option of a network from the package spandrel; ``text``: error message if there is none."""
     adapter = importlib.import_module("vsr.archs.from_spandrel")  # registers its type; only imported when needed
-    other = name_other(weights)
-    if other in IN_SPANDREL_EXTRA and not adapter.has_extra_package():
-        advice = f"pip install {EXTRA_PACKAGE}, and read the licence of this network, which may forbid commercial use."
-        raise ValueError(f"{text} The extra package of spandrel has it: {advice}") from error
     try:
         option: dict[str, Any] | None = adapter.recognise(weights)
     except ValueError as refused:  # the package is missing, or the network is not for images
-        advice = str(refused) if other in IN_SPANDREL | IN_SPANDREL_EXTRA else f"{_ADVICE} {_PACKAGE}"
-        raise ValueError(f"{text} {advice}") from error
+        raise ValueError(f"{text} {_ADVICE} {_PACKAGE} {refused}") from error
     if option is None:
-        raise ValueError(f"{text} {_ADVICE}") from error
+        raise ValueError(f"{text} {_ADVICE} {_PACKAGE}") from error
     return option
 
 
@@ -75,8 +69,9 @@ def deduce_option(shapes: Shapes) -> tuple[dict[str, Any], list[tuple[str, dict[
     """Return the option, and its assumed parts as (reason, {argument: value})."""
     if plain := images.dncnn(shapes):
         return plain, []
-    if other := name_other(shapes):
-        raise UnknownNetworkError(f"expected the tensors of a network that vsr knows, got those of {other}.")
+    for mark, other in _LOOKALIKES.items():
+        if any(re.match(mark, name) for name in shapes):
+            raise UnknownNetworkError(f"expected the tensors of a network that vsr knows, got those of {other}.")
     for marks, family in _FAMILIES:
         if all(any(re.match(mark, name) for name in shapes) for mark in marks):
             assumed = Assumed()
@@ -97,6 +92,17 @@ def deduce_option(shapes: Shapes) -> tuple[dict[str, Any], list[tuple[str, dict[
     )
 
 
+# Networks that would pass for one of the families below, by a name that only they have.
+_LOOKALIKES = {
+    r"(de_net|am_list)\.": "MM-RealSR",
+    r"upsample\d?\.(\d\.)?upsample_conv\.": "OpenMMLab, whose EDSR, RDN and MSRResNet compute differently",
+    r"layers\.0\.residual_group\.blocks\.0\.attn\.(logit_scale|cpb_mlp)": "Swin2SR",
+    r"layers\.0\.residual_group\.blocks\.0\.attn\.kv\.": "SRFormer",
+    r"layers\.0\.residual_group\.blocks\.0\.self_attention\.A_logs": "MambaIR",
+    r"block_1\.esa\.": "RLFN",
+    r"encoders\.0\.0\.attgamma": "KBNet",
+    r"middle_ups\.": "M3SNet",
+}
 # Patterns that identify a family: the first one whose patterns all match a name is chosen.
 _FAMILIES: tuple[tuple[tuple[str, ...], Callable[[Shapes, Assumed], dict[str, Any]]], ...] = (
     ((r"image_cleaning\.", r"basicvsr\."), clips.realbasicvsr),

@@ -159,9 +159,8 @@ def _is_same(value: Tensor, buffer: Tensor | None) -> bool:
 def _held(weights: Mapping[str, Tensor]) -> str | None:
     """Return the network type of a checkpoint, or None if it cannot be detected."""
     from vsr.weights.detect import deduce_option  # only here: weights that fit need no detection
-    from vsr.weights.other_networks import name_other
 
     try:
         return str(deduce_option({name: tuple(value.shape) for name, value in weights.items()})[0]["type"])
     except ValueError:
-        return name_other(weights.keys())
+        return None

@@ -24,18 +24,6 @@ def weights(name: str, **arguments: Any) -> dict[str, torch.Tensor]:
             "weights of UNetDiscriminatorSN, for path.pretrain_net",
         ),
         (lambda: weights("SpyNet"), "weights of SpyNet, for network_g.spynet_path"),
-        (
-            lambda: {"gblocks.0.weight": torch.zeros(1)},
-            "weights like those of MoSR, which the package spandrel",
-        ),
-        (
-            lambda: {"down3_4.body.0.weight": torch.zeros(1)},
-            "weights like those of Restormer, which the package spandrel_extra_arches",
-        ),
-        (
-            lambda: {"encoderlayer_0.weight": torch.zeros(1)},
-            "weights of Uformer, which vsr does not support, for path.",
-        ),
         (lambda: {"mine.weight": torch.zeros(1)}, "weights of a network, for path.pretrain_network_g"),
         (lambda: {"step": 8, "draw": 16, "model": {}}, "a training state of vsr after step 8, for path.resume_state"),
         (
@@ -49,14 +37,6 @@ def weights(name: str, **arguments: Any) -> dict[str, torch.Tensor]:
 def test_a_file_of_torch_is_described(content: Any, phrase: str, tmp_path: Path) -> None:
     torch.save(content(), tmp_path / "file")
     assert describe_file(tmp_path / "file").startswith(phrase)
-
-
-@pytest.mark.parametrize(("installed", "phrase"), [("", "may load (it is not installed)"), ("0.4.2", "cannot load")])
-def test_spandrel_is_not_said_to_load_what_it_refuses(installed, phrase, tmp_path, monkeypatch) -> None:
-    monkeypatch.setattr("vsr.runs.weights.describe.installed_version", lambda _: installed)
-    monkeypatch.setattr("vsr.archs.from_spandrel.recognise", lambda _: None)
-    torch.save({"gblocks.0.weight": torch.zeros(1)}, tmp_path / "file")
-    assert phrase in describe_file(tmp_path / "file")
 
 
 def test_other_files_are_described(tmp_path: Path) -> None:

@@ -21,12 +21,13 @@ from vsr.engine.states import abandoned
 from vsr.models.restoration import RestorationModel
 from vsr.models.support.measures import higher_is_better
 from vsr.processes import dist
-from vsr.reports.results import Best, format_bests
+from vsr.reports.results import Best, decimals_of, format_bests
 from vsr.reports.summary import Results
 from vsr.runs.checkpoints import checkpoint_digests, checkpoint_entries, step_of, weights_digest
 from vsr.runs.origin import Origin
 from vsr.runs.validations import BestCheckpoint, BestValue, ValidationState, beats
 from vsr.utils import names
+from vsr.utils.names import TRAIN_LOG
 from vsr.utils.records import Record
 from vsr.utils.text import some
 
@@ -256,7 +257,13 @@ class BestWeights:
                 table.append(row)
         self._warn_of_missing_value(next((row.now for row in table if row.picks), None))
         if table:
-            log.info("step %d\n%s", step, format_bests(table))
+            log.debug("step %d\n%s", step, format_bests(table))
+        if best := state.best:
+            value = f"{best.value:.{decimals_of([best.value])}f}"
+            log.info(
+                "best so far: %s %s on %s, at step %d. The table of each set is in %s",
+                best.metric, value, best.set, best.step, TRAIN_LOG,
+            )  # fmt: skip
 
     def _update_checkpoint(self, state: ValidationState, results: Results, metric: str, step: int) -> None:
         value = results.totals[metric]

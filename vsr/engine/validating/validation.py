@@ -256,9 +256,10 @@ class Validation:
     # ---------------------------------------------------------------- logs and pictures
 
     def _log_table(self, results: Results, step: int) -> None:
-        """Log the table of a set. Only the first table with these columns explains them."""
+        """Show the totals of a set, and write its table to the log file, where the first one explains its columns."""
+        log.info("step %d  %s", step, results.line())
         columns = (dict(results.definitions), None if results.baseline is None else results.beside)
-        log.info("step %d\n%s", step, results.table(explained=columns not in self._explained))
+        log.debug("step %d\n%s", step, results.table(explained=columns not in self._explained))
         if columns not in self._explained:
             self._explained.append(columns)
 

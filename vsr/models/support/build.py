@@ -27,12 +27,9 @@ def build_model(options: Source, device: str | torch.device | None = None, *, tr
     loaded = load_options(options, kind="train" if train else "test")
     given = {"options": loaded, "device": device if isinstance(device, torch.device) else choose_device(device)}
     build = functools.partial(MODELS.build, {"type": loaded.model_type}, train=train, **given)
-    kind = class_named(loaded.model_type)
-    if is_of_vsr(kind):
-        return cast(RestorationModel, build())
-    from vsr.models.support.name_clashes import check_class, check_model
-
-    check_class(kind)
     model = build()
-    check_model(model, dict(given), train=train)
+    if train and not is_of_vsr(class_named(loaded.model_type)):  # a finished run can always be measured
+        from vsr.models.support.name_clashes import check_names
+
+        check_names(model, dict(given))
     return cast(RestorationModel, model)

@@ -20,7 +20,6 @@ SETTABLE = frozenset({
     "option_sections", "of_pairs", "outputs_images", "takes_teacher", "compares_input", "validates_itself",
     "own_objective", "own_metrics", "forward_only_trains", "enlarges", "network_g",
 })  # fmt: skip
-_SEE = "docs/model-classes.md lists the names that vsr uses"
 
 
 def names_of_vsr(kind: type) -> set[str]:
@@ -30,80 +29,29 @@ def names_of_vsr(kind: type) -> set[str]:
     return {name for name in names if not name.startswith("__")}
 
 
-def check_class(kind: type) -> None:
-    """Raise ValueError if a model class assigns to a property of vsr's, which would fail in its constructor."""
-    for own in _users_classes(kind):
-        for name in sorted(_assigned(own) & names_of_vsr(kind)):
-            inherited = inspect.getattr_static(kind, name, None)
-            if isinstance(inherited, property) and inherited.fset is None and _inherited(kind, name) is inherited:
-                raise ValueError(_refusal(kind, name, "which vsr computes"))
-
-
-def check_model(model: object, given: dict[str, object], *, train: bool) -> None:
-    """Refuse each name of vsr's that a user's model class replaces, unless it is meant to be replaced.
+def check_names(model: object, given: dict[str, object]) -> None:
+    """Refuse each reserved name that a user's model class defines: vsr would use it, or replace it, in silence.
 
     Args:
         model: The model, after its constructor.
         given: The arguments of the constructor, which the class may store again.
-        train: Whether the model will train. Otherwise nothing is checked, so that finished runs can be measured.
-
-    Raises:
-        ValueError: The training would fail later, or would not call the user's method.
     """
     kind = type(model)
-    for own in _users_classes(kind) if train else ():
+    for own in _users_classes(kind):
         for name in sorted(({*vars(own), *_assigned(own)} & names_of_vsr(kind)) - SETTABLE):
-            if name in given and getattr(model, name) is given[name]:
-                continue
-            if fault := _fault(model, own, name):
-                raise ValueError(_refusal(kind, name, fault))
-            if doubt := _doubt(model, own, name):
-                found("replaced_name", _refusal(kind, name, doubt))
+            is_override = name in OVERRIDABLE and not _hides_method(model, name)
+            is_stored_again = name in given and getattr(model, name) is given[name]
+            extends_method = inspect.isfunction(_inherited(kind, name)) and _calls_super(vars(own).get(name), name)
+            if not (is_override or is_stored_again or extends_method):
+                found(
+                    "replaced_name",
+                    f"model_type {kind.__name__}: expected names that vsr does not use, got {name}, which is "
+                    "reserved. Rename it; docs/model-classes.md lists these names",
+                )
 
 
-def _refusal(kind: type, name: str, reason: str) -> str:
-    expected = "expected names that vsr does not use"
-    return f"model_type {kind.__name__}: {expected}, got {name}, {reason}. Rename it; {_SEE}."
-
-
-def _fault(model: object, own: type, name: str) -> str:
-    """Return why a name cannot work as the user has written it; '' if it can."""
-    if inspect.isfunction(_inherited(type(model), name)) and not callable(getattr(model, name)):
-        return "which hides a method that vsr calls"
-    if inspect.isfunction(vars(own).get(name)) and name in vars(model) and name not in _assigned(own):
-        return "a method that vsr replaces by an attribute of its own"
-    return ""
-
-
-def _doubt(model: object, own: type, name: str) -> str:
-    """Return what a name changes that its author may not know of; '' if it is an override that looks intended."""
-    inherited = _inherited(type(model), name)
-    if name in vars(own) and name in vars(model) and name not in _assigned(own):
-        return "which vsr replaces by an attribute of its own"
-    if not inspect.isfunction(inherited):
-        if name in OVERRIDABLE:
-            return ""
-        return "which vsr then uses as the learning rate" if name == "schedule" else "which replaces that of vsr"
-    if name in OVERRIDABLE:
-        return "" if _takes_the_same(getattr(model, name), inherited) else "which vsr calls with other arguments"
-    if _calls_super(vars(own).get(name), name):
-        return ""
-    return "which vsr then uses as the learning rate" if name == "rate" else "which vsr calls in place of its own"
-
-
-def _takes_the_same(method: object, inherited: object) -> bool:
-    """Return whether a method takes as many arguments as the one that it overrides requires."""
-    assert callable(method)
-    assert callable(inherited)
-    _, *parameters = inspect.signature(inherited).parameters.values()
-    required = [each for each in parameters if each.default is each.empty]
-    positional = [None for each in required if each.kind is each.POSITIONAL_OR_KEYWORD]
-    named = {each.name: None for each in required if each.kind is each.KEYWORD_ONLY}
-    try:
-        inspect.signature(method).bind(*positional, **named)
-    except TypeError:
-        return False
-    return True
+def _hides_method(model: object, name: str) -> bool:
+    return inspect.isfunction(_inherited(type(model), name)) and not callable(getattr(model, name))
 
 
 def _calls_super(member: object, name: str) -> bool:

@@ -11,19 +11,17 @@ from vsr.interfaces import spec_of
 from vsr.registry import NETWORKS
 from vsr.runs.weights.load import find_option, restorer_of
 from vsr.runs.weights.settings import trained_with
-from vsr.utils.optional import installed_version
 from vsr.weights.detect import deduce_option
 from vsr.weights.files import other_kind, read_file
 from vsr.weights.fmanet_weights import is_official
 from vsr.weights.key_maps import translate, unwrap
 from vsr.weights.layouts import as_mapping, describe_state, find_network
-from vsr.weights.other_networks import EXTRA_PACKAGE, IN_SPANDREL, IN_SPANDREL_EXTRA, name_other
 
 
 def describe_file(path: str | Path) -> str:
     """Return the content of a file and the option for it: 'weights of EDSR, for path.pretrain_network_g'.
 
-    Only names and shapes are read, unless spandrel must be asked; none of the file's code is run.
+    Only names and shapes are read; none of the file's code is run.
     """
     path = Path(path)
     if path.is_dir():
@@ -73,23 +71,7 @@ def _describe_weights(path: Path, content: Any) -> str:
     try:
         option, _ = deduce_option({name: tuple(value.shape) for name, value in weights.items()})
     except ValueError:
-        return f"{_describe_other(path, name_other(weights))}, for path.pretrain_network_g"
+        return "weights of a network, for path.pretrain_network_g"
     kind = spec_of(NETWORKS.get(option["type"])).kind
     place = {"discriminator": "path.pretrain_network_d", "flow": "network_g.spynet_path"}
     return f"weights of {option['type']}, for {place.get(kind, 'path.pretrain_network_g')}"
-
-
-def _describe_other(path: Path, network: str | None) -> str:
-    """Describe weights of a network that vsr lacks. Names show only the family: spandrel may refuse this member."""
-    if network is None:
-        return "weights of a network"
-    if network not in IN_SPANDREL | IN_SPANDREL_EXTRA:
-        return f"weights of {network}, which vsr does not support"
-    package = EXTRA_PACKAGE if network in IN_SPANDREL_EXTRA else "spandrel"
-    if not installed_version(package):
-        return f"weights like those of {network}, which the package {package} may load (it is not installed)"
-    try:
-        find_option(path)
-    except ValueError:
-        return f"weights like those of {network}, which the package {package} cannot load"
-    return f"weights of {network}, which the package {package} loads"
