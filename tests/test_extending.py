@@ -2,6 +2,7 @@
 
 import importlib
 import itertools
+import pkgutil
 import re
 import shutil
 import sys
@@ -118,6 +119,32 @@ def test_the_recurrent_example_runs_exactly_in_chunks(my_lab: Path) -> None:
     parts = [restore_segment(network, Frames(clip), i, i + 10, chunk=3, exact=my_lab / "states") for i in (10, 0)]
     later, earlier = (torch.stack(list(part)) for part in parts)
     torch.testing.assert_close(torch.cat((earlier, later)), network(clip[None])[0])
+
+
+def test_the_deformable_example_reaches_all_its_parameters(my_lab: Path) -> None:
+    network = importlib.import_module("my_lab.deformable").DeformableSR(num_feat=4)
+    restored = network(torch.rand(1, 3, 3, 4, 6))
+    restored.sum().backward()
+    assert restored.shape == (1, 3, 3, 8, 12)
+    assert [name for name, parameter in network.named_parameters() if parameter.grad is None] == []
+
+
+def test_the_listed_blocks_take_what_the_table_says() -> None:
+    x = torch.rand(1, 8, 8, 8)
+    pyramid = [x, x[..., :4, :4], x[..., :2, :2]]
+    calls = {
+        "ModulatedDeformConv2dPack": lambda block: block(8, 8, 3, padding=1)(x, x, x[:, :2]),
+        "ModulatedDeformConv2d": lambda block: block(8, 8, 3, padding=1, deform_groups=2)(
+            x, torch.zeros(1, 2 * 2 * 9, 8, 8), torch.ones(1, 2 * 9, 8, 8)
+        ),
+        **dict.fromkeys(("NAFBlock", "LayerNorm2d", "ResidualBlockNoBN"), lambda block: block(8)(x)),
+        "Upsample": lambda block: block(2, 8)(pyramid[1]),
+        "SCAM": lambda block: block(8)(x, x)[0],
+        "PCDAlignment": lambda block: block(num_feat=8)(pyramid, pyramid),
+    }
+    table = PAGE.partition("| block | call |")[2].partition("\n\n")[0]
+    blocks = map(pkgutil.resolve_name, re.findall(r"`(vsr\.[\w.]+)\(", table))
+    assert {block.__name__: calls[block.__name__](block).shape for block in blocks} == dict.fromkeys(calls, x.shape)
 
 
 def test_the_window_example_extracts_each_frame_once(my_lab: Path) -> None:

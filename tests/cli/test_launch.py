@@ -1,6 +1,5 @@
 """The command lines, and what a user sees who got something wrong."""
 
-import json
 from pathlib import Path
 
 import pytest
@@ -83,16 +82,6 @@ def test_one_task_of_srun_trains_alone(
 def test_force_yml_equals_set(tiny: Path, tmp_path: Path) -> None:
     assert train_main(["-opt", str(tiny), "--force_yml", "train:total_iter=1", "name=other"]) == 0
     assert (tmp_path / "experiments" / "other" / "training_states" / "1.state").is_file()
-
-
-def test_debug_is_a_short_run_with_a_separate_name(tiny: Path, tmp_path: Path) -> None:
-    assert train_main(["-opt", str(tiny), "--debug", "--set", "train.total_iter=9"]) == 0
-    runs = [path.name for path in (tmp_path / "experiments").iterdir()]
-    assert runs == ["debug_tiny"]
-    records = [json.loads(line) for line in (tmp_path / "experiments/debug_tiny/log.jsonl").read_text().splitlines()]
-    assert [record["step"] for record in records if "lr" in record] == list(range(1, 10))
-    states = {path.stem for path in (tmp_path / "experiments/debug_tiny/training_states").glob("*.state")}
-    assert states == {"8", "9"}
 
 
 def test_testing_takes_the_flags_of_training(tiny: Path, capsys: pytest.CaptureFixture[str]) -> None:

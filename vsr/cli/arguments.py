@@ -27,10 +27,5 @@ def add_launch(parser: argparse.ArgumentParser) -> None:
     add_option_file(parser)
     ignored = "ignored: torchrun and srun set this through the environment"
     parser.add_argument("--auto_resume", action="store_true", help="ignored: runs always resume")
-    parser.add_argument(
-        "--debug",
-        action="store_true",
-        help="start a separate run debug_NAME that logs each step, and validates and saves often",
-    )
     parser.add_argument("--launcher", choices=["none", "pytorch", "slurm"], help=ignored)
     parser.add_argument("--local_rank", "--local-rank", type=int, help=ignored)

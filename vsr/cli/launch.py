@@ -8,7 +8,7 @@ import os
 import sys
 import time
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 from vsr.cli.main import START_AGAIN
 from vsr.config import Options, load_options
@@ -17,7 +17,6 @@ from vsr.processes.errors import SharedError, plain_text, users_error, users_tra
 
 log = logging.getLogger(__name__)
 
-DEBUG_EVERY = 8  # steps between validations and checkpoints of --debug
 HEAD_START = 1.0  # seconds for the process that reports an error: the launcher kills all as soon as one has exited
 
 
@@ -29,28 +28,35 @@ class Outcome:
 
 
 @contextlib.contextmanager
-def reporting() -> Iterator[Outcome]:
-    """Train or test in this block: an error is logged, reported to the other processes, and sets the exit status."""
+def reporting(*, resumes: bool = True) -> Iterator[Outcome]:
+    """Train or test in this block: an error is logged, reported to the other processes, and sets the exit status.
+
+    Args:
+        resumes: Whether the same command continues after Ctrl-C.
+    """
     outcome = Outcome()
     dist.on_loss = failures.exit_if_stuck
     try:
         yield outcome
         dist.shutdown()
-    except (Exception, KeyboardInterrupt) as error:
+    except KeyboardInterrupt:
+        log.error("stopped. The same command %s", "continues from the last state" if resumes else "starts again")
+        outcome.status = 130
+    except Exception as error:
         outcome.status = _report_at_start(error) if dist.is_expected() else _report(error)
     finally:
         dist.on_loss = None
 
 
-def print_folder(given: argparse.Namespace) -> int:
+def print_folder(given: argparse.Namespace, flag: str) -> int:
     """Print only the run folder to stdout."""
     from vsr.runs.folder import run_root
 
     with _only_on_stderr():
         try:
-            root = run_root(load(given))
+            root = run_root(as_trial(load(given), flag))
             dist.shutdown()
-        except (Exception, KeyboardInterrupt) as error:
+        except Exception as error:
             return _report(error)
     sys.stdout.write(f"{root}\n")
     sys.stdout.flush()
@@ -83,14 +89,11 @@ def load(given: argparse.Namespace, read: Callable[[str, Sequence[str]], Options
     if slurm.adopt():
         logs.setup()  # again, now that the rank is known
     _explain(given)
-    options = read(given.opt, given.overrides) if read else load_options(given.opt, given.overrides, kind="train")
-    return debugging(options) if given.debug else options
+    return read(given.opt, given.overrides) if read else load_options(given.opt, given.overrides, kind="train")
 
 
 def _report_at_start(error: BaseException) -> int:
     """Like ``_report``, before the processes have met. Of those with the same error, only the first logs it."""
-    if isinstance(error, KeyboardInterrupt):
-        return _report(error)
     text = plain_text(error) or type(error).__name__
     if dist.is_main():
         status = _report(error)
@@ -108,9 +111,6 @@ def _report(error: BaseException) -> int:
 
     Do not call ``dist.shutdown`` afterwards: NCCL waits in it for all processes, including a failed one.
     """
-    if isinstance(error, KeyboardInterrupt):
-        log.error("stopped. The same command continues from the last state")
-        return 130
     if not dist.lost_another(error) and (own := users_error(error)):
         dist.report_to_launcher(f"{type(own).__name__}: {plain_text(own)}")
         log.error("%s", users_traceback(own))
@@ -153,16 +153,13 @@ def _report(error: BaseException) -> int:
     return 1
 
 
-def debugging(options: Options) -> Options:
-    """Return the options for BasicSR's ``--debug``, under another name to leave the real run untouched."""
-    name = options.name if options.name.startswith("debug") else f"debug_{options.name}"
-    log.info("--debug: run %s logs every step, and validates and saves every %d steps", name, DEBUG_EVERY)
-    return replace(
-        options,
-        name=name,
-        val=replace(options.val, val_freq=DEBUG_EVERY),
-        logger=replace(options.logger, print_freq=1, save_checkpoint_freq=DEBUG_EVERY),
-    )
+def as_trial(options: Options, flag: str) -> Options:
+    """Return the options with the name of the run that a flag such as '--debug' makes; without one, as they are."""
+    if not flag:
+        return options
+    from vsr.engine.debugging import renamed
+
+    return renamed(options, flag)
 
 
 def _explain(given: argparse.Namespace) -> None:

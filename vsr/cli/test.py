@@ -14,6 +14,7 @@ import argparse
 import functools
 import importlib
 import re
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -27,6 +28,7 @@ if TYPE_CHECKING:
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     add_launch(parser)
+    parser.add_argument("--debug", action="store_true", help="test the run debug_NAME of `vsr train --debug`")
     parser.add_argument(
         "--keep", action="store_true",
         help="test a run although its network computes something else now; the results go to NAME_edited",
@@ -54,7 +56,7 @@ def run(given: argparse.Namespace) -> int:
     with launch.reporting() as outcome:
         if given.weights is not None:
             load = functools.partial(options_for_weights, weights=given.weights)
-            test(launch.load(given, load), named=True, overrides=given.overrides, keep=given.keep)
+            test(_load(given, load), named=True, overrides=given.overrides, keep=given.keep)
         elif given.restored is None:
             options = _load(given)
             check_repeated_test(Path(given.opt), options)
@@ -65,11 +67,12 @@ def run(given: argparse.Namespace) -> int:
     return outcome.status
 
 
-def _load(given: argparse.Namespace) -> "Options":
+def _load(given: argparse.Namespace, read: "Callable[[str, Sequence[str]], Options] | None" = None) -> "Options":
     from vsr.cli import launch
     from vsr.config import load_options
 
-    return launch.load(given, functools.partial(load_options, kind="test"))
+    options = launch.load(given, read or functools.partial(load_options, kind="test"))
+    return launch.as_trial(options, "--debug" if given.debug else "")
 
 
 def _load_with_any_network(given: argparse.Namespace) -> "Options":

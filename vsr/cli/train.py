@@ -3,15 +3,20 @@
 examples:
   vsr train -opt demo/edvr_bunny_x4
   vsr train -opt train/EDVR/edvr_m_x4_reds --all-stages --hours 8 --fit-batch
+  vsr train -opt my_idea.yml --debug
   torchrun --standalone --nproc_per_node=8 -m vsr train -opt options/train/EDVR/edvr_m_x4_reds.yml
 """
 
 import argparse
 import logging
 import time
+from typing import TYPE_CHECKING
 
 from vsr.cli.arguments import add_launch
 from vsr.cli.main import importing
+
+if TYPE_CHECKING:
+    from vsr.config import Options
 
 log = logging.getLogger(__name__)
 
@@ -47,12 +52,31 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="for a run with WarmupStableDecayLR: begin the decay of the learning rate now, and then finish the run",
     )  # fmt: skip
     parser.add_argument("--where", action="store_true", help="validate the options, print the run folder and exit")
+    trial = parser.add_mutually_exclusive_group()
+    trial.add_argument(
+        "--debug", action="store_true",
+        help="take a few steps in one process, as the run debug_NAME: show the network's blocks, a batch, and "
+        "parameters without a gradient",
+    )  # fmt: skip
+    trial.add_argument(
+        "--overfit", type=int, metavar="N",
+        help="train on the same N batches, as the run overfit_NAME: measure them, and draw the curves",
+    )  # fmt: skip
+    trial.add_argument(
+        "--profile", action="store_true",
+        help="take a few steps, as the run profile_NAME: show where time and memory go, and write PyTorch's trace",
+    )  # fmt: skip
 
 
 def run(given: argparse.Namespace) -> int:
     began = time.monotonic()  # the imports count towards --hours
     if given.finish and (given.fresh or given.all_stages):
         raise argparse.ArgumentError(None, "--finish ends one run that has begun: remove --fresh and --all-stages")
+    if given.overfit is not None and given.overfit < 1:
+        raise argparse.ArgumentError(None, f"--overfit: expected 1 or more batches, got {given.overfit}")
+    flag = _flag_of_trial(given)
+    if given.finish and flag:
+        raise argparse.ArgumentError(None, f"--finish ends one run that has begun: remove {flag}")
     given.overrides = [*given.overrides, *overrides_of_flags(given)]
     with importing():
         from vsr.cli import launch
@@ -61,23 +85,43 @@ def run(given: argparse.Namespace) -> int:
         from vsr.utils.torch_private import import_compiler
 
     if given.where:
-        return launch.print_folder(given)
-    with launch.reporting() as outcome:
+        return launch.print_folder(given, flag)
+    with launch.reporting(resumes=not flag) as outcome:
         options = launch.load(given)
         if given.finish and request_finish(options):
             log.info("%s is training in another process, which now begins the decay, and then finishes", options.name)
             return 0
         with importing():
             import_compiler()
-        if given.all_stages:
+        if flag:
+            _try_out(given, options, flag)
+        elif given.all_stages:
             from vsr.engine.all_stages import RecipeStage, read_stages, train_all_stages
 
-            adapt = launch.debugging if given.debug else None
-            stages = read_stages(RecipeStage(given.opt, options), given.overrides, adapt)
+            stages = read_stages(RecipeStage(given.opt, options), given.overrides)
             train_all_stages(stages, fresh=given.fresh, keep=given.keep, began=began)
         else:
             train(options, fresh=given.fresh, keep=given.keep, began=began, overrides=given.overrides)
     return outcome.status
+
+
+def _flag_of_trial(given: argparse.Namespace) -> str:
+    """Return '--debug', '--overfit' or '--profile'; '' for a real run."""
+    return next((f"--{name}" for name in ("debug", "overfit", "profile") if getattr(given, name)), "")
+
+
+def _try_out(given: argparse.Namespace, options: "Options", flag: str) -> None:
+    from vsr.config.dump import key_in
+    from vsr.engine.all_stages import RecipeStage, read_stages
+    from vsr.engine.debugging import Trial, try_out
+    from vsr.processes.launcher import continue_alone
+
+    if given.debug and not continue_alone():
+        return
+    last = RecipeStage(given.opt, options)
+    stages = read_stages(last, given.overrides) if given.all_stages else [last]
+    sets_length = "train.total_iter" in map(key_in, given.overrides)
+    try_out([stage.options for stage in stages], Trial(flag, batches=given.overfit or 1, keeps_length=sets_length))
 
 
 def overrides_of_flags(given: argparse.Namespace) -> list[str]:

@@ -101,8 +101,11 @@ class PortedModel(BuiltModel):
             return self._on_device(batch, self.set_key)
         prepared = self._on_device(batch, "train")
         self._feed(as_basicsr_batch(prepared))
-        fed = {name: getattr(self.own, name) for name in ("lq", "gt") if hasattr(self.own, name)}
-        return prepared | fed
+        return prepared | self._fed_images()
+
+    def _fed_images(self) -> dict[str, Any]:
+        """Return what ``own`` has made of its last training batch."""
+        return {name: getattr(self.own, name) for name in ("lq", "gt") if hasattr(self.own, name)}
 
     def check_sample(self, sample: Batch, where: str, *, train: bool) -> None:
         """Check a sample unless the class's own methods decide what the network gets."""

@@ -96,11 +96,13 @@ class SteppingModel(PortedModel):
         self._begin(step)
         if not self.validates_itself:  # vsr's validation leaves the network in eval mode
             set_modes(self._modes)
-        seeds = (self.options.manual_seed, step, dist.rank(), 0)
-        batch = augment_batch(
-            self.batch_augments, self._on_device(batches[0], "train"), seeds, self.network_spec.flow_inputs
-        )
-        self._feed(as_basicsr_batch(batch))
+        with self._augmenting(step, 0) as seeds:
+            batch = augment_batch(
+                self.batch_augments, self._on_device(batches[0], "train"), seeds, self.network_spec.flow_inputs
+            )
+            self._feed(as_basicsr_batch(batch))
+        if self.batch_watcher:
+            self.batch_watcher.see_batch(batch | self._fed_images())
         with self.benchmark.of(batch):
             call(self.own.optimize_parameters, step=step, known=self._known)
         self._modes = modes_of(self.own)

@@ -6,7 +6,7 @@ import itertools
 import json
 import logging
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from contextlib import closing
 from dataclasses import dataclass, replace
 from typing import Any
@@ -56,15 +56,12 @@ class RecipeStage:
     source: Source | None = None  # the options before the overrides, if they come from Python and have no file
 
 
-def read_stages(
-    last: RecipeStage, overrides: Sequence[str], adapt: Callable[[Options], Options] | None = None
-) -> list[RecipeStage]:
+def read_stages(last: RecipeStage, overrides: Sequence[str]) -> list[RecipeStage]:
     """Return the stages of a recipe in the order of their training. All get the budget of the last one.
 
     Args:
         last: The file of the command.
         overrides: The overrides of the command. An earlier stage gets those that are not specific to the last one.
-        adapt: Changes the options of each earlier stage, as ``--debug`` does.
 
     Raises:
         ValueError: A stage has invalid options, or two have the same run folder.
@@ -78,8 +75,6 @@ def read_stages(
                 options = load_options(named.stage, shared, kind="train")
         except OptionError as error:
             raise OptionError([f"--all-stages: in the earlier stage {named.stage}:", *error.problems]) from error
-        if adapt is not None:
-            options = adapt(options)
         if options.train is None:
             raise ValueError(f"{named.stage}: expected a section train in an earlier stage, found none. Name weights.")
         if any(run_root(options) == run_root(stage.options) for stage in stages):

@@ -26,7 +26,7 @@ from vsr.utils import names
 from vsr.utils.files import atomic_write
 from vsr.utils.locks import UNPROTECTED, LockedError, NoLocksError, lock_file
 from vsr.utils.source_files import Files
-from vsr.utils.trash import put_back, remove
+from vsr.utils.trash import put_back, remove, remove_tree
 
 log = logging.getLogger(__name__)
 
@@ -41,14 +41,16 @@ class RunFolder:
 
     Args:
         fresh: Start over: an existing folder is renamed, never deleted.
+        trial: The flag of a trial, such as '--debug'. It empties a folder that the same flag has made.
 
     Raises:
         RuntimeError: Another process is training in this folder.
         OSError: The folder is not writable.
     """
 
-    def __init__(self, options: Options, *, fresh: bool) -> None:
+    def __init__(self, options: Options, *, fresh: bool, trial: str = "") -> None:
         self.root = run_root(options)
+        self.trial = trial
         self.models = self.root / names.MODELS
         self.states = self.root / names.STATES
         self.visualization = self.root / names.PICTURES
@@ -65,7 +67,10 @@ class RunFolder:
         self._options = options
         self._lock: contextlib.ExitStack | None = None
         if dist.is_main():
-            if fresh:
+            fresh = fresh or flag_of(self.root) not in ("", trial)  # a real run never continues a trial
+            if trial:
+                _check_outside(self.root, options, trial, "deletes")
+            elif fresh:
                 _check_outside(self.root, options, "--fresh")
             try:
                 with _place("path.experiments_root", "the run's folder", self.root):
@@ -79,10 +84,12 @@ class RunFolder:
         """Create the folders, lock them, and check that files can be written: now, not after thousands of steps."""
         if fresh and self.root.exists():
             _archive_locked(self.root, lock_folder(self.root, "training", "run"))  # not the folder of an active run
+        if self.trial:
+            self._replace_trial()
         _check_new_folder(self.root)
         for folder in (self.models, self.states):
             folder.mkdir(parents=True, exist_ok=True)
-        self._lock = lock_folder(self.root, "training", "run")
+        self._lock = self._lock or lock_folder(self.root, "training", "run")
         if not has_started(self.root):
             write_id(self.root)
         for folder in (self.root, self.models, self.states):
@@ -91,6 +98,19 @@ class RunFolder:
                 remove(leftover)
             with tempfile.TemporaryFile(dir=folder) as file:
                 file.write(b"x")
+
+    def _replace_trial(self) -> None:
+        """Mark a new folder as that of the trial, or delete what the last trial has left in it."""
+        if flag_of(self.root) != self.trial:
+            self.root.mkdir(parents=True)  # it fails for the folder of another run
+            (self.root / names.TRIAL).write_text(self.trial, encoding="utf-8")
+        self._lock = lock_folder(self.root, "training", "run")
+        logs.close_files_in(self.root)
+        for path in list(self.root.iterdir()):
+            if path.is_dir() and not path.is_symlink():
+                remove_tree(path)
+            elif path.name not in (names.TRIAL, names.LOCK):
+                remove(path)
 
     def has_begun(self) -> bool:
         """Return whether the run has taken steps, by the files of rank 0. All processes call it."""
@@ -132,6 +152,14 @@ class RunFolder:
     def close(self) -> None:
         if self._lock:
             self._lock.close()
+
+
+def flag_of(root: Path) -> str:
+    """Return the flag of the trial that has made a folder, such as '--debug'; '' for any other folder."""
+    try:
+        return (root / names.TRIAL).read_text(encoding="utf-8", errors="replace")
+    except OSError:
+        return ""
 
 
 class ResultsFolder:
@@ -240,7 +268,7 @@ def _check_new_folder(root: Path) -> None:
             )
 
 
-def _check_outside(root: Path, options: Options, who: str) -> None:
+def _check_outside(root: Path, options: Options, who: str, does: str = "archives") -> None:
     """Raise ValueError if weights or data are in the folder ``root``, which ``who`` would move away."""
     data = to_data(options)
     for key, file in flatten({name: data[name] for name in ("path", "datasets", "train")}):
@@ -248,7 +276,7 @@ def _check_outside(root: Path, options: Options, who: str) -> None:
         is_input = (trait.locates and trait.affects != "speed") or key == "path.resume_state"  # a cache is none
         if is_input and os.path.exists(file) and Path(file).resolve().is_relative_to(root.resolve()):
             raise ValueError(
-                f"{key}: expected a file outside {root}, whose content {who} archives, got {file}. Copy it "
+                f"{key}: expected a file outside {root}, whose content {who} {does}, got {file}. Copy it "
                 f"elsewhere first{' (with its .json)' if key == 'path.resume_state' else ''}, or choose another name."
             )
 

@@ -117,7 +117,7 @@ class Saver:
         is_updating = self._updating or self._replayed != self._replayed_updates()
         if not isinstance(error, Exception) or is_updating or self._saving:
             return
-        if self._step == self._run.plan.start or self.has_saved(self._step):
+        if self._step == self._run.plan.start or self.has_saved(self._step) or self._run.folder.trial:
             return
         if dist.world_size() == 1:
             self._rescue()

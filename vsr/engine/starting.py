@@ -37,7 +37,9 @@ LONG_HOURS = 0.04  # a training on the CPU of this length gains by compiling ker
 
 
 @contextmanager
-def open_run(options: Options, *, fresh: bool, keep: bool) -> Iterator[tuple[Options, RunFolder, torch.device]]:
+def open_run(
+    options: Options, *, fresh: bool, keep: bool, trial: str = ""
+) -> Iterator[tuple[Options, RunFolder, torch.device]]:
     """Connect the processes and lock the run folder. Yield the options that apply, the folder and the device."""
     with hangs.watching(), library.job(), ExitStack() as opened:
         options = without_missing_sets(options)
@@ -47,11 +49,11 @@ def open_run(options: Options, *, fresh: bool, keep: bool) -> Iterator[tuple[Opt
         accepted = check_start(options, "train", keep=keep)
 
         fresh = starts_over(options.name, fresh=fresh)
-        folder = opened.enter_context(closing(RunFolder(options, fresh=fresh)))
+        folder = opened.enter_context(closing(RunFolder(options, fresh=fresh, trial=trial)))
         opened.enter_context(deterministic(is_deterministic))
         logs.to_file(folder.root / TRAIN_LOG)
         log.info("run folder: %s", folder.root)
-        check_run_folder(folder, fresh=fresh)
+        check_run_folder(folder, fresh=fresh or bool(trial))
         folder.accepted = accepted
 
         options = as_finished(options, keep=keep)

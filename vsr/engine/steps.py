@@ -1,5 +1,6 @@
 """Load the micro-batches of each training step: they depend only on the seed, the step and the rank."""
 
+import copy
 import itertools
 import logging
 from collections.abc import Generator, Iterable, Iterator
@@ -50,11 +51,13 @@ class StepBatches:
         remaining: The phases after ``start``, each with one of its samples; of a finished run the last one.
         dataset: The training set of the current phase.
         summed_terms: The names of the loss terms that sum over a batch; set with train.fit_batch.
+        period: With --overfit, the number of first steps whose batches all further steps take again.
     """
 
     def __init__(self, options: Options, start: int, draw: int) -> None:
         self.start = start
         self.summed_terms: list[str] = []
+        self.period: int | None = None
         self._options = options
         self._draw = draw
         self._fits_batch = fits_batch(options)
@@ -160,6 +163,8 @@ class StepBatches:
 
     def read_again(self, step: int) -> list[Batch]:
         """Load this process's batches of a step of the current phase again; each phase ends with a check of faults."""
+        if self.period:
+            step = (step - 1) % self.period + 1
         sampler = self._sampler(self._phase, self.dataset, range(step, step + 1))
         no_workers = replace(self._phase.section, num_worker_per_gpu=0)
         with closing(build_train_loader(self.dataset, no_workers, sampler, pin_memory=False)) as batches:
@@ -179,7 +184,7 @@ class StepBatches:
             self._begin_in_log(number, model, progress)
             steps = self._steps(phase)
             with closing(self._batches_by_step(model, phase, steps, bad)) as by_step:
-                for step, batches in enumerate(by_step, steps.start):
+                for step, batches in zip(steps, _repeated(by_step, self.period), strict=not self.period):
                     progress.data_ready()
                     yield step, batches
                     progress.pause()
@@ -274,6 +279,13 @@ class _Share(TrainSampler):
         for number, batch in enumerate(batches):
             if number % self._batches in self._own:
                 yield batch
+
+
+def _repeated(by_step: Iterator[list[Batch]], period: int | None) -> Iterator[list[Batch]]:
+    """Return the batches of the first ``period`` steps without end, as copies: a step may change them in place."""
+    if period is None:
+        return by_step
+    return map(copy.deepcopy, itertools.cycle(itertools.islice(by_step, period)))
 
 
 def grouped(batches: Iterable[Batch], count: int) -> Iterator[list[Batch]]:

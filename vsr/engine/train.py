@@ -5,7 +5,7 @@
 
 import gc
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import closing
 
 from vsr.config import Options
@@ -21,6 +21,7 @@ from vsr.engine.saver import Saver
 from vsr.engine.starting import open_run, start_run
 from vsr.engine.validating.callback import Callback, CallbackFunction
 from vsr.engine.validating.validation import Validation
+from vsr.engine.watch import Watch
 from vsr.models.support.own_code import as_scalars, replaces
 from vsr.models.support.showing import logging_to
 from vsr.reports.tracking.log import TrainLog
@@ -39,6 +40,8 @@ def train(
     earlier_stage: Options | None = None,
     overrides: Sequence[str] | None = None,
     callback: CallbackFunction | None = None,
+    trial: str = "",
+    watch: Callable[[BuiltRun, TrainLog], Watch] = Watch,
 ) -> Outcome:
     """Train with these options; if a run of that name was interrupted, continue it.
 
@@ -50,6 +53,8 @@ def train(
         earlier_stage: The options of the stage in path.pretrain_network_g, if they differ from those in its file.
         overrides: Those that ``options`` were loaded with, which that stage may have had, too; None: unknown.
         callback: Called after each validation, see ``vsr.train``.
+        trial: The flag, such as '--debug', of a run that replaces the last one of its kind; see ``debugging.py``.
+        watch: Builds what looks at each step.
 
     Returns:
         FINISHED, or STOPPED after a signal.
@@ -61,7 +66,7 @@ def train(
     if not isinstance(options, Options):
         raise TypeError(f"options: expected the result of vsr.load_options, got {options!r}. Call vsr.train instead.")
     began = began or time.monotonic()
-    with open_run(options, fresh=fresh, keep=keep) as (options, folder, device):
+    with open_run(options, fresh=fresh, keep=keep, trial=trial) as (options, folder, device):
         launch = Launch(
             device=device, keep=keep, began=began, earlier_stage=earlier_stage, overrides=overrides, callback=callback
         )
@@ -71,13 +76,13 @@ def train(
             validate_from_weights(options, folder, launch, step)
             return Outcome.FINISHED
         while True:
-            outcome = _train(start_run(options, folder, launch), launch)
+            outcome = _train(start_run(options, folder, launch), launch, watch)
             if outcome is not Outcome.RESTART:
                 return outcome
             gc.collect()  # free the model before the next one is built
 
 
-def _train(run: BuiltRun, launch: Launch) -> Outcome:
+def _train(run: BuiltRun, launch: Launch, watch_of: Callable[[BuiltRun, TrainLog], Watch]) -> Outcome:
     """Take steps until something ends the loop: train, log, check, save, validate. Return how it has ended."""
     plan = run.plan
     model = run.model
@@ -90,6 +95,7 @@ def _train(run: BuiltRun, launch: Launch) -> Outcome:
         closing(TrainLog(options.logger, folder.root, step, plan.last_step)) as progress,
         logging_to(model, progress),
         breaking_silence(progress.signs_of_life.what_is_going_on),
+        closing(watch_of(run, progress)) as watch,
         closing(run.data.steps(model, bad_samples, progress)) as steps,
         Saver(run) as saver,
     ):
@@ -102,7 +108,7 @@ def _train(run: BuiltRun, launch: Launch) -> Outcome:
 
         while (outcome := ending.after(step)) is None:
             step, batches = next(steps)
-            with memory_advice(model, batches, step):
+            with memory_advice(model, batches, step), watch.during(step, batches):
                 terms = model.train_step(batches, step)  # in vsr/models/restoration.py
             if replaces(model, "train_step"):
                 terms = as_scalars(terms, model)
@@ -123,6 +129,7 @@ def _train(run: BuiltRun, launch: Launch) -> Outcome:
                 validation.run(step)
             if saves or validation.stopped_at:
                 validation.with_state(step)
+            watch.after(step, terms)
 
         steps.close()  # the workers free their memory
         outcome = ending.conclude(outcome, step)

@@ -161,7 +161,7 @@ def macs_per_pixel(network: nn.Module) -> float:
     return sum(counter.macs.values()) / (height * width * (CLIP if spec.temporal == "clip" else 1))
 
 
-def _count(network: nn.Module, shapes: Sequence[Sequence[int]], *, on_meta: bool) -> tuple[Tensor, "_Counter"]:
+def _count(network: nn.Module, shapes: Sequence[Sequence[int]], *, on_meta: bool) -> tuple[Tensor, "CostCounter"]:
     """Run a network as in inference, on the meta device or on its own; return the picture, and the counts."""
     network = folded(network)
     weights = _tensors(network)
@@ -171,7 +171,7 @@ def _count(network: nn.Module, shapes: Sequence[Sequence[int]], *, on_meta: bool
     else:
         inputs = _example_inputs(network, shapes)
     extras = tree_map_only(Tensor, lambda tensor: tensor.to(inputs[0].device), example_extras(network, inputs[0]))
-    with library.job(), skipping_breakpoints(), torch.no_grad(), evaluating(network), _Counter() as counter:
+    with library.job(), skipping_breakpoints(), torch.no_grad(), evaluating(network), CostCounter() as counter:
         result = torch.func.functional_call(network, weights, inputs, extras)
     return _picture_of(result), counter
 
@@ -320,12 +320,15 @@ _COUNTED: dict[str, tuple[str, Callable[..., int]]] = {
     "aten::bmm": ("attention", _product),
     "aten::baddbmm": ("attention", _sum_and_product),
     "aten::_scaled_dot_product_flash_attention_for_cpu": ("attention", _attention),
+    "aten::_scaled_dot_product_flash_attention": ("attention", _attention),
+    "aten::_scaled_dot_product_efficient_attention": ("attention", _attention),
+    "aten::_scaled_dot_product_cudnn_attention": ("attention", _attention),
     "vsr::down_filter": ("dynamic filter", _down_filter),
     "vsr::up_filter": ("dynamic filter", _up_filter),
 }
 
 
-class _Counter(TorchDispatchMode):
+class CostCounter(TorchDispatchMode):
     """Adds up the cost of all operators that run inside."""
 
     counts_flops = True  # so no kernel for the CPU replaces the operators that it knows
@@ -343,5 +346,6 @@ class _Counter(TorchDispatchMode):
             self.macs[part] += count(out, *args)
             if part not in ("attention", "dynamic filter"):
                 self.activations += out.numel()
-        assert name in _COUNTED or func.namespace != "vsr", f"{name}: add the cost of this operator above"
+        is_known = name in _COUNTED or name.endswith("_backward") or func.namespace != "vsr"
+        assert is_known, f"{name}: add the cost of this operator above"
         return out

@@ -13,6 +13,14 @@ def is_one_of_several() -> bool:
     return int(os.environ.get("WORLD_SIZE", "1")) > 1
 
 
+def continue_alone() -> bool:
+    """Before the processes meet, let rank 0 forget the others; return whether this is rank 0. The others must exit."""
+    is_first = is_main()
+    if is_first and is_one_of_several():
+        os.environ.update(WORLD_SIZE="1", LOCAL_WORLD_SIZE="1")
+    return is_first
+
+
 def rank() -> int:
     """Return this process's rank in the run: that in its process group, or before there is one, the launcher's."""
     groups = sys.modules.get("torch.distributed")  # without this module there is no group

@@ -31,6 +31,10 @@ FINISH_REQUEST = "FINISH"
 PREEMPTED = "PREEMPTED"  # there from a scheduler's signal until the run continues
 DIVERGED = "DIVERGED"  # there from the end by values that are not finite until the run continues
 ELSEWHERE = "RUN_IS_ELSEWHERE"  # on a machine that does not share the run folder: where that is
+TRIAL = "TRIAL"  # holds the flag, such as --debug, that has made the folder, and that empties it the next time
+BATCH_PICTURE = "batch.png"  # of --debug and --overfit
+OVERFIT_CURVES = "curves.png"
+TRACE = "trace.json"  # of --profile
 STATES_OF_2019 = "training_state"  # in place of STATES, in a run of EDVR's code of 2019
 
 # In MODELS.

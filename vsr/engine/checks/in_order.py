@@ -81,6 +81,8 @@ def check_validation(
 
 def check_result(run: BuiltRun, validation: Validation, step: int) -> None:
     """Check a run that has finished with ``step``."""
+    if run.folder.trial:  # nobody uses its weights
+        return
     options = run.plan.options
     log_if_below_input(run.model, validation.last, run.data.dataset, validation.stop)
     validation.compare_with_start()

@@ -1,6 +1,8 @@
 """The methods that restore a set: the network, and what it is compared with. A new baseline needs only this file."""
 
+import itertools
 import logging
+import math
 from collections.abc import Callable
 from contextlib import nullcontext
 from dataclasses import dataclass
@@ -111,11 +113,14 @@ class OwnValidation(NetworkMethod):
     def validate_on(
         self, eval_set: LoadedSet, on_frame: OnFrame | None = None, stop: StopRequest | None = None
     ) -> list[Record]:
+        samples = itertools.count(1)
+
+        def ends() -> bool:  # the class asks before each sample
+            return next(samples) > (eval_set.most_samples or math.inf) or (stop is not None and stop.asked())
+
         self.model.share_statistics()
         with on_set(self.model, SetRules(key=eval_set.key)):
-            return self.model.validate_set(
-                eval_set.dataset, eval_set.key, stop=lambda: stop is not None and stop.asked()
-            )
+            return self.model.validate_set(eval_set.dataset, eval_set.key, stop=ends)
 
     def check(self, eval_set: LoadedSet) -> None:
         val = self.model.options.val

@@ -57,6 +57,7 @@ class LoadedSet:
         self.fixed_records: dict[str, list[Record]] = {}  # of the methods without weights, by name
         self.has_noted_bands = False  # see ``baselines_of``
         self.methods_checked = False  # see ``warn_of_unapplied_methods``
+        self.most_samples: int | None = None  # --debug measures only the first ones
         self._rounding: Rounding | None = None
         self.left_out = self._cropped_frames(options.val.crop_frames)
 
@@ -159,9 +160,12 @@ class LoadedSet:
         dataset = self.dataset
         rank = dist.rank()
         world_size = dist.world_size()
+        count = min(len(dataset), self.most_samples or len(dataset))
         if self.reads_by_frame(model):  # the processes share out clips, and each loads all frames of its own
-            dataset = ClipFrames(dataset, share_of(len(dataset), rank, world_size))
+            dataset = ClipFrames(dataset, share_of(count, rank, world_size))
             rank, world_size = 0, 1
+        elif count < len(dataset):
+            dataset = Subset(dataset, range(count))
         return build_val_loader(
             dataset,
             self.section,

@@ -205,7 +205,7 @@ def _on_training_samples(model: RestorationModel, dataset: Any) -> Comparison | 
     errors = []
     for index in sorted({number * len(dataset) // TRAINING_SAMPLES for number in range(TRAINING_SAMPLES)}):
         batch = model.prepare(collated([dataset[index, 0]]))
-        enlarged = _enlarged(batch)
+        enlarged = enlarged_lq(batch)
         if enlarged is None:
             return None
         if batch["gt"].dim() == 5:  # without names of frames, a clip would be taken for the window around one frame
@@ -219,7 +219,7 @@ def _on_training_samples(model: RestorationModel, dataset: Any) -> Comparison | 
     return Comparison(f"{len(errors)} training samples", restored_psnr, input_psnr)
 
 
-def _enlarged(batch: Mapping[str, Any]) -> Tensor | None:
+def enlarged_lq(batch: Mapping[str, Any]) -> Tensor | None:
     """Return LQ in the shape of GT; None if a batch has no such pair."""
     if "lq" not in batch or "gt" not in batch:
         return None

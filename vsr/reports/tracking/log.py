@@ -228,9 +228,13 @@ class TrainLog:
 
     def image(self, tag: str, image: np.ndarray, step: int) -> None:
         """Show a picture, uint8 (h, w, 3) RGB. It may show the user's data, so trackers get it only on request."""
-        self._tensorboard("add_image", tag, image, step, dataformats="HWC")
+        self.local_image(tag, image, step)
         for tracker in self._trackers if self.options.tracker_pictures else ():
             tracker.image(tag, image, step)
+
+    def local_image(self, tag: str, image: np.ndarray, step: int) -> None:
+        """Show a picture only in TensorBoard, whose files stay in the run folder."""
+        self._tensorboard("add_image", tag, image, step, dataformats="HWC")
 
     def histogram(self, tag: str, values: np.ndarray, step: int) -> None:
         """Show the distribution of finite numbers. The trackers get a picture of it: not all have histograms."""

@@ -74,6 +74,7 @@ class Wandb:
         self._run = self._wandb.init(
             project=options.project, entity=options.entity, mode=options.mode, name=start.folder.name, id=run_id,
             resume="allow", dir=str(start.folder), config=start.options(), settings=settings,
+            sync_tensorboard=False,  # whatever the environment says: TensorBoard has pictures of the user's data
         )  # fmt: skip
         start.remember(run_id)
         log.info("logger.wandb: %s", self._run.url or f"offline; upload with `wandb sync {self._run.dir}/..`")

@@ -1,0 +1,275 @@
+"""``vsr train --profile``: find out where the time and the memory of a training step go.
+
+Hooks and PyTorch's profiler slow a step down, so each figure has steps of its own, in this order:
+
+1. Steps that warm up, and use up the batches that the workers have loaded in advance.
+2. Steps as a real run takes them. They give the time of a step, the wait for data, and the peak memory.
+3. Steps that wait for the device between their parts. They give the share of each part.
+4. Steps in PyTorch's profiler. They give the trace, and the memory of each part.
+"""
+
+import bisect
+import contextlib
+import logging
+import os
+import time
+from collections import defaultdict
+from collections.abc import Iterator, Mapping
+from functools import partial
+from typing import Any
+from unittest import mock
+
+import torch
+from torch import Tensor, nn
+from torch.profiler import DeviceType, profile, record_function
+
+from vsr.config import DatasetOptions
+from vsr.data.loading.worker_count import worker_count
+from vsr.engine.building import BuiltRun
+from vsr.engine.watch import LISTS, Watch, blocks_in, hooked, indented, is_in_block, may_hook_network
+from vsr.models.restoration import Batch
+from vsr.processes import dist
+from vsr.reports.tracking.log import TrainLog, memory
+from vsr.utils.names import TRACE
+from vsr.utils.text import aligned, amount
+from vsr.utils.torch_private import tree_leaves
+
+log = logging.getLogger(__name__)
+
+WARM_STEPS = 3  # at least
+REAL_STEPS = 5  # at least
+SPLIT_STEPS = 3  # the first one only warms up
+TRACED_STEPS = 2  # the profiler knows the size of what a step frees only from the step before
+SMALL = 0.01  # a block with a smaller share of the time and of the memory gets no row
+
+# The parts of a step. A block or a loss follows its part after a dot.
+DATA = "waiting for data"
+AUGMENTATION = "to the device, augmentation"
+FORWARD = "forward"
+LOSSES = "losses"
+OTHER_NETWORKS = "forward of other networks"
+BACKWARD = "backward"
+UPDATE = "update"
+PARTS = (DATA, AUGMENTATION, FORWARD, LOSSES, OTHER_NETWORKS, BACKWARD, UPDATE)
+STEP = "step"  # all but the wait for data, in a step that is not split
+
+
+def profiled_steps(section: DatasetOptions, device: torch.device) -> int:
+    """Return the number of steps of a profile, for this training set; the same on all processes."""
+    workers = worker_count(section, 0, on_gpu=device.type == "cuda")
+    warm = max(WARM_STEPS, workers * section.num_prefetch_queue)
+    steps: int = dist.broadcast_json(warm + _real_steps(section, device) + SPLIT_STEPS + TRACED_STEPS)
+    return steps
+
+
+def _real_steps(section: DatasetOptions, device: torch.device) -> int:
+    """Workers deliver at the same time, so only a whole round of them shows the wait."""
+    workers = max(1, worker_count(section, 0, on_gpu=device.type == "cuda"))
+    steps: int = dist.broadcast_json(workers * -(-REAL_STEPS // workers))
+    return steps
+
+
+class ProfileWatch(Watch):
+    """Measures the last steps of a run of ``profiled_steps``. All processes take the same steps; rank 0 reports."""
+
+    def __init__(self, run: BuiltRun, progress: TrainLog) -> None:
+        super().__init__(run, progress)
+        end = run.plan.last_step + 1
+        real_steps = _real_steps(run.plan.options.datasets["train"], self.model.device)
+        self._traced = range(end - TRACED_STEPS, end)
+        self._split = range(self._traced.start - SPLIT_STEPS, self._traced.start)
+        self._real = range(self._split.start - real_steps, self._split.start)
+
+        self._blocks = blocks_in(self.model.network_g)
+        self._real_seconds: dict[str, float] = defaultdict(float)  # of all these steps, by part
+        self._split_seconds: dict[str, float] = defaultdict(float)
+        self._peak: float | None = None
+        self._step = 0
+        self._part = DATA
+        self._since = time.perf_counter()
+        self._label = contextlib.ExitStack()  # of the part, in the trace
+        self._profiler: profile | None = None
+
+    def _enter(self, part: str) -> None:
+        """End the present part of the step, and begin this one."""
+        if self._step in self._traced:
+            self._label.close()
+            self._label.enter_context(record_function(part))
+        else:
+            if self.model.device.type != "cpu":
+                torch.get_device_module(self.model.device).synchronize()
+            if self._step in self._real or self._step in self._split[1:]:
+                seconds = self._real_seconds if self._step in self._real else self._split_seconds
+                seconds[self._part] += time.perf_counter() - self._since
+            self._since = time.perf_counter()
+        self._part = part
+
+    @contextlib.contextmanager
+    def during(self, step: int, batches: list[Batch]) -> Iterator[None]:
+        is_split = step >= self._split.start
+        with super().during(step, batches), self._splitting(step) if is_split else contextlib.nullcontext():
+            self._enter(UPDATE if is_split else STEP)  # a step begins by clearing the gradient
+            yield
+            self._enter(DATA)
+
+    def begin_batch(self) -> None:
+        super().begin_batch()
+        if self._step >= self._split.start:
+            self._enter(AUGMENTATION)
+
+    def see_batch(self, batch: Batch) -> None:
+        super().see_batch(batch)
+        if self._step >= self._split.start:
+            self._enter(FORWARD)
+
+    @contextlib.contextmanager
+    def _splitting(self, step: int) -> Iterator[None]:
+        """Let the networks, the losses and the backward pass announce themselves, also in a model's own step."""
+        model = self.model
+        if model.cuda_graphs is not None:
+            model.cuda_graphs.graphs.give_up("--profile now measures the parts of a step")
+        with contextlib.ExitStack() as stack:
+            stack.enter_context(model.uncompiled())
+            stack.enter_context(mock.patch("torch.autograd.backward", partial(self._backward, torch.autograd.backward)))
+            for name, block in self._blocks.items():
+                for module in _called_modules(block) if name else ():
+                    stack.enter_context(self._as_part(module, f"{FORWARD}.{name}"))
+            if may_hook_network(model, step):
+                stack.enter_context(self._as_part(model.network_g, FORWARD, then=LOSSES))
+            for option, network in model.trained_networks().items():
+                if option != "network_g":
+                    stack.enter_context(self._as_part(network, OTHER_NETWORKS, then=LOSSES))
+            for name, loss in model.criteria.items():
+                if isinstance(loss, nn.Module):
+                    stack.enter_context(self._as_part(loss, f"{LOSSES}.{name}", then=LOSSES))
+            yield
+
+    def _as_part(self, module: nn.Module, part: str, then: str = "") -> contextlib.AbstractContextManager[None]:
+        """Count the calls of a module as a part; after a call comes ``then``, or else the part before the call."""
+        before: list[str] = []
+
+        def enter() -> None:
+            if self._part != BACKWARD:  # which may compute blocks again
+                before.append(self._part if self._part.startswith(FORWARD) else FORWARD)
+                self._enter(part)
+
+        def leave(_: Any) -> None:
+            if self._part != BACKWARD:
+                outer = before.pop()
+                self._enter(then or outer)
+
+        return hooked(module, enter, leave)
+
+    def _backward(self, backward: Any, *args: Any, **kwargs: Any) -> None:
+        outer = self._part
+        self._enter(BACKWARD)
+        backward(*args, **kwargs)
+        self._enter(BACKWARD if outer == BACKWARD else UPDATE)
+
+    def after(self, step: int, terms: Mapping[str, Tensor]) -> None:
+        super().after(step, terms)
+        if step == self._real[-1]:
+            self._peak = memory()
+        if step == self._split[-1]:
+            os.environ.setdefault("KINETO_LOG_LEVEL", "99")  # otherwise the profiler prints lines of its own
+            self._profiler = profile(record_shapes=True, profile_memory=True, acc_events=True)
+            self._profiler.start()
+        self._step = step + 1
+        self._since = time.perf_counter()
+        if step == self._traced[-1]:
+            self._report()
+
+    def close(self) -> None:
+        self._label.close()
+        if self._profiler is not None:
+            self._profiler.stop()
+            self._profiler = None
+
+    def _report(self) -> None:
+        profiler = self._profiler
+        assert profiler is not None, "the last split step has started it"
+        self.close()
+        if not dist.is_main():
+            return
+        trace = self.run.folder.root / TRACE
+        profiler.export_chrome_trace(str(trace))
+        allocated, peak = _memory_of_last_step(profiler, self.model.device)
+
+        waiting = self._real_seconds[DATA] / len(self._real)
+        computing = self._real_seconds[STEP] / len(self._real)
+        split = {part: seconds for part, seconds in self._split_seconds.items() if part != DATA}
+        seconds = {part: computing * value / sum(split.values()) for part, value in split.items()} | {DATA: waiting}
+        table = self._table(seconds, allocated, peak)
+
+        model = self.model
+        kept = _megabytes([network.state_dict() for network in model.trained_networks().values()])
+        lines = [
+            f"--profile: a step takes {1000 * (waiting + computing):.1f} ms, as the mean of "
+            f"{amount(len(self._real), 'step')} with {self.run.data.remaining[0].phase.samples} samples",
+            *table,
+            f"memory: +MB is what a part leaves allocated. A step adds at most {peak / 1e6:.1f} MB to the weights "
+            f"({kept:.1f} MB) and the optimiser ({_megabytes(list(model.optimizer.state.values())):.1f} MB)",
+        ]
+        if self._peak is not None:
+            lines[-1] += (
+                f"; the peak of the {'GPU' if model.device.type == 'cuda' else 'process'} is {self._peak:.0f} MB"
+            )
+        if model.compiled or model.cuda_graphs is not None:
+            lines.append("the shares, the memory and the trace are those of steps without compiling or a CUDA graph")
+        if waiting > 0.1 * (waiting + computing):
+            lines.append(f"the loop waits for data. {self.progress.data_advice}")
+        lines.append(f"PyTorch's trace, for ui.perfetto.dev: {trace}")
+        log.info("%s", "\n".join(lines))
+
+    def _table(self, seconds: Mapping[str, float], allocated: Mapping[str, float], peak: float) -> list[str]:
+        """Return a row for each part of a step, and below it for its larger blocks or its losses."""
+        inner = {FORWARD: [name for name in self._blocks if name], LOSSES: list(self.model.criteria)}
+        total = sum(seconds.values())
+        rows = [["part", "ms", "share", "+MB"]]
+        for part in PARTS:
+            titles = {part: part} | {f"{part}.{name}": f"  {indented(name)}" for name in inner.get(part, ())}
+            for name, title in titles.items():
+                own_seconds = _sum_in(seconds, name)
+                own_bytes = _sum_in(allocated, name)
+                is_large = own_seconds >= SMALL * total or abs(own_bytes) > SMALL * peak
+                if is_large or (name == part and own_seconds):
+                    shares = [f"{1000 * own_seconds:.1f}", f"{own_seconds / total:.0%}", f"{own_bytes / 1e6:z.1f}"]
+                    rows.append([title, *shares])
+        return aligned(rows, numbers=True)
+
+
+def _sum_in(values: Mapping[str, float], part: str) -> float:
+    return sum(value for name, value in values.items() if is_in_block(name, part))
+
+
+def _called_modules(block: nn.Module) -> Iterator[nn.Module]:
+    """Yield the block; of a list, its members."""
+    if isinstance(block, LISTS):
+        for member in block.children():
+            yield from _called_modules(member)
+    else:
+        yield block
+
+
+def _memory_of_last_step(profiler: profile, device: torch.device) -> tuple[dict[str, float], float]:
+    """Return the bytes that each part of the last step has allocated and not freed, and the peak of their sum."""
+    events = sorted(profiler.profiler.kineto_results.events(), key=lambda event: event.start_ns())  # type: ignore[union-attr]
+    labels = [event for event in events if event.is_user_annotation() and event.device_type() == DeviceType.CPU]
+    labels = [event for event in labels if event.name().partition(".")[0] in PARTS]
+    starts = [label.start_ns() for label in labels]
+    *_, begin, end = (number for number, label in enumerate(labels) if label.name() == DATA)
+
+    allocated: dict[str, float] = defaultdict(float)
+    total = lowest = peak = 0
+    for event in events:
+        is_on_device = (event.device_type() == DeviceType.CPU) == (device.type == "cpu")
+        if event.name() == "[memory]" and is_on_device and starts[begin + 1] <= event.start_ns() < starts[end]:
+            allocated[labels[bisect.bisect(starts, event.start_ns()) - 1].name()] += event.nbytes()
+            total += event.nbytes()  # negative when memory is freed, as the last gradient is at first
+            lowest = min(lowest, total)
+            peak = max(peak, total - lowest)
+    return allocated, peak
+
+
+def _megabytes(tree: Any) -> float:
+    return sum(leaf.nbytes for leaf in tree_leaves(tree) if isinstance(leaf, Tensor)) / 1e6
