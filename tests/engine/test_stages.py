@@ -65,7 +65,6 @@ def test_a_stage_that_has_not_run_or_not_ended_is_named_with_what_to_do(
         starting_weights(load_options(tiny, second(tiny)))
     train(load_options(tiny, ["train.total_iter=4", "accept=[long_average]"]))
     assert "net_g_4.pth" in str(starting_weights(load_options(tiny, second(tiny))))
-    assert "its weights are the moving average (EMA) of step 4, which is still 66%" in caplog.text
     write_budget(tmp_path / "experiments/tiny", Budget(recipe_steps=8, steps=8))  # as if it was stopped after step 4
     with pytest.raises(ValueError, match=r"step 8, found step 4"):
         starting_weights(load_options(tiny, second(tiny)))

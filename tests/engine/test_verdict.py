@@ -60,13 +60,11 @@ def test_a_resumed_run_has_the_same_verdict(tmp_path, caplog, monkeypatch) -> No
 def test_a_fine_tuning_that_does_harm_says_so(tmp_path, caplog) -> None:
     train(tuning(tmp_path, 1.0, "train.optim_g.weight_decay=0.1"))
     assert verdict(caplog).levelname == "INFO"
-    assert re.search(
-        r"\(\+.*of step 1; .*with the last weights, of step 3.*gained nothing", verdict(caplog).getMessage()
-    )
+    assert re.search(r"\(\+.*of step 1; .*with the last weights, of step 3", verdict(caplog).getMessage())
 
 
 def test_sharpened_gt_is_no_failure_and_gives_the_last_weights(tmp_path, caplog) -> None:
     train(tuning(tmp_path, 1.0, "train.optim_g.weight_decay=0.1", "train.batch_augment=[{type: SharpenGT, radius: 3}]"))
     assert verdict(caplog).levelname == "INFO"
-    assert "SharpenGT trades such metrics for texture" in verdict(caplog).getMessage()
+    assert "This run trades such metrics for texture" in verdict(caplog).getMessage()
     assert run_weights(tmp_path / "run/models").name == "net_g_3.pth"

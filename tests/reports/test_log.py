@@ -76,9 +76,10 @@ def test_the_time_spent_waiting_for_data_is_logged_with_one_warning(
     clock = SimpleNamespace(perf_counter=lambda: now[0], strftime=time.strftime, gmtime=time.gmtime)
     monkeypatch.setattr("vsr.reports.tracking.log.time", clock)
     monkeypatch.setattr("logging.Logger.propagate", True, raising=False)
-    progress = TrainLog(LoggerOptions(print_freq=2, use_tb_logger=False), tmp_path, start=0, total=10)
+    progress = TrainLog(LoggerOptions(print_freq=101, use_tb_logger=False), tmp_path, start=0, total=303)
     warnings = []
-    for step, (data, work) in enumerate([(0.05, 0.95)] * 4 + [(0.3, 0.7)] * 4, start=1):
+    start_of_workers = (60.0, 1.0)
+    for step, (data, work) in enumerate([start_of_workers] + [(0.05, 0.95)] * 100 + [(0.3, 0.7)] * 202, start=1):
         now[0] += data
         progress.data_ready()
         now[0] += work
@@ -86,7 +87,5 @@ def test_the_time_spent_waiting_for_data_is_logged_with_one_warning(
         now[0] += 100  # a validation
         progress.pause()
         warnings.append(sum("waits for data 30% of the time" in text for text in caplog.messages))
-    assert [(entry["time"], entry["data_time"]) for entry in lines(tmp_path)] == [
-        (pytest.approx(1.0), pytest.approx(data)) for data in (0.05, 0.05, 0.3, 0.3)
-    ]
-    assert warnings == [0, 0, 0, 0, 0, 1, 1, 1]
+    assert [(entry["time"], entry["data_time"]) for entry in lines(tmp_path)[1:]] == [pytest.approx((1.0, 0.3))] * 2
+    assert warnings == [0] * 200 + [1] * 103  # after the hundredth slow step

@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Any
 
 import torch
+import torch.nn.functional as F
 from torch import Tensor, nn
 from torch.optim.optimizer import register_optimizer_step_pre_hook
 
@@ -27,7 +28,6 @@ from vsr.engine.planning.reference_batch import fits_batch, stated_batch
 from vsr.engine.profiling import ProfileWatch, profiled_steps
 from vsr.engine.run_folder import flag_of
 from vsr.engine.train import Outcome, train
-from vsr.engine.validating.verdict import enlarged_lq
 from vsr.engine.watch import Watch, batch_picture, hooked, is_in_block, may_hook_network, table_of_blocks
 from vsr.inference.complexity import CostCounter
 from vsr.inference.inputs import evaluating
@@ -492,7 +492,7 @@ class OverfitWatch(Watch):
             )
             return
         if self._of_input is None:
-            enlarged = [enlarged_lq(sample) for sample in self._samples]
+            enlarged = [_enlarged_lq(sample) for sample in self._samples]
             has_input = all(each is not None for each in enlarged)
             self._of_input = self._totals(enlarged, with_own_metrics=False) if has_input else {}
 
@@ -599,3 +599,17 @@ def _samples_of(batch: Batch) -> Iterator[dict[str, Any]]:
         if "gt" in sample and sample["gt"].dim() == 5:  # without names of frames, a clip would be taken for a window
             sample["frames"] = [[str(frame)] for frame in range(sample["gt"].shape[1])]
         yield sample
+
+
+def _enlarged_lq(batch: Mapping[str, Any]) -> Tensor | None:
+    """Return LQ in the shape of GT; None if a batch has no such pair."""
+    if "lq" not in batch or "gt" not in batch:
+        return None
+    lq, gt = batch["lq"], batch["gt"]
+    if "interval" in batch:  # future frames are compared with a copy of the last frame
+        lq = lq[:, -1] if gt.dim() == 4 else lq[:, -1:].expand(-1, gt.shape[1], -1, -1, -1)
+    elif lq.dim() > gt.dim():  # a window
+        lq = lq[:, lq.shape[1] // 2]
+    if lq.shape[:-2] != gt.shape[:-2]:
+        return None
+    return F.interpolate(lq.flatten(0, -4), gt.shape[-2:], mode="bicubic").reshape(gt.shape)

@@ -116,12 +116,6 @@ def load_tested_weights(model: RestorationModel, weights: Path) -> None:
         found("unused_forward", describe_unused_forward(model))
 
 
-def log_lag_of_test(options: Options, weights: Path, step: int | None) -> None:
-    """Log it if a test has measured an average that is still largely the initial weights."""
-    if step is not None and options.val.weights == "ema" and options.path.param_key_g != "params":
-        stages.log_lag_of_run(root_of(weights), step, "this test has measured")
-
-
 def check_pooling(network: str, weights: Path) -> None:
     """Refuse weights that belong to a network with local pooling, such as NAFNetLocal, if NAFNet is tested.
 

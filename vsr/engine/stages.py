@@ -13,8 +13,7 @@ from vsr.engine.planning.reference_batch import samples_a_step
 from vsr.engine.planning.scaling import budget_by_fraction
 from vsr.engine.records import record_of
 from vsr.processes import logs
-from vsr.reports.ema_lag import decay_of_run, log_lagging_average
-from vsr.runs.checkpoints import start_of, step_of
+from vsr.runs.checkpoints import start_of
 from vsr.runs.conflicts import SHARING_A_STEP, described, is_of_length
 from vsr.runs.differences import Difference, differences
 from vsr.runs.folder import best_weights, is_test, newest_weights, numbered_weights, read_options, run_root
@@ -62,16 +61,8 @@ def starting_weights(options: Options, earlier_stage: Options | None = None) -> 
         log.info("path.pretrain_network_g.stage: %s. Using its weights so far", shortfall)
     if options.train is None and before.train:  # a training is refused by ``check_stage``
         _log_changes(named, before, options)
-    if options.path.param_key_g != "params":
-        log_lag_of_run(run_root(before), step_of(weights) or 0, "path.pretrain_network_g.stage: its weights are")
     log.info("path.pretrain_network_g: using %s of the stage %s", weights, named.stage)
     return str(weights)
-
-
-def log_lag_of_run(root: Path, step: int, what: str) -> None:
-    """Call ``log_lagging_average`` for the weights that the run in this folder had after ``step``."""
-    stated = float(run_options(root).get("train.ema_decay", 0))
-    log_lagging_average(decay_of_run(root, stated), step, what)
 
 
 def check_stage(options: Options, overrides: Sequence[str] | None) -> None:

@@ -180,7 +180,7 @@ class StepBatches:
         for number, (phase, sample) in enumerate(self.remaining):
             if phase is not self._phase:
                 self._enter(phase, sample)
-                progress.pause()
+            progress.pause()  # also for a validation before the first step
             self._begin_in_log(number, model, progress)
             steps = self._steps(phase)
             with closing(self._batches_by_step(model, phase, steps, bad)) as by_step:

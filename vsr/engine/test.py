@@ -22,7 +22,6 @@ from vsr.engine.given_weights import (
     accepted_edits,
     explaining_relative_paths,
     load_tested_weights,
-    log_lag_of_test,
     tested_weights,
 )
 from vsr.engine.machines.checks import check_restored, check_start
@@ -118,7 +117,6 @@ def run_test(
         subject = replace(subject_of(model, weights), accepted=[*edits, *accepted])
         report = begin_report(model, test_sets, subject, folder, keep=keep)
         results = _measure({test_set: network_of(model) for test_set in test_sets}, report)
-        log_lag_of_test(options, weights, subject.step)
         return Tested(folder=folder.root, weights=weights, sets=results)
 
 

@@ -89,6 +89,7 @@ def _train(run: BuiltRun, launch: Launch, watch_of: Callable[[BuiltRun, TrainLog
     folder = run.folder
     options = plan.options
     step = plan.start
+    has_users_step = replaces(model, "train_step")
     with (
         StopRequest() as stop,
         closing(BadSamples(folder.root / BAD_SAMPLES, options.datasets["train"].max_bad_samples)) as bad_samples,
@@ -110,7 +111,7 @@ def _train(run: BuiltRun, launch: Launch, watch_of: Callable[[BuiltRun, TrainLog
             step, batches = next(steps)
             with memory_advice(model, batches, step), watch.during(step, batches):
                 terms = model.train_step(batches, step)  # in vsr/models/restoration.py
-            if replaces(model, "train_step"):
+            if has_users_step:
                 terms = as_scalars(terms, model)
             model.check_step(step, plan.start)
 

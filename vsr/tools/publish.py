@@ -15,9 +15,8 @@ from vsr import __version__
 from vsr.config import Options, load_options
 from vsr.config.dump import TextDumper
 from vsr.models.support.as_network import ModelAsNetwork, load_to_restore
-from vsr.reports.ema_lag import decay_of_run, log_lagging_average
 from vsr.reports.private import STAND_IN, FileNames, without_folders, without_folders_within
-from vsr.runs.checkpoints import checkpoint_entries, step_of, weights_digest
+from vsr.runs.checkpoints import step_of, weights_digest
 from vsr.runs.folder import has_started, is_of_run
 from vsr.runs.weights.find import weights_to_hand_out
 from vsr.runs.weights.load import convert, restorer_of
@@ -31,7 +30,7 @@ from vsr.utils.hub import CARD, EXAMPLE, WEIGHTS
 from vsr.utils.names import MODELS, OPTIONS, REPORT, SOURCE
 from vsr.utils.trash import remove_tree
 from vsr.weights.files import ENTRY, read_file
-from vsr.weights.model_class import class_named, is_ported, measures_average
+from vsr.weights.model_class import class_named, is_ported
 from vsr.weights.trained_with import PARTS_FROM, Restorer, TrainedWith, stored_with
 
 log = logging.getLogger(__name__)
@@ -68,12 +67,8 @@ def publish(
     source = weights_to_hand_out(weights or run.root)
     is_own = source.parent.resolve() == (run.root / MODELS).resolve()
     step = step_of(source) if is_own else None
-    entries = checkpoint_entries(source) if step is not None else {}
     trained = load_options(run.root / OPTIONS)
     _check_further_networks(source, trained)
-    if "params_ema" in entries and measures_average(trained):
-        decay = decay_of_run(run.root, float(run.option("train.ema_decay") or 0))
-        log_lagging_average(decay, step or 0, "the published weights are")
     part = temporary_beside(folder)
     remove_tree(part, ignore_errors=True)  # left by a killed command
     part.mkdir(parents=True)

@@ -1,4 +1,4 @@
-"""Warnings of steps at rate 0, of an average that is still the initial weights, and of frozen random parameters."""
+"""Warnings of steps at rate 0, and of frozen random parameters."""
 
 import re
 from pathlib import Path
@@ -14,7 +14,6 @@ from vsr.engine.checks.sanity import check_frozen, check_rates, steps_at_rate_ze
 from vsr.engine.train import train
 from vsr.optim import build_schedule
 from vsr.registry import MODELS, NETWORKS
-from vsr.reports.ema_lag import log_lagging_average
 
 
 @pytest.mark.parametrize(
@@ -33,12 +32,11 @@ def test_steps_at_rate_0_are_found(scheduler: dict[str, Any], last: int, expecte
     assert steps_at_rate_zero(build_schedule(scheduler, 1e-3), 1, last) == expected
 
 
-def test_a_run_logs_the_idle_steps_and_the_average_that_it_accepts(tiny, caplog):
+def test_a_run_logs_the_idle_steps_that_it_accepts(tiny, caplog):
     caplog.set_level("INFO", "vsr")
     idle = ["train.total_iter=2", "train.scheduler={type: LinearLR, total_iter: 1}", "datasets.val="]
     train(load_options(tiny, [*idle, "accept=[idle_steps, long_average]"]))
     assert "the learning rate is 0 in steps 2 to 2" in caplog.text
-    assert "moving average (EMA) of step 2, which is still 81% the initial weights" in caplog.text  # 0.9 ** 2
 
 
 @pytest.mark.parametrize(
@@ -59,11 +57,6 @@ def test_a_schedule_that_ends_before_the_run_gets_a_warning(tiny, caplog, schedu
     caplog.clear()
     check_rates(SimpleNamespace(options=options, rate=rate), 0, is_new=False)
     assert re.search(expected, caplog.text) if expected else not caplog.text
-
-
-def test_the_average_of_the_demo_needs_no_warning(caplog: pytest.LogCaptureFixture) -> None:
-    log_lagging_average(0.99, 500, "validation has measured")
-    assert not caplog.records
 
 
 class Parts(nn.Module):

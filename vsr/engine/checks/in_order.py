@@ -15,12 +15,10 @@ from vsr.engine.evaluation.methods import network_of
 from vsr.engine.evaluation.sets import LoadedSet
 from vsr.engine.run_folder import RunFolder
 from vsr.engine.validating.validation import Validation
-from vsr.engine.validating.verdict import log_if_below_input
 from vsr.models.restoration import RestorationModel
 from vsr.models.support.criteria import check_parameters
 from vsr.processes import dist
 from vsr.processes.transfer import on_rank_0
-from vsr.reports.ema_lag import log_lagging_average
 from vsr.runs.source import check_loaded_code
 from vsr.runs.validations import ValidationState, read_state
 
@@ -84,9 +82,6 @@ def check_result(run: BuiltRun, validation: Validation, step: int) -> None:
     if run.folder.trial:  # nobody uses its weights
         return
     options = run.plan.options
-    log_if_below_input(run.model, validation.last, run.data.dataset, validation.stop)
     validation.compare_with_start()
-    if not run.val_sets or options.val.weights == "raw":  # otherwise the validation has logged it
-        log_lagging_average(options.training.ema_decay, step, "params_ema, which other commands load, is")
     if step < run.plan.last_step:
         log_early_stop(options, step)

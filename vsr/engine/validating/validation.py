@@ -25,7 +25,6 @@ from vsr.models.restoration import RestorationModel
 from vsr.models.support.inference_parts import OnFrame
 from vsr.processes import dist
 from vsr.reports.costs import cost_to_store
-from vsr.reports.ema_lag import log_lagging_average
 from vsr.reports.measured import Cost, finite, write_newest
 from vsr.reports.summary import Results
 from vsr.reports.tracking.log import TrainLog
@@ -68,7 +67,6 @@ class Validation:
         self._best = BestWeights(model, sets, folder)
         self._state = ValidationState()  # as it was last read or stored
         self._is_unwritten = False  # True: storing it has failed, so the file is outdated
-        self.last: tuple[LoadedSet, Results] | None = None  # of the set that selects the best weights
         self._first_frames: dict[str, tuple[str, np.ndarray]] = {}  # key and picture by set, for TensorBoard
         self._explained: list[object] = []  # the columns of the tables so far
         if options.val.metrics and options.datasets.keys() == {"train"}:
@@ -98,7 +96,6 @@ class Validation:
             if results is None:
                 break
             set_results.append(results)
-        self._warn_of_lag(step)
         if len(set_results) == len(self.sets):
             self._record(state, set_results, step)
 
@@ -110,8 +107,6 @@ class Validation:
             return None
         note_infinite_values(state, results)
         results = self._best.comparable(state, val_set, results)
-        if val_set is self._best.selecting_set:
-            self.last = (val_set, results)
         self._log_table(results, step)
 
         self._show_first_frame(val_set, step)
@@ -119,12 +114,6 @@ class Validation:
         collect_pictures(self.folder.root, required=False)
         dist.wait_for_all()  # rank 0 needs minutes for the fingerprint of large sets
         return results
-
-    def _warn_of_lag(self, step: int) -> None:
-        # The decay is chosen for the last step, so the user can do nothing about an earlier one.
-        is_midway = step < self._train.total_iter
-        if self.model.inference_network is self.model.network_ema and not is_midway:
-            log_lagging_average(self._train.ema_decay, step, "validation has measured")
 
     def _record(self, state: ValidationState, set_results: Sequence[Results], step: int) -> None:
         """Write the results of a complete validation, keep the best weights, and decide whether to stop early."""

@@ -36,6 +36,8 @@ except ImportError:  # Windows
 log = logging.getLogger(__name__)
 
 LARGE_OFFSET = 10.0  # pixels; smaller offsets of a deformable convolution are only in log.jsonl and the curves
+EVIDENCE = 100  # steps over which the wait for data is judged
+MUCH_WAITING = 0.1  # share of their time
 
 
 class TrainLog:
@@ -60,6 +62,8 @@ class TrainLog:
         self._step_end = self._since
         self.data_advice = ""  # for a loop that waits; it depends on the loader
         self._warned_of_data = False
+        self._judged: list[tuple[float, float]] = []  # seconds of the wait, and of the whole step
+        self._wait = 0.0  # seconds, for the present batch
         self._warned_of_pictures = False
         self._writer: Any = None
         self._failed: set[str] = set()
@@ -91,7 +95,8 @@ class TrainLog:
 
     def data_ready(self) -> None:
         """Call when a batch has arrived: the time since the last step counts as waiting for data."""
-        self._data_time += time.perf_counter() - self._step_end
+        self._wait = time.perf_counter() - self._step_end
+        self._data_time += self._wait
 
     def step(
         self,
@@ -126,6 +131,8 @@ class TrainLog:
             self._log(step, rate, keys, groups)
         if dist.is_main():
             self.signs_of_life.step(step, seconds, rate=rate, steps_left=self._steps_left(step), is_logged=due)
+            if step > self.start + 1:
+                self._warn_of_waiting(time.perf_counter() - self._step_end)  # the log may have waited for the device
         self._step_end = time.perf_counter()
         return due
 
@@ -162,17 +169,21 @@ class TrainLog:
             parts.append(f"{megabytes:.0f} MB")
         parts.append(f"left {duration_text(self._steps_left(step) * seconds)}")
         log.info("%s", "  ".join(parts))
-        self._warn_of_waiting(data_seconds, seconds)
 
         self.write(entry)
         curves = {**numbers, **rates, **times}
         self.scalars({_curve_tag(name): value for name, value in curves.items()}, step)
 
-    def _warn_of_waiting(self, data_seconds: float, seconds: float) -> None:
-        if data_seconds > 0.1 * seconds and not self._warned_of_data:
+    def _warn_of_waiting(self, step_seconds: float) -> None:
+        """Count a step. After each EVIDENCE of them, report if they have waited much; only once in a run."""
+        self._judged.append((self._wait, step_seconds))
+        if len(self._judged) < EVIDENCE:
+            return
+        waited, seconds = map(sum, zip(*self._judged, strict=True))
+        self._judged.clear()
+        if waited > MUCH_WAITING * seconds and not self._warned_of_data:
             self._warned_of_data = True
-            share = 100 * data_seconds / seconds
-            log.info("the loop waits for data %.0f%% of the time. %s", share, self.data_advice)
+            log.info("the loop waits for data %.0f%% of the time. %s", 100 * waited / seconds, self.data_advice)
 
     def _format_numbers(self, numbers: Mapping[str, float], read: Mapping[str, Mapping[str, float]]) -> str:
         """Return the losses with their readings for the log line, and the largest offset if it is remarkable."""
