@@ -93,10 +93,9 @@ def test_grey_pictures_train_a_network_of_one_channel_and_are_saved_as_such(tmp_
     weights = tmp_path / "experiments" / "run" / "models" / "net_g_1.pth"
     assert run_test(["-opt", str(path), "--set", network, *own, f"path.pretrain_network_g={weights}"]) == 0
     saved = next((tmp_path / "results" / "run" / "visualization").rglob("val.png"))
-    shown = originals([read_compared(tmp_path / "experiments" / "run")], "val", ["val"], (32, 32), tmp_path / "shown")
-    assert list(shown) == ["input", "ground truth"]
-    for picture in (saved, *(files["val"] for files in shown.values())):
-        assert cv2.imread(str(picture), cv2.IMREAD_UNCHANGED).shape == (32, 32)
+    shown = originals([read_compared(tmp_path / "experiments" / "run")], "val", ["val"], (32, 32), np.shape)
+    assert shown == {"input": {"val": (32, 32, 1)}, "ground truth": {"val": (32, 32, 1)}}
+    assert cv2.imread(str(saved), cv2.IMREAD_UNCHANGED).shape == (32, 32)
 
 
 def test_color_and_the_channels_of_the_network_are_compared_before_the_run(tmp_path: Path) -> None:

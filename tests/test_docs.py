@@ -157,7 +157,7 @@ def test_every_yaml_snippet_is_a_part_of_an_option_file(tmp_path: Path) -> None:
             continue
         if text.startswith("# papers.yml"):
             file.write_text(text, encoding="utf-8")
-            assert read_quoted(file, [("REDS4", "psnr"), ("REDS4", "ssim")])
+            assert read_quoted(file, [(place, name) for place in ("REDS4", "REDS4/000") for name in ("psnr", "ssim")])
             continue
         if re.search(r"^base:", text, re.MULTILINE):
             file.write_text(text, encoding="utf-8")

@@ -195,7 +195,7 @@ def test_results_that_are_outdated_or_changed_are_marked(tiny: Path, run: Path, 
     assert compare_text([read_compared(results)]).splitlines()[-1] == "psnr: PSNR, RGB, crop 0"
     train(quick(tiny, 3, "datasets.val.name=other"))
     assert (
-        "tiny: outdated, as net_g_best.pth has changed since this test" in make_table([read_compared(results)]).caption
+        "tiny: outdated, as net_g_best.pth has changed since this test" in make_table([read_compared(results)]).doubts
     )
     assert make_table([read_compared(run)]).rows[0].values == {("other", "psnr"): validations(run)[3, "other"]["psnr"]}
     with (results / "val.csv").open("a") as file:

@@ -105,7 +105,7 @@ def test_the_figure_has_each_crop_and_replaces_only_figures(tmp_path, capsys):
     assert main(["test", "-opt", "rival.yml", "--restored", "flat"]) == 0
     command = ["compare", "results/flat", "results/own", "--names", "$a_$", "b", "--figure", "fig.pdf"]
     assert main(command) == 0
-    assert main([*command, "--frame", "Set/b", "--box", "4", "2", "8", "8"]) == 0
+    assert main([*command, "--frame", "Set/b", "--box", "4", "2", "8", "8", "--error-map"]) == 0
     figure = read_image(tmp_path / "fig.png")
     for colour in ((1, 200, 3), read_image(tmp_path / "gt" / "b.png")[2, 4]):  # the rival, and the corner of GT's crop
         assert (figure == colour).all(axis=2).sum() > 1000

@@ -10,6 +10,7 @@ examples:
   vsr compare experiments/edvr_l1 experiments/edvr_mse --text
   vsr compare experiments/rates_* --curves curves.pdf
   vsr compare results/edvr results/basicvsr --figure fig.pdf --frame 000/00000042 --box 500 300 96 96
+  vsr compare results/edvr results/basicvsr --figure fig.pdf --error-map --temporal-profile
 """
 
 import argparse
@@ -47,6 +48,13 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--box", nargs=4, type=int, metavar=("LEFT", "TOP", "WIDTH", "HEIGHT"),
         help="the region to crop, in pixels of the restored frame; default: the region with the most detail",
     )  # fmt: skip
+    figure.add_argument(
+        "--error-map", action="store_true", help="show below each crop its error against the ground truth"
+    )
+    figure.add_argument(
+        "--temporal-profile", action="store_true",
+        help="for video, show below each crop how the middle line of the box changes from frame to frame",
+    )  # fmt: skip
 
 
 def run(given: argparse.Namespace) -> int:
@@ -58,8 +66,10 @@ def run(given: argparse.Namespace) -> int:
     spare_pytorch()  # the page shows samples of the runs' data sets
     if given.pictures < 0:
         raise argparse.ArgumentError(None, f"--pictures: expected 0 or more, got {given.pictures}.")
-    if (given.frame or given.box) and not given.figure:
-        raise argparse.ArgumentError(None, "--frame, --box: expected --figure FILE, got none. Add it.")
+    of_figure = [name for name in ("frame", "box", "error_map", "temporal_profile") if getattr(given, name)]
+    if of_figure and not given.figure:
+        flags = ", ".join(f"--{name.replace('_', '-')}" for name in of_figure)
+        raise argparse.ArgumentError(None, f"{flags}: expected --figure FILE, got none. Add it.")
     writes_page = not (given.text or given.figure)
     if not writes_page and given.output != PAGE:
         flag = "--text" if given.text else "--figure"
@@ -71,7 +81,8 @@ def run(given: argparse.Namespace) -> int:
     if given.figure:
         from vsr.tools.pages.figure import write_figure
 
-        print("", *write_figure(given.figure, runs, frame=given.frame, box=given.box), sep="\n")
+        files = write_figure(given.figure, runs, **{name: getattr(given, name) for name in of_figure})
+        print("", *files, sep="\n")
     return 0
 
 

@@ -7,6 +7,8 @@ one row. That row shows their mean, and their difference from the baseline.
 examples:
   vsr table results/edvr results/basicvsr --format latex > table.tex
   vsr table results/edvr results/basicvsr --names EDVR BasicVSR --size 180 320
+  vsr table results/edvr results/ours --per-clip    a column for each clip, and their mean, as 30.53/0.8699
+  vsr table results/* --columns params psnr/ssim --mean      a column for each set, and their mean
   vsr table results/edvr --device cuda              with the time per frame on this device
   vsr table rates.yml                               the variants of a sweep
   vsr table results/edvr --quote papers.yml         with rows from papers
@@ -48,10 +50,28 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="the variant that the others are compared with; default: the baseline of the sweep, or the first variant",
     )  # fmt: skip
     parser.add_argument("--quote", type=Path, metavar="FILE", help="add the rows of this YAML file, marked as quoted")
+    parser.add_argument(
+        "--methods", action="store_true",
+        help="rank the rows as different methods, whose schedules may differ, even if their networks have one class; "
+        "seeds then give a mean without an interval",
+    )  # fmt: skip
+    layout = parser.add_argument_group("the layout")
+    layout.add_argument(
+        "--per-clip", action="store_true",
+        help="show a column for each clip, and their mean; PSNR and SSIM share a cell, as in 30.53/0.8699",
+    )  # fmt: skip
+    layout.add_argument("--mean", action="store_true", help="add the mean over the sets")
+    layout.add_argument(
+        "--columns", nargs="+", default=(), metavar="NAME",
+        help="show only these, in this order: metrics (psnr; psnr/ssim for both in one cell), sets, clips, and the "
+        "costs params, macs, time and training; if no metric or no set is named, all of them are shown",
+    )  # fmt: skip
+    layout.add_argument("--transpose", action="store_true", help="give each method a column instead of a row")
 
 
 def run(given: argparse.Namespace) -> int:
     from vsr.processes import logs
+    from vsr.tools.tables.columns import Choice
     from vsr.tools.tables.table import make_table
     from vsr.tools.tables.variants import variants_of
 
@@ -70,8 +90,23 @@ def run(given: argparse.Namespace) -> int:
         from vsr.utils.devices import choose_device
 
         device = choose_device(given.device)
-    table = make_table(runs, size=given.size, device=device, variants=variants, quoted=given.quote, left_out=left_out)
+    table = make_table(
+        runs,
+        size=given.size,
+        device=device,
+        variants=variants,
+        quoted=given.quote,
+        left_out=left_out,
+        choice=Choice(names=given.columns, per_clip=given.per_clip, mean=given.mean),
+        methods=given.methods,
+        transpose=given.transpose,
+    )
+    if given.format != "markdown":  # which prints them below the table
+        for doubt in table.doubts:
+            log.info("%s", doubt)
     print(table.text(given.format))
+    if table.unranked and not (given.methods or variants) and any("total_iter" in doubt for doubt in table.doubts):
+        log.info("if these are different methods, each with a schedule of its own, add --methods")
     return 0
 
 

@@ -14,7 +14,8 @@ from vsr.config.schema import Options
 from vsr.config.upgrade import upgraded
 from vsr.utils.logins import without_logins
 
-_parsed = functools.lru_cache(64)(parse)  # tables and sweeps read each record many times; ``plain`` copies the result
+# Tables and sweeps read each record many times, and go through all their runs in between. ``plain`` copies the result.
+_parsed = functools.lru_cache(2**13)(parse)
 
 
 def to_data(value: Any) -> Any:

@@ -57,7 +57,7 @@ def read_options(root: Path, *, level: int = logging.DEBUG) -> dict[str, Any]:
     return upgraded(options)
 
 
-@functools.lru_cache(64)
+@functools.lru_cache(2**13)  # a table reads all its runs before it asks for the first one again
 def _read_once(path: Path, content: bytes) -> Node:
     """Read an option file once for each content: tables and sweeps ask for it many times."""
     return read_file(path)

@@ -25,6 +25,7 @@ from vsr.tools.comparing.runs import Run
 from vsr.tools.restoring_code import Code, restoring_code
 from vsr.tools.tables.markup import markdown, markdown_code
 from vsr.tools.tables.table import make_table
+from vsr.tools.tables.table_text import in_markdown
 from vsr.utils.files import atomic_write, temporary_beside
 from vsr.utils.hub import CARD, EXAMPLE, WEIGHTS
 from vsr.utils.names import MODELS, OPTIONS, REPORT, SOURCE
@@ -265,8 +266,8 @@ def _results(results: Run, names: FileNames) -> str:
         log.info("published without results, as these weights were not measured. `vsr test` measures them")
         return "Not measured."
     table = make_table([replace(results, training={}, budget_note="")])
-    caption = [names.hide_in_text(without_folders_within(line)) for line in table.caption]
-    return replace(table, caption=caption).text("markdown")
+    lines = [names.hide_in_text(without_folders_within(line)) for line in (*table.details, *table.doubts)]
+    return in_markdown(table, lines)
 
 
 def _data(options: Mapping[str, Any]) -> list[str]:

@@ -142,7 +142,7 @@ def test_a_metric_without_a_direction_gets_no_verdict(of_images, stated, is_judg
     assert (ranked(runs[:2], "val", "e")[1] is not None) == is_judged
     table = make_table(runs)
     assert (table.rows[-1].scores["val", "e"].verdict is not None) == is_judged
-    assert ("e (lower is better)" in table.paper_caption[0]) == is_judged
+    assert ("e (lower is better)" in table.caption.needed[0]) == is_judged
 
 
 def test_a_test_of_images_measures_a_network_that_a_class_for_video_has_trained(tiny, of_images):

@@ -55,14 +55,25 @@ def test_only_a_gain_beyond_noise_is_bold_although_another_mean_is_higher(runs, 
     text = capsys.readouterr().out
     assert "| idea | 3 | **31.500 ± 1.100** | **+0.500 (+0.252 to +0.748)** |" in text
     assert "| luck | 3 | 32.000 ± 1.732 | +1.000 (" in text
-    assert "luck differs from plain by an amount that cannot be told from noise: psnr on Set" in text
+    assert len(text.partition("\n\n")[2].split("\n\n")[0].split()) <= 50
     assert main(["table", *runs, "--format", "latex", "--names", "A", "B", "C"]) == 0
     assert r"B & 1.8 & \textbf{31.500 $\pm$ 1.100}" in capsys.readouterr().out
     assert main(["compare", *runs, "--pictures", "0", "-o", str(tmp_path / "page.html")]) == 0
-    assert "idea is better than plain" in capsys.readouterr().out
+    text = capsys.readouterr().out
+    assert "idea is better than plain" in text
+    assert "luck differs from plain by an amount that cannot be told from noise: psnr on Set" in text
     page = (tmp_path / "page.html").read_text(encoding="utf-8")
     assert page.count('<td class="best">') == 2
     assert '<td class="best">31.500 ± 1.100</td>' in page
+
+
+def test_an_ablation_keeps_its_intervals_for_each_clip_and_methods_are_ranked_by_their_means(runs, capsys):
+    idea = table_rows([*runs, "--per-clip"], capsys)["idea"]
+    assert (idea["Set/x psnr low"], idea["Set/x psnr verdict"]) == (idea["Set psnr low"], "better")  # the only clip
+    assert main(["table", *runs, "--methods", "--columns", "psnr"]) == 0
+    text = capsys.readouterr().out
+    assert "| idea | <ins>31.50</ins> |\n| luck | **32.00** |" in text
+    assert "Values are means over 3 seeds" in text
 
 
 def test_the_baseline_is_that_of_the_flag_or_else_of_the_sweep(runs, capsys):
@@ -126,9 +137,9 @@ def test_quoted_rows_are_marked_and_checked(runs, tmp_path, capsys):
     assert main(["table", runs[0], "--quote", str(papers)]) == 0
     text = capsys.readouterr().out
     assert "| method | Params (K) | Set PSNR |" in text
-    assert "| Rival (quoted) | 12.0 | 29.50 |" in text
-    assert "Rival: quoted from Table 2 of its paper, not measured here" in text
+    assert "| Rival (quoted) | 12.0 | <ins>29.50</ins> |" in text
+    assert "Quoted from Table 2 of its paper" in text
     assert table_rows([*runs, "--quote", str(papers)], capsys)["Rival (quoted)"]["Set psnr"] == "29.5"
     papers.write_text("Rival: {source: x, Set5: {psnr: 29.5}}", encoding="utf-8")
     assert main(["table", runs[0], "--quote", str(papers)]) == 1
-    assert "expected one of Set.psnr, got Set5.psnr" in capsys.readouterr().err
+    assert "expected one of Set.psnr, Set/x.psnr, got Set5.psnr" in capsys.readouterr().err

@@ -27,8 +27,9 @@ from vsr.tools.comparing.comparable import of_measurement, of_training, telling_
 from vsr.tools.comparing.runs import read_compared, read_runs
 from vsr.tools.pages import figure
 from vsr.tools.sweep.membership import Membership, write_membership
+from vsr.tools.tables.columns import HOURS, PARAMETERS, Columns
 from vsr.tools.tables.table import make_table, own_size
-from vsr.tools.tables.table_text import PARAMETERS, Row, Table, shown_columns
+from vsr.tools.tables.table_text import Row, Table, shown_columns
 from vsr.tools.tables.text import compare_text
 
 FILES = DataRecord(samples=5, names="n", sized=5, sizes="s")
@@ -82,6 +83,21 @@ SHORT = Budget(recipe_steps=30, steps=20, hours=1)
 PAIRS = {
     "an option": ({}, {"options": WIDE}, None),
     "another type": ({}, {"options": {"network_g.type": "Other"}, "source": {"lab.Other": "2"}}, None),
+    "another method with its own schedule": (
+        STAGED,
+        {
+            "options": {"network_g.type": "Other", "train.total_iter": 20},
+            "budget": Budget(recipe_steps=20, steps=20),
+            "samples": 8,
+            "start": stage("b", steps=3),
+        },
+        None,
+    ),
+    "another method that is unfinished": (
+        {},
+        {"options": {"network_g.type": "Other"}, "budget": Budget(recipe_steps=30, steps=30, ended_at=20)},
+        "b: 20, ended by --finish",
+    ),
     "another batch": ({}, {"options": {"datasets.train.batch_size_per_gpu": 8}, "samples": 8}, None),
     "other training data": (
         {},
@@ -123,6 +139,22 @@ def test_two_runs_are_ranked_only_if_they_differ_in_what_the_user_varied(tmp_pat
     found = ", ".join(differences(runs, "Set", "psnr"))
     assert words in found if words else not found
     assert ("*: the best" in compare_text(runs)) == (words is None)
+
+
+def test_sizes_of_one_network_are_ranked_despite_their_schedules_if_they_are_called_methods(tmp_path, capsys):
+    shorter = {"options": {**WIDE, "train.total_iter": 20}, "budget": Budget(recipe_steps=20, steps=20)}
+    command = ["table", str(write(tmp_path / "a", 30.0)), str(write(tmp_path / "b", 31.0, **shorter))]
+    for flags in ([], ["--methods"]):
+        assert main([*command, "--columns", "psnr", *flags]) == 0
+        assert ("**31.00**" in capsys.readouterr().out) == bool(flags)
+
+
+def test_a_comparison_prints_at_most_a_screen_of_the_options_that_change_results(tmp_path):
+    changes = {f"network_g.argument_{number}": "long" * 50 for number in range(40)} | {"logger.print_freq": 7}
+    text = compare_text(read_runs([write(tmp_path / "a", 30.0), write(tmp_path / "b", 31.0, options=changes)]))
+    assert text.endswith("and 30 more; the page of `vsr compare` lists all")
+    assert len(text.splitlines()) < 24
+    assert max(map(len, text.splitlines())) <= 120
 
 
 def test_the_telling_pairs_show_what_all_pairs_show(tmp_path):
@@ -208,12 +240,15 @@ def test_a_row_without_seeds_is_not_called_noise_and_archives_do_not_count(tmp_p
     assert "idea: no verdict, as it shares fewer than two seeds with plain" in text
     assert "| Set PSNR difference |" in text
     assert "noise" not in text
-    assert "old" not in text
+    assert "old_" not in text
 
 
 def printed(runs):
-    """Return what LaTeX prints of the caption of these runs; it has no key, flag, command or path."""
-    caption = re.search(r"\\caption\{(.*)\}", make_table(runs).text("latex"))[1]
+    """Return the caption and the notes that LaTeX prints for these runs; they have no key, flag, command or path."""
+    latex = make_table(runs).text("latex")
+    caption = re.search(r"\\caption\{(.*)\}", latex)[1]
+    assert len(caption.split()) <= 50
+    caption = " ".join([caption, *re.findall(r"\\raggedright (.*)\\par", latex)])
     assert not re.search(r"vsr|-\{\}-|[a-z]\.[a-z]|\\_|/|textasciigrave", caption), caption
     return caption
 
@@ -228,7 +263,7 @@ def test_the_caption_for_a_paper_says_if_runs_do_not_compare(tmp_path, one, othe
 @pytest.mark.parametrize(
     ("change", "sentence"),
     [
-        ({}, r"standard deviation over 2 seeds. Below each mean is its difference from plain, paired by seed"),
+        ({}, r"standard deviation over 2 seeds. Differences from plain are paired by seed"),
         ({"options": {"accept": ["shifted_pairs"]}}, "For idea, the setup knowingly allows misaligned image pairs."),
         ({"budget": SHORT}, "For idea, training was shortened to 20 of the recipe's 30 steps."),
         (
@@ -272,9 +307,29 @@ def test_a_figure_has_no_values_that_were_measured_in_different_ways(tmp_path, m
     assert [panel.value for panel in figure._panels(runs, "Set", "x/0")] == [value, value]
 
 
+def test_a_figure_has_the_error_within_the_box_and_its_middle_line_in_each_frame(tmp_path, monkeypatch):
+    frames = {"x/0": 30.0, "x/1": 30.0, "x/2": 30.0, "y/0": 30.0}
+    (run,) = read_runs([write_run(tmp_path / "a", [10.0, 20.0, 30.0], frames=frames, grey=100)])
+
+    def originals(runs, name, keys, size, keep):  # the truth is 10 levels brighter in each frame, and 1 in each line
+        lines = np.broadcast_to(np.arange(40, dtype=np.uint8)[:, None, None], (40, 60, 3))
+        return {figure.TRUTH: {key: keep(lines + 10 * int(key[-1])) for key in keys}}
+
+    monkeypatch.setattr(figure, "originals", originals)
+    monkeypatch.setattr(figure, "save_figure", lambda path, draw: draw())
+    monkeypatch.setattr(figure, "_draw", lambda whole, panels, box: panels)
+    both = {"box": (8, 4, 6, 4), "error_map": True, "temporal_profile": True}
+    restored, truth = figure.write_figure(tmp_path / "f.png", [run], frame="x/1", **both)
+    assert restored.error[:, 0].tolist() == [86, 85, 84, 83]
+    assert restored.profile.tolist() == np.full((3, 6, 3), 100).tolist()
+    assert truth.profile[:, 0, 0].tolist() == [6, 16, 26]
+    with pytest.raises(ValueError, match="expected a frame of a clip with several measured frames, got Set/y/0"):
+        figure.write_figure(tmp_path / "f.png", [run], frame="y/0", **both)
+
+
 def test_parameters_have_enough_digits_to_differ():
     rows = [Row(name="", costs={PARAMETERS: count / 1e6}) for count in (100_100, 104_500)]
-    (column,) = shown_columns(Table(rows=rows, costs=[PARAMETERS], metrics=(), higher={}, caption=()))
+    (column,) = shown_columns(Table(rows=rows, columns=Columns([])))
     assert [cell.text for cell in column.cells] == ["0.100", "0.104"]
 
 
@@ -321,5 +376,5 @@ def test_real_runs_record_their_first_stage_and_their_tiles(tiny):
         engine_test.test(options, named=True)
         tests.append(f"{options.path.results_root}/{name}")
     table = make_table(read_runs(tests))
-    assert "(whole: plain; tiled: val.tile: 8, val.tile_overlap: 2)" in json.dumps(table.caption)
-    assert table.rows[-1].hours == read_compared(first.parents[1]).training_hours > 0
+    assert "(whole: plain; tiled: val.tile: 8, val.tile_overlap: 2)" in json.dumps(table.doubts)
+    assert table.rows[-1].costs[HOURS] == read_compared(first.parents[1]).training_hours > 0

@@ -18,19 +18,19 @@ NAMES = [
     "network_g.num_feat=64,train.losses.pixel.type=CharbonnierLoss",
     "W" * 40,
 ]
-DOCUMENT = r"\documentclass[%s]{article}\usepackage{booktabs}\begin{document}\input{table}\end{document}"
+DOCUMENT = r"\documentclass[%s]{article}\usepackage{booktabs,graphicx}\begin{document}\input{table}\end{document}"
 
 
 def ablation(names, sets, metrics):
     def column(title, text, set_name=""):
-        return LatexColumn(title, [text] * len(names), [row % 2 for row in range(len(names))], set_name)
+        return LatexColumn(title, [text] * len(names), [(row % 2,) for row in range(len(names))], set_name)
 
     columns = [column(title, "100.25") for title in ("Params (K)", "MACs (G)", "Training (min)")]
     columns += [
         column(metric, "0.8500 ± 0.0100\n-0.0500 [-0.1252, +0.0748]", name) for name in sets for metric in metrics
     ]
     caption = [f"{name} is better than {names[0]}: psnr on {each}" for name in names for each in sets]
-    return latex_table(names, columns, caption, comments=names)
+    return latex_table(names, columns, caption[:2], notes=caption[2:], comments=names)
 
 
 @pytest.mark.parametrize(
@@ -62,8 +62,9 @@ def test_three_rows_are_one_table(sets):
 def test_three_variants_beside_bicubic_on_two_sets_are_one_table():
     mean = "0.6422 ± 0.0004"
     texts = ["0.6059", mean, *[f"{mean}\n+0.0330 [+0.0313, +0.0347]"] * 2]
-    columns = [LatexColumn(title, texts, [0, 0, 1, 1], name) for name in ("val", "test") for title in ("PSNR", "SSIM")]
-    columns.append(LatexColumn("Training (min)", ["-", "4.9", "2.4", "2.6"], [0] * 4))
+    ranks = [(0,), (0,), (1,), (1,)]
+    columns = [LatexColumn(title, texts, ranks, name) for name in ("val", "test") for title in ("PSNR", "SSIM")]
+    columns.append(LatexColumn("Training (min)", ["-", "4.9", "2.4", "2.6"], [(0,)] * 4))
     assert latex_table(["bicubic", "plain", "gate", "wide"], columns, ["Gates"]).count(r"\toprule") == 1
 
 
@@ -80,8 +81,9 @@ def test_pdftex_compiles_any_name_and_nothing_exceeds_the_page(tmp_path, columns
     tables = [
         ablation(["plain", "λ=0.1"], ["Set"], ["PSNR"]),
         ablation(["plain", "gate", "wide"], ["REDS4", "Vid4"], ["PSNR", "SSIM"]),
-        latex_table(["plain"], [LatexColumn("PSNR", ["31.50"], [0])], ["Narrow enough for one of two columns"]),
+        latex_table(["plain"], [LatexColumn("PSNR", ["31.50"], [(0,)])], ["Narrow enough for one of two columns"]),
         ablation(NAMES, ["REDS4", "a_set_with_a_very_long_name_" * 2], ["PSNR", "SSIM", "ΔE_" + "m" * 20]),
+        latex_table(["EDVR"], [LatexColumn("000", ["30.53/0.8699"], [(1, 2)])] * 8, ["Shrunk"], methods_in="rows"),
         "\n\n".join(latex(chr(code)) for code in range(0x2300) if not unprintable(chr(code))),
         ablation([f"variant {number}" for number in range(40)], ["Set"], ["PSNR"]),
     ]

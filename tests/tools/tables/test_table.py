@@ -17,8 +17,9 @@ from vsr.config import load_options
 from vsr.engine import test as engine_test
 from vsr.engine.train import train
 from vsr.tools.comparing.runs import read_runs
+from vsr.tools.tables.caption import Caption
+from vsr.tools.tables.columns import MACS, PARAMETERS, SPEED
 from vsr.tools.tables.table import make_table
-from vsr.tools.tables.table_text import MACS, PARAMETERS, SPEED
 
 
 @pytest.fixture
@@ -37,11 +38,65 @@ def test_each_format_has_the_totals_of_the_tests(tests: list[Path], capsys: pyte
     assert main(["table", *runs]) == 0
     markdown = capsys.readouterr().out
     assert r"| b\|c | **25.00** |" in markdown
-    assert "psnr: PSNR, RGB, crop 2." in markdown
+    assert "PSNR on Set (RGB, 2-pixel border cropped). Best in bold, second best underlined." in markdown
     assert main(["table", *runs, "--format", "latex", "--names", "A & B", "C"]) == 0
     latex = capsys.readouterr().out
     assert r"A \& B & \underline{24.00} \\" in latex
     assert r"C & \textbf{25.00} \\" in latex
+
+
+def two_sets(root: Path, psnr: float, ssim: float) -> str:
+    """Write a test of the set A, whose clips x and y have the means psnr and psnr + 3, and of the images of B."""
+    root.mkdir()
+    frames = {"A": {"x/0": -1, "x/1": 1, "y/0": 3}, "B": {"photo": 10}}
+    for name, shifts in frames.items():
+        lines = [f"{key},{key.rpartition('/')[0]},0,{psnr + shift},{ssim}" for key, shift in shifts.items()]
+        (root / f"{name}.csv").write_text("\n".join(["key,clip,frame,psnr,ssim", *lines]), encoding="utf-8")
+    return str(root)
+
+
+@pytest.fixture
+def table_of(tmp_path: Path, capsys: pytest.CaptureFixture[str]):
+    runs = [two_sets(tmp_path / "a", 30.0, 0.9), two_sets(tmp_path / "b", 31.0, 0.8)]
+
+    def table(*flags: str) -> list[str]:
+        assert main(["table", *runs, *flags]) == 0
+        return capsys.readouterr().out.splitlines()
+
+    return table
+
+
+def test_the_main_table_has_clips_their_mean_joined_cells_and_quoted_rows(table_of, tmp_path: Path) -> None:
+    papers = tmp_path / "papers.yml"
+    papers.write_text("Rival: {source: its table 1, A/x: {psnr: 30.5, ssim: 0.7}}", encoding="utf-8")
+    flags = ("--per-clip", "--quote", str(papers))
+    head, _, rival, a, b, _, caption, *_ = table_of(*flags)
+    assert head == "| method | A x | A y | A Mean | B PSNR/SSIM |"
+    assert rival == "| Rival (quoted) | <ins>30.50</ins>/0.7000 | - | - | - |"
+    assert a.startswith("| a | 30.00/**0.9000** | <ins>33.00</ins>/**0.9000** | <ins>31.50</ins>/**0.9000** |")
+    assert b.startswith("| b | **31.00**/<ins>0.8000</ins> |")
+    assert caption.strip().endswith("Quoted from its table 1.")
+    assert r"b & \textbf{31.00}/\underline{0.8000} & " in "\n".join(table_of(*flags, "--format", "latex"))
+
+
+def test_columns_are_chosen_averaged_and_transposed(table_of, tmp_path: Path, capsys) -> None:
+    assert table_of("--columns", "b", "y", "PSNR", "--mean", "--format", "csv")[:2] == [
+        "method,B psnr,A/y psnr,mean of B and A/y psnr",
+        "a,40.0,33.0,36.5",
+    ]
+    assert table_of("--columns", "ssim", "A", "--transpose")[::2][:2] == [
+        "| method | a | b |",
+        "| A SSIM | **0.9000** | <ins>0.8000</ins> |",
+    ]
+    assert main(["table", str(tmp_path / "a"), "--columns", "psnr/simm"]) == 1
+    assert "--columns: expected a metric (psnr, ssim)" in capsys.readouterr().err
+
+
+def test_a_caption_has_at_most_50_words_and_the_limits_that_do_not_fit_become_notes() -> None:
+    ten = " ".join(["word"] * 10)
+    caption, notes = Caption(needed=[ten] * 4, limits=[f"{ten} more", "short"], optional=["nice"]).fitted()
+    assert (caption, notes) == ([*[ten] * 4, "short"], [f"{ten} more"])
+    assert Caption(needed=[ten] * 4, optional=[f"{ten} more", "nice"]).fitted() == ([*[ten] * 4, "nice"], [])
 
 
 def test_names_stay_text(tests: list[Path]) -> None:
@@ -74,14 +129,14 @@ def test_costs_are_those_of_the_network(tmp_path: Path, tiny: Path, monkeypatch:
     assert costs[PARAMETERS] == parameters / 1e6
     assert costs[MACS] > 0
     assert costs[SPEED] > 0
-    assert "MACs and time: per frame, input 8x12" in table.caption
+    assert "MACs and time: per frame, input 8x12" in table.details
 
 
 def test_a_run_without_a_test_shows_its_newest_validation(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     run = write_run(tmp_path / "experiments" / "a", [20.0], frames={"x/0": 22.0})
     with caplog.at_level(logging.INFO, logger="vsr"):
         assert make_table(read_runs([run])).rows[-1].values == {("Set", "psnr"): 22.0}
-    assert any("its validation at step 30" in record.getMessage() for record in caplog.records)
+    assert any(f"newest validation of {run} (step 30)" in record.getMessage() for record in caplog.records)
     write_frames(tmp_path / "results" / "a", {"x/0": 23.0})
     assert make_table(read_runs([run])).rows[-1].values == {("Set", "psnr"): 23.0}
 
@@ -114,7 +169,7 @@ def test_costs_stay_those_of_the_measured_weights_when_the_code_changes(
     assert make_table(read_runs([folder])).rows[-1].costs == before
     other_size = make_table(read_runs([folder]), size=(8, 8))
     assert other_size.rows[-1].costs == {PARAMETERS: before[PARAMETERS]}
-    assert "the code of its network has changed" in other_size.caption[-1]
+    assert "the code of its network has changed" in other_size.doubts[-1]
 
     about = json.loads((folder / "measured.json").read_text(encoding="utf-8"))
     del about["cost"]  # as earlier versions wrote it

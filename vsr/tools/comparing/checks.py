@@ -31,6 +31,19 @@ def differences(runs: Sequence[Run], set_name: str, metric: str) -> list[str]:
     return [*of_training(pairs), *of_measurement(pairs, set_name, metric)]
 
 
+def unranked_columns(runs: Sequence[Run], columns: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
+    """Return the sets and metrics that have ``differences``. Those of the same runs share the search for pairs."""
+    by_runs: dict[tuple[int, ...], list[tuple[str, str]]] = {}
+    for column in columns:
+        numbers = tuple(number for number, run in enumerate(runs) if run.latest(*column))
+        by_runs.setdefault(numbers, []).append(column)
+    found = []
+    for numbers, shared in by_runs.items():
+        pairs = telling_pairs([runs[number] for number in numbers])
+        found += shared if of_training(pairs) else [column for column in shared if of_measurement(pairs, *column)]
+    return found
+
+
 def ranked(
     runs: Sequence[Run], set_name: str, metric: str
 ) -> tuple[list[tuple[float, int | None] | None], object, int]:
@@ -180,7 +193,8 @@ def own_test(run: Run) -> Run | None:
     if not files:  # only the logs were copied
         digests = {part.origin.weights for _, part in run.validations if part.origin}
     if _tests(test, run, digests, [path.name for path in files] or None):
-        return replace(test, trained_by=run, membership=run.membership, budget_note=run.budget_note)
+        test = replace(test, trained_by=run, membership=run.membership, budget_note=run.budget_note)
+        return replace(test, is_method=run.is_method)
     log.info("%s: ignored, as it measured other weights than those that %s hands out", test.root, run.root)
     return None
 

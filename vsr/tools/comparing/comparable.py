@@ -4,18 +4,17 @@ The seeds of a row are the same experiment. Rows differ only in what the user ha
 task in the same way. Each function returns the differences in words, such as 'train.total_iter (a: 30; b: 2)'.
 """
 
-import itertools
-import operator
 from collections import defaultdict
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Hashable, Sequence
 from functools import partial
 
 from vsr.tools.comparing.runs import Run, metrics_of
 from vsr.tools.comparing.same_measurement import method_obstacles, task_obstacles
 from vsr.tools.comparing.same_training import Obstacle, training_obstacles
-from vsr.utils.text import and_more
+from vsr.utils.text import and_more, natural_key
 
 Pairs = Sequence[tuple[Run, Run]]
+MOST_VALUES = 6  # that are named for one difference
 
 
 def of_training(pairs: Pairs, *, same_row: bool = False) -> list[str]:
@@ -43,19 +42,31 @@ def telling_pairs(runs: Sequence[Run], others: Sequence[Run] = ()) -> list[tuple
     """
     everyone = [*runs, *others]
     rows = _numbered_facts(everyone)
-    known = [tuple(map(bool, row)) for row in rows]
-    firsts = range(len(runs))
-    numbers = (
-        itertools.product(firsts, range(len(runs), len(everyone))) if others else itertools.combinations(firsts, 2)
-    )
-    compared: dict[object, set[int]] = defaultdict(set)  # the runs, by the kind of pair
-    pairs = []
-    for one, other in numbers:
-        of_kind = compared[known[one], known[other], tuple(map(operator.eq, rows[one], rows[other]))]
-        if one not in of_kind or other not in of_kind:
-            of_kind.update((one, other))
-            pairs.append((everyone[one], everyone[other]))
-    return pairs
+    # A set of runs is a number with one bit for each run, so that one operation compares a run with all the others.
+    with_facts = _runs_by_value([tuple(map(bool, row)) for row in rows])
+    with_value = [_runs_by_value(column) for column in zip(*rows, strict=True)]
+    firsts = (1 << len(runs)) - 1
+    seconds = (1 << len(everyone)) - 1 - firsts if others else firsts
+
+    pairs = set()
+    for number, row in enumerate(rows):
+        partners = (seconds if number < len(runs) else firsts) & ~(1 << number)
+        kinds = [partners & each for each in with_facts.values()]
+        earlier = (1 << number) - 1
+        for alike in (earlier, *(by_value[value] for by_value, value in zip(with_value, row, strict=True))):
+            kinds = [part for kind in kinds for part in (kind & alike, kind & ~alike) if part]
+        for kind in kinds:
+            first = (kind & -kind).bit_length() - 1  # the lowest bit
+            pairs.add((min(number, first), max(number, first)))
+    return [(everyone[one], everyone[other]) for one, other in sorted(pairs)]
+
+
+def _runs_by_value(values: Sequence[Hashable]) -> dict[Hashable, int]:
+    """Return for each value the bits of the runs that have it."""
+    found: dict[Hashable, int] = defaultdict(int)
+    for number, value in enumerate(values):
+        found[value] |= 1 << number
+    return found
 
 
 def _numbered_facts(runs: Sequence[Run]) -> list[tuple[int, ...]]:
@@ -89,6 +100,8 @@ def _described(pairs: Pairs, find: Callable[[Run, Run], Sequence[Obstacle]]) -> 
         names: dict[str, list[str]] = {}  # by their value
         for name, value in of_key.items():
             names.setdefault(value, []).append(name)
-        by_value = "; ".join(f"{and_more(each, 3)}: {value}" for value, each in names.items())
-        described.append(f"{key} ({by_value})")
+        by_value = [f"{and_more(sorted(each, key=natural_key), 3)}: {value}" for value, each in names.items()]
+        if len(by_value) > MOST_VALUES:
+            by_value[MOST_VALUES:] = [f"and {len(by_value) - MOST_VALUES} more"]
+        described.append(f"{key} ({'; '.join(by_value)})")
     return described

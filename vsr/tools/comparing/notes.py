@@ -93,8 +93,11 @@ def aspects(differences: Iterable[str]) -> str:
 
 
 def metric_title(metric: str) -> str:
-    """Return a metric's name in the spelling of papers."""
-    return metric.upper() if metric.lower() in ("psnr", "ssim", "lpips", "dists", "niqe", "fid") else metric
+    """Return a metric's name in the spelling of papers: 'PSNR left' for psnr_left."""
+    first, _, rest = metric.partition("_")
+    if first.lower() not in ("psnr", "ssim", "lpips", "dists", "niqe", "fid"):
+        return metric
+    return f"{first.upper()} {'Y' if rest == 'y' else rest}".strip()
 
 
 def column_title(set_name: str, metric: str) -> str:

@@ -3,13 +3,14 @@
 import logging
 import math
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 from pathlib import Path
 from typing import Any
 
 from vsr.config.dump import flatten, to_data
+from vsr.config.fields import EFFECTS, Effect
 from vsr.config.own_folder import results_root_of
 from vsr.reports.file_names import FRAME_SUFFIXES, is_archived
 from vsr.reports.measured import Measured, finite
@@ -36,10 +37,12 @@ class Run(StoredRun):
     Args:
         membership: The run's place in a sweep; for a test, that of the run whose weights it has measured.
         trained_by: The training run that a test stands for.
+        is_method: The user has said that it is a method of its own, and no variant of the other runs.
     """
 
     membership: Membership | None = None
     trained_by: "Run | None" = None
+    is_method: bool = False
 
     @property
     def seed(self) -> int:
@@ -149,10 +152,13 @@ def distinct_names(roots: Sequence[Path]) -> list[str]:
     return names
 
 
-def different_options(runs: Sequence[Run]) -> list[tuple[str, list[str]]]:
-    """Return the options that differ between runs: key path and the value of each run; '' if a run lacks the key."""
+def different_options(runs: Sequence[Run], effects: Collection[Effect] = EFFECTS) -> list[tuple[str, list[str]]]:
+    """Return the options that differ between runs: key path and the value of each run; '' if a run lacks the key.
+
+    Only those with one of these effects count, and none that only names a place.
+    """
     records = [Record(options=run.options) for run in runs if run.options]
-    found = [difference for other in records[1:] for difference in differences(records[0], other)]
+    found = [difference for other in records[1:] for difference in differences(records[0], other, effects)]
     changed = {difference.key for difference in found if difference.affects != "place"}
     if all(run.name.endswith(f"seed={run.seed}") for run in runs):
         changed.discard("manual_seed")

@@ -48,12 +48,14 @@ class _Intent:
         any_option: No sweep says what it varies, so every option is the user's choice, except those of the length.
         from_scratch: One of them may start from random weights.
         equal_time: The runs were given the same time, and so other steps.
+        other_method: They are different methods, of which each has its own schedule, batch and earlier stages.
     """
 
     varied: Collection[str] = ()
     any_option: bool = False
     from_scratch: bool = False
     equal_time: bool = False
+    other_method: bool = False
 
     def varies(self, *keys: str) -> bool:
         return any(overlaps(key, self.varied) for key in keys)
@@ -65,7 +67,7 @@ def training_obstacles(one: Run, other: Run, *, same_row: bool) -> list[Obstacle
     Args:
         same_row: Whether the runs are seeds of one variant, so nothing else may differ.
     """
-    found = list(_of_trainings(one.trained, other.trained, same_row))
+    found = list(_of_trainings(one.trained, other.trained, same_row, one.is_method and other.is_method))
     if one.restored_by or other.restored_by:
         return found
     edited = [run.is_of_edited_network for run in (one, other)]
@@ -84,8 +86,8 @@ def _code_of(run: Run) -> Record:
 
 
 @functools.lru_cache(maxsize=2**14)  # each column of a table asks again
-def _of_trainings(one: Training, other: Training, same_row: bool) -> Sequence[Obstacle]:
-    intent = _intent(one, other, same_row=same_row)
+def _of_trainings(one: Training, other: Training, same_row: bool, are_methods: bool) -> Sequence[Obstacle]:
+    intent = _intent(one, other, same_row=same_row, are_methods=are_methods)
     # Runs that were trained with other code compare if the user has accepted both for the same code.
     found: list[Obstacle] | None = None
     for ours, theirs in itertools.product(one.versions, other.versions):
@@ -94,10 +96,11 @@ def _of_trainings(one: Training, other: Training, same_row: bool) -> Sequence[Ob
             found = of_pair
         if not found:
             break
-    return [*_of_progress(one, other), *_of_average(one, other), *(found or ())]
+    of_schedule = [] if intent.other_method else [*_of_early_stop(one, other), *_of_average(one, other)]
+    return [*_of_progress(one, other), *of_schedule, *(found or ())]
 
 
-def _intent(one: Training, other: Training, *, same_row: bool) -> _Intent:
+def _intent(one: Training, other: Training, *, same_row: bool, are_methods: bool) -> _Intent:
     memberships = [each.membership for each in (one, other) if each.membership]
     equal_time = sum(membership.equal_time for membership in memberships) == 2
     if same_row:
@@ -105,7 +108,14 @@ def _intent(one: Training, other: Training, *, same_row: bool) -> _Intent:
     known = [membership.varied for membership in memberships if membership.varied is not None]
     varied = {key.removesuffix(".type") for keys in known for key in keys}  # another type has other arguments
     is_open = len(known) < 2
+    if are_methods or (is_open and _method(one.record) != _method(other.record)):
+        return _Intent(varied=varied, any_option=True, other_method=True)
     return _Intent(varied=varied, any_option=is_open, from_scratch=is_open, equal_time=equal_time)
+
+
+def _method(record: Record) -> tuple[str | None, str | None]:
+    """Return the classes that make a method. Other arguments of the same classes make a variant of it."""
+    return _option(record, "network_g", "type"), record.options.get("model_type")
 
 
 def _of_progress(one: Training, other: Training) -> Iterator[Obstacle]:
@@ -114,6 +124,8 @@ def _of_progress(one: Training, other: Training) -> Iterator[Obstacle]:
     if is_cut and one.step and other.step and (one.step, one.cut_by) != (other.step, other.cut_by):
         yield Obstacle(STEPS, one.progress, other.progress)
 
+
+def _of_early_stop(one: Training, other: Training) -> Iterator[Obstacle]:
     rules = [_option(each.record, "val", "early_stop") for each in (one, other)]
     is_varied = any(each.membership and overlaps(EARLY_STOP, each.membership.varied or ()) for each in (one, other))
     is_known = one.record.options and other.record.options
@@ -139,7 +151,10 @@ def _of_stage(one: Record, other: Record, intent: _Intent) -> Iterator[Obstacle]
     options = [each for each in found if each.part == "options" and each.affects != "seed"]
     chosen = [each.key for each in options if not overlaps(each.key, (*LENGTH, *LOADING, EARLY_STOP))]
 
-    yield from _of_length(one, other, found, intent)
+    if intent.other_method:
+        found = [each for each in found if each.part not in ("samples", "edits")]
+    else:
+        yield from _of_length(one, other, found, intent)
     if not intent.any_option:
         yield from (_obstacle(each) for each in options if each.key in chosen and not intent.varies(each.key))
     for each in found:
@@ -148,9 +163,10 @@ def _of_stage(one: Record, other: Record, intent: _Intent) -> Iterator[Obstacle]
         if each.part not in ("options", "steps") and not _follows_from(each, chosen, (one, other)):
             yield _obstacle(each)
 
+    if intent.other_method:
+        return
     if intent.any_option:  # an earlier stage may differ only as this one does
-        is_other_network = "network_g.type" in chosen or "model_type" in chosen
-        intent = replace(intent, varied=[*intent.varied, *chosen], any_option=is_other_network)
+        intent = replace(intent, varied=[*intent.varied, *chosen], any_option=False)
     same_network = not any(overlaps(key, NETWORK) for key in chosen)
     yield from _of_start(one, other, intent, same_network=same_network)
 

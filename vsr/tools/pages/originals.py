@@ -1,10 +1,9 @@
-"""Write input and ground truth of restored frames, if the data sets of the runs are available."""
+"""Read input and ground truth of restored frames, if the data sets of the runs are available."""
 
 import importlib
 import logging
-from collections.abc import Mapping, Sequence
-from pathlib import Path
-from typing import Any
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any, TypeVar
 
 import numpy as np
 from PIL import Image
@@ -16,7 +15,6 @@ from vsr.data.build import build_dataset
 from vsr.data.files.scenes import splitting_scenes
 from vsr.data.grey import GreyDataset
 from vsr.data.sets.base import ArraySet
-from vsr.media.images import write_image
 from vsr.processes import logs
 from vsr.tools.comparing.runs import Run
 from vsr.utils.levels import three_bands
@@ -24,18 +22,21 @@ from vsr.utils.names import OPTIONS
 
 log = logging.getLogger(__name__)
 
+Kept = TypeVar("Kept")
+
 
 def originals(
-    runs: Sequence[Run], name: str, frames: Sequence[str], size: tuple[int, int], folder: Path
-) -> dict[str, dict[str, Path]]:
-    """Write the enlarged input and the ground truth of some frames as pictures.
+    runs: Sequence[Run], name: str, frames: Sequence[str], size: tuple[int, int], keep: Callable[[np.ndarray], Kept]
+) -> dict[str, dict[str, Kept]]:
+    """Read the enlarged input and the ground truth of some frames.
 
     Args:
         runs: The first one whose data set is available provides the pictures.
         size: Height and width of the restored frames.
+        keep: Gets each picture (h, w, 1 or 3) of 8 bits, and returns what is kept of it, such as a file or one line.
 
     Returns:
-        The files of 'input' and 'ground truth' by frame; empty if no data set is available, which is logged.
+        What is kept of 'input' and 'ground truth', by frame; empty if no data set is available, which is logged.
     """
     reason = "no run has this data set"
     for run in runs:
@@ -46,14 +47,11 @@ def originals(
             dataset = _dataset(options, name)
             if dataset is None:
                 continue
-            found: dict[str, dict[str, Path]] = {"input": {}, "ground truth": {}}
-            for number, key in enumerate(frames):
+            found: dict[str, dict[str, Kept]] = {}
+            for key in frames:
                 for kind, image in _pictures(dataset, key, size, options).items():
-                    path = folder / kind / f"{number}.png"
-                    path.parent.mkdir(parents=True, exist_ok=True)
-                    write_image(path, image)
-                    found[kind][key] = path
-            return {kind: files for kind, files in found.items() if files}
+                    found.setdefault(kind, {})[key] = keep(image)
+            return found
         except (ValueError, TypeError, OSError, RuntimeError, ImportError, LookupError) as error:  # such as moved data
             reason = str(error).splitlines()[0]
     log.info("%s: shown without input and ground truth: %s", name, reason)

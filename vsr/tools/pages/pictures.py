@@ -2,6 +2,7 @@
 
 import base64
 import hashlib
+import itertools
 import logging
 import os
 import re
@@ -131,7 +132,15 @@ def _of_set(runs: Sequence[Run], name: str, most: int, made: Path) -> SetOfPictu
     height, width = image_size(first, most_bits=16)
     from vsr.tools.pages.originals import originals  # only this needs the data sets
 
-    for kind, pictures in originals(runs, name, frames, (height, width), made).items():
+    numbers = itertools.count()
+
+    def as_file(picture: Frame) -> Path:
+        made.mkdir(parents=True, exist_ok=True)
+        path = made / f"{next(numbers)}.png"
+        write_image(path, picture)
+        return path
+
+    for kind, pictures in originals(runs, name, frames, (height, width), as_file).items():
         sources.append(
             PictureSeries(name=kind, run=None, files={key: [(None, path)] for key, path in pictures.items()})
         )

@@ -9,11 +9,11 @@ from vsr.tools.comparing.checks import own_test
 from vsr.tools.comparing.comparable import of_measurement, of_training, telling_pairs
 from vsr.tools.comparing.notes import Note, aspects, column_title, joined
 from vsr.tools.comparing.runs import Run, higher_is_better, metrics_of
+from vsr.tools.tables.columns import Column, Columns
 from vsr.tools.tables.intervals import CONFIDENCE, Difference, Estimate, Verdict, estimate, paired_difference
 from vsr.tools.tables.variants import Variant
 from vsr.utils.text import and_more
 
-Column = tuple[str, str]  # the names of a set and of a metric
 INTERVAL = f"{CONFIDENCE * 100:.0f} % interval"
 
 
@@ -115,6 +115,32 @@ def compare_variants(variants: Sequence[Variant]) -> Ablation:
                 doubts.append(Note(text, "too few seeds are paired for a confidence interval", (variant.name,)))
     doubts = list(dict.fromkeys(doubts))
     return Ablation(variants=measured, columns=columns, scores=scores, method=_method(measured), doubts=doubts)
+
+
+def with_columns(ablation: Ablation, columns: Columns) -> Ablation:
+    """Add the scores of clips and of means. They have a mean and a difference where all their sets have one."""
+    further = {column: sets for column, sets in columns.sources.items() if column not in ablation.columns}
+    if not further:
+        return ablation
+    runs = [run for variant in ablation.variants for run in variant.runs]
+    higher = {metric: higher_is_better(runs, metric) for metric in {metric for _, metric in further}}
+    values = [{run.seed: columns.of_run(run) for run in variant.runs} for variant in ablation.variants]
+
+    def by_seed(number: int, column: Column) -> dict[int, float]:
+        return {seed: own[column] for seed, own in values[number].items() if math.isfinite(own.get(column, math.nan))}
+
+    scores = [dict(each) for each in ablation.scores]
+    for number, own in enumerate(scores):
+        for column, sets in further.items():
+            found = by_seed(number, column)
+            if not found or any(each not in own for each in sets):
+                continue
+            is_comparable = all(own[each].difference for each in sets)
+            difference = paired_difference(found, by_seed(0, column)) if is_comparable else None
+            direction = higher[column[1]]
+            verdict = difference.verdict(higher_is_better=direction) if difference and direction is not None else None
+            own[column] = Score(estimate(found), difference, verdict)
+    return replace(ablation, scores=scores)
 
 
 def not_counted(name: str, reason: str, variant: str, *, diverged: bool) -> Note:

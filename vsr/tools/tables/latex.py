@@ -1,7 +1,8 @@
-"""Lay out a table in LaTeX so that it fits a page. It needs only the package booktabs.
+"""Lay out a table in LaTeX so that it fits a page.
 
 A table that is too wide is transposed. If that does not fit either, its columns continue in another block below, and
-blocks that do not fit continue in another float.
+blocks that do not fit continue in another float. Such a table needs only the package booktabs. One whose layout the
+user has chosen keeps it, up to the width of a conference's page, and graphicx shrinks it where the page is narrower.
 """
 
 import itertools
@@ -10,6 +11,7 @@ import math
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from typing import Literal
 
 from vsr.tools.tables.latex_text import latex, plain, unprintable, width_of, wrapped
 from vsr.utils.text import and_more
@@ -18,6 +20,7 @@ log = logging.getLogger(__name__)
 
 # Lengths are in points. The page is that of the class article.
 PAGE_WIDTH = 345
+WIDE_PAGE = 640  # eight cells such as 30.53/0.8699; on the 496 of CVPR they shrink by a sixth
 COLUMN_WIDTH = 229  # with the option twocolumn
 PAGE_LINES = 50  # of a float, in \footnotesize
 PADDING = 3  # on each side of a cell
@@ -25,10 +28,10 @@ NAME_WIDTH = 110  # longer names are wrapped
 TITLE_WIDTH = 30  # longer titles are wrapped, unless their numbers or words are wider
 WORD_WIDTH = 90  # longer words of titles and of the caption are broken
 BOLD = 1.16  # times as wide
-CAPTION_LENGTH = 1200  # characters; further sentences stand below the table
 MOST_NOTES = 12  # sentences in one paragraph
 MOST_ROW_LINES = 30  # of a block
 MARKS = ("{}", r"\textbf{{{}}}", r"\underline{{{}}}")  # by rank
+SHRINK = r"\resizebox{\ifdim\width>\linewidth\linewidth\else\width\fi}{!}{"  # and never enlarge
 
 
 @dataclass(frozen=True)
@@ -37,14 +40,16 @@ class LatexColumn:
 
     Args:
         texts: The text of each cell, which may have several lines.
-        ranks: The rank of each text: 1 makes its first line bold, 2 underlines it.
+        ranks: For each text, the rank of each number in its first line, as in '30.53/0.8699': 1 makes it bold, and 2
+            underlines it.
+        heading: Stands above the titles of all neighbours that have it; costs have none.
         stacked: The bracket that follows a number gets a line of its own.
     """
 
     title: str
     texts: Sequence[str]
-    ranks: Sequence[int]
-    set_name: str = ""
+    ranks: Sequence[Sequence[int]]
+    heading: str = ""
     stacked: bool = False
 
     def lines(self, row: int) -> list[str]:
@@ -56,8 +61,8 @@ class LatexColumn:
     def width(self) -> float:
         """Without the padding."""
         cells = (
-            width_of(line) * (BOLD if rank == 1 and number == 0 else 1)
-            for row, rank in enumerate(self.ranks)
+            width_of(line) * (BOLD if 1 in ranks and number == 0 else 1)
+            for row, ranks in enumerate(self.ranks)
             for number, line in enumerate(self.lines(row))
         )
         words = (min(width_of(word), WORD_WIDTH) for word in plain(self.title).split())
@@ -77,32 +82,38 @@ Block = Sequence[LatexColumn]  # the columns of one tabular
 Names = Sequence[Sequence[str]]  # the lines of each row's name
 
 
-def latex_table(names: Sequence[str], columns: Block, caption: Sequence[str], comments: Sequence[str] = ()) -> str:
-    """Return a table with a row for each name; ``caption`` has sentences without their full stops."""
-    titles = (column.set_name + column.title for column in columns)
-    if missing := unprintable(" ".join([*names, *titles, *caption])):
+def latex_table(
+    names: Sequence[str],
+    columns: Block,
+    caption: Sequence[str],
+    *,
+    notes: Sequence[str] = (),
+    comments: Sequence[str] = (),
+    methods_in: Literal["rows", "columns"] | None = None,
+) -> str:
+    """Return a table with a row or a column for each name.
+
+    Args:
+        caption, notes: Sentences without their full stops, for above and below the table.
+        methods_in: Where the names stand; None: where the table fits a narrow page best.
+    """
+    titles = (column.heading + column.title for column in columns)
+    if missing := unprintable(" ".join([*names, *titles, *caption, *notes])):
         log.warning(
             "--format latex: pdfTeX has no font for %s, and prints their codes. Use XeLaTeX or LuaLaTeX, or --names",
             and_more(missing, 8),
         )
-    columns = sorted(columns, key=lambda column: bool(column.set_name))  # all costs stay together
-    stacked = [replace(column, stacked=True) for column in columns]
-    layouts = [_layout("Method", names, columns), _layout("Method", names, stacked)]
-    if len((transposed := _transposed(names, stacked)).blocks) == 1:
-        layouts.append(transposed)
-    layout = min(layouts, key=lambda each: len(each.blocks))
-
-    lengths = itertools.accumulate(map(len, caption))
-    in_caption = max(1, sum(length <= CAPTION_LENGTH for length in lengths))
-    parts = [_caption(caption[:in_caption])]
+    layout = _best_layout(names, columns, methods_in)
+    parts = [_caption(caption)]
     for block in layout.blocks:
         parts += _tabulars(layout, block)
-    parts += [_notes(caption[start : start + MOST_NOTES]) for start in range(in_caption, len(caption), MOST_NOTES)]
+    parts += [_notes(notes[start : start + MOST_NOTES]) for start in range(0, len(notes), MOST_NOTES)]
     first, *further = _pages(parts, PAGE_LINES)
     # With two columns, table* spans both; with one, it is the same as table.
     environment = "table" if layout.width <= COLUMN_WIDTH else "table*"
     floats = [_float(environment, page) for page in (first, *([CONTINUED, *page] for page in further))]
-    return "\n".join([r"% \usepackage{booktabs}", *(f"% {latex(line)}" for line in comments), *floats])
+    packages = "booktabs,graphicx" if layout.shrinks else "booktabs"
+    return "\n".join([rf"% \usepackage{{{packages}}}", *(f"% {latex(line)}" for line in comments), *floats])
 
 
 @dataclass(frozen=True)
@@ -114,22 +125,41 @@ class _Layout:
     blocks: Sequence[Block]
     width: float
 
+    @property
+    def shrinks(self) -> bool:
+        """Whether it may be wider than the page."""
+        return self.width > PAGE_WIDTH
 
-def _layout(corner: str, names: Sequence[str], columns: Block) -> _Layout:
+
+def _best_layout(names: Sequence[str], columns: Block, methods_in: str | None) -> _Layout:
+    """Return the layout with the fewest blocks."""
+    if methods_in == "columns":
+        return _transposed(names, columns, WIDE_PAGE)
+    if methods_in is None:
+        columns = sorted(columns, key=lambda column: bool(column.heading))  # all costs stay together
+    page = PAGE_WIDTH if methods_in is None else WIDE_PAGE
+    stacked = [replace(column, stacked=True) for column in columns]
+    layouts = [_layout("Method", names, columns, page), _layout("Method", names, stacked, page)]
+    if methods_in is None and len((transposed := _transposed(names, stacked, page)).blocks) == 1:
+        layouts.append(transposed)
+    return min(layouts, key=lambda each: len(each.blocks))
+
+
+def _layout(corner: str, names: Sequence[str], columns: Block, page: float) -> _Layout:
     lines = [wrapped(name, NAME_WIDTH) for name in names]
     of_names = 2 * PADDING + max(map(width_of, [corner, *itertools.chain(*lines)]))
-    blocks = _blocks(columns, PAGE_WIDTH - of_names)
+    blocks = _blocks(columns, page - of_names)
     return _Layout(corner, lines, blocks, of_names + max(map(_width, blocks)))
 
 
-def _transposed(names: Sequence[str], columns: Block) -> _Layout:
+def _transposed(names: Sequence[str], columns: Block, page: float) -> _Layout:
     """Return the layout with a column for each name: few methods on many sets fit a page only so."""
     of_names = []
     for row, name in enumerate(names):
         texts = [column.texts[row] for column in columns]
         of_names.append(LatexColumn(name, texts, [column.ranks[row] for column in columns], stacked=True))
-    titles = [f"{column.set_name} {column.title}" for column in columns]
-    return _layout("", titles, of_names)
+    titles = [f"{column.heading} {column.title}" for column in columns]
+    return _layout("", titles, of_names, page)
 
 
 def _width(columns: Block) -> float:
@@ -139,8 +169,8 @@ def _width(columns: Block) -> float:
 def _blocks(columns: Block, room: float) -> list[list[LatexColumn]]:
     """Distribute the columns over blocks of at most this width; a set is split only if it is wider than a block."""
     blocks: list[list[LatexColumn]] = [[]]
-    for _, of_set in itertools.groupby(columns, lambda column: column.set_name):
-        together = list(of_set)
+    for _, under_heading in itertools.groupby(columns, lambda column: column.heading):
+        together = list(under_heading)
         groups = [together] if _width(together) <= room else [[column] for column in together]
         for group in groups:
             if blocks[-1] and _width([*blocks[-1], *group]) > room:
@@ -175,24 +205,26 @@ def _tabulars(layout: _Layout, columns: Block) -> list[_Part]:
     tabulars = []
     for page in _pages(rows, MOST_ROW_LINES):
         body = [r"\toprule", *head.source, r"\midrule", *(line for row in page for line in row.source), r"\bottomrule"]
-        begin = rf"\begin{{tabular}}{{l{'r' * len(columns)}}}"
-        source = [begin, *(f"  {line}" for line in body), r"\end{tabular}\par\medskip"]
+        alignments = ("c" if any("/" in text for text in column.texts) else "r" for column in columns)
+        begin = rf"\begin{{tabular}}{{l{''.join(alignments)}}}"
+        before, after = (SHRINK, "}") if layout.shrinks else ("", "")
+        source = [before + begin, *(f"  {line}" for line in body), rf"\end{{tabular}}{after}\par\medskip"]
         rules_and_space = 3
         tabulars.append(_Part(source, rules_and_space + head.height + sum(row.height for row in page)))
     return tabulars
 
 
 def _head(corner: str, columns: Block) -> _Part:
-    """Return the names of the sets above their columns, and the titles."""
+    """Return the headings above their columns, and the titles."""
     spans = [""]
     rules = []
-    set_lines = 0
+    heading_lines = 0
     first = 2
-    for set_name, of_set in itertools.groupby(columns, lambda column: column.set_name):
-        spanned = list(of_set)
-        if set_name:
-            lines = wrapped(set_name, _width(spanned) - 2 * PADDING)
-            set_lines = max(set_lines, len(lines))
+    for heading, under_heading in itertools.groupby(columns, lambda column: column.heading):
+        spanned = list(under_heading)
+        if heading:
+            lines = wrapped(heading, _width(spanned) - 2 * PADDING)
+            heading_lines = max(heading_lines, len(lines))
             spans.append(rf"\multicolumn{{{len(spanned)}}}{{c}}{{{_stack(list(map(latex, lines)))}}}")
             rules.append(rf"\cmidrule(lr){{{first}-{first + len(spanned) - 1}}}")
         else:
@@ -201,12 +233,13 @@ def _head(corner: str, columns: Block) -> _Part:
     titles = [[corner], *(wrapped(column.title, column.width) for column in columns)]
     source = [_row(spans), " ".join(rules)] if rules else []
     upwards = _rows([[latex(line) for line in reversed(lines)] for lines in titles])  # titles end on the same line
-    return _Part([*source, *reversed(upwards)], set_lines + len(upwards))
+    return _Part([*source, *reversed(upwards)], heading_lines + len(upwards))
 
 
 def _cell(column: LatexColumn, row: int) -> list[str]:
     first, *further = ("--" if line == "-" else latex(line) for line in column.lines(row))
-    return [MARKS[column.ranks[row]].format(first), *further]
+    numbers = zip(first.split("/"), column.ranks[row], strict=True)
+    return ["/".join(MARKS[rank].format(number) for number, rank in numbers), *further]
 
 
 def _rows(cells: Sequence[Sequence[str]]) -> list[str]:

@@ -14,6 +14,8 @@ _SPECIAL = {  # pylatexenc passes most of these on, or prints another sign
     "*": "{*}",
     "±": r"$\pm$",  # in many cells, which authors edit
     "\N{MINUS SIGN}": "$-$",
+    "\N{DAGGER}": r"$^\dagger$",  # as text, these two may come from a bitmap font, which publishers refuse
+    "\N{MULTIPLICATION SIGN}": r"$\times$",
 }
 # Half of pylatexenc's commands need a package or another font encoding. Those of these characters do not.
 _IN_DEFAULT_FONTS = re.compile("(?![«»¸ÐÞðþĄąĐđĘęĮįŉŊŋŲų])[ -žΑ-ώϑϕϖϱϵ–—‘’“”†‡…⁰⁴-₉€ℓ™←-↕∂∆∇−√∞≈≠≤≥]")  # noqa: RUF001

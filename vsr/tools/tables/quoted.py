@@ -5,8 +5,9 @@ from pathlib import Path
 from typing import Any
 
 from vsr.config.reader import plain, read_file
-from vsr.tools.tables.ablation import Column
-from vsr.tools.tables.table_text import MACS, PARAMETERS, Row
+from vsr.tools.tables.columns import MACS, PARAMETERS, Column
+from vsr.tools.tables.table_text import Row
+from vsr.utils.text import and_more
 
 EXAMPLE = "EDVR: {source: 'Wang et al. 2019, table 1', REDS4: {psnr: 31.09, ssim: 0.88}}"
 COSTS = {"params_m": PARAMETERS, "macs_g": MACS}
@@ -16,8 +17,8 @@ def read_quoted(path: Path, columns: Sequence[Column]) -> list[Row]:
     """Read a YAML file with an entry for each method: its ``source``, its costs, and its values by set and metric.
 
     Args:
-        columns: The columns of the table. A value of another set or metric is an error, as it is likely to be
-            misspelled.
+        columns: The measured sets and clips, such as 'REDS4/000', with their metrics. Any other value is an error, as
+            it is likely to be misspelled.
 
     Raises:
         ValueError, FileNotFoundError: The file has another form, or does not exist.
@@ -43,7 +44,7 @@ def _values(sets: Mapping[str, Any], columns: Sequence[Column], where: str) -> d
         for metric, value in metrics.items():
             column = by_spelling.get((str(set_name).lower(), str(metric).lower()))
             if column is None:
-                known = ", ".join(".".join(each) for each in columns)
+                known = and_more([".".join(each) for each in columns], 12)
                 raise ValueError(f"{where}: expected one of {known}, got {set_name}.{metric}. Rename or remove it.")
             values[column] = _number(value, f"{where}.{set_name}.{metric}")
     return values

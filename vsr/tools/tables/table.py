@@ -1,22 +1,23 @@
 """Result tables as in papers: one row per run, or per variant of an ablation, with its cost."""
 
 import logging
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from vsr.config.traits import top_level
-from vsr.reports.measured import Cost
+from vsr.reports.measured import Cost, Measured
 from vsr.reports.results import BESIDE
-from vsr.tools.comparing.checks import caveats, differences, own_test, sources
+from vsr.tools.comparing.checks import caveats, own_test, sources, unranked_columns
 from vsr.tools.comparing.comparable import of_task, telling_pairs
 from vsr.tools.comparing.notes import Note, joined
 from vsr.tools.comparing.runs import Run, definitions_of, higher_is_better, metrics_of
-from vsr.tools.tables.ablation import Ablation, Column, compare_variants, had_equal_time, have_earlier_stage
-from vsr.tools.tables.caption import measured, mixed_precision, origins, sentences, statistics
+from vsr.tools.tables.ablation import Ablation, compare_variants, had_equal_time, have_earlier_stage, with_columns
+from vsr.tools.tables.caption import Caption, conditions, means, measured, origins, sentences, statistics
+from vsr.tools.tables.columns import HOURS, MACS, PARAMETERS, SPEED, Choice, Column, Columns, choose_columns, clips_of
 from vsr.tools.tables.quoted import read_quoted
-from vsr.tools.tables.table_text import MACS, PARAMETERS, SPEED, Row, Table, ablation_table
+from vsr.tools.tables.table_text import Row, Table, ablation_table
 from vsr.tools.tables.variants import Variant, variants_of
 from vsr.utils.text import and_more
 
@@ -34,6 +35,9 @@ def make_table(
     variants: Sequence[Variant] | None = None,
     quoted: Path | None = None,
     left_out: Sequence[Note] = (),
+    choice: Choice | None = None,
+    methods: bool = False,
+    transpose: bool = False,
 ) -> Table:
     """Make the table of several runs, with the unprocessed input if it was measured.
 
@@ -45,83 +49,113 @@ def make_table(
             in their seed share a row.
         quoted: A file with rows from papers, see ``read_quoted``.
         left_out: A note for each run of a sweep that is not among ``runs``.
+        choice: The columns; None: all costs, and each metric on each set.
+        methods: The rows are different methods, not an ablation: their schedules may differ, and means are ranked.
+        transpose: Give each method a column instead of a row.
 
     Raises:
-        ValueError: No run has results.
+        ValueError: No run has results, or a chosen column is unknown.
     """
+    choice = choice or Choice()
     if variants is None:
         variants = variants_of(runs)
-    costs = _Costs(size, device)
-    if variants:
-        ablation = compare_variants(variants)
-        shown = [run for variant in ablation.variants for run in variant.runs]
-        rows = _variant_rows(ablation, costs)
-        runs_of_rows = {variant.name: variant.runs for variant in ablation.variants}
-        notes = [*ablation.method, *ablation.verdicts()]
-        method = list(statistics(ablation))
-        doubts = list(ablation.doubts)
-    else:
-        shown = [replace(tested(run), validation={}, course={}) for run in runs]
-        rows = [_run_row(run, costs) for run in shown]
-        runs_of_rows = {run.name: [run] for run in shown}
-        notes = sources(shown)
-        if had_equal_time(shown):
-            notes.append("The runs had the same time, not the same steps")
-        method = ["Each value is from a single run"]
-        doubts = [Note(f"{run.name}: no results") for run in shown if not run.measured]
-
-    in_half = [Note("", f"training used {half}", (run.name,)) for run in shown if (half := mixed_precision(run))]
-    notes += sentences(in_half, runs_of_rows)
-
-    metrics = _by_set(metrics_of(shown))
-    if not metrics and variants:
+    compared = _of_variants(variants, methods=methods) if variants else _of_runs(runs, methods=methods)
+    is_ablation = bool(variants) and not methods
+    shown = compared.runs
+    everything = metrics_of(shown)
+    if not everything and variants:
         raise ValueError(f"{runs[0].root}: expected finished runs with results, found none. Let them finish first.")
-    if not metrics:
+    if not everything:
         raise ValueError(f"{runs[0].root}: expected measured sets (SET.csv), found none. Run `vsr test` first.")
-    unranked = [column for column in metrics if differences(shown, *column)]
-    doubts = [*left_out, *caveats(shown, metrics, compare=not variants), *doubts, *map(Note, costs.remarks)]
-    for doubt in doubts:  # CSV has no caption. The table withholds what they put in doubt
-        log.info("%s", doubt)
 
+    columns = choose_columns(choice, shown, everything, is_ablation=is_ablation)
+    if SPEED in (*columns.before, *columns.after) and choice.names and device is None:
+        raise ValueError("--columns time: expected --device, on which the time is measured, got none. Add it.")
+    metrics = list(dict.fromkeys(column for sets in columns.sources.values() for column in sets))
     higher = {metric: higher_is_better(shown, metric) for _, metric in metrics}
-    caption = definitions_of(shown, higher)
-    printed = [*measured(shown, metrics, higher), *method, *sentences([*origins(shown), *doubts], runs_of_rows)]
-    if had_equal_time(shown):
-        printed.append("All runs had the same training time")
+    unranked = unranked_columns(shown, metrics)
+
+    costs = _Costs(size, device, wanted={*columns.before, *columns.after})
+    rows = _rows(compared, columns, costs, is_ablation=is_ablation)
     if quoted is not None:
-        from_papers = read_quoted(quoted, metrics)
-        rows = [*from_papers, *rows]
-        notes += [f"{row.name}: quoted from {row.source}, not measured here" for row in from_papers]
-        printed += [f"The values of {row.name} are quoted from {row.source}" for row in from_papers]
-    other_tasks = [column for column in unranked if of_task(telling_pairs(shown), *column)]
-    if unprocessed := _input_row(shown, other_tasks):
+        rows = [*_quoted_rows(quoted, shown, everything, columns), *rows]
+    pairs = telling_pairs(shown) if unranked else []
+    unprocessed = _input_row(shown, columns, other_tasks=[column for column in unranked if of_task(pairs, *column)])
+
+    doubts = [*left_out, *caveats(shown, metrics, compare=not is_ablation), *compared.doubts, *map(Note, costs.remarks)]
+    needed = [*measured(shown, metrics, higher), *means(shown, columns), *compared.method, *costs.printed()]
+    unusual = sentences(list(conditions(shown)), compared.rows)
+    if had_equal_time(shown):
+        unusual.append("All runs had the same training time")
+    needed += unusual
+    if HOURS in costs.wanted and any(HOURS in row.costs for row in rows) and have_earlier_stage(shown):
+        needed.append("The training time is that of the last stage")
+    optional = sentences(list(origins(shown)), compared.rows)
+    details = [*definitions_of(shown, higher), *costs.details(), *compared.details, *unusual]
+    if unprocessed:
         rows.insert(0, unprocessed)
-        caption.append(f"{unprocessed.name}: {BESIDE[unprocessed.name]}")
-        printed.append(f"The reference \u201c{unprocessed.name}\u201d is {BESIDE[unprocessed.name]}")
-    printed += costs.printed()
-    if any(row.hours for row in rows) and have_earlier_stage(shown):
-        printed.append("The training time is that of the last stage")
+        details.append(f"{unprocessed.name}: {BESIDE[unprocessed.name]}")
+        optional += details[-1:] if unprocessed.name == "copy" else []  # readers know the others
     return Table(
         rows=rows,
-        costs=[column for column in (PARAMETERS, MACS, SPEED) if any(column in row.costs for row in rows)],
-        metrics=metrics,
+        columns=columns,
         higher=higher,
-        caption=[*caption, *costs.caption(), *notes, *map(str, doubts)],
-        paper_caption=printed,
-        unranked=unranked,
+        caption=Caption(needed=needed, limits=sentences(doubts, compared.rows), optional=optional),
+        details=details,
+        doubts=list(dict.fromkeys(map(str, doubts))),
+        unranked={column for column, sets in columns.sources.items() if any(each in unranked for each in sets)},
+        methods_in="columns" if transpose else None if choice == Choice() else "rows",
     )
 
 
-def tested(run: Run) -> Run:
-    """Return the test of a training run if there is one, else the run itself."""
-    if not run.training:
-        return run
-    if test := own_test(run):
-        return test
-    step = next((part.step for part in run.measured.values()), None)
-    if step is not None:
-        log.info("%s: no test found; the table shows its validation at step %d", run.root, step)
-    return run
+@dataclass(frozen=True, kw_only=True)
+class _Compared:
+    """The runs of a table, and what is said of them.
+
+    Args:
+        runs: The runs or tests whose values are shown.
+        rows: Those of each row, by its name.
+        ablations: The means over seeds: of all variants together, or of each method alone. Empty: a row for each run.
+        method: Sentences for the caption.
+        details: Lines for the author.
+    """
+
+    runs: Sequence[Run]
+    rows: Mapping[str, Sequence[Run]]
+    ablations: Sequence[Ablation] = ()
+    method: Sequence[str] = ()
+    details: Sequence[str] = ()
+    doubts: Sequence[Note] = ()
+
+
+def _of_runs(runs: Sequence[Run], *, methods: bool) -> _Compared:
+    tested = [(own_test(run) or run) if run.training else run for run in runs]
+    shown = [replace(run, validation={}, course={}, is_method=methods) for run in tested]
+    steps = {run.root: part.step for run in shown if run.training for part in run.measured.values() if part.step}
+    if steps:
+        untested = [f"{root} (step {step})" for root, step in steps.items()]
+        log.info("no test found; the table shows the newest validation of %s", and_more(untested, 3))
+    doubts = [Note(f"{run.name}: no results") for run in shown if not run.measured]
+    return _Compared(runs=shown, rows={run.name: [run] for run in shown}, details=sources(shown), doubts=doubts)
+
+
+def _of_variants(variants: Sequence[Variant], *, methods: bool) -> _Compared:
+    if methods:
+        variants = [replace(each, runs=[replace(run, is_method=True) for run in each.runs]) for each in variants]
+    ablations = [compare_variants([variant]) for variant in variants] if methods else [compare_variants(variants)]
+    counted = [variant for ablation in ablations for variant in ablation.variants]
+    compared = _Compared(
+        runs=[run for variant in counted for run in variant.runs],
+        rows={variant.name: variant.runs for variant in counted},
+        ablations=ablations,
+        doubts=[doubt for ablation in ablations for doubt in ablation.doubts],
+    )
+    if methods:
+        averaged = [variant for variant in counted if len(variant.runs) > 1]
+        seeds = [Note("", f"values are means over {len(each.runs)} seeds", (each.name,)) for each in averaged]
+        return replace(compared, method=sentences(seeds, compared.rows))
+    (ablation,) = ablations
+    return replace(compared, method=list(statistics(ablation)), details=[*ablation.method, *ablation.verdicts()])
 
 
 @dataclass
@@ -130,18 +164,20 @@ class _Costs:
 
     Args:
         asked: The input size for all rows; None: a prediction network has its own, and the others that of the first.
+        wanted: The costs that the table shows.
         sizes: The names of the counted rows, by their input size.
     """
 
     asked: Sequence[int] | None
     device: "torch.device | None"
+    wanted: Collection[str]
     usual: Sequence[int] | None = None
     sizes: dict[tuple[int, int], list[str]] = field(default_factory=dict)
     remarks: list[str] = field(default_factory=list)
     timed_on: str = ""  # the name of the device
 
     def of(self, run: Run, row: str) -> dict[str, float]:
-        if run.restored_by:
+        if run.restored_by or not any(cost in self.wanted for cost in (PARAMETERS, MACS, SPEED)):
             return {}
         own = own_size(run)
         size = self.asked or own or self.usual
@@ -175,7 +211,8 @@ class _Costs:
         self.timed_on = device_name(self.device)
         return found.cost, {SPEED: 1000 * seconds}
 
-    def caption(self) -> list[str]:
+    def details(self) -> list[str]:
+        """Return the lines for the author."""
         if not self.sizes:
             return []
         per_frame = f"per frame, input {'; '.join(self._inputs())}"
@@ -190,13 +227,12 @@ class _Costs:
 
     def printed(self) -> list[str]:
         """Return the sentences for a paper."""
-        if not self.sizes:
+        timed = [f"time ({self.timed_on}, batch 1, float32)"] if self.timed_on and SPEED in self.wanted else []
+        subject = joined(["MACs"] * (MACS in self.wanted) + timed)
+        if not self.sizes or not subject:
             return []
         sizes = joined(self._inputs("\N{MULTIPLICATION SIGN}"))
-        found = [f"Multiply-accumulate operations (MACs) are per frame, at an input size of {sizes}"]
-        if self.timed_on:
-            found.append(f"Time is the median per frame on {self.timed_on}, at batch size 1 in float32")
-        return found
+        return [f"{subject[0].upper()}{subject[1:]} per frame, for an input of {sizes}"]
 
     def _inputs(self, times: str = "x") -> list[str]:
         """Return each input size, with its rows if there are several."""
@@ -217,33 +253,39 @@ def own_size(run: Run) -> tuple[int, int] | None:
     return None
 
 
-def _run_row(run: Run, costs: _Costs) -> Row:
-    values = {(name, metric): total for name, part in run.measured.items() for metric, total in part.totals.items()}
-    return Row(name=run.name, costs=costs.of(run, run.name), values=values, hours=run.training_hours)
-
-
-def _variant_rows(ablation: Ablation, costs: _Costs) -> list[Row]:
+def _rows(compared: _Compared, columns: Columns, costs: _Costs, *, is_ablation: bool) -> list[Row]:
     rows = []
-    for variant, row in zip(ablation.variants, ablation_table(ablation).rows, strict=True):
-        rows.append(replace(row, costs=costs.of(variant.runs[0], row.name)) if variant.runs else row)
+    for run in () if compared.ablations else compared.runs:
+        hours = {} if (known := run.training_hours) is None else {HOURS: known}
+        rows.append(Row(name=run.name, costs=costs.of(run, run.name) | hours, values=columns.of_run(run)))
+    for ablation in compared.ablations:
+        for variant, row in zip(ablation.variants, ablation_table(with_columns(ablation, columns)).rows, strict=True):
+            of_network = costs.of(variant.runs[0], row.name) if variant.runs else {}
+            rows.append(replace(row, costs={**of_network, **row.costs}, seeds=row.seeds if is_ablation else None))
     return rows
 
 
-def _input_row(runs: Sequence[Run], unranked: Collection[Column]) -> Row | None:
-    """Return the values of the unprocessed input, from the first run that has each; None if no run measured it."""
+def _quoted_rows(path: Path, runs: Sequence[Run], measured: Sequence[Column], columns: Columns) -> list[Row]:
+    """Return the rows of ``--quote``, which may have values that these columns do not show."""
+    of_clips = [(clip.name, metric) for set_name, metric in measured for clip in clips_of(runs, set_name)]
+    return [replace(row, values=columns.values(row.values, {})) for row in read_quoted(path, [*measured, *of_clips])]
+
+
+def _input_row(runs: Sequence[Run], columns: Columns, other_tasks: Collection[Column]) -> Row | None:
+    """Return the values of the unprocessed input, from the first run that has each; None if no run measured it.
+
+    Args:
+        other_tasks: The sets and metrics in which the input scores otherwise for each run.
+    """
     parts = [(name, part) for run in runs for name, part in run.measured.items() if part.baseline]
     if not parts:
         return None
     beside = parts[0][1].beside
-    values: dict[Column, float] = {}
+    firsts: dict[Column, Measured] = {}
     for name, part in parts:
-        for metric, value in part.baseline.items():
-            if part.beside == beside and (name, metric) not in unranked:
-                values.setdefault((name, metric), value)
-    return Row(name=beside, values=values)
-
-
-def _by_set(columns: Sequence[Column]) -> list[Column]:
-    """Put the columns of each set side by side, as they share a heading."""
-    sets = [set_name for set_name, _ in columns]
-    return sorted(columns, key=lambda column: sets.index(column[0]))
+        for metric in part.baseline if part.beside == beside else ():
+            firsts.setdefault((name, metric), part)
+    totals = {column: part.baseline[column[1]] for column, part in firsts.items()}
+    values = columns.values(totals, {name: part.baseline_records for (name, _), part in firsts.items()})
+    shown = [column for column, sets in columns.sources.items() if not any(each in other_tasks for each in sets)]
+    return Row(name=beside, values={column: values[column] for column in shown if column in values})

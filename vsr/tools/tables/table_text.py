@@ -5,12 +5,14 @@ import io
 import math
 import re
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass, field
-from typing import Literal
+from dataclasses import dataclass, field, replace
+from typing import Any, Literal
 
 from vsr.reports.results import decimals_of
-from vsr.tools.comparing.notes import metric_title
-from vsr.tools.tables.ablation import Ablation, Column, Score
+from vsr.tools.comparing.notes import joined
+from vsr.tools.tables.ablation import Ablation, Score
+from vsr.tools.tables.caption import Caption
+from vsr.tools.tables.columns import HOURS, MACS, PARAMETERS, SPEED, Column, Columns, ResultColumn, usual_columns
 from vsr.tools.tables.intervals import Verdict
 from vsr.tools.tables.latex import LatexColumn, latex_table
 from vsr.tools.tables.markup import markdown
@@ -18,13 +20,11 @@ from vsr.utils.log_names import to_cell
 from vsr.utils.text import markdown_table
 
 Format = Literal["latex", "markdown", "csv"]
-PARAMETERS = "Params (M)"
-MACS = "MACs (G)"
-SPEED = "Time (ms)"
-HOURS = "Training (h)"
 SEEDS = "Seeds"
 QUOTED = "(quoted)"
+QUOTED_IN_PAPER = "\N{DAGGER}"
 NONE = "-"
+MARKDOWN_MARKS = ("{}", "**{}**", "<ins>{}</ins>")  # by rank; GitHub drops <u>
 STATISTICS = ("spread", "difference", "low", "high", "verdict")  # further columns of each metric in CSV
 
 
@@ -33,11 +33,10 @@ class Row:
     """A row of the table.
 
     Args:
-        costs: The costs, by column.
-        values: The total of each set and metric; for a variant the mean over its seeds.
+        costs: The costs, by column; for a variant the hours are the mean over its seeds.
+        values: The value of each place and metric; for a variant the mean over its seeds.
         scores: The scores, for a variant of an ablation.
         seeds: Number of a variant's runs.
-        hours: The hours of training; for a variant the mean over its seeds.
         source: The source of a row that is quoted from a paper.
     """
 
@@ -47,7 +46,6 @@ class Row:
     scores: Mapping[Column, Score] = field(default_factory=dict)
     seeds: int | None = None
     source: str = ""
-    hours: float | None = None
 
     @property
     def label(self) -> str:
@@ -60,28 +58,30 @@ class Table:
     """Rows, and the columns in use.
 
     Args:
-        caption: Lines that explain the numbers to the author of the runs.
-        paper_caption: Sentences that explain them to the readers of a paper.
+        caption: Explains the numbers to the readers of a paper.
+        details: Lines for the author of the runs: the exact definitions, and the weights that were measured.
+        doubts: The limits of the caption, and further remarks, in the author's terms.
         unranked: The columns that do not compare.
+        methods_in: The layout that the user has chosen; None: rows, or in LaTeX whichever fits the page.
     """
 
     rows: Sequence[Row]
-    costs: Sequence[str]
-    metrics: Sequence[Column]
-    higher: Mapping[str, bool | None]
-    caption: Sequence[str]
-    paper_caption: Sequence[str] = ()
+    columns: Columns
+    higher: Mapping[str, bool | None] = field(default_factory=dict)
+    caption: Caption = field(default_factory=Caption)
+    details: Sequence[str] = ()
+    doubts: Sequence[str] = ()
     unranked: Collection[Column] = ()
+    methods_in: Literal["rows", "columns"] | None = None
 
     @property
     def has_seeds(self) -> bool:
         """Whether the rows are the variants of an ablation."""
         return any(row.seeds is not None for row in self.rows)
 
-    @property
-    def has_hours(self) -> bool:
-        """Whether the time of training is known for a row."""
-        return any(row.hours is not None for row in self.rows)
+    def known(self, costs: Sequence[str]) -> list[str]:
+        """Return those of these costs that any row has."""
+        return [cost for cost in costs if any(cost in row.costs for row in self.rows)]
 
     def text(self, kind: Format) -> str:
         """Return the table in one of three formats."""
@@ -90,19 +90,29 @@ class Table:
 
 @dataclass(frozen=True)
 class Cell:
-    """A number as text; ``rank`` is 1 for bold, 2 for the second best, else 0."""
+    """A number as text, or several as in '30.53/0.8699'. Each has a rank: 1 for bold, 2 for the second best, else 0."""
 
     text: str
-    rank: int = 0
+    ranks: tuple[int, ...] = (0,)
+
+    @property
+    def rank(self) -> int:
+        """The rank of its first number."""
+        return self.ranks[0]
 
 
 @dataclass(frozen=True)
 class ShownColumn:
-    """A column as people read it; ``set_name`` is empty for costs."""
+    """A column as people read it; ``heading``, which is mostly the name of a set, is empty for costs."""
 
     title: str
     cells: Sequence[Cell]
-    set_name: str = ""
+    heading: str = ""
+
+    @property
+    def full_title(self) -> str:
+        """'REDS4 PSNR', for a head of one line."""
+        return f"{self.heading} {self.title}".strip()
 
 
 @dataclass(frozen=True)
@@ -129,28 +139,28 @@ MOST_PLACES = 6  # in millions, these are single parameters
 
 
 def ablation_table(ablation: Ablation) -> Table:
-    """Return a row for each variant, without costs."""
+    """Return a row for each variant, without the costs of its network."""
     rows = []
     for variant, scores in zip(ablation.variants, ablation.scores, strict=True):
         means = {column: score.estimate.mean for column, score in scores.items()}
-        rows.append(Row(name=variant.name, values=means, scores=scores, seeds=len(variant.runs), hours=variant.hours))
-    caption = [*ablation.method, *ablation.verdicts()]
-    return Table(rows=rows, costs=(), metrics=ablation.columns, higher={}, caption=caption)
+        costs = {} if variant.hours is None else {HOURS: variant.hours}
+        rows.append(Row(name=variant.name, costs=costs, values=means, scores=scores, seeds=len(variant.runs)))
+    return Table(rows=rows, columns=usual_columns(ablation.columns), details=[*ablation.method, *ablation.verdicts()])
 
 
 def shown_columns(table: Table) -> list[ShownColumn]:
     """Return all columns but that of the names."""
-    columns = [_cost_column(cost, [row.costs.get(cost) for row in table.rows]) for cost in table.costs]
+
+    def of_costs(costs: Sequence[str]) -> list[ShownColumn]:
+        return [_cost_column(cost, [row.costs.get(cost) for row in table.rows]) for cost in table.known(costs)]
+
+    columns = of_costs(table.columns.before)
     if table.has_seeds:
         columns.append(ShownColumn(SEEDS, [Cell(NONE if row.seeds is None else str(row.seeds)) for row in table.rows]))
-    for column in table.metrics:
-        if table.has_seeds:
-            columns += _score_columns(table, column)
-        else:
-            columns.append(_value_column(table, column))
-    if table.has_hours:
-        columns.append(_cost_column(HOURS, [row.hours for row in table.rows]))
-    return columns
+        columns += [column for result in table.columns.results for column in _score_columns(table, result)]
+    else:
+        columns += [_value_column(table, result) for result in table.columns.results]
+    return [*columns, *of_costs(table.columns.after)]
 
 
 def _cost_column(cost: str, values: Sequence[float | None]) -> ShownColumn:
@@ -171,9 +181,20 @@ def _places(table: Table, column: Column) -> int:
     return 4 if decimals_of(values) == 4 else 2
 
 
-def _value_column(table: Table, column: Column) -> ShownColumn:
+def _value_column(table: Table, result: ResultColumn) -> ShownColumn:
+    """Return the values of a column; if a cell has several, each is ranked by itself."""
+    cells = []
+    for numbers in zip(*(_ranked_values(table, column) for column in result.columns), strict=True):
+        if all(number.text == NONE for number in numbers):
+            cells.append(Cell(NONE))
+        else:
+            cells.append(Cell("/".join(number.text for number in numbers), tuple(number.rank for number in numbers)))
+    return ShownColumn(result.title, cells, result.heading)
+
+
+def _ranked_values(table: Table, column: Column) -> list[Cell]:
     """Return single values, ranked as they are printed: values that look equal share a rank."""
-    set_name, metric = column
+    metric = column[1]
     places = _places(table, column)
     texts = [f"{row.values[column]:.{places}f}" if column in row.values else NONE for row in table.rows]
     finite = {text for text in texts if text != NONE and math.isfinite(float(text))}
@@ -181,44 +202,62 @@ def _value_column(table: Table, column: Column) -> ShownColumn:
     ranks = {}
     if len(order) > 1 and column not in table.unranked and table.higher[metric] is not None:
         ranks = {order[0]: 1, order[1]: 2}
-    return ShownColumn(metric_title(metric), [Cell(text, ranks.get(text, 0)) for text in texts], set_name)
+    return [Cell(text, (ranks.get(text, 0),)) for text in texts]
 
 
-def _score_columns(table: Table, column: Column) -> list[ShownColumn]:
+def _score_columns(table: Table, result: ResultColumn) -> list[ShownColumn]:
     """Return means and differences; only a variant that is better beyond noise is bold."""
-    set_name, metric = column
-    places = max(3, _places(table, column))  # seeds often differ by less than 0.01 dB
+    (column,) = result.columns
+    places_of_others = _places(table, column)
+    places = max(3, places_of_others)  # seeds often differ by less than 0.01 dB
     means = []
     differences = []
     for row in table.rows:
         score = row.scores.get(column)
         if score is None:
             value = row.values.get(column)
-            means.append(Cell(NONE if value is None else f"{value:.{_places(table, column)}f}"))
+            means.append(Cell(NONE if value is None else f"{value:.{places_of_others}f}"))
             differences.append(Cell(NONE))
             continue
-        rank = int(score.verdict is Verdict.BETTER)
-        means.append(Cell(score.mean_text(places), rank))
-        differences.append(Cell(score.difference_text(places) or NONE, rank))
-    title = metric_title(metric)
-    return [ShownColumn(title, means, set_name), ShownColumn(f"{title} difference", differences, set_name)]
+        ranks = (int(score.verdict is Verdict.BETTER),)
+        means.append(Cell(score.mean_text(places), ranks))
+        differences.append(Cell(score.difference_text(places) or NONE, ranks))
+    of_means = ShownColumn(result.title, means, result.heading)
+    return [of_means, ShownColumn(f"{result.title} difference", differences, result.heading)]
+
+
+def _caption(table: Table, columns: Sequence[ShownColumn], quoted_mark: str) -> Caption:
+    """Return the caption with the sentences that explain the marks."""
+    first, further = table.caption.needed[:1], table.caption.needed[1:]
+    is_ranked = not table.has_seeds and any(any(cell.ranks) for column in columns for cell in column.cells)
+    marks = ["Best in bold, second best underlined"] if is_ranked else []
+    by_source: dict[str, list[str]] = {}
+    for row in table.rows:
+        if row.source:
+            by_source.setdefault(row.source, []).append(row.name)
+    if len(by_source) == 1:
+        quoted = [f"{quoted_mark}Quoted from {source}" for source in by_source]
+    else:
+        sources = "; ".join(f"{joined(names)} from {source}" for source, names in by_source.items())
+        quoted = [f"{quoted_mark}Quoted: {sources}"] if sources else []
+    return replace(table.caption, needed=[*first, *marks, *further, *quoted])
 
 
 def _latex(table: Table) -> str:
     """Return the table for a paper; what only its author needs is in comments."""
     same_seeds = len({row.seeds for row in table.rows} - {None}) == 1  # the caption has their number
     shown = [column for column in shown_columns(table) if not (column.title == SEEDS and same_seeds)]
+    caption, notes = _caption(table, shown, QUOTED_IN_PAPER).fitted()
     columns = []
     while shown:
         column = shown.pop(0)
         texts = [cell.text for cell in column.cells]
-        if table.has_seeds and column.set_name:
+        if table.has_seeds and column.heading:
             texts = list(map(_above, texts, shown.pop(0).cells))
-        columns.append(LatexColumn(column.title, texts, [cell.rank for cell in column.cells], column.set_name))
-    caption = list(table.paper_caption)
-    if not table.has_seeds and any(any(column.ranks) for column in columns):
-        caption.insert(1, "The best value is bold, and the second best is underlined")
-    return latex_table([row.label for row in table.rows], columns, caption, table.caption)
+        columns.append(LatexColumn(column.title, texts, [cell.ranks for cell in column.cells], column.heading))
+    names = [row.name + QUOTED_IN_PAPER * bool(row.source) for row in table.rows]
+    comments = [*table.details, *table.doubts]
+    return latex_table(names, columns, caption, notes=notes, comments=comments, methods_in=table.methods_in)
 
 
 def _above(mean: str, difference: Cell) -> str:
@@ -230,44 +269,57 @@ def _above(mean: str, difference: Cell) -> str:
 
 
 def _markdown(table: Table) -> str:
+    """Return the table for its author, who reads the limits of the comparison in vsr's own terms."""
+    caption, notes = replace(_caption(table, shown_columns(table), ""), limits=()).fitted()
+    return in_markdown(table, [". ".join(caption)], [*notes, *table.doubts])
+
+
+def in_markdown(table: Table, *paragraphs: Sequence[str]) -> str:
+    """Return the table, and below it these paragraphs; each has lines without their full stops."""
     columns = shown_columns(table)
-    titles = ["method", *(markdown(f"{column.set_name} {column.title}") for column in columns)]
-    rows = []
+    rows = [["method", *(markdown(column.full_title) for column in columns)]]
     for number, row in enumerate(table.rows):
-        cells = [column.cells[number] for column in columns]
-        rows.append([markdown(row.label), *(f"**{cell.text}**" if cell.rank == 1 else cell.text for cell in cells)])
-    lines = markdown_table([titles, *rows], numbers=True)
-    caption = [f"{markdown(text)}.  " for text in table.caption]
-    return "\n".join([*lines, "", *caption])
+        rows.append([markdown(row.label), *(_marked(column.cells[number]) for column in columns)])
+    lines = markdown_table(_as_chosen(table, rows), numbers=True)
+    for paragraph in filter(None, paragraphs):
+        lines += ["", *(f"{markdown(text)}.  " for text in paragraph)]
+    return "\n".join(lines)
+
+
+def _marked(cell: Cell) -> str:
+    numbers = zip(cell.text.split("/"), cell.ranks, strict=True)
+    return "/".join(MARKDOWN_MARKS[rank].format(number) for number, rank in numbers)
+
+
+def _as_chosen(table: Table, rows: Sequence[Sequence[Any]]) -> Sequence[Sequence[Any]]:
+    return list(zip(*rows, strict=True)) if table.methods_in == "columns" else rows
 
 
 def _csv(table: Table) -> str:
-    """Return the table as CSV, with all digits and without the caption."""
-    titles = ["method", *table.costs]
+    """Return the table as CSV, with all digits, one number in each cell, and without the caption."""
+    before, after = table.known(table.columns.before), table.known(table.columns.after)
+    columns = list(table.columns.sources)
+    titles = ["method", *before]
     if table.has_seeds:
         titles.append("seeds")
-    for set_name, metric in table.metrics:
-        titles.append(to_cell(f"{set_name} {metric}"))
+    for place, metric in columns:
+        titles.append(to_cell(f"{place} {metric}"))
         if table.has_seeds:
-            titles += [to_cell(f"{set_name} {metric} {statistic}") for statistic in STATISTICS]
-    if table.has_hours:
-        titles.append(HOURS)
+            titles += [to_cell(f"{place} {metric} {statistic}") for statistic in STATISTICS]
 
-    file = io.StringIO()
-    writer = csv.writer(file, lineterminator="\n")  # it writes None as an empty cell
-    writer.writerow(titles)
+    rows: list[Sequence[object]] = [[*titles, *after]]
     for row in table.rows:
-        cells: list[object] = [to_cell(row.label), *(row.costs.get(cost) for cost in table.costs)]
+        cells: list[object] = [to_cell(row.label), *(row.costs.get(cost) for cost in before)]
         if table.has_seeds:
             cells.append(row.seeds)
-        for column in table.metrics:
+        for column in columns:
             cells.append(row.values.get(column))
             if table.has_seeds:
                 known = _statistics(row.scores.get(column))
                 cells += [known.get(statistic) for statistic in STATISTICS]
-        if table.has_hours:
-            cells.append(row.hours)
-        writer.writerow(cells)
+        rows.append([*cells, *(row.costs.get(cost) for cost in after)])
+    file = io.StringIO()
+    csv.writer(file, lineterminator="\n").writerows(_as_chosen(table, rows))  # it writes None as an empty cell
     return file.getvalue().rstrip("\n")
 
 

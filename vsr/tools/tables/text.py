@@ -3,16 +3,22 @@
 from collections.abc import Sequence
 from dataclasses import replace
 
+from vsr.config.effects import effect_of
+from vsr.config.fields import Effect
 from vsr.reports.results import lay_out
+from vsr.runs.record import TRAINING
 from vsr.tools.comparing.checks import caveats, ranked
 from vsr.tools.comparing.runs import Run, definitions_of, different_options, metrics_of
+from vsr.tools.comparing.same_training import NETWORK
 from vsr.tools.tables.ablation import compare_variants
 from vsr.tools.tables.table_text import ablation_table, shown_columns
 from vsr.tools.tables.variants import Variant, variants_of
-from vsr.utils.text import aligned
+from vsr.utils.text import aligned, and_more
 
 NONE = "-"
 LINE_WIDTH = 120  # up to which the options of all runs stand side by side
+MOST_OPTIONS = 10  # with the values of a few runs, they fill a screen
+CHANGE_RESULTS: tuple[Effect, ...] = (*TRAINING, "measurement")
 
 
 def compare_text(runs: Sequence[Run]) -> str:
@@ -48,8 +54,8 @@ def _variants(variants: Sequence[Variant]) -> list[str]:
     table = ablation_table(ablation)
     columns = [["variant", *(row.name for row in table.rows)]]
     for column in shown_columns(table):
-        columns.append([f"{column.set_name} {column.title}".strip(), *(cell.text for cell in column.cells)])
-    return [*lay_out(columns), *table.caption, *map(str, ablation.doubts)]
+        columns.append([column.full_title, *(cell.text for cell in column.cells)])
+    return [*lay_out(columns), *table.details, *map(str, ablation.doubts)]
 
 
 def _progress(run: Run) -> str:
@@ -57,16 +63,34 @@ def _progress(run: Run) -> str:
 
 
 def _options(runs: Sequence[Run], *, with_seed: bool) -> list[str]:
-    rows = [(key, values) for key, values in different_options(runs) if with_seed or key != "manual_seed"]
+    """Return the options that differ and change results, the weightiest first, in one line each."""
+    effects = [effect for effect in CHANGE_RESULTS if with_seed or effect != "seed"]
+    differing = different_options(runs, effects)
+    other_classes = [key.removesuffix("type") for key, _ in differing if key.endswith(".type")]
+    rows = []
+    for key, values in differing:
+        options = next(run.options for run, value in zip(runs, values, strict=True) if value)
+        is_stated_once = len(set(filter(None, values))) == 1
+        comes_with_class = is_stated_once and key.startswith(tuple(other_classes)) and not key.endswith(".type")
+        if effect_of(key, options) in effects and not comes_with_class:
+            rows.append((key, values))
     if not rows:
-        return ["options: no difference"]
-    cells = [(key, *(value or NONE for value in values)) for key, values in rows]
-    table = aligned([("options that differ", *(run.name for run in runs)), *cells])
-    if max(map(len, table)) <= LINE_WIDTH:
-        return table
-    lines = []
-    for key, values in rows:
-        lines.append(key)
-        table = aligned([(run.name, value or NONE) for run, value in zip(runs, values, strict=True)])
-        lines += [f"  {line}" for line in table]
-    return ["options that differ", *lines]
+        return ["options: no difference that changes results"]
+    rows.sort(key=lambda row: (not row[0].startswith(NETWORK), not all(row[1])))
+
+    shown = [(key, *(value or NONE for value in values)) for key, values in rows[:MOST_OPTIONS]]
+    lines = aligned([("options that differ", *(run.name for run in runs)), *shown])
+    if max(map(len, lines)) > LINE_WIDTH:
+        lines = aligned([("options that differ", ""), *((key, _by_value(runs, values)) for key, *values in shown)])
+        lines = [line if len(line) <= LINE_WIDTH else f"{line[: LINE_WIDTH - 3]}..." for line in lines]
+    if len(rows) > MOST_OPTIONS:
+        lines.append(f"and {len(rows) - MOST_OPTIONS} more; the page of `vsr compare` lists all")
+    return lines
+
+
+def _by_value(runs: Sequence[Run], values: Sequence[str]) -> str:
+    """Return 'a, b: 64; c: 128'."""
+    names: dict[str, list[str]] = {}
+    for run, value in zip(runs, values, strict=True):
+        names.setdefault(value, []).append(run.name)
+    return "; ".join(f"{and_more(each, 2)}: {value}" for value, each in names.items())

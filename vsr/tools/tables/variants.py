@@ -1,6 +1,7 @@
 """Group runs into the variants of an ablation: the runs of a variant differ only in their seed."""
 
 import re
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
@@ -53,12 +54,21 @@ def variants_of(runs: Sequence[Run], baseline: str | None = None) -> list[Varian
 
 def _group_by_variant(runs: Sequence[Run]) -> list[list[Run]]:
     """Put each run into the first group with all of whose runs it agrees: what is unknown of one proves nothing."""
+    candidates = [_Candidate(run, _without_own_name(run)) for run in runs]
+    has_versions = any(candidate.record.kept for candidate in candidates)  # which may have other numbers
     groups: list[_Group] = []
-    for run in runs:
-        candidate = _Candidate(run, _without_own_name(run))
-        group = next((group for group in groups if all(map(candidate.agrees_with, group.speakers.values()))), None)
+    shelves: dict[object, list[_Group]] = {}  # so that a run is compared only with the groups that may take it
+    for candidate in candidates:
+        run = candidate.run
+        if run.membership:
+            shelf = shelves.setdefault(run.membership.variant, [])
+        else:
+            shelf = shelves.setdefault(None if has_versions else tuple(candidate.numbers.items()), [])
+        group = next((group for group in shelf if all(map(candidate.agrees_with, group.speakers.values()))), None)
         if group is None:
-            groups.append(group := _Group([], {}))
+            group = _Group([], {})
+            groups.append(group)
+            shelf.append(group)
         group.runs.append(run)
         group.speakers.setdefault(frozenset(run.facts), candidate)
     return [group.runs for group in groups]
@@ -151,8 +161,8 @@ def _name_of(group: Sequence[Run]) -> str:
 
 
 def _with_distinct_names(variants: Sequence[Variant]) -> list[Variant]:
-    names = [variant.name for variant in variants]
-    return [replace(each, name=each.runs[0].name) if names.count(each.name) > 1 else each for each in variants]
+    counts = Counter(variant.name for variant in variants)
+    return [replace(each, name=each.runs[0].name) if counts[each.name] > 1 else each for each in variants]
 
 
 def _place_in_sweep(variant: Variant) -> int:
