@@ -21,7 +21,7 @@ from videos import counting, write_video
 from vsr.cli.main import COMMANDS, make_parser
 from vsr.config import OptionError, load_options
 from vsr.tools.sweep.sweep import read_sweep
-from vsr.tools.tables.quoted import read_quoted
+from vsr.tools.tables.table import read_quoted
 
 PAGES = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *sorted((ROOT / "docs").glob("*.md"))]
 SYSTEM = [

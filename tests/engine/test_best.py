@@ -22,8 +22,8 @@ from vsr.models.restoration import RestorationModel
 from vsr.runs.checkpoints import checkpoint_digests, weights_digest
 from vsr.runs.weights.load import build_network, read_weights
 from vsr.tools.comparing.runs import read_compared
+from vsr.tools.pages.terminal import compare_text
 from vsr.tools.tables.table import make_table
-from vsr.tools.tables.text import compare_text
 from vsr.utils.records import Record
 
 QUICK = ["val.val_freq=1", "val.compare_bicubic=false", "val.metrics.ssim=null", "val.save_img=false"]

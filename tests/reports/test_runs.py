@@ -7,7 +7,7 @@ import pytest
 from run_folders import write_run
 
 from vsr.tools.comparing.runs import different_options, distinct_names, read_compared, read_runs
-from vsr.tools.tables.text import compare_text
+from vsr.tools.pages.terminal import compare_text
 
 
 def test_a_resumed_run_continues_its_curve(tmp_path: Path) -> None:

@@ -19,7 +19,7 @@ from vsr.runs.record import DataRecord, Edit, Record, Start, read_record
 from vsr.tools.comparing.checks import sources
 from vsr.tools.comparing.runs import read_compared, read_runs
 from vsr.tools.sweep.sweep import SweepRun
-from vsr.tools.tables.variants import variants_of
+from vsr.tools.tables.ablation import variants_of
 
 SHORT = ["train.total_iter=1", "val.metrics.ssim=null", "val.compare_bicubic=false"]
 WEIGHTY = ("rates", "result", "length", "measurement")

@@ -91,7 +91,7 @@ def show(runs: "Sequence[Run]", page: Path | None, *, pictures: int = PICTURES, 
 
     ``curves`` is a file for the validation curves, which are written as PNG and PDF.
     """
-    from vsr.tools.tables.text import compare_text
+    from vsr.tools.pages.terminal import compare_text
 
     print(compare_text(runs))
     if page is not None:

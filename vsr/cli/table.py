@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from vsr.tools.comparing.notes import Note
     from vsr.tools.comparing.runs import Run
     from vsr.tools.sweep.membership import Membership
-    from vsr.tools.tables.variants import Variant
+    from vsr.tools.tables.ablation import Variant
 
 Named = TypeVar("Named", "Run", "Variant")
 log = logging.getLogger(__name__)
@@ -71,9 +71,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(given: argparse.Namespace) -> int:
     from vsr.processes import logs
+    from vsr.tools.tables.ablation import variants_of
     from vsr.tools.tables.columns import Choice
     from vsr.tools.tables.table import make_table
-    from vsr.tools.tables.variants import variants_of
 
     logs.setup()
     runs, left_out = _read(given.runs)

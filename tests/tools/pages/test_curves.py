@@ -13,7 +13,7 @@ from vsr.reports.runs import Curve
 from vsr.tools.comparing.runs import read_runs
 from vsr.tools.pages.curves import Curves
 from vsr.tools.pages.curves_figure import write_curves
-from vsr.tools.tables.variants import Variant, variants_of
+from vsr.tools.tables.ablation import Variant, variants_of
 
 
 def write_seeds(folder, name, curves, loss="L1Loss"):

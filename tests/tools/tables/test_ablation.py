@@ -11,8 +11,7 @@ from run_folders import write_frames, write_run
 from vsr.cli.main import main
 from vsr.tools.comparing.runs import read_runs
 from vsr.tools.sweep.membership import Membership, write_membership
-from vsr.tools.tables.intervals import Verdict, paired_difference
-from vsr.tools.tables.variants import variants_of
+from vsr.tools.tables.ablation import Verdict, paired_difference, variants_of
 
 
 def write_variant(folder, name, values, *, loss="L1Loss", pattern="{name}_seed{seed}"):

@@ -26,11 +26,11 @@ from vsr.tools.comparing.checks import differences
 from vsr.tools.comparing.comparable import of_measurement, of_training, telling_pairs
 from vsr.tools.comparing.runs import read_compared, read_runs
 from vsr.tools.pages import figure
+from vsr.tools.pages.terminal import compare_text
 from vsr.tools.sweep.membership import Membership, write_membership
 from vsr.tools.tables.columns import HOURS, PARAMETERS, Columns
 from vsr.tools.tables.table import make_table, own_size
 from vsr.tools.tables.table_text import Row, Table, shown_columns
-from vsr.tools.tables.text import compare_text
 
 FILES = DataRecord(samples=5, names="n", sized=5, sizes="s")
 

@@ -5,8 +5,7 @@ import subprocess
 
 import pytest
 
-from vsr.tools.tables.latex import LatexColumn, latex_table
-from vsr.tools.tables.latex_text import latex, unprintable
+from vsr.tools.tables.latex import LatexColumn, latex, latex_table, unprintable
 
 GREEK = "".join(map(chr, [*range(0x391, 0x3A2), *range(0x3A3, 0x3AA), *range(0x3B1, 0x3CA)]))
 NAMES = [

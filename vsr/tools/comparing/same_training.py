@@ -13,8 +13,7 @@ from vsr.runs.budget import read_budget
 from vsr.runs.differences import STARTING_WEIGHTS, Difference, differences
 from vsr.runs.origin import listed
 from vsr.runs.record import NO_WEIGHTS, TRAINING, Record, Start
-from vsr.tools.comparing.runs import Run, overlaps
-from vsr.tools.comparing.trainings import Training
+from vsr.tools.comparing.runs import Run, Training, overlaps
 from vsr.utils.names import BEST_WEIGHTS
 
 STEPS = "the steps of training"

@@ -1,1 +1,1 @@
-"""The pages and figures of `vsr compare`, `vsr watch` and `vsr data align`. Read ``page.py`` first."""
+"""The pages, figures and text of `vsr compare`, `vsr watch` and `vsr data align`. Read ``page.py`` first."""

@@ -11,7 +11,7 @@ from vsr.reports.pages.chart import Band, Chart, Level, Line
 from vsr.reports.runs import Curve
 from vsr.tools.comparing.comparable import mixed_seeds
 from vsr.tools.comparing.runs import Run, metrics_of
-from vsr.tools.tables.variants import Variant
+from vsr.tools.tables.ablation import Variant
 
 HOW_TO_READ = "Line: the mean of a variant's seeds. Band: from its lowest to its highest seed. Dashed: a run by itself."
 

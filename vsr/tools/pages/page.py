@@ -17,9 +17,8 @@ from vsr.tools.comparing.checks import caveats, ranked
 from vsr.tools.comparing.runs import Run, definitions_of, different_options, frames_of, metrics_of, worst_frames
 from vsr.tools.pages.curves import HOW_TO_READ, Curves
 from vsr.tools.pages.pictures import SetOfPictures
-from vsr.tools.tables.ablation import compare_variants
+from vsr.tools.tables.ablation import Variant, compare_variants, variants_of
 from vsr.tools.tables.table_text import ablation_table, shown_columns
-from vsr.tools.tables.variants import Variant, variants_of
 from vsr.utils.files import atomic_write
 from vsr.utils.provenance import Seal
 

@@ -1,1 +1,1 @@
-"""Tables of results: one row for each run or variant, as text, Markdown, LaTeX or CSV."""
+"""Tables of results, as Markdown, LaTeX or CSV: one row for each run or variant. Read ``table.py`` first."""

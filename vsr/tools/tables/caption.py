@@ -6,9 +6,8 @@ from dataclasses import dataclass
 
 from vsr.tools.comparing.notes import Note, joined, metric_title, set_title
 from vsr.tools.comparing.runs import Run
-from vsr.tools.tables.ablation import Ablation
+from vsr.tools.tables.ablation import CONFIDENCE, Ablation
 from vsr.tools.tables.columns import Column, Columns
-from vsr.tools.tables.intervals import CONFIDENCE
 from vsr.utils.names import BEST_WEIGHTS
 from vsr.utils.text import amount
 

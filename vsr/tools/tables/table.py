@@ -4,8 +4,9 @@ import logging
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
+from vsr.config.reader import plain, read_file
 from vsr.config.traits import top_level
 from vsr.reports.measured import Cost, Measured
 from vsr.reports.results import BESIDE
@@ -13,18 +14,29 @@ from vsr.tools.comparing.checks import caveats, own_test, sources, unranked_colu
 from vsr.tools.comparing.comparable import of_task, telling_pairs
 from vsr.tools.comparing.notes import Note, joined
 from vsr.tools.comparing.runs import Run, definitions_of, higher_is_better, metrics_of
-from vsr.tools.tables.ablation import Ablation, compare_variants, had_equal_time, have_earlier_stage, with_columns
+from vsr.tools.tables.ablation import (
+    Ablation,
+    Variant,
+    compare_variants,
+    had_equal_time,
+    have_earlier_stage,
+    variants_of,
+    with_columns,
+)
 from vsr.tools.tables.caption import Caption, conditions, means, measured, origins, sentences, statistics
 from vsr.tools.tables.columns import HOURS, MACS, PARAMETERS, SPEED, Choice, Column, Columns, choose_columns, clips_of
-from vsr.tools.tables.quoted import read_quoted
 from vsr.tools.tables.table_text import Row, Table, ablation_table
-from vsr.tools.tables.variants import Variant, variants_of
 from vsr.utils.text import and_more
 
-if TYPE_CHECKING:  # a table of stored results needs no PyTorch
+if TYPE_CHECKING:
     import torch
 
+
 log = logging.getLogger(__name__)
+
+
+EXAMPLE = "EDVR: {source: 'Wang et al. 2019, table 1', REDS4: {psnr: 31.09, ssim: 0.88}}"
+QUOTED_COSTS = {"params_m": PARAMETERS, "macs_g": MACS}
 
 
 def make_table(
@@ -289,3 +301,48 @@ def _input_row(runs: Sequence[Run], columns: Columns, other_tasks: Collection[Co
     values = columns.values(totals, {name: part.baseline_records for (name, _), part in firsts.items()})
     shown = [column for column, sets in columns.sources.items() if not any(each in other_tasks for each in sets)]
     return Row(name=beside, values={column: values[column] for column in shown if column in values})
+
+
+def read_quoted(path: Path, columns: Sequence[Column]) -> list[Row]:
+    """Read a YAML file with an entry for each method: its ``source``, its costs, and its values by set and metric.
+
+    Args:
+        columns: The measured sets and clips, such as 'REDS4/000', with their metrics. Any other value is an error, as
+            it is likely to be misspelled.
+
+    Raises:
+        ValueError, FileNotFoundError: The file has another form, or does not exist.
+    """
+    rows = []
+    for name, entry in plain(read_file(path)).items():
+        where = f"{path}: {name}"
+        if not isinstance(entry, Mapping) or not entry.get("source"):
+            raise ValueError(f"{where}: expected a source and values, got {entry!r}. For example: {EXAMPLE}")
+        costs = {column: _number(entry[key], f"{where}.{key}") for key, column in QUOTED_COSTS.items() if key in entry}
+        sets = {key: value for key, value in entry.items() if key != "source" and key not in QUOTED_COSTS}
+        rows.append(
+            Row(name=str(name), costs=costs, values=_quoted_values(sets, columns, where), source=str(entry["source"]))
+        )
+    return rows
+
+
+def _quoted_values(sets: Mapping[str, Any], columns: Sequence[Column], where: str) -> dict[Column, float]:
+    by_spelling = {(set_name.lower(), metric.lower()): (set_name, metric) for set_name, metric in columns}
+    values = {}
+    for set_name, metrics in sets.items():
+        if not isinstance(metrics, Mapping):
+            expected = f"source, {', '.join(QUOTED_COSTS)} or a set with its metrics"
+            raise ValueError(f"{where}: expected {expected}, got {set_name}: {metrics!r}. For example: {EXAMPLE}")
+        for metric, value in metrics.items():
+            column = by_spelling.get((str(set_name).lower(), str(metric).lower()))
+            if column is None:
+                known = and_more([".".join(each) for each in columns], 12)
+                raise ValueError(f"{where}: expected one of {known}, got {set_name}.{metric}. Rename or remove it.")
+            values[column] = _number(value, f"{where}.{set_name}.{metric}")
+    return values
+
+
+def _number(value: Any, where: str) -> float:
+    if type(value) not in (int, float):
+        raise ValueError(f"{where}: expected a number, got {value!r}.")
+    return float(value)

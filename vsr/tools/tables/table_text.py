@@ -10,10 +10,9 @@ from typing import Any, Literal
 
 from vsr.reports.results import decimals_of
 from vsr.tools.comparing.notes import joined
-from vsr.tools.tables.ablation import Ablation, Score
+from vsr.tools.tables.ablation import Ablation, Score, Verdict
 from vsr.tools.tables.caption import Caption
 from vsr.tools.tables.columns import HOURS, MACS, PARAMETERS, SPEED, Column, Columns, ResultColumn, usual_columns
-from vsr.tools.tables.intervals import Verdict
 from vsr.tools.tables.latex import LatexColumn, latex_table
 from vsr.tools.tables.markup import markdown
 from vsr.utils.log_names import to_cell

@@ -10,9 +10,8 @@ from vsr.runs.record import TRAINING
 from vsr.tools.comparing.checks import caveats, ranked
 from vsr.tools.comparing.runs import Run, definitions_of, different_options, metrics_of
 from vsr.tools.comparing.same_training import NETWORK
-from vsr.tools.tables.ablation import compare_variants
+from vsr.tools.tables.ablation import Variant, compare_variants, variants_of
 from vsr.tools.tables.table_text import ablation_table, shown_columns
-from vsr.tools.tables.variants import Variant, variants_of
 from vsr.utils.text import aligned, and_more
 
 NONE = "-"
