@@ -12,7 +12,7 @@ from vsr.config.published_match import match_recipe
 from vsr.engine.test import test as run_test
 from vsr.reports.measured import Cost
 from vsr.reports.published import format_published, notes_on_bicubic, with_bicubic, with_data, with_shifted_lq
-from vsr.reports.summary import Results
+from vsr.reports.results import Results
 from vsr.runs.weights.load import build_network
 from vsr.tools import recipes
 from vsr.utils.records import Record

@@ -20,7 +20,7 @@ from vsr.media.images import read_image
 from vsr.media.source import VideoSource
 from vsr.models.prediction import PredictionModel, constant_frame
 from vsr.models.support.prediction_verdict import default_metric
-from vsr.reports.summary import Results
+from vsr.reports.results import Results
 from vsr.runs.weights.load import convert
 from vsr.utils.records import Record
 from vsr.weights.detect import deduce_option

@@ -8,8 +8,7 @@ from pathlib import Path
 import pytest
 from browser import Page, chromium_page, needs_chromium
 
-from vsr.reports.pages.chart import MOST_POINTS, Chart, Line, clip_starts, thinned, with_fewer_points
-from vsr.reports.pages.report_page import _environment
+from vsr.reports.pages.rendering import MOST_POINTS, Chart, Line, _environment, clip_starts, thinned, with_fewer_points
 
 
 @pytest.fixture(scope="module")

@@ -12,7 +12,7 @@ import numpy as np
 import pytest
 
 from vsr.reports.pages.report import write_report
-from vsr.reports.summary import Example, Results, pick_examples
+from vsr.reports.results import Example, Results, pick_examples
 from vsr.utils.records import Record
 
 VOID = {"meta", "img", "input", "br"}

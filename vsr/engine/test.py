@@ -32,7 +32,7 @@ from vsr.models.support.build import build_model
 from vsr.ops import library
 from vsr.processes import dist, hangs, logs
 from vsr.processes.transfer import on_rank_0
-from vsr.reports.summary import Results
+from vsr.reports.results import Results
 from vsr.reports.tracking.signs_of_life import breaking_silence
 from vsr.runs.checkpoints import checkpoint_digests, step_of
 from vsr.runs.folder import is_of_run, numbered_weights, root_of, run_root

@@ -39,8 +39,7 @@ from vsr.reports.published import (
     with_part,
     with_shifted_lq,
 )
-from vsr.reports.results import decimals_of, format_sets, write_csv, write_sets_csv
-from vsr.reports.summary import Results
+from vsr.reports.results import Results, decimals_of, format_sets, write_csv, write_sets_csv
 from vsr.runs.checkpoints import start_of, step_of, weights_digest
 from vsr.runs.folder import root_of
 from vsr.runs.record import write_record

@@ -30,8 +30,7 @@ from vsr.media.images import Frame, to_8_bits
 from vsr.media.photo_files import Photo, Pixels, over_white
 from vsr.media.pictures import Picture
 from vsr.media.source import VideoSource
-from vsr.reports.pages.report_page import render
-from vsr.reports.pages.slider import Figure, Layer
+from vsr.reports.pages.rendering import Figure, Layer, render
 from vsr.utils.files import way_to
 from vsr.utils.frame_indices import spread
 

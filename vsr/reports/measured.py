@@ -9,8 +9,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any
 
-from vsr.reports.results import BESIDE, write_csv
-from vsr.reports.summary import Results
+from vsr.reports.results import BESIDE, Results, write_csv
 from vsr.runs.budget import read_budget
 from vsr.runs.origin import Origin, read_origin
 from vsr.runs.record import read_record

@@ -10,8 +10,7 @@ from vsr.config.published import PublishedResult, as_published, published
 from vsr.config.published_match import Match
 from vsr.config.schema import ValOptions
 from vsr.data.files.index import Index, index_of
-from vsr.reports.results import decimals_of, lay_out
-from vsr.reports.summary import Results
+from vsr.reports.results import Results, decimals_of, lay_out
 from vsr.utils.text import amount, and_more
 
 # Programs agree on the PSNR of bicubic upsampling within this many dB, if the data and the protocol are the same.

@@ -23,9 +23,8 @@ from vsr.runs.weights.load import convert, restorer_of
 from vsr.tools.comparing.checks import results_of
 from vsr.tools.comparing.runs import Run
 from vsr.tools.restoring_code import Code, restoring_code
-from vsr.tools.tables.markup import markdown, markdown_code
 from vsr.tools.tables.table import make_table
-from vsr.tools.tables.table_text import in_markdown
+from vsr.tools.tables.table_text import in_markdown, markdown, markdown_code
 from vsr.utils.files import atomic_write, temporary_beside
 from vsr.utils.hub import CARD, EXAMPLE, WEIGHTS
 from vsr.utils.names import MODELS, OPTIONS, REPORT, SOURCE

@@ -21,7 +21,7 @@ from vsr.models.support.alone import describe_alone
 from vsr.models.support.inference_parts import OnFrame
 from vsr.models.support.measures import higher_is_better
 from vsr.processes import dist
-from vsr.reports.summary import Results
+from vsr.reports.results import Results
 
 
 def evaluate(

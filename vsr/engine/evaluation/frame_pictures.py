@@ -19,8 +19,8 @@ from vsr.models.restoration import Batch, RestorationModel
 from vsr.models.support.inference_parts import OnFrame, on_set
 from vsr.models.support.samples import frame_keys
 from vsr.reports.file_names import frame_file
+from vsr.reports.results import Example, Results, pick_examples
 from vsr.reports.saved_frames import read_saved, save_frame, saved_file
-from vsr.reports.summary import Example, Results, pick_examples
 from vsr.utils.background import handing_over
 from vsr.utils.levels import three_bands, to_levels
 from vsr.utils.resize import imresize

@@ -21,7 +21,7 @@ from vsr.models.support.alone import restore_alone
 from vsr.models.support.batching import takes_batches
 from vsr.models.support.inference_parts import OnFrame, Restore, SetRules, on_set
 from vsr.processes import dist
-from vsr.reports.summary import Example, Results
+from vsr.reports.results import Example, Results
 from vsr.runs.origin import listed
 from vsr.utils.records import Record
 

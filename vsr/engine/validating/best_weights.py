@@ -21,8 +21,7 @@ from vsr.engine.states import abandoned
 from vsr.models.restoration import RestorationModel
 from vsr.models.support.measures import higher_is_better
 from vsr.processes import dist
-from vsr.reports.results import Best, decimals_of, format_bests
-from vsr.reports.summary import Results
+from vsr.reports.results import Best, Results, decimals_of, format_bests
 from vsr.runs.checkpoints import checkpoint_digests, checkpoint_entries, step_of, weights_digest
 from vsr.runs.origin import Origin
 from vsr.runs.validations import BestCheckpoint, BestValue, ValidationState, beats

@@ -26,7 +26,7 @@ from vsr.models.support.inference_parts import OnFrame
 from vsr.processes import dist
 from vsr.reports.costs import cost_to_store
 from vsr.reports.measured import Cost, finite, write_newest
-from vsr.reports.summary import Results
+from vsr.reports.results import Results
 from vsr.reports.tracking.log import TrainLog
 from vsr.runs.validations import BestValue, ValidationState, read_state, since_improvement, write_state
 from vsr.utils.devices import device_name

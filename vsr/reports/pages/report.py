@@ -4,11 +4,11 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
-from vsr.reports.pages.chart import Chart, Line, clip_starts, with_fewer_points
-from vsr.reports.pages.report_page import write_html
-from vsr.reports.pages.slider import Figure, Layer
+from vsr.reports.pages.rendering import Chart, Figure, Layer, Line, clip_starts, with_fewer_points, write_html
 from vsr.reports.results import (
     BESIDE,
+    Example,
+    Results,
     Row,
     decimals_of,
     gain_text,
@@ -20,7 +20,6 @@ from vsr.reports.results import (
     rows,
     rows_ahead,
 )
-from vsr.reports.summary import Example, Results
 
 MOST_OPEN_ROWS = 25  # clips that are listed at once; longer lists are folded
 

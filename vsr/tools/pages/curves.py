@@ -7,7 +7,7 @@ from dataclasses import dataclass
 import numpy as np
 
 from vsr.reports.measured import finite
-from vsr.reports.pages.chart import Band, Chart, Level, Line
+from vsr.reports.pages.rendering import Band, Chart, Level, Line
 from vsr.reports.runs import Curve
 from vsr.tools.comparing.comparable import mixed_seeds
 from vsr.tools.comparing.runs import Run, metrics_of

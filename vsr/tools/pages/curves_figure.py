@@ -11,7 +11,7 @@ from matplotlib.figure import Figure
 from matplotlib.lines import Line2D
 from matplotlib.ticker import MaxNLocator
 
-from vsr.reports.pages.chart import Chart
+from vsr.reports.pages.rendering import Chart
 from vsr.tools.comparing.checks import caveats
 from vsr.tools.comparing.runs import Run, metrics_of
 from vsr.tools.pages.curves import HOW_TO_READ, Curves

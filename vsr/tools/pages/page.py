@@ -8,8 +8,7 @@ from typing import Any, NamedTuple
 
 from vsr.reports.file_names import archived_name
 from vsr.reports.measured import finite
-from vsr.reports.pages.chart import Chart, clip_starts, thinned
-from vsr.reports.pages.report_page import render
+from vsr.reports.pages.rendering import Chart, clip_starts, render, thinned
 from vsr.reports.results import decimals_of
 from vsr.reports.runs import Curve
 from vsr.runs.origin import digest_of

@@ -7,8 +7,7 @@ from pathlib import Path
 from vsr.data.inspect.pairing.aligned import REJECTED_FOLDER, AlignedShot, Example, Fit
 from vsr.data.inspect.pairing.fitting import resized, within
 from vsr.media.images import read_image, to_8_bits
-from vsr.reports.pages.report_page import write_html
-from vsr.reports.pages.slider import Figure, Layer
+from vsr.reports.pages.rendering import Figure, Layer, write_html
 from vsr.utils.frame_indices import spread
 
 SHOWN = 8  # kept pairs on the page, and as many rejected ones

@@ -14,7 +14,6 @@ from vsr.tools.tables.ablation import Ablation, Score, Verdict
 from vsr.tools.tables.caption import Caption
 from vsr.tools.tables.columns import HOURS, MACS, PARAMETERS, SPEED, Column, Columns, ResultColumn, usual_columns
 from vsr.tools.tables.latex import LatexColumn, latex_table
-from vsr.tools.tables.markup import markdown
 from vsr.utils.log_names import to_cell
 from vsr.utils.text import markdown_table
 
@@ -25,6 +24,10 @@ QUOTED_IN_PAPER = "\N{DAGGER}"
 NONE = "-"
 MARKDOWN_MARKS = ("{}", "**{}**", "<ins>{}</ins>")  # by rank; GitHub drops <u>
 STATISTICS = ("spread", "difference", "low", "high", "verdict")  # further columns of each metric in CSV
+
+
+# An underscore between letters or digits means nothing in Markdown.
+_MARKDOWN = re.compile(r"[\\`*\[\]<>|~$&#]|(?<![^\W_])_|_(?![^\W_])|^[-+=]")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -332,3 +335,18 @@ def _statistics(score: Score | None) -> dict[str, object]:
             known["low"] = difference.mean - difference.margin
             known["high"] = difference.mean + difference.margin
     return known
+
+
+def markdown(text: str) -> str:
+    """Return text for Markdown, on one line."""
+    return re.sub(r"^(\d+)([.)](?: |$))", r"\1\\\2", _MARKDOWN.sub(r"\\\g<0>", _line(text)))
+
+
+def markdown_code(text: str) -> str:
+    """Return text as a code span of Markdown."""
+    fence = "`" * (1 + max(map(len, re.findall("`+", text)), default=0))
+    return f"{fence} {_line(text)} {fence}" if "`" in text else f"`{_line(text)}`"
+
+
+def _line(text: str) -> str:
+    return " ".join(text.split())

@@ -20,7 +20,7 @@ from vsr.data.files.roots import absolute, existing, holds_lmdb
 from vsr.data.files.scenes import scene_ranges
 from vsr.data.files.shots import Shot, scanned_line
 from vsr.data.files.storage import DiskStorage
-from vsr.reports.pages.report_page import write_html
+from vsr.reports.pages.rendering import write_html
 from vsr.tools.prepare.jobs import run_jobs, target_folder
 from vsr.tools.prepare.outputs import write_lines
 from vsr.tools.prepare.scan.frames import PART, STILL, Frames, Measured

@@ -1,13 +1,79 @@
-"""Line charts of all pages. A ``Chart`` says what is shown, and ``chart.js`` draws it in the browser."""
+"""Render the HTML pages in ``templates/``, with their line charts and their pictures under a slider.
 
+Every value is escaped, so users' names stay text. In the browser, ``chart.js`` draws a ``Chart``. ``slider.js`` moves
+the slider over a ``stage`` of equal ``layer`` elements, of which the one of the class ``input`` is on the left.
+"""
+
+import base64
 import dataclasses
+import functools
+import hashlib
 import math
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from typing import Any, NamedTuple
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from vsr.media.images import Frame
+from vsr.media.photo_files import Photo, encode_photo
+from vsr.utils.files import atomic_write
+
+if TYPE_CHECKING:
+    import jinja2
+
+
+FOLDER = Path(__file__).parent
+
 
 MOST_POINTS = 1000  # per line; neighbours are averaged above that
 MOST_CLIPS = 48  # the borders of more clips would hide the lines
+
+
+LARGEST_PNG = 1_000_000  # pixels; larger images are embedded as JPEG, a fifth of the size
+
+
+def render(template: str, /, **values: object) -> bytes:
+    """Return a page in UTF-8."""
+    return b"".join(_pieces(template, values))
+
+
+def write_html(path: Path, template: str, /, **values: object) -> None:
+    """Write a page atomically. Values may be generators, so that not all pictures are in memory at once."""
+    with atomic_write(path) as file:
+        file.writelines(_pieces(template, values))
+
+
+def _pieces(template: str, values: dict[str, object]) -> Iterator[bytes]:
+    for piece in _environment().get_template(template).generate(values):
+        yield piece.encode(errors="replace")  # the name of a file may be in another encoding
+
+
+@functools.cache
+def _environment() -> "jinja2.Environment":
+    import jinja2  # slow to import
+
+    environment = jinja2.Environment(
+        loader=jinja2.FileSystemLoader(FOLDER / "templates"),
+        autoescape=True,
+        undefined=jinja2.StrictUndefined,
+        trim_blocks=True,
+        lstrip_blocks=True,
+        keep_trailing_newline=True,
+    )
+    environment.policies["json.dumps_kwargs"] = {"separators": (",", ":")}
+    environment.globals["assets"] = _assets
+    environment.filters["base64"] = _base64
+    environment.filters["sha256"] = lambda text: _base64(hashlib.sha256(text.encode()).digest())
+    return environment
+
+
+def _assets(*names: str) -> str:
+    """Return scripts or style sheets of this package as one text."""
+    return "".join((FOLDER / name).read_text(encoding="utf-8") for name in names)
+
+
+def _base64(data: bytes) -> str:
+    return base64.b64encode(data).decode()
 
 
 class Band(NamedTuple):
@@ -120,3 +186,43 @@ def _data_of(line: Line) -> dict[str, Any]:
 def _shown(value: float | None) -> float | None:
     """Round a value to the digits that a curve can show; JSON has no NaN and no infinity."""
     return float(f"{value:.6g}") if value is not None and math.isfinite(value) else None
+
+
+class Layer(NamedTuple):
+    """One of the stacked pictures under a slider.
+
+    Args:
+        kind: 'restored' is right of the slider, 'truth' replaces it when the reader chooses so, 'input' is on the
+            left.
+        name: Label on the page.
+        image: RGB; all layers of a figure have the same size.
+        icc_profile: Colour profile; None: sRGB.
+    """
+
+    kind: str
+    name: str
+    image: Frame
+    icc_profile: bytes | None = None
+
+    @property
+    def format(self) -> str:
+        return "png" if self.image.shape[0] * self.image.shape[1] < LARGEST_PNG else "jpeg"
+
+    def encoded(self) -> bytes:
+        """Return the picture as a file of its format; JPEG has no chroma subsampling."""
+        return encode_photo(f"layer.{self.format}", Photo(self.image, self.icc_profile))
+
+
+class Figure(NamedTuple):
+    """Pictures under a slider, with a caption: a label in bold, a name, and a text in grey."""
+
+    name: str
+    text: str
+    layers: Sequence[Layer]
+    label: str = ""
+
+    @property
+    def shown_width(self) -> int:
+        """The width on the page: small pictures are enlarged by integer factors."""
+        height, width = self.layers[0].image.shape[:2]
+        return width * max(1, min(1280 // width, 800 // height))
