@@ -75,8 +75,9 @@ def test_after_fine_tuning_the_run_is_tested(tiny: Path, tmp_path: Path, run: Pa
     assert tested.origin
     assert (tested.totals["psnr"], tested.origin.weights) == (validated["psnr"], validated["origin"]["weights"])
     assert main(["test", "-opt", str(tuned), "--set", *QUICK, f"path.pretrain_network_g={start}"]) == 0
-    assert main(["test", "-opt", str(results / "options.yml")]) == 0  # repeats that test
-    assert read_compared(results).measured["val"].checkpoint == "start.pth"
+    of_start = results.with_name("tiny_start")
+    assert main(["test", "-opt", str(of_start / "options.yml")]) == 0  # repeats that test
+    assert read_compared(of_start).measured["val"].checkpoint == "start.pth"
     assert make_table([read_compared(run)]).rows[0].values == {("val", "psnr"): validated["psnr"]}
 
 

@@ -206,7 +206,7 @@ def results_of(run: Run, weights: Path, digest: str, step: int | None) -> Run:
         digest: The digest of the weights that are taken from it.
         step: The step of the checkpoint in this run; None: it is from elsewhere.
     """
-    if test := _stored_test(run):
+    for test in filter(None, (_stored_test(run, each) for each in dict.fromkeys([step, None]))):
         if _tests(test, run, {digest}, [] if step is None else [weights.name]):
             return test
         log.info("%s: ignored, as it measured other weights than %s", test.root, weights)
@@ -215,9 +215,9 @@ def results_of(run: Run, weights: Path, digest: str, step: int | None) -> Run:
     return replace(run, measured=own, validation={}, course={})
 
 
-def _stored_test(run: Run) -> Run | None:
-    """Return the test of a run, if it has results of the network that was trained."""
-    folder = test_folder(run)
+def _stored_test(run: Run, step: int | None = None) -> Run | None:
+    """Return the test of a run, or of one step of it, if it has results of the network that was trained."""
+    folder = test_folder(run, step)
     if folder is None or not (test := read_compared(folder, run.name)).measured:
         return None
     if test.is_of_edited_network:

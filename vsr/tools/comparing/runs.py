@@ -197,8 +197,8 @@ def without_archived(folders: Sequence[str | Path]) -> list[str | Path]:
     return [folder for folder in folders if folder not in archived]
 
 
-def test_folder(run: Run) -> Path | None:
-    """Return the test folder of a training run, or None."""
+def test_folder(run: Run, step: int | None = None) -> Path | None:  # noqa: PT028 (it is no test)
+    """Return the test folder of a training run, or None; with ``step``, that of another of its checkpoints."""
     root = run.root.resolve()
     path = run.options.get("path") or {}
     stated = path.get("results_root") or "results"
@@ -211,7 +211,8 @@ def test_folder(run: Run) -> Path | None:
         Path(own, name),  # the run was renamed since
         Path(stated, name),
     )
-    return next((folder for folder in places if has_started(folder) or any(folder.glob(values_name("*")))), None)
+    folders = places if step is None else [Path(f"{place}{OF_STEP}{step}") for place in places]
+    return next((folder for folder in folders if has_started(folder) or any(folder.glob(values_name("*")))), None)
 
 
 def distinct_names(roots: Sequence[Path]) -> list[str]:
