@@ -211,8 +211,8 @@ def test_only_the_weights_of_a_noisy_run_take_a_folder_as_a_clip(file):
 @pytest.mark.parametrize(
     ("gain", "kept", "words"),
     [
-        (-0.5, 1, "50.0 % above that of the input. If it stays so, the network does harm"),
-        (0.03, 1, "there is little or nothing to learn"),
+        (-0.5, 1, "no clear gain so far: neighbour_error is 50.0 % above that of the input"),
+        (0.03, 1, "the footage is nearly clean"),
         (0.25, 0.4, "the noise falls, but brief events are lost"),
         (0.25, 0.9, "the training has helped"),
     ],

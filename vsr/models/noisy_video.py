@@ -43,7 +43,6 @@ FLASHING_SIZE = (128, 128)  # and plants flashes in this one
 LEAST_TRUST = 0.01  # the mean weight of the pixels below which a sample gives no value
 FLASHES = {"flash_kept": 5, "faint_flash_kept": 1}  # their heights, in standard deviations of the noise
 CLEAR_GAIN = 0.1  # of the neighbour error; a network gains up to 0.07 by smoothing clean footage
-HARM = -0.05
 ERASED = 0.75  # a flash of five times the noise that keeps less of its height
 _FOR = "for model_type NoisyVideoModel"
 
@@ -178,12 +177,10 @@ def verdict(gain: float, kept: float, faint_kept: float) -> str:
         f"A flash of one frame keeps {100 * kept:.0f} % of its height at five times the noise, and "
         f"{100 * faint_kept:.0f} % at the size of the noise"
     )
-    if gain < HARM:
-        advice = "the network does harm: train longer, or lower train.optim_g.lr"
-        return f"no clear gain so far: {error}. If it stays so, {advice}. {flashes}"
     if gain < CLEAR_GAIN:
-        cause = "the footage is nearly clean, or its noise is the same in each frame"
-        return f"no clear gain so far: {error}. If it stays so, there is little or nothing to learn: {cause}. {flashes}"
+        # A loss proves no harm: where frames share their noise, the clean frame itself is further from the neighbours.
+        causes = "the training is too short, the footage is nearly clean, or its frames share their noise"
+        return f"no clear gain so far: {error}. Either {causes}, as after compression: look at the result. {flashes}"
     if kept < ERASED:
         return f"the noise falls, but brief events are lost: {error}. {flashes}. Train longer, or use MergeNet"
     # The input differs from a neighbour by the noise of both, and a clean frame only by that of the neighbour.
