@@ -5,6 +5,7 @@ python -m benchmarks.noisy_footage race                                      net
 python -m benchmarks.noisy_footage compare --vapoursynth PYTHON              the table, on six other clips
 python -m benchmarks.noisy_footage compare --clips fast --kinds processed    on four short, fast clips
 python -m benchmarks.noisy_footage longer                                    runs of several lengths, on the fast clips
+python -m benchmarks.noisy_footage sharp --davis DAVIS/JPEGImages/480p       the manual's commands, on sharp, fast clips
 python -m benchmarks.noisy_footage still FRAMES --vapoursynth PYTHON         real noise, in a scene that stands still
 python -m benchmarks.noisy_footage white CLIPS                               white noise on your own clips, such as Set8
 
@@ -24,10 +25,11 @@ from typing import Any, NamedTuple
 import cv2
 import torch
 
+import vsr
 from benchmarks.noisy_footage import training, whole_runs
 from benchmarks.noisy_footage.filters import Filter, best_settings, filters
 from benchmarks.noisy_footage.footage import CLEAN, CLIPS, COMPRESSED, read_clip, write_clip, write_footage
-from benchmarks.noisy_footage.scores import Score, kept, scored
+from benchmarks.noisy_footage.scores import Score, kept, psnr_by_frame, scored
 from benchmarks.noisy_footage.still import read_scene
 from benchmarks.noisy_footage.training import CANDIDATES, WRITTEN, Run
 
@@ -127,6 +129,21 @@ def compare(given: argparse.Namespace) -> None:
             )
 
 
+def sharp(given: argparse.Namespace) -> None:
+    """Print the PSNR of each sharpened clip after nlmeans, and after one run of the manual's commands on all."""
+    noisy = given.output / "sharp" / "processed"
+    write_footage(given.davis, given.output, ["sharp"])
+    run = whole_runs.trained(noisy, given.output / "sharp runs" / str(given.steps), given.steps, OMP_NUM_THREADS="1")
+    network = vsr.load_network(run)
+    nlmeans = filters(None)["FFmpeg nlmeans"]
+    print(f"| clip | input | FFmpeg nlmeans | MergeNet |\n|---|{'---:|' * 3}")
+    for name in CLIPS["sharp"]:
+        frames, clean = read_clip(noisy / name), read_clip(noisy.with_name(CLEAN) / name)
+        filtered = nlmeans.apply(frames, **best_settings(nlmeans, frames, clean))
+        results = (frames, filtered, vsr.restore(network, frames))
+        print(f"| {name} | {' | '.join(f'{psnr_by_frame(each, clean).mean():.2f}' for each in results)} |", flush=True)
+
+
 def still(given: argparse.Namespace) -> None:
     """Print the scores of each method against the mean of other frames, and keep its frames to look at."""
     scene = read_scene(given.frames, given.white, shakes=given.shakes)
@@ -186,6 +203,11 @@ def main() -> None:
     of_longer.add_argument("--steps", nargs="+", type=int, default=[800, 5000])
     of_longer.add_argument("--seeds", type=int, default=2)
     of_longer.set_defaults(run=lambda given: whole_runs.longer(given.output, given.steps, given.seeds))
+
+    of_sharp = commands.add_parser("sharp")
+    of_sharp.add_argument("--davis", type=Path, required=True, metavar="FOLDER")
+    of_sharp.add_argument("--steps", type=int, default=4000)
+    of_sharp.set_defaults(run=sharp)
 
     of_white = commands.add_parser("white")
     of_white.add_argument("clips", type=Path, metavar="CLIPS", help="a folder of clean clips, each a folder of frames")

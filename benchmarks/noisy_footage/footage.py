@@ -2,7 +2,7 @@
 
 import io
 import zlib
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from pathlib import Path
 
 import av
@@ -19,12 +19,15 @@ CLIPS = {  # in the first two groups, three calm clips precede three fast ones
     "tune": ("camel", "breakdance", "goat", "libby", "car-roundabout", "scooter-black"),
     "test": ("blackswan", "cows", "soapbox", "bmx-trees", "drift-straight", "parkour"),
     "fast": ("kite-surf", "horsejump-high", "dance-twirl", "dog"),  # spray, sport, and a quick pan over grass
+    "sharp": ("parkour", "horsejump-high", "drift-straight"),  # sharpened, as an action camera does
 }
-FRAMES = {"tune": slice(40), "test": slice(40), "fast": slice(0, 50, 2)}  # every second frame doubles the speed
+# Every second frame doubles the speed.
+FRAMES = {"tune": slice(40), "test": slice(40), "fast": slice(0, 50, 2), "sharp": slice(0, 32, 2)}
 HEIGHT, WIDTH = 240, 424  # half the size of DAVIS, which hides its JPEG blocks
 CLEAN = "clean"
 COMPRESSED = "+h264"
 GAMMA = 2.2
+SHARPENING = 1.0  # the share of the detail below a Gaussian of one pixel that is added
 WHITE = 30  # the standard deviation of the white noise, in levels of 255
 
 
@@ -84,11 +87,13 @@ def through_h264(frames: Frames) -> Frames:
         return np.stack([frame.to_ndarray(format="rgb24") for frame in file.decode(video=0)])
 
 
-def write_footage(davis: Path, folder: Path) -> None:
-    """Write each clip of CLIPS clean, and with each noise before and after H.264."""
-    for group, names in CLIPS.items():
-        for name in names:
+def write_footage(davis: Path, folder: Path, groups: Iterable[str] = CLIPS) -> None:
+    """Write each clip of some groups of CLIPS clean, and with each noise before and after H.264."""
+    for group in groups:
+        for name in CLIPS[group]:
             clean = np.stack([_halved(read_image(file)) for file in sorted((davis / name).iterdir())[FRAMES[group]]])
+            if group == "sharp":
+                clean = np.stack([_sharpened(frame) for frame in clean])
             write_clip(folder / group / CLEAN / name, clean)
             for kind, add_noise in NOISES.items():
                 rng = np.random.default_rng(zlib.crc32(f"{name} {kind}".encode()))
@@ -99,6 +104,11 @@ def write_footage(davis: Path, folder: Path) -> None:
 
 def _halved(frame: Frames) -> Frames:
     return cv2.resize(frame[: 2 * HEIGHT, : 2 * WIDTH], (WIDTH, HEIGHT), interpolation=cv2.INTER_AREA)
+
+
+def _sharpened(frame: Frames) -> Frames:
+    picture = frame.astype(np.float32)
+    return rounded(picture + SHARPENING * (picture - cv2.GaussianBlur(picture, (0, 0), 1)))
 
 
 def rounded(levels: NDArray[np.floating]) -> Frames:
