@@ -16,7 +16,7 @@ from vsr.data.sets.paired_image import PairedImageDataset
 from vsr.data.sets.single_image import SingleImageDataset
 from vsr.jobs.job_hash import JobHash
 from vsr.jobs.output_folder import ResultFolder
-from vsr.tools.new_recipe.left_out import LeftOut
+from vsr.tools.new_recipe.items import LeftOut
 from vsr.tools.new_recipe.material import find_material
 from vsr.tools.new_recipe.option_file import write_all
 from vsr.tools.new_recipe.taken import _entries

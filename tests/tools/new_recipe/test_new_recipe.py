@@ -112,7 +112,7 @@ def test_frames_are_clips_of_which_one_is_kept_aside_and_unfit_ones_are_excluded
 
 def test_of_two_short_clips_one_is_kept_aside() -> None:
     images("data/a", pan(0, 6))
-    images("data/b", pan(1, 6))
+    images("data/b", pan(1, 7))
     _, train, val = new("data", WINDOW)
     assert (train.clip_names, val.clip_names) == (["b"], ["a"])
 
@@ -159,16 +159,18 @@ def test_of_a_long_film_excerpts_are_taken_that_fit_the_cache(
 def test_a_library_is_taken_for_what_it_mostly_is_unless_the_user_says_otherwise(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
-    images("library/2020", photos(6))
+    images("library/2020", photos(6), "IMG_{}.png")
     write_video(Path("library/2020/clip.mp4"), pan(9, 30))
     assert new("library")[0].model_type == "ImageModel"
     assert "left out 1 video (clip.mp4): --kind videos" in capsys.readouterr().out
     assert new("library", kind="videos")[1].clip_names == ["2020/clip"]
     images("library/frames", pan(8, 130))
     assert new("library")[1].clip_names == ["frames"]
-    assert "left out 1 folder (2020): the images are unrelated photos" in capsys.readouterr().out
+    assert "left out 1 folder (2020): named or sized like photos" in capsys.readouterr().out
     assert len(new("library", kind="photos")[1]) == 126
     images("fast", photos(12))
+    with pytest.raises(ValueError, match=r"12 images of one size in fast: 0.png to 11.png. Add --kind frames"):
+        new("fast")
     assert new("fast", kind="frames")[1].clip_names == ["fast"]
 
 
@@ -277,7 +279,7 @@ def test_what_cannot_train_is_refused_and_no_file_is_replaced() -> None:
 @pytest.mark.long_except("photos-deblur", "frames-decompress")
 def test_each_task_has_a_network_and_degradations(task: str, kind: str) -> None:
     images("data", photos(4) if kind == "photos" else pan(0, 45))
-    options, train, _ = new("data", None, task)
+    options, train, _ = new("data", None, task, kind=kind)
     assert options.model_type == ("ImageModel" if kind == "photos" else "VideoModel")
     assert options.datasets["train"].degradations == options.datasets["val"].degradations != []
     assert not torch.equal(train[0]["lq"], train[0]["gt"])
@@ -399,7 +401,7 @@ def test_a_new_recurrent_network_is_stable_and_larger_on_a_gpu() -> None:
     [("x2", False, "builtin_live_x2"), ("x4", False, "builtin_live_x4"), ("x3", False, None), ("x2", True, None)],
 )
 def test_clips_start_from_the_built_in_weights_of_their_scale(task, new_network, start, capsys) -> None:
-    images("data", pan(0, 20))
+    images("data/clip", pan(0, 20))
     options, train, _ = new("data", None, task, new_network=new_network)
     assert train[0]["gt"].shape[:2] == (5, 3)  # every frame that is loaded teaches
     assert options.path.pretrain_network_g == start
@@ -477,7 +479,7 @@ def test_every_task_trains_with_compression(task: str) -> None:
 @pytest.mark.long_cases("True")
 @pytest.mark.usefixtures("measured_memory")
 def test_the_files_for_video_train(new_network: bool) -> None:
-    images("data", pan(0, 20))
+    images("data/clip", pan(0, 20))
     new("data", None, steps=2, new_network=new_network)
     assert main(["train", "-opt", "mine.yml", "--set", "datasets.train.num_worker_per_gpu=0"]) == 0
     assert validations(Path("experiments/mine"))[2, "val"]["psnr"] > 15

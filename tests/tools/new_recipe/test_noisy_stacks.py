@@ -19,7 +19,7 @@ from vsr.data.build import dataset_of
 from vsr.data.files import video_cache
 from vsr.media.source import VideoSource
 from vsr.tools.new_recipe import forecast, noisy, split
-from vsr.tools.new_recipe.value_range import robust_range
+from vsr.tools.new_recipe.noisy import robust_range
 from vsr.weights.trained_with import TrainedWith
 
 SIDE = 32

@@ -6,9 +6,9 @@ import cv2
 import numpy as np
 import pytest
 
-from vsr.tools.new_recipe.left_out import LeftOut
+from vsr.tools.new_recipe.items import LeftOut
+from vsr.tools.new_recipe.layout import in_all_folders
 from vsr.tools.new_recipe.material import find_material
-from vsr.tools.new_recipe.readings import in_all_folders
 from vsr.tools.new_recipe.split import Aside, divided
 from vsr.tools.prepare.lmdb_writer import Recipe, make_lmdb
 from vsr.utils.patterns import expand, fixed_folder
@@ -123,7 +123,7 @@ def test_stereo_patches_are_refused_as_their_names_show_no_source():
         split_of("data/*/hr*.png", "data/*/lr*.png")
 
 
-@pytest.mark.parametrize("name", ["data/face_s{0:03d}.png", "data/{1}/{2:04d}.png"])
+@pytest.mark.parametrize("name", ["data/face_s{0:03d}.png", "data/{1}/IMG_{0:04d}.png"])
 def test_photos_that_only_resemble_parts_by_their_names_are_split_one_by_one(name):
     for seed in range(6):
         save(name.format(seed, "ab"[seed % 2], seed // 2), photo(seed))

@@ -12,10 +12,11 @@ Otherwise vsr keeps some clips or photos for validation, each with all its sub-i
 `vsr data scan` is beside the data, vsr uses that list. From long videos vsr takes excerpts, and it reports everything
 that it does not use.
 
-If the folder holds several versions of the same pictures, such as dark copies or masks, vsr does not guess which is
-the ground truth. It prints a command for each likely reading. A pattern in quotes selects folders, videos or photos,
-and vsr takes all that it matches. FILE_pairs.png shows some of the pairs that were taken. Runs and results of vsr
-below --data are skipped.
+vsr goes by the names and sizes of the files. If two folders repeat each other's names, as dark copies or masks do, it
+asks which is the ground truth, and prints a command for each answer. A pattern in quotes selects folders, videos or
+photos, and vsr takes all that it matches. Folders of numbered images of one size count as clips, so add --kind photos
+if they hold photos. FILE_pairs.png shows some of the pairs that were taken. Runs and results of vsr below --data are
+skipped.
 
 With --noisy, --data is the noisy footage itself: videos, frames or TIFF stacks, but no photos. The network learns from
 the neighbours of each frame, and needs no clean frames. The range of the values is taken from the data.

@@ -1,7 +1,8 @@
-"""The clips or photos that `vsr recipes new` has found for a data set, and their pictures."""
+"""The clips or photos that `vsr recipes new` has found for a data set, their pictures, and what it leaves out."""
 
-from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
@@ -11,6 +12,7 @@ from vsr.data.files.storage import Storage
 from vsr.data.files.video_decoding import video_pictures
 from vsr.data.inspect.pairing.roles import TRAIN
 from vsr.media.images import Frame
+from vsr.utils.text import amount, some
 
 Size = tuple[int, int]  # height, width
 
@@ -111,3 +113,27 @@ def picture_at(storage: Storage, clip: Clip, position: int, deinterlace: str | N
     for picture in video_pictures(clip.folder, position, position, False, deinterlace):
         return picture[..., ::-1].copy()  # it is decoded as BGR
     raise ValueError(f"{clip.folder}: expected a frame number {position}, got none. Copy the video again.")
+
+
+# --- what is not used ------------------------------------------------------------------------------
+
+
+@dataclass
+class LeftOut:
+    """The names of what is not used, by the noun for them and the reason; and remarks on what is used."""
+
+    names: dict[tuple[str, str], list[str]] = field(default_factory=lambda: defaultdict(list))
+    remarks: list[str] = field(default_factory=list)
+
+    def add(self, noun: str, reason: str, names: Iterable[str]) -> None:
+        self.names[noun, reason] += names
+
+    def without_test(self, error: ValueError) -> None:
+        """Record why the test set cannot be used. The training does not need it."""
+        reason = str(error).removeprefix("--data: ").removeprefix("--task: ")
+        self.remarks.append(f"warning: left out the test set: {reason}")
+
+    def lines(self) -> Iterator[str]:
+        for (noun, reason), found in self.names.items():
+            if names := list(dict.fromkeys(found)):  # the test set may serve for validation, too
+                yield f"left out {amount(len(names), noun)} ({some(names, 5)}): {reason}"

@@ -1,14 +1,13 @@
-"""Guess whether a folder holds clips or photos. Many libraries have both."""
+"""Tell clips from photos by the names and the sizes of their files. Many libraries have both."""
 
+import itertools
 import os
-import statistics
-from collections import defaultdict
+import re
+from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
-
-import cv2
 
 from vsr.data.files.folders import noted, walk
 from vsr.data.files.part_names import whole_name
@@ -18,16 +17,19 @@ from vsr.data.files.storage import Storage
 from vsr.data.inspect.pairing.roles import pairs_among
 from vsr.media.reader import estimated_frames
 from vsr.tools.new_recipe.parts import Part
-from vsr.tools.prepare.scan.cuts import UNLIKE, Thumbnail, difference, thumbnail
+from vsr.tools.prepare.scan.folder import LIST, scan_folder
 from vsr.utils.frame_indices import spread
 from vsr.utils.parallel_map import map_files
 
 FRAMES_PER_PHOTO = 25  # a second of video shows about as much as a photo
 SAMPLED_FOLDERS = 24  # from which the kind of a large library is guessed
 JUDGED_FOLDERS = 500  # of clips, up to which each one is looked at even if the sample has no photos
-COMPARED_PAIRS = 5  # of neighbouring images in a folder
-COARSE = (16, 12)  # width and height of a picture in which little noise is left
-SAME_VIEW = 0.85  # the correlation of two such pictures
+COMPARED_PAIRS = 5  # of neighbouring images in a folder, whose sizes are read
+SHORTEST_LONE_CLIP = 8  # frames; fewer cannot be divided into training and validation
+NUMBER = re.compile(r"\d+")
+_OF_A_CAMERA = re.compile(r"_?(IMG|DSC[A-Z]?|MG|PXL|PICT|GOPR)_?\d|P\d{7}")  # the name of a photo, as in DCF
+_OF_PHOTOS = re.compile("photo|picture", re.IGNORECASE)
+_OF_FRAMES = re.compile("frame|clip|video|film|movie|scene|shot|seq", re.IGNORECASE)
 
 
 class Content(NamedTuple):
@@ -42,7 +44,7 @@ class Guess:
     """What a root mostly holds, 'clips' or 'photos', and what it has besides.
 
     Attributes:
-        photo_folders: Among clips, the folders whose images are unrelated.
+        photo_folders: Among clips, the folders whose images are photos.
         videos: All video files.
         has_named_pairs: GT and LQ share their folders, as 01_GT_SRGB.png and 01_NOISY_SRGB.png do in SIDD.
     """
@@ -71,7 +73,10 @@ def guess_kind(
 
     Args:
         kind: The user's choice: 'photos'; 'videos', with the folders that look like frames; or 'frames', with all.
-        noisy: Noise may hide all detail that two frames share.
+        noisy: Only frames can be used, so their numbers may be irregular, and nothing is asked.
+
+    Raises:
+        ValueError: The only folder has numbered images of one size, and no name says what they are.
     """
     folders, videos = content
     if part.photos:  # only a list of photos can select them
@@ -83,7 +88,16 @@ def guess_kind(
     if kind == "frames":
         return Guess("clips", frozenset(), videos)
     sample = list(spread(list(folders), SAMPLED_FOLDERS))
-    photo_folders = _photo_folders(storage, folders, sample, noisy=noisy)
+    photo_folders = _photo_folders(part, storage, folders, sample, noisy=noisy)
+    if kind is None and not (noisy or photo_folders or videos) and _is_bare_series(part, folders):
+        [names] = folders.values()
+        if len(names) < SHORTEST_LONE_CLIP:
+            return Guess("photos", frozenset(), videos)
+        raise ValueError(
+            f"--data: expected names that tell frames from photos, got {len(names)} images of one size in "
+            f"{part.gt[0].as_posix()}: {names[0]} to {names[-1]}. Add --kind frames if they are the frames of a video, "
+            "or else --kind photos."
+        )
     if kind is None and photo_folders:
         sampled_share = len(sample) / len(folders)
         photos = sum(len(folders[folder]) for folder in photo_folders)
@@ -93,7 +107,7 @@ def guess_kind(
         if photos * FRAMES_PER_PHOTO > frames and not are_covers:
             return Guess("photos", frozenset(), videos)
     if photo_folders or len(folders) <= JUDGED_FOLDERS:
-        photo_folders |= _photo_folders(storage, folders, list(folders.keys() - set(sample)), noisy=noisy)
+        photo_folders |= _photo_folders(part, storage, folders, list(folders.keys() - set(sample)), noisy=noisy)
     return Guess("clips", photo_folders, videos)
 
 
@@ -106,7 +120,8 @@ def used_as_gt(part: Part, content: Content, guess: Guess) -> Content:
         return Content(folders, ())
     roots = set(map(absolute, part.gt))
     clips = folders.keys() - roots  # data sets do not search their subfolders
-    return Content({folder: names for folder, names in folders.items() if folder.parent not in clips}, videos)
+    used = [folder for folder in folders if folder.parent not in clips and folder not in guess.photo_folders]
+    return Content({folder: folders[folder] for folder in used}, videos)
 
 
 def _content(path: Path, storage: Storage) -> tuple[dict[Path, Sequence[str]], list[Path]]:
@@ -124,6 +139,20 @@ def _content(path: Path, storage: Storage) -> tuple[dict[Path, Sequence[str]], l
     return {folder: in_order(names) for folder, names in sorted(images.items()) if names}, videos
 
 
+def _is_bare_series(part: Part, folders: Mapping[Path, Sequence[str]]) -> bool:
+    """Return whether all images lie in the root itself, and neither a name nor a scan says that they are frames."""
+    root = absolute(part.gt[0])
+    if list(folders) != [root] or scene_ranges(folders[root]) or (scan_folder(str(root)) / LIST).is_file():
+        return False
+    return not _OF_FRAMES.search(f"{_typed_names(part, root)}/{folders[root][0]}")
+
+
+def _typed_names(part: Part, folder: Path) -> str:
+    """Return the path of a folder from the last name of --data on; the names above that say nothing about it."""
+    top = absolute(part.found_in or part.gt[0])
+    return folder.relative_to(top.parent).as_posix() if folder.is_relative_to(top) else folder.name
+
+
 def _has_named_pairs(folders: Mapping[Path, Sequence[str]]) -> bool:
     """Return whether most images of a sample of the folders pair up by their names."""
     files = [str(folder / name) for folder in spread(list(folders), SAMPLED_FOLDERS) for name in folders[folder]]
@@ -138,35 +167,42 @@ def _video_frames(video: Path) -> int:
 
 
 def _photo_folders(
-    storage: Storage, images: Mapping[Path, Sequence[str]], folders: Sequence[Path], *, noisy: bool
+    part: Part, storage: Storage, images: Mapping[Path, Sequence[str]], folders: Sequence[Path], *, noisy: bool
 ) -> frozenset[Path]:
-    are_frames = map_files(lambda folder: _are_frames(storage, folder, images[folder], noisy=noisy), folders)
+    def has_frames(folder: Path) -> bool:
+        names = images[folder]
+        path = f"{_typed_names(part, folder)}/{names[0]}"
+        if not _OF_FRAMES.search(path) and (_OF_PHOTOS.search(path) or _OF_A_CAMERA.match(names[0])):
+            return False
+        return _are_counted(names, evenly=not noisy) and _have_one_size(storage, folder, names)
+
+    are_frames = map_files(has_frames, folders)
     return frozenset(folder for folder, is_clip in zip(folders, are_frames, strict=True) if not is_clip)
+
+
+def _are_counted(names: Sequence[str], *, evenly: bool) -> bool:
+    """Return whether most names differ from the next one only in their numbers; ``evenly``: by the same amount."""
+    steps: Counter[tuple[int, ...]] = Counter()
+    for one, other in itertools.pairwise(names):
+        if NUMBER.split(one) == NUMBER.split(other):
+            numbers = zip(NUMBER.findall(one), NUMBER.findall(other), strict=True)
+            steps[tuple(int(second) - int(first) for first, second in numbers) if evenly else ()] += 1
+    return 2 * max(steps.values(), default=0) >= len(names)
+
+
+def _have_one_size(storage: Storage, folder: Path, names: Sequence[str]) -> bool:
+    """Return whether most images of a sample have the size of the next one in their scene, and are no sub-images."""
+    alike = []
+    last_of_scenes = {scene[-1] for scene in scene_ranges(names)}
+    for at in spread([at for at in range(len(names) - 1) if at not in last_of_scenes], COMPARED_PAIRS):
+        try:
+            size, next_size = (storage.size(str(folder / name)) for name in names[at : at + 2])
+        except ValueError:  # a damaged file, which is reported later
+            continue
+        alike.append(size == next_size and not is_sub_image(stem(names[at]), size))
+    return 2 * sum(alike) > len(alike)
 
 
 def is_sub_image(name: str, size: tuple[int, int]) -> bool:
     """Return whether a name without suffix is that of a sub-image, and the picture is square as those are."""
     return size[0] == size[1] and whole_name(name) != name
-
-
-def _are_frames(storage: Storage, folder: Path, names: Sequence[str], *, noisy: bool) -> bool:
-    """Return whether most images have the size of the next one and show the same scene."""
-    changes = []
-    last_of_scenes = {scene[-1] for scene in scene_ranges(names)}
-    for at in spread([at for at in range(len(names) - 1) if at not in last_of_scenes], COMPARED_PAIRS):
-        one, other = (str(folder / name) for name in names[at : at + 2])
-        try:
-            size = storage.size(one)
-            if size == storage.size(other) and not is_sub_image(stem(names[at]), size):  # those overlap, too
-                first, second = thumbnail(storage.read(one)), thumbnail(storage.read(other))
-                changes.append(0.0 if noisy and _are_coarsely_equal(first, second) else difference(first, second))
-            else:
-                changes.append(1.0)
-        except ValueError:  # a damaged file, which is reported later
-            continue
-    return bool(changes) and statistics.median(changes) < UNLIKE
-
-
-def _are_coarsely_equal(one: Thumbnail, other: Thumbnail) -> bool:
-    first, second = (cv2.resize(image, COARSE, interpolation=cv2.INTER_AREA) for image in (one, other))
-    return bool(cv2.matchTemplate(first, second, cv2.TM_CCOEFF_NORMED).item() > SAME_VIEW)

@@ -4,6 +4,7 @@ train/{input,target} beside test/{input,target}      train/CLIP/{blur,sharp}, as
 train/{train_sharp,train_blur}, as REDS              DIV2K_train_HR beside DIV2K_train_LR_bicubic/X4
 """
 
+import glob
 import itertools
 import os
 import shlex
@@ -27,9 +28,9 @@ from vsr.data.inspect.pairing.roles import (
     misleading_name,
     role_of,
 )
-from vsr.tools.new_recipe.left_out import LeftOut
+from vsr.tools.new_recipe.items import LeftOut
 from vsr.tools.new_recipe.parts import Part, with_validation
-from vsr.tools.new_recipe.readings import Reading, UnclearTruthError, in_all_folders
+from vsr.tools.new_recipe.tasks import SCALES
 from vsr.utils.text import amount, some
 
 SHOWN_FOLDERS = 12  # in an error
@@ -394,21 +395,6 @@ def _check_unused(top: _Folder, parts: Sequence[Part], left_out: LeftOut, *, has
     raise _preferred_to_gt(top, named_gt[0], training[0])
 
 
-def _preferred_to_gt(top: _Folder, gt: Path, training: Path) -> UnclearTruthError:
-    seen = []
-    for child in _children(top):
-        seen.append(f"{child.path.as_posix()}: {amount(sum(each.files for each in child.all()), 'file')}")
-    all_gt = in_all_folders(top.path, gt)
-    gt_name, other = gt.as_posix(), training.as_posix()
-    readings = [
-        Reading(f"{gt_name} is GT, {other} its LQ", gt_name, other),
-        Reading(f"only {gt_name} is GT", all_gt),
-        Reading(f"only {other} is GT", other),
-    ]
-    problem = f"expected one folder of GT for training, got {gt_name}, which is named like GT, and {other}"
-    return UnclearTruthError(problem, seen[:SHOWN_FOLDERS], readings)
-
-
 def _below(top: _Folder, path: Path) -> str:
     return path.relative_to(top.path).as_posix()
 
@@ -437,3 +423,75 @@ def _without_suffix(folder: _Folder, root: Path) -> PurePath:
     """Return the path of a folder below a root, or that of a video without its suffix."""
     below = folder.path.relative_to(root)
     return below if folder.has_images or folder.path == root else below.with_suffix("")
+
+
+# --- questions, if the GT is unclear ---------------------------------------------------------------
+
+
+class Reading(NamedTuple):
+    """One way to use the data: what it means, and the values of --data and --lq.
+
+    Args:
+        scale: GT size / LQ size; None: unknown, or there is no LQ.
+    """
+
+    meaning: str
+    data: str
+    lq: str | None = None
+    scale: float | None = None
+
+
+class UnclearTruthError(ValueError):
+    """The data do not show which of them are GT.
+
+    Args:
+        problem: 'expected ..., got ...'.
+        seen: A line for each folder in question.
+    """
+
+    def __init__(self, problem: str, seen: Sequence[str], readings: Sequence[Reading]) -> None:
+        super().__init__("\n  ".join([f"--data: {problem}:", *seen]))
+        self.readings = readings
+
+    def with_commands(self, file: Path, task: str) -> str:
+        """Return the message, followed by the command for each reading that a task can train on."""
+        lines = [str(self), "Say what is GT, or move it into a folder of its own:"]
+        for reading in self.readings:
+            fits = reading.scale is None or abs(reading.scale - SCALES[task]) < 0.05
+            own_task = task if fits else f"x{reading.scale:.2g}"
+            if own_task in SCALES:
+                words = ["vsr", "recipes", "new", file.as_posix(), "--task", own_task, "--data", reading.data]
+                words += ["--lq", reading.lq] if reading.lq else []
+                lines += [f"  if {reading.meaning}:", f"    {shlex.join(words)}"]
+        return "\n".join(lines)
+
+
+def in_all_folders(top: Path, path: Path, name_pattern: str = "") -> str:
+    """Return a pattern for a path below ``top``, and for all of its name and depth: data/*/rgb for data/a/rgb.
+
+    Args:
+        name_pattern: Replaces the last name of the path.
+    """
+    *between, name = path.relative_to(top).parts
+    last = name_pattern or glob.escape(name)
+    found = [each.relative_to(top).parts for each in top.glob("/".join([*["*"] * len(between), last]))]
+    if len(found) == 1 and not name_pattern:
+        return path.as_posix()
+    varies = [len({parts[depth] for parts in found}) > 1 for depth in range(len(between))]
+    folders = ["*" if is_any else glob.escape(own) for own, is_any in zip(between, varies, strict=True)]
+    return Path(glob.escape(top.as_posix()), *folders, last).as_posix()
+
+
+def _preferred_to_gt(top: _Folder, gt: Path, training: Path) -> UnclearTruthError:
+    seen = []
+    for child in _children(top):
+        seen.append(f"{child.path.as_posix()}: {amount(sum(each.files for each in child.all()), 'file')}")
+    all_gt = in_all_folders(top.path, gt)
+    gt_name, other = gt.as_posix(), training.as_posix()
+    readings = [
+        Reading(f"{gt_name} is GT, {other} its LQ", gt_name, other),
+        Reading(f"only {gt_name} is GT", all_gt),
+        Reading(f"only {other} is GT", other),
+    ]
+    problem = f"expected one folder of GT for training, got {gt_name}, which is named like GT, and {other}"
+    return UnclearTruthError(problem, seen[:SHOWN_FOLDERS], readings)

@@ -18,8 +18,8 @@ from vsr.config.rules import plain_name
 from vsr.data.files.roots import list_roots
 from vsr.data.files.shots import scanned_line
 from vsr.data.inspect.pairing.roles import TEST, TRAIN, VAL
-from vsr.tools.new_recipe.items import Item, Material
-from vsr.tools.new_recipe.left_out import LeftOut
+from vsr.tools.new_recipe.items import Item, LeftOut, Material
+from vsr.tools.new_recipe.layout import UnclearTruthError
 from vsr.tools.new_recipe.material import find_material
 from vsr.tools.new_recipe.network import (
     BUILT_IN,
@@ -31,9 +31,7 @@ from vsr.tools.new_recipe.network import (
     fitting_sizes,
     frames_for_stability,
 )
-from vsr.tools.new_recipe.pair_sheet import pair_sheet, sheet_file
 from vsr.tools.new_recipe.parts import fixed_folder
-from vsr.tools.new_recipe.readings import UnclearTruthError
 from vsr.tools.new_recipe.sections import dataset_lines, top_lines, training_lines, types_for
 from vsr.tools.new_recipe.split import (
     Aside,
@@ -46,7 +44,7 @@ from vsr.tools.new_recipe.split import (
     usable_items,
     whole_test_set,
 )
-from vsr.tools.new_recipe.taken import taken_lines, unused_lists, without_held_out
+from vsr.tools.new_recipe.taken import pair_sheet, sheet_file, taken_lines, unused_lists, without_held_out
 from vsr.tools.new_recipe.tasks import LEARNED, SCALES, degradations_for
 from vsr.utils.devices import device_name
 from vsr.utils.files import atomic_write

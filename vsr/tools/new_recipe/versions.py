@@ -1,235 +1,289 @@
-"""Keep versions of the same pictures, such as a dark copy or masks, from all becoming GT. Start at ``check_pool``."""
+"""Keep versions of the same pictures, such as dark copies or masks, from all becoming GT. Start at ``check_pool``.
+
+Only names decide. Two branches of a folder that repeat each other's names may be versions, so vsr asks which is GT:
+
+    JPEGImages/bear/00.jpg beside Annotations/bear/00.png      bird_long.png beside bird_short.png
+
+Clips count their frames alike, too. So clip1/00.png beside clip2/00.png, or a row of named clips, raises no question.
+"""
 
 import contextlib
+import fnmatch
+import functools
 import glob
 import itertools
-import os
-import statistics
-from collections.abc import Sequence
-from dataclasses import dataclass
+import re
+from collections import Counter, defaultdict
+from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from vsr.data.files.folders import noted, walk
-from vsr.data.files.roots import absolute, stem
+from vsr.data.files.roots import absolute, in_order, stem
 from vsr.data.files.storage import Storage
 from vsr.data.inspect.pairing.roles import GT, role_of
-from vsr.media.reader import estimated_frames, read_pictures
-from vsr.tools.new_recipe.branches import (
-    MOMENTS,
-    Branch,
-    Picture,
-    corresponding,
-    in_same_folders,
-    is_one_beside_many,
-    matching_names,
-    siblings_in,
-)
-from vsr.tools.new_recipe.kinds import Content
-from vsr.tools.new_recipe.left_out import LeftOut
-from vsr.tools.new_recipe.likeness import (
-    COLOUR,
-    DEEP_GREY,
-    DRAWINGS,
-    GREY,
-    MASKS,
-    Look,
-    is_noisy_copy,
-    likeness,
-    look_at,
-    usual_kind,
-)
-from vsr.tools.new_recipe.partners import partners_by_name
-from vsr.tools.new_recipe.parts import Part
-from vsr.tools.new_recipe.readings import Reading, UnclearTruthError, in_all_folders
+from vsr.media.reader import read_pictures
+from vsr.tools.new_recipe.kinds import NUMBER, Content
+from vsr.tools.new_recipe.layout import Reading, UnclearTruthError, in_all_folders
+from vsr.tools.new_recipe.parts import Part, partners_by_name, shared_length
 from vsr.utils.frame_indices import spread
 from vsr.utils.text import amount
 
-MOST_PICTURES = 400  # to decode for one set
-FIRST_FRAMES = 60  # of a video, among which its MOMENTS lie
-FEW = 4  # branches beside each other; more are rather clips than versions
-RELATED, SAME_SCENE, SAME_CHANGES = 0.45, 0.7, 0.6  # correlations, see ``Likeness``
-MOST_WARNINGS = 2
+Picture = tuple[str, ...]  # the path of an image or a video below a branch
+Folders = Mapping[Picture, Sequence[str]]  # the names of the images and videos in each folder
+
+FEW = 3  # branches beside each other; more are rather clips than versions
+MATCHED = 6  # names of a branch that are searched in the other
+ALL_PAIRS = 8  # branches of a folder, up to which each is compared with each
+PARENTS = 6  # folders of one depth whose branches are compared
+NAMED_FOLDERS = 50  # in which the names of the files are grouped
+COMMON = 0.08  # share of the files from which a form of names is a branch
+COPIED = 0.25  # share of numbered photos that a folder of their copies has at least
 MOST_CANDIDATES = 3  # for GT, and for the LQ of each, that an error names
+_WORD = re.compile(r"[^\W_]+")
 
 
-@dataclass(frozen=True)
-class _Side:
-    """A branch with the pictures of it that were compared."""
+@dataclass(eq=False)
+class Branch:
+    """A folder with all below it, or the files in ``path`` that have names of one form.
 
-    branch: Branch
-    looks: Sequence[Look]
+    Attributes:
+        pattern: Matches the names of those files; '': the branch is all of ``path``.
+        is_exact: The pattern matches no other file.
+    """
+
+    path: Path
+    pictures: list[Picture]
+    pattern: str = ""
+    is_exact: bool = True
+    _indices: dict[int, dict[Hashable, Picture | None]] = field(default_factory=dict)
+
+    @functools.cached_property
+    def folders(self) -> Counter[Picture]:
+        """The number of pictures in each folder."""
+        return Counter(picture[:-1] for picture in self.pictures)
 
     @property
-    def kind(self) -> str:
-        return usual_kind(self.looks)
+    def wrapper(self) -> Picture:
+        """The folders below ``path`` that hold all pictures, such as sequences."""
+        return self.pictures[0][: shared_length(self.folders)]
+
+    @property
+    def name(self) -> str:
+        return self.pattern or self.path.name
 
     @property
     def is_named_gt(self) -> bool:
-        role = role_of(stem(self.branch.pattern or self.branch.path.name))
+        role = role_of(stem(self.name))
         return role.side == GT and role.is_only_a_role
 
     @property
-    def width(self) -> int:
-        return self.looks[0].size[1]
+    def has_words(self) -> bool:
+        """Whether its folders or most of its files differ in more than their numbers, as bear and boat do."""
+        sample = list(spread(self.pictures, MATCHED))
+        folders = {NUMBER.sub("", "/".join(picture[:-1])) for picture in sample}
+        files = {_without_numbers(picture[-1]) for picture in sample}
+        return len(folders) > 1 or len(files) > max(1, len(sample) // 2)
 
-    @property
-    def rank(self) -> tuple[bool, bool, bool, int]:
-        """Of two versions, the one with the lower rank is not the GT."""
-        return self.is_named_gt, self.kind not in (MASKS, DRAWINGS), self.kind == COLOUR, self.width
-
-    @property
-    def contrast(self) -> float:
-        return statistics.fmean(look.contrast for look in self.looks)
+    def find(self, picture: Picture, rule: int) -> Picture | None:
+        """Return the only picture that has the key of another branch's picture, by this one of ``_KEYS``."""
+        key_of = _KEYS[rule]
+        if rule not in self._indices:
+            index = self._indices[rule] = {}
+            for own in self.pictures:
+                key = key_of(own)
+                index[key] = None if key in index else own
+        return self._indices[rule].get(key_of(picture))
 
 
 @dataclass(frozen=True)
-class _Finding:
-    """Why two branches are not one kind of material."""
+class Siblings:
+    """The pairs to compare among ``count`` branches that lie beside each other.
 
-    reason: str
-    is_certain: bool
-    sides: tuple[_Side, _Side]
-
-
-def check_pool(part: Part, gt: Content, storage: Storage, left_out: LeftOut) -> None:
-    """Check that the GT of a part is one kind of material; add a warning to ``left_out`` if that is doubtful.
-
-    Raises:
-        UnclearTruthError: It holds versions of the same pictures.
+    Attributes:
+        recur: Other folders have branches of the same names, as bear/{day,night} and boat/{day,night} do.
     """
-    if part.found_in is None:
+
+    pairs: Sequence[tuple[Branch, Branch]]
+    count: int
+    recur: bool = False
+
+
+def check_pool(part: Part, gt: Content, storage: Storage, *, are_photos: bool) -> None:
+    """Raise UnclearTruthError if the GT that vsr has chosen for a part may hold versions of the same pictures."""
+    if part.found_in is None or part.has_given_lq:
         return
     top = absolute(part.found_in)
-    content = {**gt.folders, **dict.fromkeys(gt.videos, MOMENTS)}
-    pictures = _Pictures(storage)
-    doubts = []
-    for siblings in siblings_in(top, {path.relative_to(top).parts: names for path, names in content.items()}):
-        findings = []
-        for one, other in siblings.pairs:
-            if len(pictures.looks) > MOST_PICTURES:
-                break
-            if finding := _judge(one, other, pictures, is_few=siblings.count <= FEW, has_lq=bool(part.lq)):
-                findings.append(finding)
-        certain = [finding for finding in findings if finding.is_certain]
-        if certain and not part.has_given_lq:
-            with_gt = [finding for finding in findings if any(side.is_named_gt for side in finding.sides)]
-            raise _refusal([*certain, *with_gt], part, part.found_in)
-        doubts += findings
-    warnings = dict.fromkeys(_warning(doubt, part.found_in) for doubt in doubts)
-    left_out.remarks += list(warnings)[:MOST_WARNINGS]
+    folders = {path.relative_to(top).parts: list(names) for path, names in gt.folders.items()}
+    for video in gt.videos:
+        folders.setdefault(video.parent.relative_to(top).parts if video != top else (), []).append(video.name)
+    are_frames = not (are_photos or gt.videos)
+
+    suspects = []
+    for siblings in siblings_in(top, folders):
+        judge = functools.partial(_may_be_versions, siblings=siblings, are_frames=are_frames, has_lq=bool(part.lq))
+        if pairs := [pair for pair in siblings.pairs if judge(*pair)]:
+            suspects.append(Siblings(pairs, siblings.count))
+    if suspects:
+        # bear/ and boat/ also repeat the names day/ and night/. But versions are fewer than clips, and not numbered.
+        likeliest = min(suspects, key=lambda each: (_are_numbered(*each.pairs[0]), each.count))
+        raise _refusal(likeliest.pairs, part, part.found_in, storage)
 
 
-class _Pictures:
-    """Decodes each picture once."""
-
-    def __init__(self, storage: Storage) -> None:
-        self._storage = storage
-        self.looks: dict[Path, Look | None] = {}
-
-    def look(self, branch: Branch, picture: Picture) -> Look | None:
-        """Return the look of a picture; None for a damaged file, which is reported elsewhere."""
-        path = branch.path.joinpath(*picture)
-        if path not in self.looks:
-            self.looks[path] = None
-            with contextlib.suppress(ValueError, OSError):
-                self._decode(path)
-        return self.looks[path]
-
-    def _decode(self, path: Path) -> None:
-        if path.name not in MOMENTS:
-            stored_bytes = os.path.getsize(path) if path.is_file() else 0
-            self.looks[path] = look_at(self._storage.read(str(path)), stored_bytes)
-            return
-        video = path.parent
-        length = min(estimated_frames(video) or FIRST_FRAMES, FIRST_FRAMES)
-        moments = dict(zip(spread(range(length), len(MOMENTS)), MOMENTS, strict=False))
-        for position, frame in enumerate(itertools.islice(read_pictures(video), length)):
-            if position in moments:
-                self.looks[video / moments[position]] = look_at(frame, os.path.getsize(video))
-
-
-def _judge(first: Branch, second: Branch, pictures: _Pictures, *, is_few: bool, has_lq: bool) -> _Finding | None:
-    """Return what speaks against pooling two branches, if anything does."""
-    matches = corresponding(first, second)
-    neighbours = [] if matches else in_same_folders(first, second)
-    # Without either, two pictures show the kind of each branch.
-    sample = matches or neighbours or list(zip(spread(first.pictures, 2), spread(second.pictures, 2), strict=False))
-    looks = [(pictures.look(first, own), pictures.look(second, partner)) for own, partner in sample]
-    pairs = [(own, partner) for own, partner in looks if own and partner]
-    if not pairs:
-        return None
-    one = _Side(first, [look for look, _ in pairs])
-    other = _Side(second, [look for _, look in pairs])
-    verdict = None
-    if matches:
-        verdict = _of_matches(one, other, is_few=is_few, has_lq=has_lq)
-    elif neighbours:
-        verdict = _of_neighbours(one, other)
-    reason, is_certain = verdict or (_other_material(one, other, has_lq=has_lq), False)
-    return _Finding(reason, is_certain, (one, other)) if reason else None
-
-
-def _of_matches(one: _Side, other: _Side, *, is_few: bool, has_lq: bool) -> tuple[str, bool] | None:
-    """Judge branches whose names correspond; return the reason against pooling them, and whether it is certain."""
-    alike = likeness(one.looks, other.looks)
-    has_one_size = all(first.size == second.size for first, second in zip(one.looks, other.looks, strict=True))
-    if one.is_named_gt != other.is_named_gt and not has_lq and (is_few or alike.pictures > RELATED):
-        return "have matching names, and only one is named like GT", True
-    if odd := _odd_kind(one, other):
-        are_trees = len(one.branch.folders) > 1 and one.branch.folders == other.branch.folders
-        is_certain = has_one_size and (are_trees or (is_few and odd != DRAWINGS))
-        return f"have matching names, and one shows {odd}", is_certain
-    if min(alike.pictures, alike.changes) > RELATED:
-        if not (alike.differs or alike.is_altered):
-            # A backup, or the other view of a stereo camera; or one GT with several kinds of LQ.
-            return None if has_lq else ("show the same pictures", False)
-        may_be_days = alike.is_still and has_one_size and not is_few  # the shadows of a day repeat on the next
-        return "show the same pictures in another quality", alike.changes > SAME_CHANGES and not may_be_days
-    if alike.pictures > SAME_SCENE and alike.differs:
-        return "show the same scene in another quality", False
-    if is_few and has_one_size and {one.kind, other.kind} == {GREY, COLOUR}:
-        return "have matching names, and one is grey", False
-    if is_few and _repeats_clips(one.branch, other.branch):
-        return "repeat the names and the lengths of their clips", False
-    return None
-
-
-def _of_neighbours(one: _Side, other: _Side) -> tuple[str, bool] | None:
-    """Judge one picture in each folder beside many. It may be a clip's cover, so only its name makes it certain."""
-    alike = likeness(one.looks, other.looks)
-    if alike.pictures > SAME_SCENE and (alike.differs or alike.is_altered):
-        return "show the same scenes in another quality", one.is_named_gt != other.is_named_gt
-    return None
-
-
-def _other_material(one: _Side, other: _Side, *, has_lq: bool) -> str:
-    """Return why branches seem to be different material, whatever their names of files; or ''."""
-    if one.is_named_gt != other.is_named_gt and not has_lq:
-        return "are pooled, although only one is named like GT"
-    odd = _odd_kind(one, other)
-    return f"are pooled, although one shows {odd}" if odd in (MASKS, DEEP_GREY) else ""
-
-
-def _odd_kind(one: _Side, other: _Side) -> str:
-    """Return the kind of a side that is no ordinary picture while the other is, such as MASKS; else ''."""
-    for odd, ordinary in ((one.kind, other.kind), (other.kind, one.kind)):
-        if odd in (MASKS, DRAWINGS) and ordinary in (COLOUR, GREY, DEEP_GREY):
-            return odd
-        if odd == DEEP_GREY and ordinary == COLOUR:  # depth, or RAW
-            return odd
-    return ""
-
-
-def _repeats_clips(one: Branch, other: Branch) -> bool:
-    """Return whether two folders have the same clips, and not just because both count theirs from 0."""
-    clips = one.folders
-    if one.pattern or len(clips) < 3 or clips != other.folders:
+def _may_be_versions(one: Branch, other: Branch, *, siblings: Siblings, are_frames: bool, has_lq: bool) -> bool:
+    are_few = siblings.count <= FEW
+    names_match = have_matching_names(one, other)
+    if one.is_named_gt != other.is_named_gt and not has_lq and (are_few or names_match):
+        return True
+    if is_one_beside_many(one, other) or is_one_beside_many(other, one):  # a clean frame beside the noisy ones
+        return are_few
+    if not names_match:
         return False
-    has_words = any(name.isalpha() for clip in clips for name in clip[-1:])
-    return has_words or len(set(clips.values())) > 1
+    have_one_length = sorted(one.folders.values()) == sorted(other.folders.values())
+    if one.has_words and other.has_words:
+        return have_one_length or not _are_numbered(one, other)
+    # What is left are names that only count, as those of any clip or camera do.
+    if _are_numbered(one, other):
+        return False
+    if not are_frames:
+        fewer, more = sorted((len(one.pictures), len(other.pictures)))
+        return are_few and fewer >= COPIED * more
+    has_clips = len(one.folders) > 1
+    return have_one_length and (has_clips or siblings.recur or (are_few and not has_lq))
 
 
-# --- messages ------------------------------------------------------------------------------------
+def _are_numbered(one: Branch, other: Branch) -> bool:
+    """Return whether two branches belong to a series: clip1 and clip2, 2020 and 2021."""
+    return NUMBER.split(one.name) == NUMBER.split(other.name)
+
+
+# --- names that correspond -----------------------------------------------------------------------
+
+
+def _numbers(*names: str) -> tuple[int, ...]:
+    return tuple(int(number) for name in names for number in NUMBER.findall(name))
+
+
+SAME_STEM = 3  # the first of these keys hold the whole name of a file
+_KEYS: tuple[Callable[[Picture], Hashable], ...] = (
+    lambda picture: (*picture[-3:-1], stem(picture[-1])),
+    lambda picture: (*map(stem, picture[-2:]),),
+    lambda picture: stem(picture[-1]),
+    lambda picture: (*picture[-2:-1], _numbers(stem(picture[-1]))),  # rain-1 and norain-1
+    lambda picture: _numbers(*map(stem, picture[-2:])),
+    lambda picture: (*picture[-2:-1], _numbers(stem(picture[-1]))[:1]),  # 0001 and 0001x4
+    lambda picture: (*picture[-2:-1], *_WORD.findall(stem(picture[-1]))[:1]),  # bird and bird_dark
+    lambda picture: (*picture[-2:-1], *_WORD.findall(stem(picture[-1]))[-1:]),
+    lambda picture: (*picture[-2:-1], *_WORD.findall(stem(picture[-1]))[:-1]),  # canon_bird_mean and canon_bird_real
+)
+
+
+def have_matching_names(one: Branch, other: Branch) -> bool:
+    """Return whether most pictures of the smaller branch have a counterpart in the other, by their names."""
+    smaller, larger = sorted((one, other), key=lambda branch: len(branch.pictures))
+    sample = list(spread(smaller.pictures, MATCHED))
+    for rule in range(len(_KEYS)):
+        partners = {larger.find(picture, rule) for picture in sample} - {None}
+        if 2 * len(partners) >= len(sample) and (rule < SAME_STEM or len(partners) > 1):  # one may match by chance
+            return True
+    return False
+
+
+def is_one_beside_many(one: Branch, many: Branch) -> bool:
+    """Return whether a form of names has one file in each of several folders, and another form more in those."""
+    are_forms = bool(one.pattern and many.pattern) and one.path == many.path
+    is_single = len(one.pictures) == len(one.folders) > 1
+    return are_forms and is_single and one.folders.keys() == many.folders.keys()
+
+
+# --- the branches of a folder --------------------------------------------------------------------
+
+
+def siblings_in(top: Path, folders: Folders) -> Iterator[Siblings]:
+    """Yield a bounded number of groups of branches that lie beside each other below ``top``, the outermost first."""
+    yield from _of_folders(top, folders)
+    files = [(*below, name) for below in spread(list(folders), NAMED_FOLDERS) for name in folders[below]]
+    for form_of in (_without_numbers, _last_word, _first_word, _word_before_number):
+        branches = _of_forms(top, files, form_of)
+        pairs = itertools.combinations(branches, 2)
+        yield Siblings([(one, other) for one, other in pairs if one.folders.keys() & other.folders], len(branches))
+
+
+def _of_folders(top: Path, folders: Folders) -> Iterator[Siblings]:
+    for depth in range(max(map(len, folders), default=0)):
+        children: dict[Picture, dict[str, list[Picture]]] = defaultdict(lambda: defaultdict(list))
+        for below in folders:
+            if len(below) >= depth:
+                name = below[depth] if len(below) > depth else ""  # '': the images beside the subfolders
+                children[below[:depth]][name].append(below)
+        for parent in spread([parent for parent, named in children.items() if len(named) > 1], PARENTS):
+            named = children[parent]
+            recur = len(named) <= FEW and sum(each.keys() == named.keys() for each in children.values()) > 1
+            pairs = _pairs_of(in_order(list(named)))
+            branches = {}
+            for name in {name for pair in pairs for name in pair}:
+                pictures = [(*below[depth + 1 :], file) for below in named[name] for file in folders[below]]
+                pattern = "" if name else f"*{Path(pictures[0][-1]).suffix}"
+                branches[name] = Branch(top.joinpath(*parent, name), pictures, pattern)
+            yield Siblings([(branches[one], branches[other]) for one, other in pairs], len(named), recur)
+
+
+def _pairs_of(names: Sequence[str]) -> list[tuple[str, str]]:
+    """Return all pairs of few names. Of many: similar names, and a sample with the most unusual names."""
+    if len(names) <= ALL_PAIRS:
+        return list(itertools.combinations(names, 2))
+    by_word = defaultdict(list)
+    for name in names:
+        for word in {*_WORD.findall(stem(name)), _numbers(stem(name))}:
+            by_word[word].append(name)
+    similar = [(group[0], other) for group in by_word.values() if len(group) <= 3 for other in group[1:]]
+    forms = Counter(map(_without_numbers, names))
+    unusual = sorted(names, key=lambda name: forms[_without_numbers(name)])[:2]
+    sample = dict.fromkeys([*unusual, *names[:2], *spread(names, ALL_PAIRS // 2)])
+    return [*spread(sorted(set(similar)), ALL_PAIRS), *itertools.combinations(sample, 2)]
+
+
+def _without_numbers(name: str) -> str:
+    return "*".join(map(glob.escape, NUMBER.split(stem(name)))) + Path(name).suffix
+
+
+def _last_word(name: str) -> str:
+    found = re.search(r"[\W_][^\W\d_][^\W_]*$", stem(name))
+    return f"*{glob.escape(found[0]) if found else ''}{Path(name).suffix}"
+
+
+def _first_word(name: str) -> str:
+    found = re.match(r"[^\W\d_]+[\W_]", stem(name))
+    return f"{glob.escape(found[0]) if found else ''}*{Path(name).suffix}"
+
+
+def _word_before_number(name: str) -> str:
+    found = re.search(r"([\W_][^\W\d_]+[\W_])\d+$", stem(name))
+    return f"*{glob.escape(found[1]) + '*' if found else ''}{Path(name).suffix}"
+
+
+def _of_forms(top: Path, files: Sequence[Picture], form_of: Callable[[str], str]) -> list[Branch]:
+    """Return a branch for each common form of names."""
+    by_form = defaultdict(list)
+    for picture in files:
+        by_form[form_of(picture[-1])].append(picture)
+    folders = {picture[:-1] for picture in files}
+    branches = []
+    for form, pictures in by_form.items():
+        is_frequent = len(pictures) >= COMMON * len(files)
+        is_in_each_folder = {picture[:-1] for picture in pictures} == folders  # one clean frame beside many others
+        if len(pictures) >= 2 and (is_frequent or (is_in_each_folder and len(folders) > 1)):
+            of_one_length = re.sub(r"\d", "?", glob.escape(pictures[0][-1]))  # *.png also matches *_dark.png
+            exact = [pattern for pattern in (form, of_one_length) if _matches_only(pattern, pictures, files)]
+            branches.append(Branch(top, pictures, exact[0] if exact else form, is_exact=bool(exact)))
+    return branches
+
+
+def _matches_only(pattern: str, wanted: Sequence[Picture], files: Sequence[Picture]) -> bool:
+    return [picture for picture in files if fnmatch.fnmatchcase(picture[-1], pattern)] == wanted
+
+
+# --- the question --------------------------------------------------------------------------------
 
 
 def _typed(path: Path, top: Path) -> Path:
@@ -237,66 +291,70 @@ def _typed(path: Path, top: Path) -> Path:
     return top / path.relative_to(absolute(top))
 
 
-def _name(branch: Branch, top: Path) -> str:
-    return _selecting(branch, top) if branch.pattern else _typed(branch.path, top).as_posix()
+def _refusal(pairs: Sequence[tuple[Branch, Branch]], part: Part, top: Path, storage: Storage) -> UnclearTruthError:
+    sizes = {branch: _first_size(branch, storage) for pair in pairs for branch in pair}
 
+    def rank(branch: Branch) -> tuple[bool, int]:
+        """Of two versions, the one with the lower rank is not the GT."""
+        return branch.is_named_gt, sizes[branch][1]
 
-def _warning(finding: _Finding, top: Path) -> str:
-    one, other = (_name(side.branch, top) for side in finding.sides)
-    return f"warning: {one} and {other} {finding.reason}. Both become GT. If only one is GT, let --data name that"
-
-
-def _refusal(findings: Sequence[_Finding], part: Part, top: Path) -> UnclearTruthError:
-    by_branch = {side.branch: side for finding in findings for side in finding.sides}
-    pairs = [pair for finding in findings for pair in itertools.permutations(finding.sides)]
-    noisy = {one.branch for one, other in pairs if all(map(is_noisy_copy, one.looks, other.looks))}
-    sides = sorted(
-        by_branch.values(), key=lambda side: (side.rank, side.branch not in noisy, side.contrast), reverse=True
-    )
-    related = [{side.branch for side in finding.sides} for finding in findings]
+    branches = sorted(sizes, key=rank, reverse=True)
     readings = []
-    for gt in [side for side in sides if side.rank == sides[0].rank][:MOST_CANDIDATES]:
-        others = [side for side in sides if {gt.branch, side.branch} in related]
-        readings += _readings(gt, others[:MOST_CANDIDATES], part, top)
-    if not part.lq:
-        readings.append(Reading("all is GT", _all_beside(sides[0].branch, top)))
-    problem = f"expected one version of each picture as GT, got some that {findings[0].reason}"
-    return UnclearTruthError(problem, [_described(side, top) for side in sides], readings)
+    for gt in [branch for branch in branches if rank(branch) == rank(branches[0])][:MOST_CANDIDATES]:
+        others = [other for other in branches if (gt, other) in pairs or (other, gt) in pairs]
+        scales = {other: sizes[gt][1] / sizes[other][1] for other in others[:MOST_CANDIDATES]}
+        readings += _readings(gt, scales, part, top)
+    if part.lq:
+        gt_root, lq_root = part.gt[0].as_posix(), part.lq[0].as_posix()
+        readings.append(Reading(f"all in folders like {gt_root} is GT", top.as_posix(), lq_root))
+    else:
+        readings.append(Reading("all is GT", _all_beside(branches[0], top)))
+    problem = "expected one version of each picture as GT, got names that may stand for several"
+    return UnclearTruthError(problem, [_described(branch, sizes[branch], top) for branch in branches], readings)
 
 
-def _described(side: _Side, top: Path) -> str:
-    height, width = side.looks[0].size
-    name = _selecting(side.branch, top)
-    if name == _typed(side.branch.path, top).as_posix() or not side.branch.is_exact:
-        count = sum(picture[-1] not in MOMENTS[1:] for picture in side.branch.pictures)
+def _first_size(branch: Branch, storage: Storage) -> tuple[int, int]:
+    """Return the height and the width of the first image or video; 1x1 for a damaged one."""
+    path = branch.path.joinpath(*branch.pictures[0])
+    with contextlib.suppress(ValueError, OSError):
+        return storage.size(str(path))
+    with contextlib.suppress(ValueError, OSError):
+        for frame in read_pictures(path):
+            return frame.shape[0], frame.shape[1]
+    return 1, 1
+
+
+def _described(branch: Branch, size: tuple[int, int], top: Path) -> str:
+    name = _selecting(branch, top)
+    if name == _typed(branch.path, top).as_posix() or not branch.is_exact:
+        count = len(branch.pictures)
     else:
         with noted():  # the search for the data themselves reports what it skips
             matches = map(Path, glob.glob(name))
             count = sum(1 if path.is_file() else _count_files(path) for path in matches)
-    facts = filter(None, (amount(count, "file"), f"{height}x{width}", side.kind))
-    return f"{name}: {', '.join(facts)}"
+    return f"{name}: {amount(count, 'file')}, {size[0]}x{size[1]}"
 
 
 def _count_files(folder: Path) -> int:
     return sum(len(images) + len(videos) for _, images, videos in walk(folder))
 
 
-def _readings(gt: _Side, others: Sequence[_Side], part: Part, top: Path) -> list[Reading]:
-    """Return the ways to train with ``gt`` as GT: with each of the others as LQ, and alone."""
-    name = _selecting(gt.branch, top)
-    path = _typed(gt.branch.path, top)
+def _readings(gt: Branch, scales: Mapping[Branch, float], part: Part, top: Path) -> list[Reading]:
+    """Return the ways to train with ``gt`` as GT: with each branch in ``scales`` as LQ, and alone."""
+    name = _selecting(gt, top)
+    path = _typed(gt.path, top)
     for gt_root, lq_root in zip(part.gt, part.lq, strict=False):
-        if path.is_relative_to(gt_root) and not gt.branch.pattern:  # its LQ selects this version in all clips
+        if path.is_relative_to(gt_root) and not gt.pattern:  # its LQ selects this version in all clips
             lq = lq_root / path.relative_to(gt_root)
             return [Reading(f"{name} is GT", top.as_posix(), lq.as_posix())]
     readings = []
-    for other in () if part.lq else others:
-        if _can_pair(gt.branch, other.branch) and not _odd_kind(gt, other):
-            data, lq_data = _selecting_pair(gt.branch, other.branch, top)
-            meaning = f"{name} is GT, {_selecting(other.branch, top)} its LQ"
-            readings.append(Reading(meaning, data, lq_data, gt.width / other.width))
-    if gt.branch.is_exact:
-        readings.append(Reading(f"only {name} is GT", _selecting(gt.branch, top)))
+    for other, scale in scales.items():
+        if not part.lq and _can_pair(gt, other):
+            data, lq_data = _selecting_pair(gt, other, top)
+            meaning = f"{name} is GT, {_selecting(other, top)} its LQ"
+            readings.append(Reading(meaning, data, lq_data, scale))
+    if gt.is_exact:
+        readings.append(Reading(f"only {name} is GT", _selecting(gt, top)))
     return readings
 
 
@@ -305,15 +363,18 @@ def _can_pair(gt: Branch, lq: Branch) -> bool:
     if not lq.is_exact:
         return False
     if gt.pattern or lq.pattern:
-        return bool(matching_names(gt, lq)) or is_one_beside_many(gt, lq)
+        return have_matching_names(gt, lq) or is_one_beside_many(gt, lq)
     are_flat = list(gt.folders) == list(lq.folders) == [()]
     if are_flat and len(gt.pictures) != len(lq.pictures):  # then the data sets find fewer names to be equal
         return bool(partners_by_name([name for (name,) in gt.pictures], [name for (name,) in lq.pictures]))
-    return bool(matching_names(gt, lq))
+    return have_matching_names(gt, lq)
 
 
 def _selecting_pair(gt: Branch, lq: Branch, top: Path) -> tuple[str, str]:
     """Return the values of --data and --lq that pair two branches."""
+    forms = {_last_word(picture[-1]) for picture in lq.pictures}
+    if gt.pattern and not lq.pattern and list(lq.folders) == [()] and len(forms) == 1:
+        lq = replace(lq, pattern=forms.pop())  # *.mov and web/*_proxy.mov
     unwrapped = gt.wrapper != lq.wrapper  # else their clips have the same names as they are
     of_gt, of_lq = (_selecting(branch, top, unwrapped=unwrapped) for branch in (gt, lq))
     if gt.pattern and lq.pattern and gt.path == lq.path:  # both need the same wildcards: take the folders of the rarer
@@ -325,7 +386,7 @@ def _selecting_pair(gt: Branch, lq: Branch, top: Path) -> tuple[str, str]:
 def _selecting(branch: Branch, top: Path, *, unwrapped: bool = False) -> str:
     """Return the value of --data that selects a branch, and those of its name in other clips and splits."""
     if branch.pattern:
-        return in_all_folders(top, _typed(branch.path, top).joinpath(*branch.first_file), branch.pattern)
+        return in_all_folders(top, _typed(branch.path, top).joinpath(*branch.pictures[0]), branch.pattern)
     selected = in_all_folders(top, _typed(branch.path, top))
     return Path(selected, *branch.wrapper).as_posix() if unwrapped else selected
 
@@ -333,4 +394,4 @@ def _selecting(branch: Branch, top: Path, *, unwrapped: bool = False) -> str:
 def _all_beside(branch: Branch, top: Path) -> str:
     """Return the value of --data that selects a branch with all its siblings."""
     path = _typed(branch.path, top)
-    return in_all_folders(top, path.joinpath(*branch.first_file) if branch.pattern else path, "*")
+    return in_all_folders(top, path.joinpath(*branch.pictures[0]) if branch.pattern else path, "*")
