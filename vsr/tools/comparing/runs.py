@@ -197,7 +197,7 @@ def without_archived(folders: Sequence[str | Path]) -> list[str | Path]:
     return [folder for folder in folders if folder not in archived]
 
 
-def test_folder(run: Run, step: int | None = None) -> Path | None:  # noqa: PT028 (it is no test)
+def test_folder(run: Run, step: int | None) -> Path | None:
     """Return the test folder of a training run, or None; with ``step``, that of another of its checkpoints."""
     root = run.root.resolve()
     path = run.options.get("path") or {}
