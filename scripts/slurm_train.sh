@@ -72,6 +72,7 @@ for ((attempt = 0; attempt <= restarts; attempt++)); do
     if ((status == 0)); then break; fi
     printf 'slurm_train.sh: start %d of %d ended with status %d\n' $((attempt + 1)) $((restarts + 1)) "$status" >&2
     continue_from_now_on "$@"
+    export VSR_RESTARTED=1 # vsr then takes your files as they were at the first start, as it does after a requeue
 done
 
 # A run that succeeded and left no file PREEMPTED is finished, even if the signal arrived. If the run's folder is not where

@@ -283,16 +283,17 @@ def test_old_weights_are_refused_to_an_edited_network_and_the_true_results_stay(
     one_run.sweep()
     HARMLESS["new switch"]()
     edit("own_net.py", "nn.init.zeros_", "nn.init.normal_")  # which the weights replace
-    assert one_run.run("test", "-opt", f"{ROOT}/options.yml") == 0
+    with_todays_files = ["test", "-opt", "x.yml", "--set", f"name={ROOT.name}"]
+    assert one_run.run(*with_todays_files) == 0
     true = one_run.table(str(ROOT))
     assert "own_net.OwnNet was edited between the training and the test" in one_run.text
 
     edit("own_net.py", "x + self.last", "x - self.last")
     with pytest.raises(ValueError, match="--keep"):
-        vsr.load_network(ROOT)
+        vsr.load_network(ROOT, "x.yml")
     assert vsr.load_network(ROOT, keep=True)
     one_run.sweep("--keep")  # which counts the run, but does not make these its results
-    assert one_run.run("test", "-opt", f"{ROOT}/options.yml") == 1
+    assert one_run.run(*with_todays_files) == 1
     assert "+         return x - self.last(features)" in one_run.text
     assert go_on(one_run) == 0
     assert one_run.table(str(ROOT)) == true
@@ -333,7 +334,7 @@ def test_a_test_records_an_edit_of_a_model_class_that_restores_in_its_own_way(on
     one_run.sweep()
     true = one_run.table()
     edit("own_model.py", "1.0 * super", "0.5 * super")
-    assert one_run.run("test", "-opt", f"{ROOT}/options.yml") == 0
+    assert one_run.run("test", "-opt", f"{ROOT}/options.yml", "--keep") == 0
     edit("own_model.py", "0.5 * super", "1.0 * super")
     one_run.table(str(ROOT))
     assert "own_model.OwnModel was edited between the training and the test" in one_run.text

@@ -87,7 +87,9 @@ def test_a_sweep_stores_no_password_and_gives_it_to_slurm_by_the_environment(tmp
     sbatch = mock.Mock(return_value=SimpleNamespace(stdout="7"))
     monkeypatch.setattr(subprocess, "run", sbatch)
     monkeypatch.setattr(slurm, "_arrays", lambda runs: [[1]])
-    slurm.submit(Path("sweep.yml"), [], Path("sweep.html"), [], flags=flags.arguments())
+    slurm.submit(
+        Path("sweep.yml"), [SimpleNamespace(root=tmp_path / "run")], Path("sweep.html"), [], flags=flags.arguments()
+    )
     tasks = sbatch.call_args_list[0]
     assert 'sweep.yml --set "$VSR_FLAG_1" --only' in tasks.args[0][-1]
     assert tasks.kwargs["env"]["VSR_FLAG_1"] == OVERRIDE

@@ -32,6 +32,7 @@ from vsr.processes import dist, logs, slurm
 from vsr.processes.errors import users_error
 from vsr.runs.checkpoints import step_of
 from vsr.runs.folder import best_weights, has_started, is_test, newest_weights, read_log, run_root
+from vsr.runs.own_code import code_for_test, code_of_run, run_of
 from vsr.runs.places import refuse_lost
 from vsr.runs.status import missing_files, status_of
 from vsr.runs.weights.find import Named, not_found
@@ -42,6 +43,7 @@ from vsr.utils.memory import leaving_no_memory
 from vsr.utils.names import LOG, MODELS, OPTIONS, REPORT
 from vsr.utils.precision import keeping_tf32
 from vsr.utils.seeds import keeping_random_state
+from vsr.utils.snapshot import Snapshot
 
 log = logging.getLogger(__name__)
 
@@ -101,7 +103,7 @@ def train(
     if isinstance(options, TrainResult):
         raise TypeError("options: expected options, got the result of vsr.train. Its options are in `.options`.")
     keep = keep or force
-    with _as_a_guest():
+    with _as_a_guest(), code_of_run(options, keep=keep):
         began = time.monotonic()
         texts = [*override_texts(overrides), *_overrides_of(name, seed), *budget_overrides(hours, fraction)]
         loaded = load_options(options, texts, kind="train")
@@ -169,7 +171,8 @@ def load_run(folder: str | Path) -> TrainResult:
         raise FileNotFoundError(f"{root}: expected the folder of a training run, with its {OPTIONS}. {advice}")
     if not has_weights:
         raise FileNotFoundError(f"{root}: expected weights in {MODELS}/, found none. Train the run, or copy them.")
-    options = _options_of_run(root / OPTIONS)
+    with code_of_run(root):
+        options = _options_of_run(root / OPTIONS)
     status = status_of(root)
     with logs.shown():
         if missing := missing_files(root):
@@ -202,7 +205,7 @@ def test(
         overrides: Changes of the options: ``{"val.save_img": False}``, or ``["val.save_img=false"]``.
         weights: A checkpoint, a run folder, the result of ``train``, a published name or an address. None: the weights
             of the run, if the options have a section ``train``, and else path.pretrain_network_g.
-        keep: Test a run although its network computes something else now. The results go to NAME_edited.
+        keep: Test a run with today's code. If its network computes something else now, the results go to NAME_edited.
 
     Raises:
         ValueError, OSError: The options, the data or the weights have a mistake, which the message names.
@@ -216,7 +219,12 @@ def test(
             weights = None if _stands_for_its_run(options) else of_result
     else:
         source = options_in(options)
-    with _as_a_guest():
+    run = options.folder if isinstance(options, TrainResult) else source
+    with (
+        _as_a_guest(),
+        code_of_run(run, keep=keep),
+        code_for_test(run if run_of(run) else source, texts, weights, keep=keep),
+    ):
         if weights is not None:
             tested = testing.run_test(
                 options_for_weights(source, texts, weights), named=True, overrides=texts, keep=keep
@@ -259,7 +267,7 @@ def _as_a_guest() -> Iterator[None]:
     with _ONE_AT_A_TIME, logs.shown(), keeping_tf32(), keeping_denormals(), keeping_random_state(), torch.enable_grad():
         had_group = torch.distributed.is_initialized()
         try:
-            with _collecting_only_new_objects(), leaving_no_memory():
+            with _collecting_only_new_objects(), leaving_no_memory(), Snapshot():
                 yield
         except Exception as error:
             atexit.unregister(dist.shutdown)  # NCCL would wait in it for processes that wait for this one

@@ -78,7 +78,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument(
         "--keep", action="store_true",
-        help="export the weights of a run although its network computes something else now",
+        help="take today's code instead of the run's own, although its network may compute something else",
     )  # fmt: skip
     parser.add_argument(
         "--overwrite", action="store_true",

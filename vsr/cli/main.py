@@ -28,7 +28,6 @@ from vsr.processes import hangs
 from vsr.processes.errors import users_error, users_traceback, where_traceback_is
 from vsr.processes.orphans import die_with_torchrun
 from vsr.registry import suggest
-from vsr.utils import working_folder
 from vsr.utils.allocator import restart_tuned
 from vsr.utils.command import running
 from vsr.utils.logins import without_logins
@@ -36,6 +35,7 @@ from vsr.utils.text import pasted_hint
 
 DONE, ERROR, USAGE, START_AGAIN, STOPPED = 0, 1, 2, 75, 130  # exit statuses; docs/commands.md
 WATCHED = ("train", "test")  # the commands that have dist.timeout
+HOLDING_FILES = ("train", "test", "sweep")  # the commands that read each of the user's files once
 # The commands that read the options beside weights, besides those that have -opt.
 WITH_WEIGHTS = ("compare", "watch", "table", "publish", "weights info", "weights convert", "recipes new")
 COMMANDS = {  # and groups of commands, in the order of ``--help``
@@ -119,10 +119,14 @@ def run_command(name: str, arguments: Sequence[str] | None = None, *, prog: str 
     given = parser.parse_args(arguments)
     try:
         watching = hangs.watching(is_command=True) if name in WATCHED else contextlib.nullcontext()
-        with watching, running(["vsr", *name.split(), *(sys.argv[1:] if arguments is None else arguments)]):
-            for trusted in vars(given).get("trusted_modules", ()):
-                working_folder.import_module(trusted)
-            return int(module.run(given))
+        words = ["vsr", *name.split(), *(sys.argv[1:] if arguments is None else arguments)]
+        with watching, running(words), _users_code(name, given, words):
+            status = int(module.run(given))
+            if status == DONE and name in HOLDING_FILES and not vars(given).get("where"):
+                from vsr.processes.restarts import note_done
+
+                note_done()
+            return status
     except argparse.ArgumentError as error:
         parser.error(str(error))
     except BrokenPipeError:  # ``vsr options | head``
@@ -141,6 +145,33 @@ def run_command(name: str, arguments: Sequence[str] | None = None, *, prog: str 
     except KeyboardInterrupt:
         sys.stderr.write(f"{vars(module).get('STOPPED', 'stopped')}\n")
         return STOPPED
+
+
+@contextlib.contextmanager
+def _users_code(name: str, given: argparse.Namespace, words: Sequence[str]) -> Iterator[None]:
+    """Run a command in this block with the user's files as they are now, or with the code of the run that it names."""
+    if name != "sweep" and "trusted_modules" not in given:
+        yield
+        return
+    from vsr.processes.restarts import holding_files
+    from vsr.runs import own_code
+
+    with contextlib.ExitStack() as stack:
+        is_of_sweep = name in HOLDING_FILES and stack.enter_context(holding_files(words))
+        stack.enter_context(own_code.importing(vars(given).get("trusted_modules", ()), words))
+        opt = vars(given).get("opt")
+        keep = vars(given).get("keep")
+        if not is_of_sweep:
+            stack.enter_context(own_code.code_of_run(opt, keep=keep))
+        if name == "test" and given.weights:
+            stack.enter_context(own_code.code_for_test(opt, given.overrides, given.weights, keep=given.keep))
+        elif name == "export":
+            stack.enter_context(own_code.code_of_run(given.checkpoint, keep=keep, restores=opt is None))
+        elif name == "restore" and len(given.weights or ()) == 1:  # several are loaded one by one
+            stack.enter_context(own_code.code_of_run(given.weights[0], keep=keep, restores=opt is None))
+        elif name == "publish":
+            stack.enter_context(own_code.code_of_run(given.run))
+        yield
 
 
 class _Parser(argparse.ArgumentParser):

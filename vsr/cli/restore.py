@@ -79,7 +79,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument(
         "--keep", action="store_true",
-        help="go on although the network was edited since its training, or since this job has begun",
+        help="take today's code instead of the run's own, and go on although it was edited since this job has begun",
     )  # fmt: skip
     parser.add_argument("--compare", action="store_true", help="also write a comparison with bicubic enlargement")
 

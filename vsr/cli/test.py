@@ -31,7 +31,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--debug", action="store_true", help="test the run debug_NAME of `vsr train --debug`")
     parser.add_argument(
         "--keep", action="store_true",
-        help="test a run although its network computes something else now; the results go to NAME_edited",
+        help="take today's code instead of the run's own; if its network computes something else, write to NAME_edited",
     )  # fmt: skip
     subject = parser.add_mutually_exclusive_group()
     subject.add_argument(

@@ -22,9 +22,11 @@ from vsr.compat.datasets import adapt_dataset
 from vsr.compat.image_sets import RealESRGANDataset
 from vsr.compat.models import SwinIRModel
 from vsr.compat.registries import ARCH_REGISTRY, DATASET_REGISTRY, LOSS_REGISTRY, METRIC_REGISTRY, MODEL_REGISTRY
-from vsr.compat.train_script import sets_of_whole_options
+from vsr.compat.train_script import sets_of_whole_options, train_scripts
 from vsr.config.reader import Node, OptionError, show
 from vsr.registry import DATASETS, FORK_LOADERS, OPTIMIZERS, is_own
+from vsr.utils import snapshot
+from vsr.utils.source_files import hold_imports
 
 log = logging.getLogger(__name__)
 
@@ -52,7 +54,7 @@ def load_named_fork(top: Node) -> dict[str, str]:
     if not mark.is_override and any(p.match("models--*/snapshots") for p in Path(mark.source).absolute().parents):
         raise OptionError([f"{mark}: expected no fork in a file from the Hub: it runs code. Use --basicsr FOLDER."])
     folder = os.path.realpath(os.path.expanduser(given))
-    if not given or not os.path.isdir(folder):
+    if not given or not (os.path.isdir(folder) or snapshot.has(folder)):
         raise OptionError([f"{mark}: expected the folder of a fork of BasicSR, found none at {show(given)}."])
     top["basicsr"] = folder
     try:
@@ -70,10 +72,11 @@ def load_fork(folder: Path) -> dict[str, str]:
     Raises:
         ValueError: The folder has no code for BasicSR.
     """
-    folder = folder.parent if folder.name == "basicsr" and not (folder / "basicsr").is_dir() else folder
+    has_package = (folder / "basicsr").is_dir() or snapshot.has(folder / "basicsr")
+    folder = folder.parent if folder.name == "basicsr" and not has_package else folder
     finder = importing.installed()
     if finder is None or finder.folder != folder:
-        modules = sorted(_modules(folder))
+        modules = sorted(set(_modules(folder)))
         if not modules:
             raise ValueError(
                 f"expected a fork of BasicSR, with files such as PACKAGE/archs/NAME_arch.py, found none in {folder}. "
@@ -84,8 +87,10 @@ def load_fork(folder: Path) -> dict[str, str]:
         for module in modules:
             importlib.import_module(module)
         _register(finder)
+        hold_imports(modules)
         for file, error in finder.failures.items():
             log.warning("%s: could not be imported, so its classes are missing. %s", file, _reason(error))
+    train_scripts(folder)  # for the active snapshot: ``check_own_loop`` reads them in each run
     return {
         name: f"{file} could not be imported. {_reason(error)}"
         for file, error in finder.failures.items()
@@ -107,11 +112,14 @@ def unload_fork() -> None:
 
 def _modules(folder: Path) -> Iterator[str]:
     """Yield the modules with components, in the folder itself and in each package in it."""
-    for root in (folder, *(path for path in folder.glob("*/") if path.is_dir() and path.name.isidentifier())):
-        whole = (root / "models" / "base_model.py").is_file() and root != folder
-        for file in (file for part in ("", *_FOLDERS) if part or root == folder for file in (root / part).glob("*.py")):
-            module = ".".join(file.relative_to(folder).with_suffix("").parts).removesuffix(".__init__")
-            if _COMPONENT.fullmatch(f".{module}") and (whole or "_REGISTRY.register" in _text(file)):
+    copies = [base.parents[1] for base in snapshot.glob(folder, "*/models/base_model.py")]
+    for pattern in ("*.py", *(f"{package}{part}/*.py" for part in _FOLDERS for package in ("", "*/"))):
+        for file in snapshot.glob(folder, pattern):
+            parts = file.relative_to(folder).with_suffix("").parts
+            module = ".".join(parts).removesuffix(".__init__")
+            is_component = (len(parts) == 1 or parts[0].isidentifier()) and _COMPONENT.fullmatch(f".{module}")
+            is_of_copy = pattern.startswith("*/") and folder / parts[0] in copies
+            if is_component and (is_of_copy or "_REGISTRY.register" in _text(file)):
                 yield module
 
 
@@ -168,7 +176,10 @@ def _is_component(kind: str, module: str, name: str, entry: Any) -> bool:
 
 
 def _text(file: Path) -> str:
-    return file.read_text(encoding="utf-8", errors="replace")
+    try:
+        return snapshot.read(file)
+    except (SyntaxError, ValueError):  # its import reports the encoding
+        return file.read_text(encoding="utf-8", errors="replace")
 
 
 def _reason(error: BaseException) -> str:

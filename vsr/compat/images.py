@@ -21,6 +21,7 @@ from vsr.media.images import bgr2ycbcr as _bgr2ycbcr
 from vsr.media.images import rgb2ycbcr as _rgb2ycbcr
 from vsr.utils.frame_indices import generate_frame_indices as generate_frame_indices
 from vsr.utils.levels import to_levels
+from vsr.utils.snapshot import listing_packages
 from vsr.utils.text import natural_key
 
 Images = TypeVar("Images", Array, list[Array])
@@ -236,6 +237,7 @@ def _each(change: Callable[[Array], Array], images: Any) -> Any:
 # ---------------------------------------------------------------- lists of files
 
 
+@listing_packages
 def scandir(
     dir_path: str | Path,
     suffix: str | tuple[str, ...] | None = None,

@@ -12,8 +12,8 @@ import re
 import sys
 import warnings
 from collections.abc import Collection, Sequence
-from importlib.abc import Loader, MetaPathFinder
-from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
+from importlib.abc import Loader
+from importlib.machinery import ModuleSpec, SourceFileLoader
 from pathlib import Path
 from types import CodeType, ModuleType
 from typing import Any
@@ -23,6 +23,7 @@ import torch
 from torch.utils import checkpoint
 
 from vsr.compat import without_gpu
+from vsr.utils import snapshot
 
 LAYER = "vsr.compat.basicsr"
 # The modules of BasicSR 1.0 to 1.4. Each has all names of the layer.
@@ -37,7 +38,7 @@ _REPLACED = re.compile(r"basicsr\.(train|test|(models\.)?ops\.dcn)")
 _STAND_INS = ("normalize", "rgb_to_grayscale", "deform_conv2d", "DropPath", "to_2tuple", "trunc_normal_")
 
 
-class ForkFinder(MetaPathFinder):
+class ForkFinder(snapshot.FolderFinder):
     """Finds ``basicsr`` and the ``packages`` in the folder of a fork, before those that are installed."""
 
     def __init__(self, folder: Path, packages: Collection[str]) -> None:
@@ -55,7 +56,7 @@ class ForkFinder(MetaPathFinder):
         if not self.owns(name):
             return None
         places = [str(self.folder)] if path is None else path
-        spec = None if _REPLACED.fullmatch(name) else PathFinder.find_spec(name, places)
+        spec = None if _REPLACED.fullmatch(name) else snapshot.find(name, places)
         if spec is not None and isinstance(spec.loader, SourceFileLoader):
             spec.loader = _Tolerant(name, spec.loader.path)
         elif _MODULES.fullmatch(name) and (spec is None or spec.origin is None):  # or a folder without __init__.py
@@ -135,16 +136,16 @@ def _of_layer(module: str, name: str) -> Any:
     raise AttributeError(f"module '{module}' has no attribute '{name}' in vsr (docs/coming-from-basicsr.md)")
 
 
-class _Tolerant(SourceFileLoader):
-    """Loads a file of the fork; records its failure instead of raising it. Writes no bytecode."""
+class _Tolerant(snapshot.Loader):
+    """Loads a file of the fork; records its failure instead of raising it."""
 
     def get_code(self, fullname: str) -> CodeType:
         with warnings.catch_warnings(action="ignore"):  # without bytecode they would appear in every process
-            tree = ast.parse(self.get_data(self.path), self.path)
+            tree = ast.parse(self.get_source(fullname), self.file_name)
             tree.body = [part for statement in tree.body for part in _guarded(statement)]
             if not torch.cuda.is_available():
                 without_gpu.name_the_cpu(tree)
-            return compile(tree, self.path, "exec", dont_inherit=True)
+            return compile(tree, self.file_name, "exec", dont_inherit=True)
 
     def exec_module(self, module: ModuleType) -> None:
         names = vars(module)
@@ -158,6 +159,8 @@ class _Tolerant(SourceFileLoader):
         layer = importlib.import_module(LAYER)
         if "get_root_logger" in names:  # its own would not write to the run's log
             names["get_root_logger"] = layer.get_root_logger
+        if getattr(names.get("scandir"), "__module__", None) == self.name:
+            names["scandir"] = snapshot.listing_packages(names["scandir"])
         if "LmdbBackend" in names and "FileClient" in names:  # its own can neither go to a worker nor open a file twice
             names["FileClient"]._backends["lmdb"] = functools.partial(layer.FileClient, "lmdb")
 

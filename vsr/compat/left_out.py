@@ -12,6 +12,7 @@ from typing import Any
 from vsr.compat.train_script import nodes_of, train_scripts
 from vsr.config import Options, findings
 from vsr.registry import DATASETS, FORK_LOADERS, MODELS
+from vsr.utils import snapshot
 
 Finding = tuple[ast.expr | ast.stmt, str]  # a place in the source, and what happens there
 
@@ -45,7 +46,7 @@ def check_own_loop(options: Options) -> None:
     section = options.datasets.get("train")
     dataset = getattr(DATASETS.get(section.dataset.type), "original", None) if section else None
     texts = []
-    for file in (*train_scripts(folder), *sorted(folder.glob("*/data/__init__.py"))):
+    for file in (*train_scripts(folder), *snapshot.glob(folder, "*/data/__init__.py")):
         nodes = nodes_of(file)
         found = [*_of_loader(nodes), *_of_dataset(nodes, dataset)]
         if file.name != "__init__.py":

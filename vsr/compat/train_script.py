@@ -7,11 +7,14 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+from vsr.utils import snapshot
+
 
 def train_scripts(folder: Path) -> list[Path]:
     """Return the training programs of a fork: its files train.py, or else those whose names begin so."""
-    places = [folder, *sorted(models.parent for models in folder.glob("*/models"))]
-    found = [script for place in places for script in sorted(place.glob("train*.py"))]
+    beside = {script: script.with_name("models") for script in snapshot.glob(folder, "*/train*.py")}
+    in_packages = [script for script, models in beside.items() if models.exists() or snapshot.has(models)]
+    found = [*snapshot.glob(folder, "train*.py"), *in_packages]
     return [script for script in found if script.name == "train.py"] or found
 
 
@@ -19,14 +22,14 @@ def nodes_of(script: Path) -> list[ast.AST]:
     """Return all nodes of a Python file; none if it has a syntax error, as it could not have been used either."""
     try:
         with warnings.catch_warnings(action="ignore"):
-            return list(ast.walk(ast.parse(script.read_bytes())))
-    except SyntaxError:
+            return list(ast.walk(ast.parse(snapshot.read(script))))
+    except (SyntaxError, ValueError):
         return []
 
 
 def sets_of_whole_options(folder: Path) -> Iterator[Any]:
     """Yield the data set classes that a fork builds itself from all options: ``train_set = Videos(opt, phase)``."""
-    for script in sorted([*folder.glob("train*.py"), *folder.glob("basicsr/train*.py")]):
+    for script in sorted([*snapshot.glob(folder, "train*.py"), *snapshot.glob(folder, "basicsr/train*.py")]):
         nodes = nodes_of(script)
         imports = [node for node in nodes if isinstance(node, ast.ImportFrom) and node.module and not node.level]
         modules = {alias.name: str(node.module) for node in imports for alias in node.names}

@@ -7,9 +7,9 @@ from pathlib import Path
 from typing import Any
 
 from vsr.config.own_language import is_cfg, may_be_of_another_program
-from vsr.config.packaged import Kind, find_base
+from vsr.config.packaged import Kind, find_base, is_same
 from vsr.config.reader import Mark, Node, OptionError, one_line, plain, read_file, show
-from vsr.utils.files import same_file
+from vsr.utils import snapshot
 
 log = logging.getLogger(__name__)
 
@@ -33,11 +33,11 @@ def read_chain(source: str | Path | Node, overrides: Sequence[Node] = (), kind: 
             raise OptionError([f"{mark}: expected the path of an option file, got {show(name)}. Name one file."])
         # A file for training can be tested, too, and must then get the same base.
         file = find_base(name, files[0] if files else None, mark, "train" if any(map(_trains, chain)) else kind)
-        if not os.path.isfile(file):
+        if not snapshot.is_file(file):
             found = f"found {'a folder' if os.path.isdir(file) else 'nothing'} at {one_line(str(file))}"
             advice = "The path is relative to this file." if files else "`vsr recipes list` prints the recipes."
             raise OptionError([f"{mark}: expected an option file, {found}. {advice}{mark.hint}"])
-        if any(same_file(file, each) for each in files) or len(files) == MAX_CHAIN:
+        if any(is_same(file, each) for each in files) or len(files) == MAX_CHAIN:
             names = " -> ".join(each.name for each in [*reversed(files), file])
             raise OptionError([f"{mark}: expected at most {MAX_CHAIN} files, each once, got {names}."])
         files.insert(0, file)
@@ -55,7 +55,7 @@ def _read(path: str | Path, above: Sequence[Node], kind: Kind | None) -> Node:
 
         return read_cfg(path, above, for_test=kind == "test")
     try:
-        root = read_file(path, of_fork=any(layer.get("basicsr") for layer in above))
+        root = read_file(path, of_fork=any(layer.get("basicsr") for layer in above), once=True)
     except OptionError as error:
         from vsr.config.dialects.foreign import read_other_format
 

@@ -16,11 +16,14 @@ from vsr.config.missing_sets import requiring_named_roots, without_missing_sets
 from vsr.config.own_folder import in_own_folder
 from vsr.config.own_language import CFG_ADVICE, is_cfg, needs_translation
 from vsr.config.packaged import Kind, find_demo_data, find_stage, option_file
-from vsr.config.reader import Node, OptionError, mapping, read_override
+from vsr.config.reader import Node, OptionError, mapping, plain, read_override
 from vsr.config.rules import check_rules
 from vsr.config.schema import Options
-from vsr.processes import hangs
+from vsr.processes import hangs, restarts
 from vsr.registry import FORK_LOADERS, SCHEDULERS
+from vsr.utils import snapshot
+from vsr.utils.plain_trees import tree_leaves
+from vsr.utils.source_files import hold_imports
 
 Source = str | Path | Mapping[str, Any] | Options  # see ``load_options``
 
@@ -102,6 +105,7 @@ def read_options(
         problems[-1] += CFG_ADVICE
     if problems:
         raise OptionError(problems) from checker.cause
+    restarts.remember()
     warn_of_doubtful(root)
     options = requiring_named_roots(find_demo_data(options), texts)
     return in_own_folder(options, root), root
@@ -145,6 +149,10 @@ def _import_code(layers: Sequence[Node], checker: Checker, *, is_run: bool) -> d
     received.check_layers(layers, fork, imports)
     lost = {} if fork.get("basicsr") is None else FORK_LOADERS.get("load_named_fork")(fork)
     checker.import_modules(imports)
+    hold_imports(checker.imported)
+    if (active := snapshot.current()) and active.classes:
+        sections = [plain(layer[key]) for layer in layers for key in layer if last_with(key, layers)[key] is not None]
+        active.register({word for word in tree_leaves(sections) if isinstance(word, str)})
     if is_run:
         received.remember_modules(checker.imported, imports)
     return lost

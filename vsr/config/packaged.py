@@ -14,6 +14,7 @@ from typing import Any, Literal
 
 from vsr.config.reader import Mark, Node, OptionError
 from vsr.config.schema import Options
+from vsr.utils import snapshot
 from vsr.utils.files import same_file
 from vsr.utils.names import OPTIONS
 from vsr.utils.text import pasted_hint
@@ -44,7 +45,7 @@ def find_recipe(name: str | Path) -> Path | None:
 def option_file(name: str | Path) -> Path:
     """Return the option file for a path or the name of a recipe; an existing path takes precedence."""
     for path in (name, os.path.expanduser(name)):
-        if os.path.exists(path):  # Path.exists raises an error for a name that is too long
+        if snapshot.exists(path):  # Path.exists raises an error for a name that is too long
             return Path(path)
     if recipe := find_recipe(name):
         return recipe
@@ -72,7 +73,7 @@ def find_base(name: str, file: Path | None, mark: Mark, kind: Kind | None) -> Pa
         OptionError: Several recipes have this name.
     """
     beside = _beside(os.path.expanduser(name), file)
-    if os.path.exists(beside) and not _is_same(beside, file):
+    if snapshot.exists(beside) and not is_same(beside, file):
         return beside
     if recipe := find_recipe(name):
         return recipe
@@ -86,8 +87,8 @@ def _beside(name: str, file: Path | None) -> Path:
         return Path(name)
     typed = Path(os.path.normpath(file.parent / name))  # 'link/..' is not the folder that holds the link
     for place in (file.parent / name, file.resolve().parent / name):
-        if os.path.exists(place):
-            return typed if os.path.exists(typed) and same_file(typed, place) else place.parent.resolve() / place.name
+        if snapshot.exists(place):
+            return typed if is_same(place, typed) else place.parent.resolve() / place.name
     return typed
 
 
@@ -111,8 +112,8 @@ def find_stage(root: Node) -> None:
     if file is not None and (file.name == OPTIONS or file.resolve().is_relative_to(RECIPES)) and find_recipe(name):
         return  # a recipe or a run means what it says, whatever lies beside it
     own = _own_stage(name, file)
-    if os.path.exists(os.path.expanduser(name)):
-        if own is not None and not _is_same(own, Path(name).expanduser()):
+    if snapshot.exists(os.path.expanduser(name)):
+        if own is not None and not is_same(own, Path(name).expanduser()):
             log.info("%s: using %s, not %s, which lies beside this file. To use that, name it", mark, name, own)
     elif own is not None:
         log.info("%s: using %s, which lies beside this file", mark, own)
@@ -129,7 +130,7 @@ def _own_stage(name: str, file: Path | None) -> Path | None:
         return None
     recipe = find_recipe(name)
     places = [_beside(each, file) for each in (name, *([recipe.name] if recipe else []))]
-    return next((place for place in places if os.path.isfile(place) and not _is_same(place, file)), None)
+    return next((place for place in places if snapshot.is_file(place) and not is_same(place, file)), None)
 
 
 def _search(name: str, mark: Mark, kind: Kind | None) -> Path | None:
@@ -148,8 +149,13 @@ def _search(name: str, mark: Mark, kind: Kind | None) -> Path | None:
     return recipe
 
 
-def _is_same(path: Path, other: Path | None) -> bool:
-    return other is not None and os.path.exists(other) and same_file(path, other)
+def is_same(path: Path, other: Path | None) -> bool:
+    """Return whether two option files are one, also if only the active snapshot still has them."""
+    if other is None or not snapshot.exists(other):
+        return False
+    if os.path.exists(path) and os.path.exists(other):
+        return same_file(path, other)
+    return os.path.realpath(path) == os.path.realpath(other)
 
 
 def find_demo_data(options: Options) -> Options:

@@ -17,6 +17,7 @@ from typing import Any
 
 import yaml
 
+from vsr.utils import snapshot
 from vsr.utils.files import decode_text
 from vsr.utils.logins import without_logins
 from vsr.utils.text import QUOTES, hidden_in, pasted_hint
@@ -150,13 +151,23 @@ def plain(value: Any) -> Any:
     return [plain(entry) for entry in value] if isinstance(value, list) else value
 
 
-def read_file(path: str | Path, *, of_fork: bool = False) -> Node:
-    """Read an option file; ``of_fork``: see ``parse``.
+def read_file(path: str | Path, *, of_fork: bool = False, once: bool = False) -> Node:
+    """Read an option file; ``of_fork``: see ``parse``. With ``once``, the active snapshot keeps its text.
 
     Raises:
         FileNotFoundError: the file does not exist.
         OptionError: the file is not valid YAML as described above.
     """
+    text = snapshot.read(Path(path), lambda _: _text_of(path)) if once else _text_of(path)
+    root = parse(text, str(path), of_fork=of_fork)
+    if root is None:
+        raise OptionError([f"{path}: expected options, got an empty file. Start with name, model_type, network_g."])
+    if not isinstance(root, Node):
+        raise OptionError([f"{path}: expected 'key: value' lines, got {show(root)}. Is this an option file?"])
+    return root
+
+
+def _text_of(path: str | Path) -> str:
     file = Path(path)
     if os.path.isdir(file):
         raise OptionError([f"{path}: expected an option file, got a folder. Name a .yml file in it."])
@@ -167,15 +178,9 @@ def read_file(path: str | Path, *, of_fork: bool = False) -> Node:
     if len(raw) > MAX_BYTES:
         raise OptionError([f"{path}: expected at most {MAX_BYTES} bytes, got more. Is this an option file?"])
     try:
-        text = decode_text(raw, path)
+        return decode_text(raw, path)
     except ValueError as error:
         raise OptionError([str(error)]) from error
-    root = parse(text, str(path), of_fork=of_fork)
-    if root is None:
-        raise OptionError([f"{path}: expected options, got an empty file. Start with name, model_type, network_g."])
-    if not isinstance(root, Node):
-        raise OptionError([f"{path}: expected 'key: value' lines, got {show(root)}. Is this an option file?"])
-    return root
 
 
 def read_override(text: str) -> Node:

@@ -13,7 +13,7 @@ from vsr.config.own_folder import root_option
 from vsr.config.packaged import option_file, start_of
 from vsr.config.reader import Node, OptionError, read_file, show
 from vsr.config.schema import PathOptions
-from vsr.utils import working_folder
+from vsr.utils import snapshot, working_folder
 from vsr.utils.files import cache_root
 from vsr.utils.hub import WEIGHTS
 from vsr.utils.names import OPTIONS
@@ -83,12 +83,14 @@ def received_modules(imports: Any, folder: Path) -> list[str]:
     """Return the modules in ``imports`` that are neither loaded, nor vsr's networks, nor the user's own."""
     modules = [module for module in imports if isinstance(module, str)] if isinstance(imports, list) else []
     new = [module for module in modules if module not in sys.modules and not module.startswith("vsr.archs.")]
-    return [module for module in new if not _is_own(module, folder)]
+    active = snapshot.current()
+    return [module for module in new if not (active and active.trusts(module)) and not _is_own(module, folder)]
 
 
 def remember_modules(modules: Iterable[str], imports: Node) -> None:
     """Record the files of the imported modules as the user's own, if a layer of the user's own has named them."""
-    if _folder_of_weights(imports) is not None:
+    active = snapshot.current()
+    if _folder_of_weights(imports) is not None or (active and active.is_stored):  # its files may be others by now
         return
     for file in filter(None, map(working_folder.find_module, modules)):
         with contextlib.suppress(OSError):  # the cache may be read-only; the other rules of _is_own still hold

@@ -36,6 +36,7 @@ from vsr.runs.budget import read_budget, write_budget
 from vsr.runs.conflicts import conflicts, described, lines_of
 from vsr.runs.differences import differences
 from vsr.runs.folder import run_root
+from vsr.runs.own_code import way_to_own_code
 from vsr.runs.record import TRAINING, Record, read_record, write_record
 from vsr.utils.command import with_flag
 from vsr.utils.devices import describe_device
@@ -232,7 +233,8 @@ def _compare_skipped(stages: Sequence[RecipeStage], first: int, *, keep: bool) -
                 f"--all-stages: expected earlier stages that fit, but {text}."
                 f"{lines_of(changes, root, present.files(stage.options))}\n"
                 "Train all stages again with --fresh, which archives their folders, or in another place with "
-                f"--set path.experiments_root=FOLDER.\nTo build on {root} as it is: {with_flag('--keep')}"
+                f"--set path.experiments_root=FOLDER.{way_to_own_code(run_root(stages[first].options), changes)}\n"
+                f"To build on {root} as it is: {with_flag('--keep')}"
             )
         if changes:
             log.info("--keep: building on it, although %s", text)

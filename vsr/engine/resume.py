@@ -118,9 +118,9 @@ def _load(model: RestorationModel, state: Mapping[str, Any], path: str, weights:
             raise
         report = str(error).removeprefix(f"{path}: ").partition(" Set network_g (options)")[0]
         raise ValueError(
-            f"{path}: network_g: expected the network that the run was trained with, got another one: {report} Undo "
-            "the change of network_g, start over with --fresh, or start a run of another name from the weights: "
-            f"path.pretrain_network_g={weights} path.strict_load_g=false."
+            f"{path}: network_g: expected the network that the run was trained with, got another one: {report} "
+            "Continue it by the options.yml of its folder, start over with --fresh, or start a run of another name "
+            f"from the weights: path.pretrain_network_g={weights} path.strict_load_g=false."
         ) from error
 
 

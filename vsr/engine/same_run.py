@@ -9,6 +9,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from vsr.config import Options
 from vsr.config.dump import to_data
 from vsr.data.inventory import compare_inventories
 from vsr.engine import checkpoint
@@ -27,8 +28,9 @@ from vsr.runs.budget import write_budget
 from vsr.runs.conflicts import BUDGET_KEYS, conflicts, described, is_of_length, lines_of
 from vsr.runs.differences import STARTING_WEIGHTS, Difference, differences
 from vsr.runs.folder import has_started
+from vsr.runs.own_code import can_run, store_code, way_to_own_code
 from vsr.runs.record import TRAINING, Edit, Record, read_record
-from vsr.runs.source import changed_lines, read_copy, write_copy
+from vsr.runs.source import changed_lines, read_copy
 from vsr.runs.status import status_of
 from vsr.runs.validations import read_state, write_state
 from vsr.runs.weights.noise_output import output_like, output_of
@@ -94,12 +96,14 @@ def _continue(now: Record, state: State, plan: RunPlan, folder: RunFolder, launc
     if has_steps:
         folder.record = _continued(before, asked, state, plan, changes)
         folder.resumed = (step, before)
-        folder.after_new_steps = functools.partial(_replace_copy, folder.root, folder.files, step)
+        folder.after_new_steps = functools.partial(_replace_copy, folder.root, plan.stated, folder.files, step)
     else:
         folder.record = now
         folder.resumed = (step, before.keeping(asked, changes) if changes else before)
         if not launch.keep:
             warn_of_no_training(before, plan.stated)
+        if not (changes or before.kept) and before.measuring != now.measuring and can_run(folder.root):
+            _replace_copy(folder.root, plan.stated, folder.files, step)  # it trains alike, and has the new metrics
     expire_validations(before, now, folder.root)
     if has_steps:  # otherwise after the validation, which each start repeats until then
         take_measuring(folder)
@@ -130,7 +134,8 @@ def refusal_of(changes: Sequence[Difference], before: Record, folder: RunFolder,
         f"{folder.root}: expected the experiment that this {kind} run was trained as, but {described(changes)}."
         f"{lines_of(changes, folder.root, folder.files)}\n"
         "Give the new experiment another name (--set name=NAME), or start over with --fresh, which archives this run."
-        f"{how_to_keep(changes, before.options)}\nTo {goes_on}: {with_flag('--keep')}"
+        f"{how_to_keep(changes, before.options)}{way_to_own_code(folder.root, changes)}\n"
+        f"To {goes_on}: {with_flag('--keep')}"
     )
 
 
@@ -174,13 +179,13 @@ def _has_other_rates(before: Any, plan: RunPlan) -> bool:
     return any(was(step) != is_(step) for step in range(plan.start, 0, -1))
 
 
-def _replace_copy(root: Path, files: Files, step: int) -> None:
+def _replace_copy(root: Path, options: Options, files: Files, step: int) -> None:
     """Replace the copy of the source, which was that of the steps up to ``step``."""
     copy = root / names.SOURCE
     earlier = root / f"{names.EARLIER_SOURCE}{step}"
     if changed_lines(read_copy(copy), files) and not earlier.exists():
         shutil.move(copy, earlier)
-    write_copy(copy, files)
+    store_code(root, options, files)
 
 
 def expire_validations(before: Record, now: Record, root: Path) -> None:
@@ -212,7 +217,7 @@ def write_start(plan: RunPlan, folder: RunFolder) -> None:
         write_budget(folder.root, plan.budget)
         folder.write_record()
         if plan.start == 0:
-            write_copy(folder.root / names.SOURCE, folder.files)
+            store_code(folder.root, plan.stated, folder.files)
         for marker in (names.PREEMPTED, names.DIVERGED):
             (folder.root / marker).unlink(missing_ok=True)
 

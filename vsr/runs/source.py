@@ -16,9 +16,19 @@ from vsr import registry
 from vsr.config import Options
 from vsr.config.dump import to_data
 from vsr.config.findings import found
-from vsr.utils.logins import without_logins
 from vsr.utils.plain_trees import tree_leaves
-from vsr.utils.source_files import NOT_LOADED, Files, Source, file_of, files_of, is_users, module_of, source_of
+from vsr.utils.snapshot import without_passwords
+from vsr.utils.source_files import (
+    NOT_LOADED,
+    Files,
+    Source,
+    file_of,
+    files_of,
+    hold_imports,
+    is_users,
+    name_of_file,
+    source_of,
+)
 
 log = logging.getLogger(__name__)
 
@@ -31,7 +41,10 @@ _READ_BY_OTHERS = stat.S_IRGRP | stat.S_IROTH
 
 def files_of_run(options: Options) -> Files:
     """Return the files that the options lead to: ``imports``, those of the named classes, and their imports."""
-    return files_of(_named_entries(options), [*options.imports, *_modules_of_fork(options.basicsr)])
+    entries = _named_entries(options)
+    modules = [*options.imports, *_modules_of_fork(options.basicsr)]
+    hold_imports([*modules, *(entry.__module__ for entry in entries)])
+    return files_of(entries, modules)
 
 
 def check_loaded_code(files: Files) -> None:
@@ -87,6 +100,11 @@ def measuring_source(options: Options, keys: list[str], files: Files) -> Source:
     return _source([options.val.metrics, [options.datasets[key] for key in keys]], files)
 
 
+def source_of_classes(part: Any) -> Source:
+    """Return the definitions of the classes that a part of the options names, from their own files alone."""
+    return _source(part, files_of(_named_entries(part)))
+
+
 def _source(part: Any, files: Files) -> Source:
     return source_of(_named_entries(part), files, _words(part))
 
@@ -135,13 +153,13 @@ def write_copy(folder: Path, files: Files) -> None:
         room -= len(text)
         (folder / name).parent.mkdir(parents=True, exist_ok=True)
         (folder / name).touch(_mode_of_copy(name))
-        (folder / name).write_text(_without_logins(text), encoding="utf-8")
+        (folder / name).write_text(without_passwords(text), encoding="utf-8")
 
 
 def _mode_of_copy(name: str) -> int:
     """Return the permissions of a copy: others can read it only if everybody can read the original."""
-    path = file_of(module_of(name).removesuffix(".__init__"))
-    if path is None:  # the cells of a notebook
+    path = file_of(name_of_file(name))
+    if path is None or not path.exists():  # the cells of a notebook, or a file that was deleted since
         return 0o600
     can_enter = all(folder.stat().st_mode & stat.S_IXOTH for folder in path.resolve().parents)
     return 0o644 if can_enter and path.stat().st_mode & stat.S_IROTH else 0o600
@@ -149,8 +167,8 @@ def _mode_of_copy(name: str) -> int:
 
 def _is_private(name: str) -> bool:
     """Return whether only its owner may read a file, as one with passwords."""
-    path = file_of(module_of(name).removesuffix(".__init__"))
-    return path is not None and not path.stat().st_mode & _READ_BY_OTHERS
+    path = file_of(name_of_file(name))
+    return path is not None and path.exists() and not path.stat().st_mode & _READ_BY_OTHERS
 
 
 def read_copy(folder: Path) -> Files:
@@ -159,13 +177,8 @@ def read_copy(folder: Path) -> Files:
     for path in sorted(folder.rglob("*.py")):
         with contextlib.suppress(OSError):
             text = path.read_text(encoding="utf-8", errors="replace")
-            files[path.relative_to(folder).as_posix()] = _without_logins(text)
+            files[path.relative_to(folder).as_posix()] = without_passwords(text)
     return files
-
-
-def _without_logins(source: str) -> str:
-    """Remove logins from the addresses alone: other code, such as ``mask&key==1``, may look like a query."""
-    return re.sub(r"""://[^\s'"]+""", lambda address: without_logins(address[0]), source)
 
 
 def _edits_between(before: Files, now: Files) -> Iterator[tuple[str, list[str], list[str]]]:
@@ -177,7 +190,7 @@ def _edits_between(before: Files, now: Files) -> Iterator[tuple[str, list[str], 
         if old is None or old == text:
             continue
         old_lines = old.splitlines()
-        new_lines = _without_logins(text).splitlines()
+        new_lines = without_passwords(text).splitlines()
         for kind, start, end, first, last in difflib.SequenceMatcher(a=old_lines, b=new_lines).get_opcodes():
             removed = [line for line in old_lines[start:end] if _is_code(line)]
             added = [line for line in new_lines[first:last] if _is_code(line)]

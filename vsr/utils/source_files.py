@@ -9,6 +9,7 @@ import importlib.machinery
 import importlib.util
 import inspect
 import json
+import os
 import re
 import sys
 import textwrap
@@ -19,7 +20,9 @@ from pathlib import Path
 from types import CodeType, FunctionType
 from typing import Any
 
+from vsr.utils import snapshot
 from vsr.utils.provenance import short_digest
+from vsr.utils.run_snapshot import RunSnapshot, of_entries
 
 Files = dict[str, str]  # the text of each file, by its path from where it is imported: 'my_lab/nets.py'
 Source = dict[str, str]  # the digest of each top-level definition, by 'MODULE.NAME': 'my_lab.nets.Gate'
@@ -31,6 +34,7 @@ _PACKAGE = Path(__file__).parents[1]
 _NOT_THE_USERS = frozenset({"vsr", "torch", *sys.stdlib_module_names}) - {"__main__"}
 _FOLLOWED = ("vsr.archs.", "vsr.losses.")  # their helpers lie in other files, which count, too
 _NOT_COMPUTING = ("vsr.interfaces", "vsr.archs.fast.")  # declarations, and paths that a guard compares with the code
+MOST_LEVELS = 4  # of a package in which a computed name may lead to any file
 OTHER_STATEMENTS = "other statements"  # stands for the name of those that define none
 
 _DEFINITIONS = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef)
@@ -44,8 +48,43 @@ def is_users(module: str) -> bool:
 def files_of(entries: Sequence[Any], modules: Sequence[str] = ()) -> Files:
     """Return the files of these classes, functions and modules, and the user's files that they import."""
     waiting = [*modules, *(entry.__module__ for entry in entries)]
-    files = _users_files(list(waiting)) | _files_of_vsr(waiting)
-    return dict(sorted((files | _without_files(entries, files)).items()))
+    with of_entries(entries):
+        files = _users_files(list(waiting)) | _files_of_vsr(waiting)
+        return dict(sorted((files | _without_files(entries, files)).items()))
+
+
+def hold_imports(modules: Sequence[str]) -> None:
+    """Let the active snapshot take the files that these modules may import later, within a function."""
+    if snapshot.current() is None:
+        return
+    files = _users_files(list(modules))
+    computing = {name_of_file(file) for file, text in files.items() if snapshot.COMPUTED_IMPORT.search(text)}
+    paths = {name: path for name in computing if (path := file_of(name)) and snapshot.is_users_file(name, path)}
+    for place in {Path(snapshot.top_of(name, path)) for name, path in paths.items()}:
+        if place.suffix == ".py":  # it may import any module beside it
+            _users_files([each.stem for each in place.parent.glob("*.py") if each.stem.isidentifier()])
+        else:
+            for depth in range(MOST_LEVELS):
+                snapshot.glob(place, "*/" * depth + "*.py")
+
+
+def loaded_with(files: Files) -> Files:
+    """Return the other loaded modules of the packages of these files, and those that they may import by computed names.
+
+    No option leads to them, but a package that imports all files in its folder may need them.
+    """
+    own = {name_of_file(file): text for file, text in files.items() if is_users(name_of_file(file))}
+    packages = {name.partition(".")[0] for name in own}
+    computing = [file_of(name) for name, text in own.items() if snapshot.COMPUTED_IMPORT.search(text)]
+    folders = {path.parent for path in computing if path}
+    found = {}
+    for name, module in list(sys.modules.items()):
+        file = getattr(module, "__dict__", {}).get("__file__")
+        is_near = name.partition(".")[0] in packages or (folders and Path(str(file)).parent in folders)
+        is_own_name = is_near and getattr(vars(module).get("__spec__"), "name", None) == name
+        if is_own_name and name not in own and (path := file_of(name)) and snapshot.is_users_file(name, path):
+            found[_file_name(f"{name}.__init__" if path.name == "__init__.py" else name)] = text_of(name, path)
+    return found
 
 
 def _users_files(waiting: list[str]) -> Files:
@@ -124,6 +163,11 @@ def module_of(file: str) -> str:
     return file.removesuffix(".py").replace("/", ".")
 
 
+def name_of_file(file: str) -> str:
+    """Return the name by which one of ``Files`` is imported: 'my_lab' for 'my_lab/__init__.py'."""
+    return module_of(file).removesuffix(".__init__")
+
+
 def _file_name(module: str) -> str:
     return f"{module.replace('.', '/')}.py"
 
@@ -132,14 +176,11 @@ def file_of(name: str) -> Path | None:
     """Return the source file of a module without importing it: a function may import it when it is called."""
     file = getattr(sys.modules.get(name), "__dict__", {}).get("__file__")
     if name not in sys.modules:
-        places = None
-        for part in name.split("."):
-            spec = importlib.machinery.PathFinder.find_spec(part, places)
-            if spec is None:
-                return None
-            file = spec.origin
-            places = list(spec.submodule_search_locations or ())
-    return Path(file) if isinstance(file, str) and file.endswith(".py") and Path(file).is_file() else None
+        spec = snapshot.locate(name)
+        file = spec and spec.origin
+    if not isinstance(file, str) or not file.endswith(".py"):
+        return None
+    return Path(file) if os.path.isfile(file) or snapshot.has(file) else None
 
 
 # ---------------------------------------------------------------- notebooks
@@ -235,29 +276,41 @@ _loaded: dict[str, _Loaded] = {}  # by the name of the module
 
 def text_of(name: str, path: Path) -> str:
     """Return the text of a module. It stays until Python loads other code: the user may edit it for the next run."""
-    if name not in sys.modules:
-        return _read(path)
+    text = _loaded_text(name, path) if name in sys.modules else _read(path)
+    if (active := snapshot.current()) and text is not None and NOT_LOADED not in text:
+        active.add_module(name, path, text)
+    return text or ""
+
+
+def _loaded_text(name: str, path: Path) -> str:
     members = getattr(sys.modules[name], "__dict__", {})
     spec = members.get("__spec__")
+    loader = getattr(spec, "loader", None)
+    imported = loader.text if isinstance(loader, snapshot.Loader) else None
+    if imported is not None and isinstance(getattr(loader, "snapshot", None), RunSnapshot):
+        return imported
     codes = [] if name == "__main__" else _codes_in(members, name)  # a script defines its functions while it runs
     known = _loaded.get(name)
     if known and known.spec is spec and known.codes == codes and NOT_LOADED not in known.text:
         return known.text
 
-    text = _read(path)
-    is_plain = type(getattr(spec, "loader", None)) is importlib.machinery.SourceFileLoader  # others may rewrite code
+    is_plain = type(loader) in (importlib.machinery.SourceFileLoader, snapshot.Loader)  # others may rewrite code
     own_codes = [code for code in codes if code.co_filename == str(path)]
-    if is_plain and not _defines(text, own_codes):  # as a statement, it keeps the records of the two versions apart
+    is_first = not (known and known.spec is spec)
+    text = _read(path) or ""
+    if imported is not None and is_first and (text == imported or not is_plain or _defines(imported, own_codes)):
+        text = imported
+    elif is_plain and not _defines(text, own_codes):  # as a statement, it keeps the records of the two versions apart
         digest = short_digest(json.dumps(list(map(_compiled, own_codes))).encode())
         text += f"\n{NOT_LOADED}{digest!r}\n"
     _loaded[name] = _Loaded(spec, codes, text)
     return text
 
 
-def _read(path: Path) -> str:
+def _read(path: Path) -> str | None:
     with contextlib.suppress(OSError, SyntaxError, ValueError):
-        return importlib.util.decode_source(path.read_bytes())
-    return ""
+        return snapshot.read(path)
+    return None
 
 
 def _codes_in(namespace: dict[str, Any], module: str) -> list[CodeType]:

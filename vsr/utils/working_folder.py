@@ -34,16 +34,23 @@ def import_module(module: str) -> None:
 
 def find_module(module: str) -> str | None:
     """Return the file or the folder from which ``import_module`` would import a module, without running any code."""
-    top, *parts = module.split(".")
+    from vsr.utils import snapshot
+
+    top = module.partition(".")[0]
     spec = _in_working_folder(top) or _on_path(top)
-    for part in parts:
-        spec = spec and PathFinder.find_spec(part, list(spec.submodule_search_locations or ()))
+    spec = spec and snapshot.locate(module, spec)
     if spec is None:
         return None
     return spec.origin or next(iter(spec.submodule_search_locations or ()), None)
 
 
 def _in_working_folder(top: str) -> ModuleSpec | None:
+    from vsr.utils import snapshot  # not before ``set_aside``: it imports packages
+
+    active = snapshot.current()
+    held = active.tops.get(top) if active and active.is_stored else None
+    if held and os.path.dirname(held) not in map(os.path.abspath, _set_aside):  # another file has the same name
+        return None
     spec = PathFinder.find_spec(top, _set_aside)
     is_plain_folder = spec is not None and spec.origin is None  # Python prefers any real package to it
     return None if is_plain_folder and (other := _on_path(top)) and other.origin else spec

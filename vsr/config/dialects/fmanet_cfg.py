@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 
 from vsr.config.dialects import fmanet_folders as folders
 from vsr.config.reader import Mark, Node, OptionError, parse, show
+from vsr.utils import snapshot
 from vsr.utils.files import read_text
 from vsr.utils.text import pasted_hint
 
@@ -56,12 +57,12 @@ def read_cfg(path: str | Path, changes: Sequence[Node] = (), *, for_test: bool =
     As in the official code, the data in dataset_path determine the epoch, and ``for_test`` the weights in save_dir.
     """
     file = Path(path)
-    if not file.is_file():
+    if not snapshot.is_file(file):
         raise FileNotFoundError(f"{path}: expected an option file, found nothing there. Check the path.")
     ini = configparser.ConfigParser(interpolation=None, inline_comment_prefixes=("#", ";"))
     ini.optionxform = str  # type: ignore[assignment,method-assign]  # keys are case-sensitive
     try:
-        text = read_text(file)
+        text = snapshot.read(file, read_text)
         ini.read_string(text, str(path))
     except configparser.Error as error:
         reason = " ".join(str(error).split())

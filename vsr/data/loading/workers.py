@@ -25,6 +25,7 @@ from vsr.utils import torch_private
 from vsr.utils.allocator import keep_freed_memory
 from vsr.utils.breakpoints import on_breakpoint
 from vsr.utils.progress import note_progress
+from vsr.utils.run_snapshot import ForWorker
 
 log = logging.getLogger(__name__)
 
@@ -211,6 +212,9 @@ class _Named(Dataset[Any]):
 
     def __init__(self, dataset: Any, key: str) -> None:
         self.dataset, self._key = dataset, key
+
+    def __getstate__(self) -> dict[str, Any]:
+        return {"_snapshot": ForWorker(), **vars(self)}  # first: a spawned worker imports the classes from it
 
     def __len__(self) -> int:
         return len(self.dataset)

@@ -5,7 +5,6 @@ Each process compares its copy with that of rank 0. Data are compared only betwe
 
 import contextlib
 import logging
-import os
 import socket
 from collections.abc import Mapping
 from pathlib import Path
@@ -21,6 +20,7 @@ from vsr.engine.records import record_of
 from vsr.models.restoration import RestorationModel
 from vsr.processes import dist, machines
 from vsr.processes.errors import SharedError
+from vsr.processes.restarts import torchrun_folder
 from vsr.processes.transfer import broadcast_state
 from vsr.runs.conflicts import lines_of
 from vsr.runs.differences import differences
@@ -104,14 +104,9 @@ def starts_over(name: str, *, fresh: bool) -> bool:
 
 
 def _marker(name: str) -> Path | None:
-    """Return a file for this run in the log folder of this process's torchrun, which lasts as long as that does.
-
-    TORCHELASTIC_RESTART_COUNT would not do: it does not count the restarts for a machine that joins.
-    """
-    error_file = Path(os.environ.get("TORCHELASTIC_ERROR_FILE", ""))  # LOGS/attempt_0/LOCAL_RANK/error.json
-    if not error_file.parent.parent.name.startswith("attempt_"):
-        return None
-    return error_file.parents[2] / f"vsr_fresh_{digest_of(name)}"
+    """Return a file for this run that lasts as long as this process's torchrun does."""
+    folder = torchrun_folder()
+    return folder and folder / f"vsr_fresh_{digest_of(name)}"
 
 
 def check_data(data: Mapping[str, Inventory], *, keep: bool = False) -> list[str]:

@@ -17,7 +17,7 @@ from vsr.models.support.build import build_model
 from vsr.models.support.own_code import replaces
 from vsr.models.support.own_forward import describe_unused_forward, forward_differs_on_noise, noise_for
 from vsr.processes import logs
-from vsr.runs.weights.load import add_facts, averaged_entry, load_network, options_to_restore
+from vsr.runs.weights.load import add_facts, averaged_entry, code_of_weights, load_network, options_to_restore
 from vsr.runs.weights.noise_output import attempt
 from vsr.utils.command import with_flag
 from vsr.utils.seeds import seeded
@@ -117,7 +117,14 @@ def load_to_restore(
     Raises:
         ValueError: The user's model class needs more than the frames.
     """
-    options = options or options_to_restore(path, bare=bare)
+    with code_of_weights(path, options, keep=keep):
+        options = options or options_to_restore(path, bare=bare)
+        return _restoring(path, options, device, param_key=param_key, keep=keep, bare=bare)
+
+
+def _restoring(
+    path: Path, options: Options | None, device: str | torch.device, *, param_key: str | None, keep: bool, bare: bool
+) -> nn.Module:
     if bare or options is None or not restores_in_own_way(options.model_type):
         network = load_network(path, options, device, param_key=param_key, keep=keep)
         if not bare and options is not None and defines(class_named(options.model_type), "forward"):

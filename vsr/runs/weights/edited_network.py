@@ -1,6 +1,7 @@
 """Refuse the weights of a run to a network that no longer computes what it did in that run."""
 
 import logging
+import shlex
 from dataclasses import replace
 from pathlib import Path
 
@@ -10,6 +11,7 @@ from vsr.config.dump import to_data
 from vsr.runs.conflicts import described, edits_before_test, lines_of
 from vsr.runs.differences import Difference, differences
 from vsr.runs.folder import is_of_run, root_of
+from vsr.runs.own_code import can_run, is_in_use
 from vsr.runs.record import Record, read_record
 from vsr.runs.source import files_of_run, restoring_source
 from vsr.runs.weights.noise_output import output_like
@@ -44,10 +46,16 @@ def check_network(weights: Path, options: Options, *, keep: bool) -> list[Differ
     lines = lines_of([*edits, *(changes or ())], root, files)
 
     if changes and not keep:
-        copy = f"the run has a copy of your files in {root / names.SOURCE}"
-        advice = f"Undo the edit; {copy}" if lines else "Give it the class, and the values of variables, that it had"
+        if not lines:
+            advice = "Give it the class, and the values of variables, that it had."
+        elif can_run(root) and not is_in_use(root):
+            run = shlex.quote(str(root))
+            advice = f"To use the run's own code, name the run in place of your options: --weights {run}, or -opt {run}"
+            advice += f"/{names.OPTIONS}"
+        else:
+            advice = f"Its files are in {root / names.SOURCE}."
         raise EditedNetworkError(
-            f"{weights}: expected the network that they were trained in, but {described(changes)}.{lines}\n{advice}."
+            f"{weights}: expected the network that they were trained in, but {described(changes)}.{lines}\n{advice}"
         )
     if changes:
         log.info("--keep: %s: these are not the run's results, as %s%s", weights, described(changes), lines)

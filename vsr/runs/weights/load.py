@@ -19,6 +19,7 @@ from vsr.media.array_settings import ArraySettings
 from vsr.processes import logs
 from vsr.registry import NETWORKS
 from vsr.runs.folder import is_of_run, read_options
+from vsr.runs.own_code import code_of_run
 from vsr.runs.weights.edited_network import check_network
 from vsr.runs.weights.find import Named, find_checkpoint, path_to_hand_out
 from vsr.runs.weights.of_run import warn_of_starting_weights
@@ -82,7 +83,8 @@ def load_network(
         bgr: Whether the network was trained on BGR images, like NAFSSR in NAFNet's code; it is then converted to RGB.
             None: RGB for files of vsr; else path.bgr_g of ``options``; else BGR for the files that NAFNet and
             FMA-Net publish or write, and RGB with a warning for other files of these networks.
-        keep: Load the weights of a run although its network was edited, and computes something else now.
+        keep: Load the weights of a run into today's class, even if that computes something else. Otherwise an edited
+            or missing class is taken from the run's own code, and your imports stay as they are.
 
     Raises:
         FileNotFoundError: The checkpoint does not exist.
@@ -90,14 +92,22 @@ def load_network(
             Or a run folder holds a fine-tuning that ended far below its start.
     """
     path = path_to_hand_out(path)
-    options = _found_options(path, options)
-    option, weights = _with_option(path, options, param_key, bgr)
-    network = build_network(option)
-    fill(network, weights, source=str(path), fold_rgb=True)
-    if isinstance(options, Options) and restores_in_own_way(options.model_type):
-        log.info("%s: only its network is loaded, and not the model class %s", path, options.model_type)
-    add_facts(network, path, option, options, keep=keep)
-    return network.to(device).eval()
+    with code_of_weights(path, options, keep=keep):
+        options = _found_options(path, options)
+        option, weights = _with_option(path, options, param_key, bgr)
+        network = build_network(option)
+        fill(network, weights, source=str(path), fold_rgb=True)
+        if isinstance(options, Options) and restores_in_own_way(options.model_type):
+            log.info("%s: only its network is loaded, and not the model class %s", path, options.model_type)
+        add_facts(network, path, option, options, keep=keep)
+        return network.to(device).eval()
+
+
+def code_of_weights(
+    path: Path, options: object = None, *, keep: bool | None = None
+) -> contextlib.AbstractContextManager[None]:
+    """Take the code of a checkpoint's run in this block, unless the caller's own options name today's classes."""
+    return code_of_run(path if options is None else options, keep=keep, restores=options is None)
 
 
 def add_facts(
@@ -136,8 +146,9 @@ def add_facts(
 
 def find_option(path: str | Path) -> dict[str, Any]:
     """Return the option ``{"type": ..., **arguments}`` with which ``load_network`` builds a checkpoint's network."""
-    option, weights = _with_option(Path(path))
-    fitting_option(option, weights, str(path))
+    with code_of_weights(Path(path)):
+        option, weights = _with_option(Path(path))
+        fitting_option(option, weights, str(path))
     return option
 
 
@@ -293,6 +304,19 @@ def convert(
     sources = [path, *fmanet_weights.parts_beside(path), *([options] if isinstance(options, str | Path) else [])]
     if target.exists() and any(os.path.exists(source) and same_file(target, source) for source in sources):
         raise FileExistsError(f"{target}: expected a new file, got one that is converted. Choose another name.")
+    with code_of_weights(path, options):
+        weights, trained = _converted(path, options, param_key, bgr)
+    if overwrite or not os.path.lexists(target):
+        write_file(target, weights, trained.entries())
+    elif not holds(target, weights, trained.entries()):
+        raise FileExistsError(
+            f"{target}: expected a new file, got one with other content. Choose another name, or add --overwrite."
+        )
+
+
+def _converted(
+    path: Path, options: Options | Mapping[str, Any] | str | Path | None, param_key: str | None, bgr: bool | None
+) -> tuple[Mapping[str, Tensor], TrainedWith]:
     if isinstance(options, str | Path):
         options = load_options(options)
     stated = options.path.bgr_g if isinstance(options, Options) else None
@@ -305,12 +329,7 @@ def convert(
         with contextlib.suppress(ValueError):  # without the user's class, the tensors may still show a network
             options = trained.restorer.network_option(path)
     weights = fitting_option(_network_option(options, weights, str(path)), weights, str(path))
-    if overwrite or not os.path.lexists(target):
-        write_file(target, weights, trained.entries())
-    elif not holds(target, weights, trained.entries()):
-        raise FileExistsError(
-            f"{target}: expected a new file, got one with other content. Choose another name, or add --overwrite."
-        )
+    return weights, trained
 
 
 def read_weights(

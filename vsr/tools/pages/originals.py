@@ -16,6 +16,7 @@ from vsr.data.files.scenes import splitting_scenes
 from vsr.data.grey import GreyDataset
 from vsr.data.sets.base import ArraySet
 from vsr.processes import logs
+from vsr.runs.own_code import code_of_run
 from vsr.tools.comparing.runs import Run
 from vsr.utils.levels import three_bands
 from vsr.utils.names import OPTIONS
@@ -43,8 +44,9 @@ def originals(
         if not run.options:
             continue
         try:
-            options = _options(run)
-            dataset = _dataset(options, name)
+            with code_of_run(run.root):
+                options = _options(run)
+                dataset = _dataset(options, name)
             if dataset is None:
                 continue
             found: dict[str, dict[str, Kept]] = {}

@@ -14,18 +14,18 @@ from vsr.engine.stages import check_stage, starting_weights
 from vsr.processes import logs
 from vsr.runs.conflicts import lines_of
 from vsr.runs.differences import Difference
+from vsr.runs.own_code import way_to_own_code
 from vsr.runs.record import Record, write_record
 from vsr.tools.sweep.starts import check_start
 from vsr.tools.sweep.sweep_run import SweepRun, numbered, trained_record
-from vsr.utils import names
 from vsr.utils.command import with_flag
 from vsr.utils.text import and_more
 
 log = logging.getLogger(__name__)
 
 WAYS_OUT = (
-    "Undo the change, or run the sweep with --fresh, which archives these runs and trains them again. "
-    "--set name=NAME trains into other folders."
+    "Give the new experiment another name (--set name=NAME), or run the sweep with --fresh, which archives these runs "
+    "and trains them again."
 )
 
 
@@ -103,7 +103,7 @@ def _refusal(stale: Sequence[tuple[SweepRun, Sequence[Difference]]]) -> str:
     lines = "".join(f"\n  {and_more(roots, 3)}:\n    {cause}" for cause, roots in by_cause.items())
     return (
         f"expected the runs that this sweep asks for, got {len(stale)} that were trained in another way:{lines}\n"
-        f"{WAYS_OUT} Each run has a copy of your files in {names.SOURCE}/.\n"
+        f"{WAYS_OUT}{next(filter(None, (way_to_own_code(run.root, changes) for run, changes in stale)), '')}\n"
         f"To count them all the same, which tables then say: {with_flag('--keep')}"
     )
 

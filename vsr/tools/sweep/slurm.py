@@ -7,8 +7,11 @@ import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
+from vsr.processes.restarts import HANDED_OVER, hand_over
 from vsr.tools.sweep.sweep_run import SweepRun, numbered
 from vsr.utils.logins import without_logins
+
+SUBMITTED = ".submitted"  # beside the runs: the user's files as they were at each submission
 
 
 def submit(
@@ -40,7 +43,8 @@ def submit(
     # Others can read the script of a job, but not its environment.
     secrets = {flag: f"VSR_FLAG_{number}" for number, flag in enumerate(flags) if flag != without_logins(flag)}
     words = [f'"${secrets[word]}"' if word in secrets else shlex.quote(word) for word in (str(path), *flags)]
-    each = f'{vsr} sweep {" ".join(words)} --only "$SLURM_ARRAY_TASK_ID"'
+    files = shlex.quote(hand_over(runs[0].root.parent / SUBMITTED))  # all nodes see the folder of the runs
+    each = f'{HANDED_OVER}={files} {vsr} sweep {" ".join(words)} --only "$SLURM_ARRAY_TASK_ID"'
     variables = {name: flag for flag, name in secrets.items()}
     jobs: list[str] = []
     after: list[str] = []

@@ -1,6 +1,8 @@
 """Sweeps: read the runs that a file asks for, check the folders that hold them, and train the rest."""
 
+import contextlib
 import logging
+import os
 import re
 import shlex
 import sys
@@ -12,15 +14,22 @@ from pathlib import Path
 import torch
 
 from vsr.config import OptionError, Options, load_options
+from vsr.config.base import last_with, read_chain
 from vsr.config.dump import override
 from vsr.config.effects import differences
+from vsr.config.packaged import option_file
+from vsr.config.reader import read_file
+from vsr.config.schema import PathOptions
 from vsr.engine.present import Present
 from vsr.engine.records import record_of
 from vsr.processes import logs
+from vsr.processes.restarts import handing_over
 from vsr.runs.conflicts import conflicts
 from vsr.runs.differences import Difference
-from vsr.runs.folder import has_started
+from vsr.runs.folder import has_started, read_options
+from vsr.runs.own_code import can_run, code_of_run
 from vsr.runs.record import read_record
+from vsr.runs.source import read_copy
 from vsr.tools.comparing.notes import Note
 from vsr.tools.sweep.checking import WAYS_OUT
 from vsr.tools.sweep.earlier_stages import with_earlier_stages
@@ -116,6 +125,28 @@ def counted_runs(path: Path) -> tuple[list[SweepRun], list[Note]]:
     flags = stored_flags(path)
     if flags.arguments():
         log.info("%s: as it was last started, with %s", path, shlex.join(flags.arguments()))
+    try:
+        return _counted_runs(path, flags)
+    except OptionError:  # today's code may be gone, or lack an argument
+        for root in _runs_with_code(path):
+            with contextlib.suppress(OptionError), code_of_run(root):
+                return _counted_runs(path, flags)
+        raise
+
+
+def _runs_with_code(path: Path) -> list[Path]:
+    """Return runs that may be of a sweep, one for each copy of code that would run, and the newest first."""
+    layers = read_chain(option_file(str(read_file(path).get("opt"))), kind="train")
+    folders = [layer.at("path", "experiments_root") for layer in layers]
+    folder = Path(next(filter(None, reversed(folders)), PathOptions().experiments_root)).expanduser()
+    imports = last_with("imports", layers).get("imports") or []
+    files = sorted(folder.glob(f"*/{names.MEMBERSHIP}"), key=os.path.getmtime)
+    roots = [file.parent for file in files if can_run(file.parent)]
+    roots = [root for root in roots if set(imports) <= set(read_options(root).get("imports") or ())]
+    return list({str(read_copy(root / names.SOURCE)): root for root in roots}.values())[::-1]
+
+
+def _counted_runs(path: Path, flags: Flags) -> tuple[list[SweepRun], list[Note]]:
     counted, notes = split_counted(read_sweep(path, flags, with_code=False))
     by_remark: dict[Note, list[str]] = {}
     for run in counted:
@@ -281,7 +312,7 @@ def train_all(runs: Sequence[SweepRun]) -> list[SweepRun]:
     """Train each run in a separate process, side by side if several GPUs are free; return those that did not finish.
 
     A run follows its earlier stages, and its test follows it. Finished runs are skipped, and an interrupted run
-    continues: the same command resumes the sweep.
+    continues: the same command resumes the sweep. All take the user's files from the active snapshot.
 
     Raises:
         KeyboardInterrupt: A signal has stopped the sweep, after the active runs have saved their states.
@@ -289,6 +320,13 @@ def train_all(runs: Sequence[SweepRun]) -> list[SweepRun]:
     schedule = _Schedule(runs)
     if schedule.jobs:
         log.info("each run logs to %s in its folder; `vsr watch` shows the curves", names.TRAIN_LOG)
+    with handing_over():
+        _run_jobs(schedule)
+    unfinished = set(schedule.unfinished_roots())
+    return [run for run in runs if run.root in unfinished]
+
+
+def _run_jobs(schedule: _Schedule) -> None:
     if gpus := gpu_names():
         commands = {label: job.command for label, job in schedule.jobs.items()}
         with closing(run_on_gpus(commands, gpus, schedule.is_ready)) as as_they_end:
@@ -300,8 +338,6 @@ def train_all(runs: Sequence[SweepRun]) -> list[SweepRun]:
             job = waiting.pop(label)
             log.info("%s", label)
             schedule.end(label, _execute(job))
-    unfinished = set(schedule.unfinished_roots())
-    return [run for run in runs if run.root in unfinished]
 
 
 def _execute(job: Job) -> Ended:

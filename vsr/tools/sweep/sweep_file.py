@@ -16,7 +16,8 @@ from vsr.config.reader import plain, read_file
 from vsr.config.rules import MAX_NAME
 from vsr.runs.origin import digest_of
 from vsr.tools.sweep.membership import Membership
-from vsr.utils.files import decode_text
+from vsr.utils import snapshot
+from vsr.utils.files import read_text
 from vsr.utils.logins import without_logins
 from vsr.utils.text import and_more
 
@@ -68,7 +69,7 @@ def read_sweep_file(path: Path, common: Sequence[str] = ()) -> SweepFile:
         OptionError: The file is invalid.
         FileNotFoundError: The file does not exist.
     """
-    given: dict[str, Any] = plain(read_file(path))
+    given: dict[str, Any] = plain(read_file(path, once=True))
     if unknown := [key for key in given if key not in KEYS]:
         raise OptionError([f"{path}: expected {', '.join(KEYS)}, got {', '.join(unknown)}."])
     for key in ("all_stages", "test"):
@@ -171,7 +172,7 @@ def _as_text(path: Path) -> Any:
             return {key.value: text_of(value) for key, value in node.value}
         return [text_of(entry) for entry in node.value] if isinstance(node, yaml.SequenceNode) else node.value
 
-    return text_of(yaml.compose(decode_text(path.read_bytes(), path), Loader=yaml.SafeLoader))
+    return text_of(yaml.compose(snapshot.read(path, read_text), Loader=yaml.SafeLoader))
 
 
 def _seeds(seeds: Any, variants: Sequence[Overrides], path: Path) -> list[int]:

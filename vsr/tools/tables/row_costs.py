@@ -2,6 +2,7 @@
 
 import logging
 from collections.abc import Mapping, Sequence
+from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from typing import Any
 
@@ -16,6 +17,7 @@ from vsr.reports.costs import count_cost
 from vsr.reports.measured import Cost
 from vsr.runs.checkpoints import checkpoint_entries
 from vsr.runs.folder import has_started, newest_weights, root_of
+from vsr.runs.own_code import code_of_run
 from vsr.tools.comparing.runs import Run
 from vsr.utils.memory import on_meta
 from vsr.utils.names import MODELS, OPTIONS
@@ -38,6 +40,12 @@ class RowCost:
     cost: Cost | None = None
     option: Mapping[str, Any] | None = None
     remark: str = ""
+
+
+def code_of_row(run: Run) -> AbstractContextManager[None]:
+    """Take the code with which a row was measured in this block, if its training has kept that."""
+    named = run.weights if run.is_test else run.root
+    return code_of_run(None if run.is_of_edited_network else named, measuring=run.record.measuring)
 
 
 def row_cost(run: Run, size: Sequence[int] | None) -> RowCost:

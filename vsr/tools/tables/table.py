@@ -206,20 +206,21 @@ class _Costs:
         return costs
 
     def _measured(self, run: Run, size: Sequence[int] | None) -> tuple[Cost | None, dict[str, float]]:
-        """Return the cost of the network as it is built now, and the column of its time if that is asked for."""
-        from vsr.tools.tables.row_costs import row_cost, seconds_per_frame
+        """Return the cost of the network, and the column of its time if that is asked for."""
+        from vsr.tools.tables.row_costs import code_of_row, row_cost, seconds_per_frame
         from vsr.utils.devices import device_name
 
-        found = row_cost(run, size)
-        if found.remark:
-            self.remarks.append(found.remark)
-        if self.device is None or found.cost is None or found.option is None:
-            return found.cost, {}
-        try:
-            seconds = seconds_per_frame(found.option, found.cost.size, self.device)
-        except (ValueError, RuntimeError) as error:  # such as too little memory
-            log.warning("%s: could not measure the time: %s", run.root, error)
-            return found.cost, {}
+        with code_of_row(run):
+            found = row_cost(run, size)
+            if found.remark:
+                self.remarks.append(found.remark)
+            if self.device is None or found.cost is None or found.option is None:
+                return found.cost, {}
+            try:
+                seconds = seconds_per_frame(found.option, found.cost.size, self.device)
+            except (ValueError, RuntimeError) as error:  # such as too little memory
+                log.warning("%s: could not measure the time: %s", run.root, error)
+                return found.cost, {}
         self.timed_on = device_name(self.device)
         return found.cost, {SPEED: 1000 * seconds}
 
