@@ -68,10 +68,9 @@ def write(folder, files):
         (folder / name).write_text(text)
 
 
-def python(folder, *words, modules=()):
+def python(folder, *words):
     """Run Python in a folder, with vsr, but without the modules and the cache of any other folder."""
-    path = os.pathsep.join([str(Path(vsr.__file__).parents[1]), *modules])
-    own = {"PYTHONPATH": path, "VSR_CACHE": str(folder / "cache"), "VSR_OPS": "off"}
+    own = {"PYTHONPATH": str(Path(vsr.__file__).parents[1]), "VSR_CACHE": str(folder / "cache"), "VSR_OPS": "off"}
     command = [sys.executable, *words]
     return subprocess.run(command, cwd=folder, env=os.environ | own, capture_output=True, text=True, timeout=300)
 
@@ -103,8 +102,8 @@ def test_vsr_and_the_published_folder_restore_a_video_with_the_code_that_was_tra
     assert not (receiver / "out.mp4").exists()
 
     shutil.copy(tmp_path / "in.mp4", receiver)
-    [(modules, command)] = re.findall(r"PYTHONPATH=(\S+) (vsr restore .*)", (receiver / "net/README.md").read_text())
-    done = python(receiver, "-m", *shlex.split(command.replace(".png", ".mp4")), modules=[modules])
+    [command] = re.findall(r"(?m)^vsr restore .*", (receiver / "net/README.md").read_text())
+    done = python(receiver, "-m", *shlex.split(command.replace(".png", ".mp4")))
     assert done.returncode == 0, done.stderr
     assert np.array_equal(frames_of(receiver / "out.mp4"), frames_of(tmp_path / "expected.mp4"))
 

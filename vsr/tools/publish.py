@@ -232,7 +232,6 @@ def _usage(
     needs = f"`--weights` names this folder; `{EXAMPLE}` does the same from Python."
     if code:
         command += "".join(f" --import {shlex.quote(module)}" for module in modules)
-        command = f"PYTHONPATH={shlex.quote(f'{folder}/{SOURCE}')} {command}"
         files = ", ".join(markdown_code(f"{SOURCE}/{name}") for name in code.files)
         needs += f" `--import` and `{EXAMPLE}` run the code in {files}, so read it first."
         if code.packages:

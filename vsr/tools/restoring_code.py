@@ -15,6 +15,7 @@ from pathlib import Path
 from vsr.config.dump import is_within
 from vsr.runs.source import read_copy
 from vsr.utils import names
+from vsr.utils.snapshot import is_users_file
 from vsr.utils.source_files import (
     NO_FILE,
     NOT_LOADED,
@@ -23,6 +24,7 @@ from vsr.utils.source_files import (
     file_of,
     imports_in,
     module_of,
+    name_of_file,
     source_of,
     statements_of,
 )
@@ -100,7 +102,7 @@ def _is_of_project(module: str) -> bool:
     """Return whether a module is neither vsr's, nor of an installed package, which the receiver installs, too."""
     top = module.partition(".")[0]
     path = file_of(top)
-    return top != "vsr" and not (path and any(part.endswith("-packages") for part in path.parts))
+    return top != "vsr" and (path is None or is_users_file(top, path))
 
 
 def _check_classes(root: Path, stored: Files, restorer: Restorer) -> None:
@@ -126,7 +128,7 @@ def _registering(name: str, module: str, stored: Files) -> list[str]:
     if "register" in stored.get(_file_for(module, stored) or "", ""):
         return [module]
     files = [file for file, text in stored.items() if "register" in text and name in _words_in(text)]
-    return [module_of(file).removesuffix(".__init__") for file in files]
+    return list(map(name_of_file, files))
 
 
 def _file_for(module: str, stored: Files) -> str | None:
