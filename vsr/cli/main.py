@@ -37,7 +37,9 @@ DONE, ERROR, USAGE, START_AGAIN, STOPPED = 0, 1, 2, 75, 130  # exit statuses; do
 WATCHED = ("train", "test")  # the commands that have dist.timeout
 HOLDING_FILES = ("train", "test", "sweep")  # the commands that read each of the user's files once
 # The commands that read the options beside weights, besides those that have -opt.
-WITH_WEIGHTS = ("compare", "watch", "table", "publish", "weights info", "weights convert", "recipes new")
+WITH_WEIGHTS = (
+    "compare", "watch", "table", "publish", "weights info", "weights convert", "weights average", "recipes new",
+)  # fmt: skip
 COMMANDS = {  # and groups of commands, in the order of ``--help``
     "train": "train a network with an option file, or continue its run",
     "test": "test a network on every test set of an option file",
@@ -48,11 +50,12 @@ COMMANDS = {  # and groups of commands, in the order of ``--help``
     "sweep": "train an option file with several overrides, and compare the runs",
     "table": "print results as a table for LaTeX, Markdown or a spreadsheet",
     "publish": "write a folder to share: weights, options, model card",
-    "weights": "list, download, inspect and convert checkpoints",
+    "weights": "list, download, inspect, convert and average checkpoints",
     "weights list": "print the published weights",
     "weights get": "download published weights",
     "weights info": "print what a checkpoint file contains",
     "weights convert": "convert a checkpoint of another framework for vsr and BasicSR",
+    "weights average": "average checkpoints, or interpolate between two networks",
     "recipes": "list, copy, write and convert option files (recipes)",
     "recipes new": "write an option file for your own videos, frames or photos",
     "recipes list": "print the names of the recipes that come with vsr",

@@ -218,11 +218,13 @@ def _option_file(path: Path) -> Path | None:
     return next((file for file in files if file.is_file()), None)
 
 
-def _takes_average(path: Path, options: Options | Mapping[str, Any] | None) -> bool:
+def takes_average(path: Path, options: Options | Mapping[str, Any] | None = None) -> bool:
     """Return whether params_ema comes before params: unless the results of the run are those of its raw weights."""
     if options is None:
         with contextlib.suppress(ValueError):  # a conversion does not need the run's code
             options = options_to_restore(path, bare=True)
+        if options is None and (restorer := restorer_of(path)):
+            return bool(restorer.settings.get("val") != {"weights": "raw"})
     return not isinstance(options, Options) or measures_average(options)
 
 
@@ -252,7 +254,7 @@ def _with_option(
 ) -> tuple[dict[str, Any], Mapping[str, Tensor]]:
     """Return the option of a checkpoint's network, see ``load_network``, and its weights."""
     options = _found_options(path, options)
-    averaged = _takes_average(path, options)
+    averaged = takes_average(path, options)
     stated = options.path.bgr_g if isinstance(options, Options) else None
     weights: Mapping[str, Tensor] = read_weights(path, param_key, averaged=averaged, bgr=bgr, foreign_bgr=stated)
     if options is None:
@@ -320,7 +322,7 @@ def _converted(
     if isinstance(options, str | Path):
         options = load_options(options)
     stated = options.path.bgr_g if isinstance(options, Options) else None
-    stored = read_weights(path, param_key, averaged=_takes_average(path, options), bgr=bgr, foreign_bgr=stated)
+    stored = read_weights(path, param_key, averaged=takes_average(path, options), bgr=bgr, foreign_bgr=stated)
     weights = in_own_names(stored, str(path))
     trained = _settings(path, options)
     if isinstance(options, Mapping):
