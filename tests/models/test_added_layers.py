@@ -8,15 +8,15 @@ from runs_in_parts import interrupted
 from vsr.config import load_options
 from vsr.engine.train import Outcome, train
 from vsr.models.image import ImageModel
-from vsr.weights.model_class import defines
+from vsr.weights.model_class import replaces
 
 IMPORTS = "imports=[tiny_networks, layer_lab]"
 
 
 def test_only_a_class_of_the_user_counts_as_having_its_own_constructor():
     own = type("Own", (ImageModel,), {"__init__": lambda self: None, "__module__": "lab"})
-    assert defines(own, "__init__")
-    assert not defines(ImageModel, "__init__")
+    assert replaces(own, "__init__")
+    assert not replaces(ImageModel, "__init__")
 
 
 def test_a_layer_added_to_the_network_is_trained_averaged_and_resumed(tiny, tmp_path, monkeypatch):

@@ -14,7 +14,7 @@ from vsr.engine.evaluation.sets import LoadedSet, check_first_samples, validatio
 from vsr.engine.guards.memory import try_largest
 from vsr.engine.machines.checks import check_data
 from vsr.engine.planning.plan import Launch, RunPlan
-from vsr.engine.planning.reference_batch import fits_batch, has_own_step
+from vsr.engine.planning.reference_batch import fits_batch
 from vsr.engine.run_folder import RunFolder
 from vsr.engine.steps import StepBatches
 from vsr.inference.complexity import complexity
@@ -25,6 +25,7 @@ from vsr.processes import dist
 from vsr.utils.memory import empty_cache
 from vsr.utils.precision import set_tf32
 from vsr.utils.seeds import keeping_random_state
+from vsr.weights.model_class import steps_itself
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -108,7 +109,7 @@ def plan_memory(
     if not fits_batch(options):
         try_largest(data.remaining, build)
         return None
-    if has_own_step(options):
+    if steps_itself(options):
         raise ValueError(
             f"train.fit_batch: expected false for {options.model_type}, whose optimize_parameters takes one batch per "
             "step, got true. Remove it, and set datasets.train.batch_size_per_gpu."

@@ -22,11 +22,12 @@ from vsr.engine.starting import open_run, start_run
 from vsr.engine.validating.callback import Callback, CallbackFunction
 from vsr.engine.validating.validation import Validation
 from vsr.engine.watch import Watch
-from vsr.models.support.own_code import as_scalars, replaces
+from vsr.models.support.own_code import as_scalars
 from vsr.models.support.showing import logging_to
 from vsr.reports.tracking.log import TrainLog
 from vsr.reports.tracking.signs_of_life import breaking_silence
 from vsr.utils.names import BAD_SAMPLES
+from vsr.weights.model_class import replaces
 
 __all__ = ["Outcome", "train"]
 

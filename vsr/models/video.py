@@ -16,12 +16,12 @@ from vsr.interfaces.network_spec import FLOW
 from vsr.models.restoration import Batch, RestorationModel
 from vsr.models.support.extra_inputs import of_clip, per_frame
 from vsr.models.support.inference_parts import OnDemand
-from vsr.models.support.own_code import replaces
 from vsr.models.support.pieces import Carry, Piece, check_carries, split_clips
 from vsr.models.support.video_checks import check_fits_network, check_is_video
 from vsr.registry import MODELS
 from vsr.utils.frame_indices import generate_frame_indices
 from vsr.weights.input_kind import state_temporal_by_sample
+from vsr.weights.model_class import replaces
 
 PADDING = "reflection_circle"  # as in the windows of test sets
 TRIED_FRAMES = 4  # of a whole clip, to find out what a user's network takes

@@ -31,10 +31,16 @@ def base_of_vsr(model_type: str) -> str | None:
     return getattr(class_of_vsr(class_named(model_type)), "__name__", None)
 
 
-def defines(kind: type, *methods: str) -> bool:
-    """Return whether a model class has one of these methods from a class that is not vsr's."""
+def replaces(model: object, *methods: str) -> bool:
+    """Return whether a model, or a model class, has one of these methods from a class that is not vsr's."""
+    kind = model if inspect.isclass(model) else type(model)
     own_classes = [base for base in kind.__mro__ if base is not object and not is_of_vsr(base)]
     return any(method in vars(base) for base in own_classes for method in methods)
+
+
+def steps_itself(options: Options) -> bool:
+    """Return whether the model class was written for BasicSR and steps its optimisers itself: it cannot accumulate."""
+    return getattr(class_named(options.model_type), "steps_itself", False)
 
 
 def is_ported(kind: Any) -> bool:
@@ -47,7 +53,7 @@ def restores_in_own_way(model_type: str) -> bool:
     kind: Any = class_named(model_type)
     if is_ported(kind):
         return bool(kind.validates_itself or kind.defines(*_RESTORING_IN_BASICSR))
-    return defines(kind, *_RESTORING)
+    return replaces(kind, *_RESTORING)
 
 
 def measures_average(options: Options) -> bool:

@@ -28,7 +28,7 @@ from vsr.utils.logins import is_path
 from vsr.utils.plain_trees import tree_leaves
 from vsr.utils.source_files import files_of
 from vsr.weights.files import ENTRY, read_entries
-from vsr.weights.model_class import base_of_vsr, class_named, defines, restores_in_own_way
+from vsr.weights.model_class import base_of_vsr, class_named, replaces, restores_in_own_way
 
 log = logging.getLogger(__name__)
 
@@ -105,7 +105,7 @@ class Restorer:
         is_of_fork = bool(data.get("basicsr"))
         # A forward of its own is refused if it gives other pictures: in the training, or else when it restores.
         is_settled = set(data.get("datasets") or ()) != {"train"} or "unused_forward" in (data.get("accept") or ())
-        needs_check = not is_settled and defines(class_named(model_type), "forward")
+        needs_check = not is_settled and replaces(class_named(model_type), "forward")
         needs_class = not is_of_fork and (restores_in_own_way(model_type) or needs_check)
         network = without_starting_weights(data["network_g"])
         extra = data.get("extra") if needs_class else None

@@ -12,11 +12,11 @@ from vsr.config import Options
 from vsr.config.findings import found
 from vsr.engine.planning.scaling import curve_factor
 from vsr.models.restoration import RestorationModel
-from vsr.models.support.own_code import replaces
 from vsr.registry import NETWORKS
 from vsr.utils.source_files import Files
 from vsr.utils.text import and_more
 from vsr.weights.build import build_network
+from vsr.weights.model_class import replaces
 
 log = logging.getLogger(__name__)
 

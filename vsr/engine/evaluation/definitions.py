@@ -14,12 +14,12 @@ from vsr.engine.evaluation.sets import LoadedSet
 from vsr.interfaces import Metric, OwnMetric, spec_of, viewed
 from vsr.models.restoration import RestorationModel
 from vsr.models.support.measures import higher_is_better
-from vsr.models.support.own_code import replaces
 from vsr.registry import DATASETS, METRICS, parameters_of
 from vsr.reports.results import REFERENCES
 from vsr.runs.counted_arguments import COUNTED
 from vsr.runs.origin import Origin, digest_of, listed
 from vsr.utils.text import amount
+from vsr.weights.model_class import replaces
 
 log = logging.getLogger(__name__)
 

@@ -31,12 +31,12 @@ from vsr.media.tiff_marks import TiffMarks, marks_of_picture
 from vsr.metrics.rounding import Rounding, rounding_of
 from vsr.models.restoration import RestorationModel
 from vsr.models.support.inference_parts import Batch, SetRules, on_set
-from vsr.models.support.own_code import replaces
 from vsr.processes import dist
 from vsr.reports.saved_frames import reading_of_results, source_for_result
 from vsr.utils.frame_indices import spread
 from vsr.utils.records import Record
 from vsr.utils.seeds import seeded
+from vsr.weights.model_class import replaces
 
 
 class LoadedSet:

@@ -11,7 +11,6 @@ from typing import Any
 import torch
 from torch import Tensor
 
-from vsr.engine.planning.reference_batch import has_own_step
 from vsr.engine.run_folder import RunFolder
 from vsr.engine.states import newest_valid, note_roll_backs, set_aside
 from vsr.models.restoration import Batch, RestorationModel
@@ -22,6 +21,7 @@ from vsr.processes import dist
 from vsr.utils.files import atomic_write
 from vsr.utils.names import BAD_STEPS, DIVERGED, bad_step_name, description_of, state_name
 from vsr.utils.precision import half_precision
+from vsr.weights.model_class import steps_itself
 
 log = logging.getLogger(__name__)
 
@@ -310,7 +310,7 @@ def _judge_offsets(model: RestorationModel, states: Path, step: int) -> int:
 
 
 def _remedies(model: RestorationModel, layer: str) -> str:
-    if has_own_step(model.options):  # such a class may build its own groups of parameters, and then refuses lr_mul
+    if steps_itself(model.options):  # such a class may build its own groups of parameters, and then refuses lr_mul
         return "lower the rate (train.optim_g.lr), warm up (train.warmup_iter)"
     part = "dcn" if "dcn" in layer else layer
     return (

@@ -9,13 +9,14 @@ import torch
 from torch import Tensor
 
 from vsr.config import Options
-from vsr.engine.planning.reference_batch import fits_batch, has_own_step
+from vsr.engine.planning.reference_batch import fits_batch
 from vsr.engine.planning.size_schedule import Phase
 from vsr.interfaces import spec_of
 from vsr.models.restoration import Batch, RestorationModel
 from vsr.processes import dist, logs
 from vsr.utils.memory import empty_cache, out_of_memory, usage
 from vsr.utils.precision import half_precision
+from vsr.weights.model_class import steps_itself
 
 log = logging.getLogger(__name__)
 
@@ -95,7 +96,7 @@ def _sizes(model: RestorationModel, batches: list[Batch]) -> str:
 def _advice(model: RestorationModel) -> str:
     """Return the options that this model class and this data set have, and that reduce the memory."""
     options = model.options.training
-    own_step = has_own_step(model.options)
+    own_step = steps_itself(model.options)
     ways = []
     if not own_step:
         ways += _smaller_batches(model.options)

@@ -22,12 +22,12 @@ from vsr.engine.steps import PhaseSample
 from vsr.interfaces import outputs_of
 from vsr.models.restoration import Batch, RestorationModel
 from vsr.models.support.criteria import terms_of_pair
-from vsr.models.support.own_code import replaces
 from vsr.processes import dist, logs
 from vsr.utils import torch_private
 from vsr.utils.breakpoints import skipping_breakpoints
 from vsr.utils.memory import empty_cache, out_of_memory
 from vsr.utils.seeds import keeping_random_state, seed_torch
+from vsr.weights.model_class import replaces
 
 TOLERANCE = 0.005  # of the value of a term; a GPU may round otherwise for another batch size
 STANDARD_ERRORS = 4  # the further tolerance for a term that draws random numbers

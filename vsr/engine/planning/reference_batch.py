@@ -8,7 +8,7 @@ from vsr.config import Options
 from vsr.config.findings import found
 from vsr.config.steps import scale_count
 from vsr.processes import dist
-from vsr.registry import MODELS
+from vsr.weights.model_class import steps_itself
 
 log = logging.getLogger(__name__)
 
@@ -35,19 +35,13 @@ def fits_batch(options: Options) -> bool:
     if train.reference_batch is None or (has_the_total and is_divided_alike):
         return False
     takes_larger = stated_batch(options) > train.reference_batch and "other_batch" in options.accept
-    return not (takes_larger or train.scale_iterations or has_own_step(options))
+    return not (takes_larger or train.scale_iterations or steps_itself(options))
 
 
 def recipe_batch(options: Options) -> int:
     """Return the batch of one process whose gradient a run takes, apart from a schedule."""
     stated = options.datasets["train"].batch_size_per_gpu
     return (options.training.reference_batch_per_gpu or stated) if fits_batch(options) else stated
-
-
-def has_own_step(options: Options) -> bool:
-    """Return whether the model class was written for BasicSR and steps its optimisers itself: it cannot accumulate."""
-    defines = getattr(MODELS.get(options.model_type), "defines", None)
-    return defines is not None and bool(defines("optimize_parameters"))
 
 
 def batch_factor(options: Options) -> float:
@@ -128,7 +122,7 @@ def report_batch(options: Options) -> None:
 def _advice(options: Options, reference: int, samples: int) -> str:
     """Return the options that give the recipe's samples per step on these processes."""
     ways = []
-    if not has_own_step(options):
+    if not steps_itself(options):
         ways.append("train.fit_batch: true")
     by_hand = _batch_by_hand(options, reference)
     if by_hand:
@@ -150,7 +144,7 @@ def _batch_by_hand(options: Options, reference: int) -> str | None:
     if rest:
         return None
     largest = section.batch_size_per_gpu
-    if has_own_step(options):  # it cannot accumulate, so its batch may have to grow
+    if steps_itself(options):  # it cannot accumulate, so its batch may have to grow
         largest = per_process
     batch = max(size for size in range(1, largest + 1) if per_process % size == 0)
 

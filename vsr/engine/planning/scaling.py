@@ -12,8 +12,9 @@ from functools import partial
 from vsr.config import Options, TrainOptions
 from vsr.config.steps import STRETCH, scale_count, scale_steps, unscaled_keys
 from vsr.engine.planning.early_finish import end_with_decay
-from vsr.engine.planning.reference_batch import batch_factor, has_own_step
+from vsr.engine.planning.reference_batch import batch_factor
 from vsr.runs.budget import Budget
+from vsr.weights.model_class import steps_itself
 
 log = logging.getLogger(__name__)
 
@@ -93,7 +94,7 @@ def describe_scaling(stated: Options, options: Options, budget: Budget) -> None:
     total = stated.training.total_iter
     if budget.steps == total:
         return
-    if has_own_step(stated):
+    if steps_itself(stated):
         log.info("%s gets the steps of this run as current_iter: numbers in its code do not follow", stated.model_type)
     unscaled = unscaled_keys(stated)
     if unscaled:

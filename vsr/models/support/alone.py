@@ -11,7 +11,7 @@ from vsr.interfaces.network_io import flows_among
 from vsr.models.restoration import RestorationModel
 from vsr.models.support.extra_inputs import is_image
 from vsr.models.support.inference_parts import Batch, OnDemand, Restorer
-from vsr.models.support.own_code import replaces
+from vsr.weights.model_class import replaces
 
 # A clip network gets this many copies of each frame, as in a clip of Vimeo-90K. As many copies as the clip has frames
 # would take a time that grows with the square of its length.

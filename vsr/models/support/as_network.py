@@ -14,7 +14,6 @@ from vsr.inference.tiles import select_output
 from vsr.interfaces import example_extras, spec_of
 from vsr.models.restoration import Batch, RestorationModel
 from vsr.models.support.build import build_model
-from vsr.models.support.own_code import replaces
 from vsr.models.support.own_forward import describe_unused_forward, forward_differs_on_noise, noise_for
 from vsr.processes import logs
 from vsr.runs.weights.load import add_facts, averaged_entry, code_of_weights, load_network, options_to_restore
@@ -27,8 +26,8 @@ from vsr.weights.model_class import (
     base_of_vsr,
     class_named,
     class_of_vsr,
-    defines,
     is_ported,
+    replaces,
     restores_in_own_way,
 )
 
@@ -127,7 +126,7 @@ def _restoring(
 ) -> nn.Module:
     if bare or options is None or not restores_in_own_way(options.model_type):
         network = load_network(path, options, device, param_key=param_key, keep=keep)
-        if not bare and options is not None and defines(class_named(options.model_type), "forward"):
+        if not bare and options is not None and replaces(class_named(options.model_type), "forward"):
             _check_forward(path, _loaded_model(path, options, device, param_key))
         return network
     model = _loaded_model(path, options, device, param_key)

@@ -12,7 +12,7 @@ from vsr.ops.compiling import WITHOUT_GRAPHS
 from vsr.ops.graph_rules import unknown_module
 from vsr.ops.replaceable import written_class
 from vsr.utils.precision import half_precision
-from vsr.weights.model_class import class_named
+from vsr.weights.model_class import steps_itself
 
 AUTO = "auto"
 
@@ -21,9 +21,8 @@ def with_chosen_precision(options: Options, device: torch.device) -> Options:
     """Return the options with bfloat16 or float32 for 'auto'; never float16, in which trained networks may overflow."""
     if options.train is None or options.train.precision != AUTO:
         return options
-    steps_itself = getattr(class_named(options.model_type), "steps_itself", False)  # with its own autocast, if any
     has_bfloat16 = device.type == "cuda" and half_precision(device) == "bfloat16"
-    precision = "bfloat16" if has_bfloat16 and not steps_itself else "float32"
+    precision = "bfloat16" if has_bfloat16 and not steps_itself(options) else "float32"  # it has its own autocast
     return replace(options, train=replace(options.train, precision=precision))  # type: ignore[arg-type]
 
 

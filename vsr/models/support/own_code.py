@@ -11,12 +11,7 @@ from torch.optim import Optimizer
 from vsr.config import TrainOptions
 from vsr.config.findings import found
 from vsr.utils.text import and_more
-from vsr.weights.model_class import defines
-
-
-def replaces(model: object, *methods: str) -> bool:
-    """Return whether a class of the user's defines one of these methods of ``model``."""
-    return defines(type(model), *methods)
+from vsr.weights.model_class import replaces
 
 
 def check_own_step(model: object, options: TrainOptions) -> None:

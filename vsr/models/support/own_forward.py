@@ -10,13 +10,12 @@ from torch import Tensor, nn
 from vsr.config.findings import found
 from vsr.inference.complexity import input_shapes
 from vsr.interfaces import example_extras, outputs_of, spec_of
-from vsr.models.support.own_code import replaces
 from vsr.ops.twins import with_weights
 from vsr.processes import dist
 from vsr.utils.memory import out_of_memory
 from vsr.utils.seeds import keeping_random_state, seeded
 from vsr.utils.source_files import is_users
-from vsr.weights.model_class import class_of_vsr
+from vsr.weights.model_class import class_of_vsr, replaces
 
 log = logging.getLogger(__name__)
 
