@@ -50,6 +50,12 @@ def users_traceback(error: BaseException) -> str:
     return "".join(["error in your code:\n", *lines]).rstrip()
 
 
+def users_line(error: BaseException) -> str:
+    """Return the user's line nearest to an error, as ' at FILE:LINE', for a refusal that quotes it; '' if none."""
+    call = next(filter(_is_in_users_code, reversed(_calls(error))), None)
+    return f" at {call.tb_frame.f_code.co_filename}:{call.tb_lineno}" if call else ""
+
+
 def progress_of(error: BaseException) -> list[int]:
     """Return how far the user's code came before an error. Of two trials of a function, the later one is larger."""
     return [call.tb_lasti for call in _calls(error) if _is_in_users_code(call)]

@@ -16,6 +16,7 @@ from vsr.models.restoration import Batch, RestorationModel
 from vsr.models.support.build import build_model
 from vsr.models.support.own_forward import describe_unused_forward, forward_differs_on_noise, noise_for
 from vsr.processes import logs
+from vsr.processes.errors import users_line
 from vsr.runs.weights.load import add_facts, averaged_entry, code_of_weights, load_network, options_to_restore
 from vsr.runs.weights.noise_output import attempt
 from vsr.utils.command import with_flag
@@ -199,7 +200,7 @@ def _failure(network: ModelAsNetwork) -> str:
             return "keeps a state from one call to the next"
         return _failure_of_ported(network, first) if isinstance(network, PortedAsNetwork) else ""
     except Exception as error:  # whatever the user's code raises, such as KeyError for GT
-        return f"fails on them ({type(error).__name__}: {error})"
+        return f"fails on them ({type(error).__name__}: {error}){users_line(error)}"
 
 
 def _failure_of_ported(network: PortedAsNetwork, restored: Tensor) -> str:
