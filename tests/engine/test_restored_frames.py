@@ -73,7 +73,7 @@ def test_names_may_have_a_suffix_and_a_missing_or_smaller_picture_is_named(tmp_p
     assert main(["table", "results/own", "results/rival"]) == 0
     table = capsys.readouterr().out
     assert "| rival | - | - |" in table
-    assert "rival: frames of another program" in table
+    assert "For rival, another program restored the frames" in table
     assert "ensemble" not in table
 
     write_image(rival / "a_x2_Rival.png", np.zeros((16, 24, 3), np.uint8))

@@ -46,4 +46,4 @@ def test_a_table_names_the_runs_that_were_trained_in_half_precision(tiny, tmp_pa
         train(load_options(tiny, [f"train.precision={precision}", f"name={name}", "train.total_iter=1"]))
     capsys.readouterr()
     assert main(["table", *(str(tmp_path / "experiments" / name) for name in ("full", "half"))]) == 0
-    assert "For half, training used bfloat16" in capsys.readouterr().out
+    assert "For half, training used mixed precision (bfloat16)" in capsys.readouterr().out

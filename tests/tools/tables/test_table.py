@@ -18,7 +18,7 @@ from vsr.engine import test as engine_test
 from vsr.engine.train import train
 from vsr.tools.comparing.runs import read_runs
 from vsr.tools.tables.caption import Caption
-from vsr.tools.tables.columns import MACS, PARAMETERS, SPEED
+from vsr.tools.tables.columns import HOURS, MACS, PARAMETERS, SPEED
 from vsr.tools.tables.table import make_table
 
 
@@ -168,10 +168,10 @@ def test_costs_stay_those_of_the_measured_weights_when_the_code_changes(
     monkeypatch.setattr(WindowNet, "__init__", with_another_layer)
     assert make_table(read_runs([folder])).rows[-1].costs == before
     other_size = make_table(read_runs([folder]), size=(8, 8))
-    assert other_size.rows[-1].costs == {PARAMETERS: before[PARAMETERS]}
+    assert other_size.rows[-1].costs == {PARAMETERS: before[PARAMETERS], HOURS: before[HOURS]}
     assert "the code of its network has changed" in other_size.doubts[-1]
 
     about = json.loads((folder / "measured.json").read_text(encoding="utf-8"))
     del about["cost"]  # as earlier versions wrote it
     (folder / "measured.json").write_text(json.dumps(about), encoding="utf-8")
-    assert make_table(read_runs([folder])).rows[-1].costs == {}
+    assert make_table(read_runs([folder])).rows[-1].costs == {HOURS: before[HOURS]}

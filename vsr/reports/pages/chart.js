@@ -1,4 +1,4 @@
-// Draws the charts of a page. chart.py describes their data.
+// Draws the charts of a page. rendering.py describes their data.
 
 const HEIGHT = 210, LEFT = 66, RIGHT = 10, TOP = 10, BOTTOM = 24;  // pixels: a chart, and its margins
 const CLIP_NAMES = 16;  // pixels above the lines

@@ -1,4 +1,4 @@
-// Pictures that can be zoomed and moved, alone or under a slider. slider.py describes the elements.
+// Pictures that can be zoomed and moved, alone or under a slider. rendering.py describes the elements.
 
 const GRIP = 28;  // pixels around the slider's edge in which a drag moves the edge, and not a zoomed picture
 const KEY_STEPS = {ArrowLeft: -2, ArrowDown: -2, ArrowRight: 2, ArrowUp: 2};  // per cent of the width

@@ -116,7 +116,7 @@ def conditions(runs: Sequence[Run]) -> Iterator[Note]:
 
 def _conditions(run: Run) -> Iterator[str]:
     if run.restored_by:
-        if "(shifted in" in run.restored_by:
+        if is_shifted(run):
             yield "the frames appear shifted in time against the ground truth"
         return
     if run.trained.step and run.trained.cut_by:
@@ -127,6 +127,11 @@ def _conditions(run: Run) -> Iterator[str]:
     inference = part.origin.inference if part and part.origin else ""
     if methods := [words for option, words in _INFERENCE.items() if option in inference]:
         yield f"inference used {joined(methods)}"
+
+
+def is_shifted(run: Run) -> bool:
+    """Return whether a test has found the frames of another program to be shifted in time."""
+    return "(shifted in" in run.restored_by
 
 
 def origins(runs: Sequence[Run]) -> Iterator[Note]:

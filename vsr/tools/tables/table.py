@@ -23,7 +23,7 @@ from vsr.tools.tables.ablation import (
     variants_of,
     with_columns,
 )
-from vsr.tools.tables.caption import Caption, conditions, means, measured, origins, sentences, statistics
+from vsr.tools.tables.caption import Caption, conditions, is_shifted, means, measured, origins, sentences, statistics
 from vsr.tools.tables.columns import HOURS, MACS, PARAMETERS, SPEED, Choice, Column, Columns, choose_columns, clips_of
 from vsr.tools.tables.table_text import Row, Table, ablation_table
 from vsr.utils.text import and_more
@@ -148,6 +148,7 @@ def _of_runs(runs: Sequence[Run], *, methods: bool) -> _Compared:
         untested = [f"{root} (step {step})" for root, step in steps.items()]
         log.info("no test found; the table shows the newest validation of %s", and_more(untested, 3))
     doubts = [Note(f"{run.name}: no results") for run in shown if not run.measured]
+    doubts += map(Note, sources([run for run in shown if is_shifted(run)]))
     return _Compared(runs=shown, rows={run.name: [run] for run in shown}, details=sources(shown), doubts=doubts)
 
 

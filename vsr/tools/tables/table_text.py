@@ -22,7 +22,7 @@ SEEDS = "Seeds"
 QUOTED = "(quoted)"
 QUOTED_IN_PAPER = "\N{DAGGER}"
 NONE = "-"
-MARKDOWN_MARKS = ("{}", "**{}**", "<ins>{}</ins>")  # by rank; GitHub drops <u>
+UNDERLINED = "<ins>{}</ins>"  # in Markdown; GitHub drops <u>
 STATISTICS = ("spread", "difference", "low", "high", "verdict")  # further columns of each metric in CSV
 
 
@@ -273,24 +273,25 @@ def _above(mean: str, difference: Cell) -> str:
 def _markdown(table: Table) -> str:
     """Return the table for its author, who reads the limits of the comparison in vsr's own terms."""
     caption, notes = replace(_caption(table, shown_columns(table), ""), limits=()).fitted()
-    return in_markdown(table, [". ".join(caption)], [*notes, *table.doubts])
+    return in_markdown(table, [". ".join(caption)], [*notes, *table.doubts], underline=True)
 
 
-def in_markdown(table: Table, *paragraphs: Sequence[str]) -> str:
+def in_markdown(table: Table, *paragraphs: Sequence[str], underline: bool = False) -> str:
     """Return the table, and below it these paragraphs; each has lines without their full stops."""
     columns = shown_columns(table)
+    marks = ("{}", "**{}**", UNDERLINED if underline else "{}")  # by rank
     rows = [["method", *(markdown(column.full_title) for column in columns)]]
     for number, row in enumerate(table.rows):
-        rows.append([markdown(row.label), *(_marked(column.cells[number]) for column in columns)])
+        rows.append([markdown(row.label), *(_marked(column.cells[number], marks) for column in columns)])
     lines = markdown_table(_as_chosen(table, rows), numbers=True)
     for paragraph in filter(None, paragraphs):
         lines += ["", *(f"{markdown(text)}.  " for text in paragraph)]
     return "\n".join(lines)
 
 
-def _marked(cell: Cell) -> str:
+def _marked(cell: Cell, marks: Sequence[str]) -> str:
     numbers = zip(cell.text.split("/"), cell.ranks, strict=True)
-    return "/".join(MARKDOWN_MARKS[rank].format(number) for number, rank in numbers)
+    return "/".join(marks[rank].format(number) for number, rank in numbers)
 
 
 def _as_chosen(table: Table, rows: Sequence[Sequence[Any]]) -> Sequence[Sequence[Any]]:
