@@ -21,6 +21,7 @@ from torch import Tensor, nn
 from torch.optim.optimizer import register_optimizer_step_pre_hook
 
 from vsr.config import Component, DatasetOptions, Options, StageOptions, load_options
+from vsr.config.sections.datasets import validation_keys
 from vsr.config.sections.val import BestOptions, MetricOptions
 from vsr.data.sample import to_device
 from vsr.engine.building import BuiltRun
@@ -158,7 +159,7 @@ def _lasting(options: Options, steps: int, *, log_every: int, save_every: int) -
     return replace(
         options,
         train=replace(options.training, fraction=None if fraction == 1 else fraction, hours=None),
-        val=replace(options.val, val_freq=in_recipe(save_every)),
+        val=replace(options.val, val_freq=in_recipe(save_every) if validation_keys(options.datasets) else None),
         logger=replace(options.logger, print_freq=in_recipe(log_every), save_checkpoint_freq=in_recipe(save_every)),
     )
 
@@ -469,10 +470,11 @@ class OverfitWatch(Watch):
         is_last = step == self.run.plan.last_step
         if step == self._period or step % self._interval == 0 or is_last:
             self._measure(step, is_last=is_last)
-        if dist.is_main() and (step % self.run.plan.options.logger.print_freq == 0 or is_last):
-            self.progress.guarded(names.OVERFIT_CURVES, self._draw_curves)
-        if is_last:
-            self._conclude()
+
+    def close(self) -> None:
+        """Show the result, also of a run that was stopped."""
+        if self._losses and dist.is_main():
+            self.progress.guarded(names.OVERFIT_CURVES, self._conclude)
 
     def _measure(self, step: int, *, is_last: bool) -> None:
         model = self.model
@@ -576,6 +578,7 @@ class OverfitWatch(Watch):
         return "bicubic" if self.model.options.scale > 1 else "input"
 
     def _conclude(self) -> None:
+        self._draw_curves()
         lines = [f"{OVERFIT}: from the first round through the batches to the last"]
         for name, curve in (self._loss_curves() | self._values).items():
             first, last = curve[min(curve)], curve[max(curve)]

@@ -13,6 +13,7 @@ import contextlib
 import logging
 import os
 import time
+import warnings
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from functools import partial
@@ -172,8 +173,10 @@ class ProfileWatch(Watch):
             self._peak = memory()
         if step == self._split[-1]:
             os.environ.setdefault("KINETO_LOG_LEVEL", "99")  # otherwise the profiler prints lines of its own
-            self._profiler = profile(record_shapes=True, profile_memory=True, acc_events=True)
-            self._profiler.start()
+            self._profiler = profile(record_shapes=True, profile_memory=True)
+            with warnings.catch_warnings():
+                warnings.filterwarnings("ignore", ".*Profiler clears events")  # of several cycles; this is one
+                self._profiler.start()
         self._step = step + 1
         self._since = time.perf_counter()
         if step == self._traced[-1]:

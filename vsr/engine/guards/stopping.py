@@ -15,7 +15,7 @@ from vsr.processes import dist, machines
 from vsr.processes.failures import MachineLeftError
 from vsr.processes.orphans import by_torchrun
 from vsr.utils.files import atomic_write
-from vsr.utils.names import PREEMPTED
+from vsr.utils.names import PREEMPTED, TRIAL
 
 log = logging.getLogger(__name__)
 
@@ -112,7 +112,8 @@ class StopRequest:
         name = "a signal to another process"
         if self._noted:
             name = signal.Signals(self._noted).name
-        log.info("stopped by %s after step %d; the state is saved, the same command continues", name, step)
+        sequel = "starts again" if (folder / TRIAL).exists() else "continues"
+        log.info("stopped by %s after step %d; the state is saved, the same command %s", name, step, sequel)
         if dist.is_main():
             try:
                 with atomic_write(folder / PREEMPTED, "w") as file:
