@@ -230,3 +230,17 @@ def test_the_trials_run_the_step_and_the_validation_of_a_fork(fork, tmp_path, mo
     assert "no gradient in 4 steps: spare.*" in debugged
     assert "psnr: " in overfitted
     assert "\nbackward " in profiled
+
+
+@pytest.mark.slow
+def test_a_trial_from_the_folder_of_a_run_takes_the_code_of_today(tiny, tmp_path, monkeypatch):
+    module = tmp_path / "lab" / "tried_lab.py"
+    module.parent.mkdir()
+    module.write_text("print('FIRST VERSION')\n")
+    monkeypatch.setenv("PYTHONPATH", str(module.parent))
+    settings = ["imports=[tiny_networks, tried_lab]", "train.total_iter=1", "datasets.val=null"]
+    status, output = run("train.py", "-opt", str(tiny), "--set", *settings)
+    assert status == 0, output
+    module.write_text("print('EDITED VERSION')\n")
+    status, output = run("train.py", "-opt", str(tmp_path / "experiments/tiny/options.yml"), "--debug")
+    assert (status, re.findall(r"(?m)^(\w+) VERSION", output)) == (0, ["EDITED"]), output

@@ -22,10 +22,11 @@ def try_all(options, runs):
 
 
 @pytest.mark.parametrize(("recipe", "precision"), RECIPES)
-@pytest.mark.long_except("NAFNet*")
+@pytest.mark.long
 def test_the_trials_of_a_recipe(recipe, precision, place):  # noqa: F811
     file = f"options/train/{recipe}.yml"
-    options = load_options(file, [*reduced(load_options(file)), f"train.precision={precision}", "train.total_iter=2"])
+    short = ["train.total_iter=2", "train.reference_batch=null", "train.reference_batch_per_gpu=null"]
+    options = load_options(file, [*reduced(load_options(file)), f"train.precision={precision}", *short])
     save_pretrained(options)
     try_all(options, place / "experiments")
 

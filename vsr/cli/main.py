@@ -164,7 +164,8 @@ def _users_code(name: str, given: argparse.Namespace, words: Sequence[str]) -> I
         stack.enter_context(own_code.importing(vars(given).get("trusted_modules", ()), words))
         opt = vars(given).get("opt")
         keep = vars(given).get("keep")
-        if not is_of_sweep:
+        is_trial = name == "train" and (given.debug or given.overfit or given.profile)  # they try today's code
+        if not is_of_sweep and not is_trial:
             stack.enter_context(own_code.code_of_run(opt, keep=keep))
         if name == "test" and given.weights:
             stack.enter_context(own_code.code_for_test(opt, given.overrides, given.weights, keep=given.keep))
