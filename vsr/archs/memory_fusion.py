@@ -141,7 +141,7 @@ def _unit(x: Tensor, dim: int) -> Tensor:
 
 @MEMORIES.register
 class pixsim(Memory):  # noqa: N801
-    """One weight for each frame: ``read_similarity``."""
+    """Attention over whole frames: each frame gets one weight. See ``read_similarity``."""
 
     def __init__(
         self,
@@ -175,7 +175,9 @@ class pixsim(Memory):  # noqa: N801
 
 @MEMORIES.register
 class pixwise(Memory):  # noqa: N801
-    """Weights for each pixel, of the crop x crop positions around it in each frame: ``read_neighbourhood``.
+    """Local attention: each pixel attends to the crop x crop positions around it, in all frames.
+
+    ``read_neighbourhood`` computes it.
 
     Args:
         crop: Side of the square; odd, or 0 for the pixel itself.
@@ -212,7 +214,7 @@ class pixwise(Memory):  # noqa: N801
 
 @MEMORIES.register
 class pixsentence(Memory):  # noqa: N801
-    """Weights for each pixel, of all positions in all frames: ``read_everywhere``.
+    """Global attention: each pixel attends to all positions in all frames. See ``read_everywhere``.
 
     Args:
         crop: Must be 0: the search is not limited to a neighbourhood.

@@ -19,7 +19,7 @@ EQUAL = 1e-12  # added to squared distances: equal patches have no logarithm
 
 @MEMORIES.register
 class pixpatch(nn.Module):  # noqa: N801
-    """Weights for each pixel, of the crop x crop positions around it in each other frame, by the distance of patches.
+    """Local attention by patch distance: each pixel attends to crop x crop positions around it in each other frame.
 
     A weight is proportional to the mean squared distance of two patches of keys, to the power of minus a learned
     sharpness. So only ratios of distances count, and not how large the features are. As the other memories, it has no
