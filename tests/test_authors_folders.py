@@ -11,10 +11,9 @@ from kit import history, write_frames
 
 import vsr
 from vsr.config import load_options
-from vsr.config.published_match import match_recipe
 from vsr.data.build import build_dataset
 from vsr.engine.train import train
-from vsr.reports.published import with_part
+from vsr.reports.published import match_recipe, with_part
 from vsr.runs.folder import newest_weights
 from vsr.tools.prepare.charades_humaneva import prepare_charades
 from vsr.tools.prepare.reds_files import REDS4, clips_below

@@ -22,7 +22,7 @@ from vsr.engine.train import train
 from vsr.jobs.output_folder import short_hash
 from vsr.utils.files import sha256
 from vsr.utils.own_files import append_line
-from vsr.weights import named
+from vsr.weights import zoo
 from vsr.weights.published import TABLE
 
 FOR_COMPRESSED = ["builtin_x4", "builtin_x2", "builtin_live_x4", "builtin_live_x2"]
@@ -91,8 +91,8 @@ def connect(tmp_path, monkeypatch):
             raise RuntimeError("no connection")
         return tmp_path / "w.pth"
 
-    monkeypatch.setattr(named, "fetch", fetch)
-    monkeypatch.setattr(named, "cache_root", lambda: tmp_path / "cache")
+    monkeypatch.setattr(zoo, "fetch", fetch)
+    monkeypatch.setattr(zoo, "cache_root", lambda: tmp_path / "cache")
     return lambda on: online.append(True) if on else online.clear()
 
 

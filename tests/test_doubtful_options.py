@@ -15,7 +15,7 @@ from vsr.config.reader import read_file
 from vsr.data import degrade
 from vsr.inference.identity import identity_of
 from vsr.jobs.extra_inputs import levels_of
-from vsr.weights.loaded_from import remember_checkpoint
+from vsr.runs.weights.load import remember_checkpoint
 
 PLAIN = "{type: Noise, gaussian_noise_prob: 1, gray_noise_prob: 0, noise_range: [15, 15]}"
 

@@ -13,7 +13,7 @@ from kit import build_on_meta
 
 import vsr
 from vsr.config import OptionError, Options
-from vsr.config.dialects.convert import convert
+from vsr.config.convert import convert
 
 
 def load(folder: Path, file: Any, *overrides: str) -> Options:

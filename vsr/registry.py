@@ -505,4 +505,6 @@ MODELS = Registry(
     },
 )
 # No option names it: config finds the code for forks of BasicSR here, which lies in a higher layer.
-FORK_LOADERS = Registry("fork loader", {"load_named_fork": "vsr.compat.forks", "check_own_loop": "vsr.compat.left_out"})
+FORK_LOADERS = Registry(
+    "fork loader", {"load_named_fork": "vsr.compat.forks", "check_own_loop": "vsr.compat.train_script"}
+)

@@ -6,7 +6,7 @@ import pytest
 
 from vsr.cli.main import main
 from vsr.config import load_options, packaged
-from vsr.config.dialects.convert import convert
+from vsr.config.convert import convert
 from vsr.config.packaged import option_file, recipe_names
 
 

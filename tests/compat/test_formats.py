@@ -22,12 +22,12 @@ from vsr.registry import LOSSES, NETWORKS
 from vsr.reports.measured import read_measured
 from vsr.runs.budget import read_budget
 from vsr.runs.folder import read_options
+from vsr.runs.membership import Membership, read_membership
 from vsr.runs.record import Record, read_record, write_record
 from vsr.runs.status import status_of
 from vsr.runs.validations import read_state
 from vsr.runs.weights.noise_output import output_like
 from vsr.tools.sweep.flags import stored_flags
-from vsr.tools.sweep.membership import Membership, read_membership
 from vsr.tools.sweep.sweep import jobs_of, read_sweep
 from vsr.utils.files import UnknownFormatError
 from vsr.weights.trained_with import TrainedWith

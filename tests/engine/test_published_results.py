@@ -8,10 +8,16 @@ from kit import write_frames
 
 from vsr.config import dump_options, load_options
 from vsr.config.published import PublishedResult, PublishedSet, published
-from vsr.config.published_match import match_recipe
 from vsr.engine.test import test as run_test
 from vsr.reports.measured import Cost
-from vsr.reports.published import format_published, notes_on_bicubic, with_bicubic, with_data, with_shifted_lq
+from vsr.reports.published import (
+    format_published,
+    match_recipe,
+    notes_on_bicubic,
+    with_bicubic,
+    with_data,
+    with_shifted_lq,
+)
 from vsr.reports.results import Results
 from vsr.runs.weights.load import build_network
 from vsr.tools import recipes

@@ -13,7 +13,7 @@ from vsr.jobs import inputs
 from vsr.jobs.photos import files as photo_files
 from vsr.jobs.videos import segments
 from vsr.utils import nvidia
-from vsr.weights import named
+from vsr.weights import zoo
 
 
 @pytest.fixture(autouse=True)
@@ -71,8 +71,8 @@ def offline(monkeypatch, tmp_path):
     def fetch(*_, **__):
         raise RuntimeError("no connection")
 
-    monkeypatch.setattr(named, "fetch", fetch)
-    monkeypatch.setattr(named, "cache_root", lambda: tmp_path / "cache")
+    monkeypatch.setattr(zoo, "fetch", fetch)
+    monkeypatch.setattr(zoo, "cache_root", lambda: tmp_path / "cache")
     network = vsr.build_network({"type": "SRVGGNetCompact", "num_feat": 4, "num_conv": 1})
     torch.save({"params": network.state_dict()}, "w.pth")
 

@@ -18,9 +18,8 @@ from videos import card, corners, counting, numbers, write_video
 
 from vsr.media.colour import Colour, HdrLight
 from vsr.media.encoding.plan import draft_plan
-from vsr.media.encoding.writer import Plan, join, plan_output, write_segment
+from vsr.media.encoding.writer import Plan, join, kept_priority, plan_output, write_segment
 from vsr.media.source import VideoSource
-from vsr.utils.priority import kept_priority
 
 
 def enlarged(pictures, scale: int = 2) -> Iterator[np.ndarray]:

@@ -6,15 +6,15 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from torch.distributed import HashStore
 
-from vsr.processes import network_interface as interfaces
+from vsr.processes import rendezvous
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="interfaces are listed on Linux alone")
 
 
 def test_the_way_to_this_machine_is_its_loopback_interface() -> None:
-    assert interfaces.address_towards("127.0.0.1") == "127.0.0.1"
-    assert interfaces.address_towards("") == ""
-    assert ("lo", "127.0.0.1") in set(interfaces.addresses_here())
+    assert rendezvous.address_towards("127.0.0.1") == "127.0.0.1"
+    assert rendezvous.address_towards("") == ""
+    assert ("lo", "127.0.0.1") in set(rendezvous.addresses_here())
 
 
 def chosen(monkeypatch: pytest.MonkeyPatch, ways: list[dict[str, str]], named: str = "") -> dict[int, str]:
@@ -30,11 +30,11 @@ def chosen(monkeypatch: pytest.MonkeyPatch, ways: list[dict[str, str]], named: s
     ]
     for rank in reversed(range(len(ways))):  # one environment: one after the other, rank 0 when all have written
         with monkeypatch.context() as patch:
-            patch.setenv(interfaces.VARIABLE, named)
-            patch.setattr(interfaces, "address_towards", lambda host, own=ways[rank]: own.get(host, ""))
-            patch.setattr(interfaces, "addresses_here", lambda: iter(here))
-            interfaces.choose_interface(store, rank, len(ways), "node1")
-            found[rank] = interfaces.os.environ[interfaces.VARIABLE]
+            patch.setenv(rendezvous.INTERFACE_VARIABLE, named)
+            patch.setattr(rendezvous, "address_towards", lambda host, own=ways[rank]: own.get(host, ""))
+            patch.setattr(rendezvous, "addresses_here", lambda: iter(here))
+            rendezvous.choose_interface(store, rank, len(ways), "node1")
+            found[rank] = rendezvous.os.environ[rendezvous.INTERFACE_VARIABLE]
     return found
 
 
@@ -59,9 +59,9 @@ def test_without_a_route_gloo_uses_its_default(monkeypatch: pytest.MonkeyPatch, 
 
 
 def test_all_processes_can_look_up_the_interface_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv(interfaces.VARIABLE, "")
-    monkeypatch.setattr(interfaces, "address_towards", lambda _: "127.0.0.1")
+    monkeypatch.setenv(rendezvous.INTERFACE_VARIABLE, "")
+    monkeypatch.setattr(rendezvous, "address_towards", lambda _: "127.0.0.1")
     store = HashStore()
     with ThreadPoolExecutor(4) as pool:
-        for done in [pool.submit(interfaces.choose_interface, store, rank, 4, "localhost") for rank in range(4)]:
+        for done in [pool.submit(rendezvous.choose_interface, store, rank, 4, "localhost") for rank in range(4)]:
             done.result(timeout=10)

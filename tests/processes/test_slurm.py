@@ -9,8 +9,8 @@ import pytest
 from faultkit import stub_program
 from kit import ROOT
 
-from vsr.processes import slurm
-from vsr.processes.slurm import variables
+from vsr.processes import launcher
+from vsr.processes.launcher import srun_variables
 
 TASK = {
     "SLURM_JOB_ID": "1234",
@@ -39,7 +39,7 @@ TASK = {
     ],
 )
 def test_the_tasks_meet_at_the_first_host(nodes: str, host: str) -> None:
-    assert variables({**TASK, "SLURM_NODELIST": nodes})["MASTER_ADDR"] == host
+    assert srun_variables({**TASK, "SLURM_NODELIST": nodes})["MASTER_ADDR"] == host
 
 
 HOSTILE = [
@@ -52,11 +52,11 @@ HOSTILE = [
 @pytest.mark.parametrize("nodes", HOSTILE, ids=lambda text: ascii(text[:20]))
 def test_an_invalid_node_list_is_refused(nodes: str) -> None:
     with pytest.raises(ValueError, match=r"^SLURM_NODELIST: expected "):
-        variables({**TASK, "SLURM_NODELIST": nodes})
+        srun_variables({**TASK, "SLURM_NODELIST": nodes})
 
 
 def test_a_task_of_srun_gets_the_variables_of_torchrun() -> None:
-    assert variables(TASK) == {
+    assert srun_variables(TASK) == {
         "RANK": "5",
         "WORLD_SIZE": "8",
         "LOCAL_RANK": "1",
@@ -67,29 +67,31 @@ def test_a_task_of_srun_gets_the_variables_of_torchrun() -> None:
 
 
 def test_a_job_step_on_some_nodes_connects_among_them() -> None:
-    found = variables({**TASK, "SLURM_STEP_NODELIST": "node08", "SLURM_STEP_TASKS_PER_NODE": "8", "SLURM_NODEID": "0"})
+    found = srun_variables(
+        {**TASK, "SLURM_STEP_NODELIST": "node08", "SLURM_STEP_TASKS_PER_NODE": "8", "SLURM_NODEID": "0"}
+    )
     assert (found["MASTER_ADDR"], found["LOCAL_WORLD_SIZE"]) == ("node08", "8")
 
 
 def test_the_shell_of_salloc_is_one_task() -> None:
     shell = {"SLURM_STEP_ID": "4294967290", "SLURM_PROCID": "0", "SLURM_STEP_NUM_TASKS": "1"}
-    assert variables(TASK | shell) == {}
+    assert srun_variables(TASK | shell) == {}
 
 
 def test_variables_set_by_the_user_take_precedence() -> None:
     given = {**TASK, "MASTER_ADDR": "10.1.1.1", "MASTER_PORT": "4000"}
-    assert {"MASTER_ADDR": "10.1.1.1", "MASTER_PORT": "4000"}.items() <= variables(given).items()
+    assert {"MASTER_ADDR": "10.1.1.1", "MASTER_PORT": "4000"}.items() <= srun_variables(given).items()
     del given["SLURM_NODELIST"]
-    assert variables(given)["MASTER_ADDR"] == "10.1.1.1"
-    assert variables({**TASK, "RANK": "0", "WORLD_SIZE": "2"}) == {}  # torchrun below srun
-    assert variables({}) == {}
+    assert srun_variables(given)["MASTER_ADDR"] == "10.1.1.1"
+    assert srun_variables({**TASK, "RANK": "0", "WORLD_SIZE": "2"}) == {}  # torchrun below srun
+    assert srun_variables({}) == {}
 
 
 def test_one_task_and_the_batch_script_work_alone(caplog: pytest.LogCaptureFixture) -> None:
-    assert variables({**TASK, "SLURM_NTASKS": "1", "SLURM_PROCID": "0"}) == {}
+    assert srun_variables({**TASK, "SLURM_NTASKS": "1", "SLURM_PROCID": "0"}) == {}
     assert not caplog.records
     batch_script = {key: value for key, value in TASK.items() if key != "SLURM_STEP_ID"} | {"SLURM_PROCID": "0"}
-    assert variables(batch_script) == {}
+    assert srun_variables(batch_script) == {}
     assert "Put srun in front" in caplog.text
 
 
@@ -108,11 +110,11 @@ def test_one_task_and_the_batch_script_work_alone(caplog: pytest.LogCaptureFixtu
 )
 def test_a_variable_that_is_wrong_is_named(name: str, value: str, text: str) -> None:
     with pytest.raises(ValueError, match=text):
-        variables({**TASK, name: value})
+        srun_variables({**TASK, name: value})
 
 
 def test_tasks_of_each_node() -> None:
-    assert [slurm._tasks_of(node, "4(x2),3,1(x2)") for node in range(5)] == [4, 4, 3, 1, 1]
+    assert [launcher._tasks_of(node, "4(x2),3,1(x2)") for node in range(5)] == [4, 4, 3, 1, 1]
 
 
 @pytest.mark.slow
@@ -141,7 +143,7 @@ FOUR_TASKS = {"SLURM_JOB_ID": "7", "SLURM_NTASKS": "4", "SLURM_PROCID": "0", "SL
 
 @pytest.mark.parametrize("step", ["4294967290", "-6", "4294967292"])
 def test_the_shell_of_salloc_or_ssh_is_one_process(step):
-    assert slurm.variables({**FOUR_TASKS, "SLURM_STEP_ID": step}) == {}
+    assert launcher.srun_variables({**FOUR_TASKS, "SLURM_STEP_ID": step}) == {}
 
 
 @pytest.mark.parametrize(
@@ -157,4 +159,4 @@ def test_the_shell_of_salloc_or_ssh_is_one_process(step):
 def test_with_a_terminal_only_an_interactive_shell_is_one_process(task, step, processes, monkeypatch):
     monkeypatch.setattr("psutil.Process.cmdline", lambda _: task)
     terminal = {"SLURM_STEP_ID": step, "SLURM_PTY_PORT": "40001", "SLURM_TASK_PID": str(os.getpid())}
-    assert slurm.variables(FOUR_TASKS | terminal).get("WORLD_SIZE", "1") == processes
+    assert launcher.srun_variables(FOUR_TASKS | terminal).get("WORLD_SIZE", "1") == processes

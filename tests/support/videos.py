@@ -9,7 +9,7 @@ import av
 import numpy as np
 from av.filter import Graph
 
-from vsr.utils.priority import kept_priority
+from vsr.media.encoding.writer import kept_priority
 
 CORNERS = {"R": (255, 0, 0), "G": (0, 255, 0), "B": (0, 0, 255), "W": (255, 255, 255)}
 

@@ -16,7 +16,7 @@ from torch._subclasses.fake_tensor import FakeTensorMode
 
 from vsr.cli.main import run_command
 from vsr.ops import library
-from vsr.processes import network_interface as interfaces
+from vsr.processes import rendezvous
 from vsr.tools import doctor
 from vsr.utils import nvidia
 from vsr.utils.precision import tf32
@@ -224,14 +224,14 @@ def test_a_gpu_machine_is_described(tmp_path: Path, monkeypatch: pytest.MonkeyPa
 
 def test_the_interface_of_gloo_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
     here = [("lo", "127.0.0.1"), ("ib0", "10.0.0.1")]
-    monkeypatch.setattr(interfaces, "addresses_here", lambda: iter(here))
-    monkeypatch.setattr(interfaces, "address_towards", lambda host: "10.0.0.1" if host == "node1" else "127.0.1.1")
-    for name in ("MASTER_ADDR", interfaces.VARIABLE):
+    monkeypatch.setattr(rendezvous, "addresses_here", lambda: iter(here))
+    monkeypatch.setattr(rendezvous, "address_towards", lambda host: "10.0.0.1" if host == "node1" else "127.0.1.1")
+    for name in ("MASTER_ADDR", rendezvous.INTERFACE_VARIABLE):
         monkeypatch.delenv(name, raising=False)
     assert doctor.gloo_interface().startswith(
         "127.0.1.1, the address of this machine's host name: other machines cannot reach it"
     )
     monkeypatch.setenv("MASTER_ADDR", "node1")
     assert doctor.gloo_interface() == "ib0 (10.0.0.1), on the route to MASTER_ADDR, node1"
-    monkeypatch.setenv(interfaces.VARIABLE, "eth0")
+    monkeypatch.setenv(rendezvous.INTERFACE_VARIABLE, "eth0")
     assert doctor.gloo_interface() == "eth0, set by GLOO_SOCKET_IFNAME, which does not exist"

@@ -34,7 +34,7 @@ OTHER_MEANINGS = {  # by file or folder: the same text, which names no file of a
     "jobs/": {".lock"},
     "engine/guards/diverged.py": {"bad_steps"},  # a key in its reports
     "ops/": {".lock"},
-    "weights/layouts.py": {"net_g_"},  # in a run of BasicSR
+    "weights/read.py": {"net_g_"},  # in a run of BasicSR
 }
 
 

@@ -28,7 +28,7 @@ from vsr.engine.all_stages import RecipeStage, read_stages, train_all_stages
 from vsr.engine.finished import as_finished
 from vsr.engine.stages import check_repeated_test
 from vsr.engine.validating.callback import CallbackFunction, check_callback
-from vsr.processes import dist, logs, slurm
+from vsr.processes import dist, launcher, logs
 from vsr.processes.errors import users_error
 from vsr.runs.checkpoints import step_of
 from vsr.runs.folder import best_weights, has_started, is_test, newest_weights, read_log, run_root
@@ -262,7 +262,7 @@ def _stands_for_its_run(result: TrainResult) -> bool:
 @contextlib.contextmanager
 def _as_a_guest() -> Iterator[None]:
     """Train or test in this block, inside another program: show the log, and restore what a run changes."""
-    slurm.adopt()
+    launcher.adopt_srun()
     own = None
     with _ONE_AT_A_TIME, logs.shown(), keeping_tf32(), keeping_denormals(), keeping_random_state(), torch.enable_grad():
         had_group = torch.distributed.is_initialized()

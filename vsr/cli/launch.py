@@ -12,7 +12,7 @@ from dataclasses import dataclass
 
 from vsr.cli.main import START_AGAIN
 from vsr.config import Options, load_options
-from vsr.processes import dist, failures, hangs, logs, machines, slurm
+from vsr.processes import dist, failures, hangs, launcher, logs, machines
 from vsr.processes.errors import SharedError, plain_text, users_error, users_traceback, where_traceback_is
 
 log = logging.getLogger(__name__)
@@ -86,7 +86,7 @@ def _only_on_stderr() -> Iterator[None]:
 def load(given: argparse.Namespace, read: Callable[[str, Sequence[str]], Options] | None = None) -> Options:
     """Load the option file for training, or by ``read(file, overrides)``; log which arguments are ignored."""
     logs.setup()
-    if slurm.adopt():
+    if launcher.adopt_srun():
         logs.setup()  # again, now that the rank is known
     _explain(given)
     return read(given.opt, given.overrides) if read else load_options(given.opt, given.overrides, kind="train")

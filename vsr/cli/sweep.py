@@ -131,7 +131,7 @@ def _sweep(given: argparse.Namespace, flags: "Flags") -> int:
 
     earlier_page(page)  # refuse another file now, not after the training
     if given.curves:
-        from vsr.tools.pages.figure_files import figure_files  # matplotlib is slow to import
+        from vsr.tools.pages.figure import figure_files  # matplotlib is slow to import
 
         figure_files(given.curves)
     check(runs)

@@ -22,9 +22,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING, TypeVar
 
 if TYPE_CHECKING:
+    from vsr.runs.membership import Membership
     from vsr.tools.comparing.notes import Note
     from vsr.tools.comparing.runs import Run
-    from vsr.tools.sweep.membership import Membership
     from vsr.tools.tables.ablation import Variant
 
 Named = TypeVar("Named", "Run", "Variant")

@@ -2,6 +2,8 @@
 
 Forks import much that a run never uses: torchvision, plotting, compiled extensions. So an import at the top of a fork's
 file fails only when the imported name is used, and a file that fails does not stop the package that imports it.
+
+On a machine without a GPU, the two functions at the end make code that names CUDA run on the CPU.
 """
 
 import ast
@@ -11,7 +13,7 @@ import os
 import re
 import sys
 import warnings
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from importlib.abc import Loader
 from importlib.machinery import ModuleSpec, SourceFileLoader
 from pathlib import Path
@@ -20,9 +22,9 @@ from typing import Any
 
 import numpy as np
 import torch
+from torch.nn.parallel import DistributedDataParallel
 from torch.utils import checkpoint
 
-from vsr.compat import without_gpu
 from vsr.utils import snapshot
 
 LAYER = "vsr.compat.basicsr"
@@ -36,6 +38,9 @@ _MODULES = re.compile(
 _REPLACED = re.compile(r"basicsr\.(train|test|(models\.)?ops\.dcn)")
 # Names that the layer supplies if torchvision or timm do not. torchvision has removed the module of rgb_to_grayscale.
 _STAND_INS = ("normalize", "rgb_to_grayscale", "deform_conv2d", "DropPath", "to_2tuple", "trunc_normal_")
+
+
+_CUDA = re.compile(r"cuda(:\d+)?")
 
 
 class ForkFinder(snapshot.FolderFinder):
@@ -89,7 +94,7 @@ def _replacements() -> dict[tuple[Any, str], Any]:
     """Return what has to differ in PyTorch and NumPy for a fork to run here, by its owner and name."""
     found: dict[tuple[Any, str], Any] = {(np, "int"): int, (np, "float"): float}  # NumPy 1.24 has removed them
     if not torch.cuda.is_available():
-        found |= without_gpu.replacements()
+        found |= _replacements_without_gpu()
     if int(os.environ.get("WORLD_SIZE", "1")) > 1:
         found[checkpoint, "checkpoint"] = functools.partial(_checkpoint_in_ddp, checkpoint.checkpoint)
     return found
@@ -144,7 +149,7 @@ class _Tolerant(snapshot.Loader):
             tree = ast.parse(self.get_source(fullname), self.file_name)
             tree.body = [part for statement in tree.body for part in _guarded(statement)]
             if not torch.cuda.is_available():
-                without_gpu.name_the_cpu(tree)
+                _name_the_cpu(tree)
             return compile(tree, self.file_name, "exec", dont_inherit=True)
 
     def exec_module(self, module: ModuleType) -> None:
@@ -212,3 +217,33 @@ class _Missing:
         raise RuntimeError(f"the fork uses {self._source}, which could not be imported. {self._reason}")
 
     __mro_entries__ = __getitem__ = __call__
+
+
+def _replacements_without_gpu() -> dict[tuple[Any, str], Callable[..., Any]]:
+    """Return functions to use in place of PyTorch's, by their owner and name."""
+    wrap = DistributedDataParallel.__init__
+
+    def wrap_on_cpu(
+        self: Any, module: Any, device_ids: Any = None, output_device: Any = None, *args: Any, **kwargs: Any
+    ) -> None:
+        wrap(self, module, None, None, *args, **kwargs)
+
+    return {
+        (torch.Tensor, "cuda"): lambda self, *_, **__: self,
+        (torch.cuda, "synchronize"): lambda *_, **__: None,
+        (torch.cuda, "current_device"): lambda: 0,
+        (DistributedDataParallel, "__init__"): wrap_on_cpu,
+    }
+
+
+def _name_the_cpu(tree: ast.AST) -> None:
+    """Change ``device='cuda'``, ``.to('cuda')`` and ``torch.device('cuda')`` in a module to the CPU."""
+    for node in ast.walk(tree):
+        if not isinstance(node, ast.Call):
+            continue
+        devices = [keyword.value for keyword in node.keywords if keyword.arg == "device"]
+        if isinstance(node.func, ast.Attribute) and node.func.attr in ("to", "device"):
+            devices += node.args[:1]
+        for device in devices:
+            if isinstance(device, ast.Constant) and _CUDA.fullmatch(str(device.value)):
+                device.value = "cpu"

@@ -1,7 +1,13 @@
 """Read, check and write option files.
 
-Read ``schema.py`` first, which defines the options, and then ``load.py``. Only files of other programs
-need ``dialects/``. The package may import ``processes``, ``interfaces``, ``utils`` and ``registry``.
+Read ``schema.py`` first, which defines the options, and then ``load.py``, which takes a file through these steps:
+
+    reader, base, merging    read the YAML and the files that it inherits from, and merge them with the overrides
+    dialects/                translate the keys of other programs; vsr's own files skip this step
+    check, rules             check the type of each value, and then its range and whether the options fit together
+
+``dump.py`` writes options, and ``convert.py`` rewrites a file of another program in vsr's keys. The package may import
+``processes``, ``interfaces``, ``utils`` and ``registry``.
 """
 
 from typing import TYPE_CHECKING

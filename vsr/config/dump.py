@@ -1,4 +1,4 @@
-"""Write complete options as YAML, from which a run can be repeated."""
+"""Write complete options as YAML, from which a run can be repeated, and read those that any version has stored."""
 
 import dataclasses
 import functools
@@ -11,11 +11,14 @@ import yaml
 from vsr.config.fields import Component, key_of
 from vsr.config.reader import TUPLE_TAG, OptionError, TaggedTuple, parse, plain, resolvers
 from vsr.config.schema import Options
-from vsr.config.upgrade import upgraded
 from vsr.utils.logins import without_logins
 
 # Tables and sweeps read each record many times, and go through all their runs in between. ``plain`` copies the result.
 _parsed = functools.lru_cache(2**13)(parse)
+
+
+PER_SAMPLE = "drop_path_per_sample"
+SPLIT_SCENES = "split_scenes"
 
 
 def to_data(value: Any) -> Any:
@@ -51,6 +54,26 @@ def stored_options(state: Mapping[str, Any]) -> dict[str, Any]:
     except OptionError:
         return {}
     return upgraded(without_logins(stored)) if isinstance(stored, dict) else {}
+
+
+def upgraded(stored: dict[str, Any]) -> dict[str, Any]:
+    """Return stored options with the keys that their version of vsr lacked, each set to what that version did.
+
+    Stored options have no number of their format, since they are an option file. So their keys show the version.
+    """
+    val = stored.get("val")
+    is_complete = bool(stored.get("datasets")) and isinstance(val, Mapping) and "val_freq" in val
+    if is_complete and SPLIT_SCENES not in stored:
+        is_of_0_3_0 = "batch_size" in stored["val"]  # that version added the option, and was the first to split folders
+        stored = {**stored, SPLIT_SCENES: "always" if is_of_0_3_0 else "never"}
+
+    network = stored.get("network_g")
+    if not isinstance(network, dict) or network.get("type") not in ("NAFSSR", "NAFNetSR", "GuidedNAFSSR"):
+        return stored
+    is_ours = "extraction_block" in network  # a fork's class lacks that
+    if is_ours and network.get("drop_path_rate") and PER_SAMPLE not in network:
+        return {**stored, "network_g": {**network, PER_SAMPLE: True}}
+    return stored
 
 
 def flatten(options: Any, path: str = "") -> Iterator[tuple[str, str]]:

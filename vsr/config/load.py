@@ -1,29 +1,36 @@
 """Load option files: read, merge or translate, complete, check."""
 
+import logging
 import os
+import re
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import vsr.registry
 from vsr.config import own_sections, received
-from vsr.config.base import last_with, merged, read_chain
+from vsr.config.base import read_chain
 from vsr.config.check import Checker
 from vsr.config.doubtful import use_noise_alone, warn_of_doubtful
 from vsr.config.dump import to_data
 from vsr.config.from_python import Overrides, override_texts, read_dict
-from vsr.config.missing_sets import requiring_named_roots, without_missing_sets
+from vsr.config.merging import last_with, merged
 from vsr.config.own_folder import in_own_folder
 from vsr.config.own_language import CFG_ADVICE, is_cfg, needs_translation
 from vsr.config.packaged import Kind, find_demo_data, find_stage, option_file
 from vsr.config.reader import Node, OptionError, mapping, plain, read_override
 from vsr.config.rules import check_rules
 from vsr.config.schema import Options
+from vsr.config.sections.datasets import validation_keys
 from vsr.processes import hangs, restarts
 from vsr.registry import FORK_LOADERS, SCHEDULERS
 from vsr.utils import snapshot
 from vsr.utils.plain_trees import tree_leaves
 from vsr.utils.source_files import hold_imports
+
+log = logging.getLogger(__name__)
+
 
 Source = str | Path | Mapping[str, Any] | Options  # see ``load_options``
 
@@ -107,12 +114,12 @@ def read_options(
         raise OptionError(problems) from checker.cause
     restarts.remember()
     warn_of_doubtful(root)
-    options = requiring_named_roots(find_demo_data(options), texts)
+    options = _requiring_named_roots(find_demo_data(options), texts)
     return in_own_folder(options, root), root
 
 
 def check_left_out(options: Options) -> None:
-    """Refuse a training for code of the options that vsr would not run; see ``vsr.compat.left_out``."""
+    """Refuse a training for code of the options that vsr would not run; see ``vsr.compat.train_script``."""
     if options.has_foreign_code:
         FORK_LOADERS.get("check_own_loop")(options)
 
@@ -208,3 +215,29 @@ def _fill_schedule_length(root: Node) -> None:
     total = root.at("train", "total_iter")
     if name and name not in scheduler and total and SCHEDULERS.get(kind).__module__.startswith("vsr."):
         scheduler.put(name, [total] if name == "periods" else total, scheduler.mark)
+
+
+def _requiring_named_roots(options: Options, overrides: Sequence[str]) -> Options:
+    """Return the options without ``skip_if_missing`` in sets whose root an override names: a typo is an error."""
+    sets = dict(options.datasets)
+    for key, section in options.datasets.items():
+        names_root = re.compile(rf"\s*datasets[.:]{re.escape(key)}[.:]dataroot")
+        if section.skip_if_missing and any(map(names_root.match, overrides)):
+            sets[key] = replace(section, skip_if_missing=False)
+    return replace(options, datasets=sets)
+
+
+def without_missing_sets(options: Options) -> Options:
+    """Return the options without the sets that may be missing, and are; warn of each."""
+    kept = dict(options.datasets)
+    for key, section in options.datasets.items():
+        if not section.skip_if_missing:
+            continue
+        roots = [root for name, root in section.dataset.args.items() if name.startswith("dataroot")]
+        missing = [root for root in roots if isinstance(root, str) and not os.path.exists(os.path.expanduser(root))]
+        if missing:
+            del kept[key]
+            is_last = options.train is not None and not validation_keys(kept)
+            result = ". Without a validation set, a run has no best weights, and tests take its last ones"
+            log.warning("datasets.%s: skipped, as %s does not exist%s", key, missing[0], result if is_last else "")
+    return replace(options, datasets=kept)

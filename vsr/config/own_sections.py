@@ -4,8 +4,8 @@ from collections.abc import Sequence
 from typing import Any
 
 import vsr.registry
-from vsr.config.base import put
 from vsr.config.fields import keys_of
+from vsr.config.merging import put
 from vsr.config.reader import Node
 from vsr.config.schema import Options
 from vsr.registry import is_own

@@ -21,12 +21,11 @@ from vsr.processes.transfer import on_rank_0
 from vsr.runs.checkpoints import start_of
 from vsr.runs.folder import is_of_run, read_options, root_of, run_root
 from vsr.runs.record import Start
-from vsr.runs.weights.edited_network import check_network
 from vsr.runs.weights.find import find_checkpoint, local_path
 from vsr.runs.weights.load import read_weights
 from vsr.runs.weights.settings import completed
 from vsr.runs.weights.tested import advice_on_runs, with_trained_network
-from vsr.runs.weights.trained_network import naming_other_network
+from vsr.runs.weights.trained_network import check_network, naming_other_network
 from vsr.weights.fill import fits_as_stage
 from vsr.weights.published import TABLE
 

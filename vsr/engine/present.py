@@ -21,7 +21,7 @@ from vsr.runs.source import files_of_run
 from vsr.runs.weights.find import local_path
 from vsr.runs.weights.noise_output import attempt, output_like
 from vsr.utils.source_files import Files
-from vsr.weights.named import is_download
+from vsr.weights.zoo import is_download
 
 Found = TypeVar("Found")
 

@@ -9,8 +9,7 @@ import torch
 
 from vsr.config import Options
 from vsr.config.findings import refusing
-from vsr.config.load import check_left_out
-from vsr.config.missing_sets import without_missing_sets
+from vsr.config.load import check_left_out, without_missing_sets
 from vsr.config.model_rules import check_sharpening
 from vsr.data.files.listing import quick_start
 from vsr.data.loading.bad_samples import with_advice_on_bad_files

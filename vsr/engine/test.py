@@ -12,7 +12,7 @@ from pathlib import Path
 
 from vsr.config import Options, ValOptions
 from vsr.config.findings import refusing
-from vsr.config.missing_sets import without_missing_sets
+from vsr.config.load import without_missing_sets
 from vsr.engine.evaluation.evaluate import evaluate, save_outputs
 from vsr.engine.evaluation.methods import NETWORK, Method, network_of
 from vsr.engine.evaluation.restored_frames import find_restored

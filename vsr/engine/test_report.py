@@ -10,7 +10,6 @@ import torch
 
 from vsr import __version__
 from vsr.config import Options
-from vsr.config.published_match import match_recipe
 from vsr.data.inspect.pairing.report import keeps_first_pixel
 from vsr.data.inspect.refusals import check_sets
 from vsr.data.inventory import inventories
@@ -31,6 +30,7 @@ from vsr.reports.measured import Cost, budget_note, write_about
 from vsr.reports.pages.report import common_baseline, write_report
 from vsr.reports.published import (
     format_published,
+    match_recipe,
     notes_on_bicubic,
     notes_on_conditions,
     published_fact,

@@ -34,8 +34,8 @@ from vsr.media.array_settings import SAMPLED
 from vsr.media.arrays import check_one_channel, to_unit_range
 from vsr.media.encoding.pipes import PipeSource
 from vsr.media.source import VideoSource
+from vsr.runs.weights.load import checkpoint_of
 from vsr.utils.frame_indices import spread
-from vsr.weights.loaded_from import checkpoint_of
 
 log = logging.getLogger(__name__)
 

@@ -40,10 +40,10 @@ from vsr.media.opening import is_animated
 from vsr.media.source import VideoSource
 from vsr.registry import DEGRADATIONS
 from vsr.runs.folder import read_options
+from vsr.runs.weights.load import checkpoint_of
 from vsr.utils.files import sha256
 from vsr.utils.frame_indices import spread
 from vsr.utils.text import natural_key, some
-from vsr.weights.loaded_from import checkpoint_of
 
 log = logging.getLogger(__name__)
 

@@ -20,7 +20,7 @@ from vsr.models.support.pieces import Carry, Piece, check_carries, split_clips
 from vsr.models.support.video_checks import check_fits_network, check_is_video
 from vsr.registry import MODELS
 from vsr.utils.frame_indices import generate_frame_indices
-from vsr.weights.input_kind import state_temporal_by_sample
+from vsr.weights.build import state_temporal_by_sample
 from vsr.weights.model_class import replaces
 
 PADDING = "reflection_circle"  # as in the windows of test sets

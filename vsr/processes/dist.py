@@ -24,16 +24,14 @@ from torch.distributed.distributed_c10d import Store
 from torch.distributed.rendezvous import rendezvous
 
 from vsr.processes import hangs
-from vsr.processes import network_interface as interfaces
-from vsr.processes.connections import Connections
-from vsr.processes.heartbeat import Heartbeat, LostProcessError
+from vsr.processes.heartbeat import Connections, Heartbeat, LostProcessError
 from vsr.processes.launcher import is_main as is_main
 from vsr.processes.launcher import is_one_of_several
 from vsr.processes.launcher import local_world_size as local_world_size
 from vsr.processes.launcher import rank as rank
 from vsr.processes.launcher import report_to_launcher as report_to_launcher
 from vsr.processes.orphans import by_torchrun, die_with_torchrun
-from vsr.processes.rendezvous import meet
+from vsr.processes.rendezvous import INTERFACE_VARIABLE, choose_interface, meet
 from vsr.utils.devices import VARIABLE, choose_device
 from vsr.utils.nvidia import unused_gpu
 from vsr.utils.progress import note_progress
@@ -95,16 +93,16 @@ def init(timeout: float, device: str | torch.device | None = None) -> torch.devi
         store, rank, world_size = meet_others(timeout)
         several_machines = world_size > local_world_size()
         if several_machines:
-            interfaces.choose_interface(store, rank, world_size, os.environ["MASTER_ADDR"])
+            choose_interface(store, rank, world_size, os.environ["MASTER_ADDR"])
         try:
             _connect(store, rank, world_size, device, limit)
         except RuntimeError as error:
             if not several_machines or "gloo" not in str(error).lower():
                 raise
-            used = os.environ.get(interfaces.VARIABLE, "the one of this machine's host name")
+            used = os.environ.get(INTERFACE_VARIABLE, "the one of this machine's host name")
             raise RuntimeError(
                 f"{error}. If no other process has failed, the machines are connected by another network interface "
-                f"than {used}: name it in {interfaces.VARIABLE}"
+                f"than {used}: name it in {INTERFACE_VARIABLE}"
             ) from error
         global _store, _timeout
         _store = store

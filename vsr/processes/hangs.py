@@ -7,7 +7,8 @@ have to wait. A call that holds Python's lock stops the watching thread, too: se
 
 All times are sums of pauses, not readings of a clock: a job that was suspended for a night does not hang.
 
-This file does not import torch: the watch begins before that.
+This file does not import torch: the watch begins before that. The functions at its end read the stacks of running
+threads. They open no file, because a disk may be what blocks these threads.
 """
 
 import contextlib
@@ -16,12 +17,13 @@ import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
-from pathlib import Path
-from typing import NoReturn
+from itertools import chain, islice
+from pathlib import Path, PurePath
+from traceback import walk_stack
+from typing import Any, NoReturn
 
 from vsr.processes.launcher import is_one_of_several, report_to_launcher
 from vsr.processes.outside_watch import Orders, OutsideWatch
-from vsr.processes.stacks import is_in_debugger, is_in_exchange, stacks_text, state_of
 from vsr.utils.progress import note_progress, noted_progress
 
 DEFAULT_TIMEOUT = 600.0  # of dist.timeout, in seconds
@@ -50,6 +52,11 @@ _is_timeout_checked = False
 _watch: "_Watch | None" = None
 _overdue = ""  # see ``within_timeout``
 _has_watched_command = False
+
+
+FIRST_ENTRIES = 8  # of a tuple, list or dict: enough for the fields of a sample
+DEBUGGERS = ("bdb", "pdb")  # modules on which ipdb, pudb and the debuggers of IPython build
+EXCHANGES = ("torch.distributed", "torch.nn.parallel", "torch.autograd", "vsr.processes.transfer")  # DDP: in backward
 
 
 def set_timeout(seconds: float) -> None:
@@ -135,7 +142,7 @@ def give_up_waiting() -> None:
 
 def exit_now(reason: str) -> NoReturn:
     """Print the stacks and an error, and exit with status 1, from any thread. Nothing is saved or closed."""
-    text = f"{stacks_text()}\n{_rank()}error: {reason}"
+    text = f"{_stacks_text()}\n{_rank()}error: {reason}"
     writers = [
         threading.Thread(target=_append_to_log, args=(text,), daemon=True),
         threading.Thread(target=_print, args=(text,), daemon=True),
@@ -164,7 +171,7 @@ class _Watch:
         self.is_excused = False
         self._watched = threading.get_ident()
         self._noted = noted_progress()
-        self._seen: set[int] = set()  # see ``state_of``; since the last call of ``note_progress``
+        self._seen: set[int] = set()  # see ``_state_of``; since the last call of ``note_progress``
         self._since_note = 0.0
         self._since_progress = 0.0
         self._own_load = _Load(time.process_time, BUSY_SELF)
@@ -194,7 +201,7 @@ class _Watch:
 
     def may_end_process(self) -> bool:
         """Return False for a single process whose user sees it."""
-        return is_one_of_several() or not (os.isatty(0) or is_in_debugger(self._watched))
+        return is_one_of_several() or not (os.isatty(0) or _is_in_debugger(self._watched))
 
     def _run(self) -> None:
         while not self._closed.wait(_pause()):
@@ -224,7 +231,7 @@ class _Watch:
         # A backward pass looks the same whether it computes or waits for the gradients of the others.
         is_computing = self._own_load.is_busy
         is_overdue = self._since_progress >= GIVE_UP_AFTER * _timeout
-        if is_overdue and not is_computing and is_in_exchange(self._watched):
+        if is_overdue and not is_computing and _is_in_exchange(self._watched):
             give_up_waiting()
 
     def _has_progressed(self) -> bool:
@@ -240,13 +247,15 @@ class _Watch:
             return False
         self._own_load.look()
         self._load_of_children.look()
-        state = state_of(self._watched)
+        state = _state_of(self._watched)
         is_new = bool(self._seen) and state not in self._seen
         self._seen.add(state)
         return is_new or self._load_of_children.is_busy
 
     def _print_stacks(self) -> None:
-        text = f"{_rank()}no progress for most of dist.timeout ({_timeout:g} s). This process is here:\n{stacks_text()}"
+        text = (
+            f"{_rank()}no progress for most of dist.timeout ({_timeout:g} s). This process is here:\n{_stacks_text()}"
+        )
         with contextlib.suppress(RuntimeError):  # see ``exit_now``
             threading.Thread(target=_print, args=(text,), daemon=True).start()
             threading.Thread(target=_append_to_log, args=(text,), daemon=True).start()
@@ -325,3 +334,67 @@ def _append_to_log(text: str) -> None:
         return
     with contextlib.suppress(OSError), log_file.open("a", encoding="utf-8", errors="replace") as file:
         file.write(f"{time.strftime('%Y-%m-%d %H:%M:%S')},000 ERROR {__name__}: {text}\n")
+
+
+def _stacks_text() -> str:
+    """Return the stacks of all other threads, in the form of ``faulthandler``."""
+    names = {thread.ident: thread.name for thread in threading.enumerate()}
+    lines = []
+    for thread, innermost in sys._current_frames().items():
+        if thread == threading.get_ident():
+            continue
+        lines.append(f"Thread {names.get(thread, thread)} (most recent call first):")
+        for frame, line in walk_stack(innermost):
+            lines.append(f'  File "{frame.f_code.co_filename}", line {line} in {frame.f_code.co_name}')
+    return "\n".join(lines)
+
+
+def _state_of(thread: int) -> int:
+    """Return a hash of the lines in the stack of a thread, and of the names and numbers in its local variables.
+
+    A loop over files or frames keeps giving new hashes. A loop that only waits soon repeats them: its clock is a float,
+    and floats do not count. Threads that PyTorch has started count as part of the thread: on a GPU, they run and
+    compile its backward pass.
+    """
+    of_python = {each.ident for each in threading.enumerate() if not isinstance(each, threading._DummyThread)}
+    working = [frame for each, frame in sys._current_frames().items() if each == thread or each not in of_python]
+    state: list[object] = []
+    for frame, line in chain.from_iterable(map(walk_stack, working)):
+        state += [frame.f_code.co_filename, line]
+        for variable in list(frame.f_locals.values()):
+            # The thread runs on: a path may be half made, and a dict may grow. No variable may end the watch for hangs.
+            with contextlib.suppress(Exception):
+                state += _names_and_numbers(variable)
+    return hash(tuple(state))
+
+
+def _is_in_debugger(thread: int) -> bool:
+    """Return whether a thread stands at the prompt of a debugger, or may do so."""
+    if "pydevd" in sys.modules:  # that of VS Code and PyCharm, whose compiled frames are in no stack
+        return True
+    return any(module in DEBUGGERS for module in _modules(thread))
+
+
+def _is_in_exchange(thread: int) -> bool:
+    """Return whether a thread is in a call that may wait for the other processes."""
+    return next(_modules(thread), "").startswith(EXCHANGES)
+
+
+def _modules(thread: int) -> Iterator[str]:
+    """Yield the module of each call in the stack of a thread, the innermost first."""
+    innermost = sys._current_frames().get(thread)
+    for frame, _ in walk_stack(innermost) if innermost else ():
+        yield str(frame.f_globals.get("__name__"))
+
+
+def _names_and_numbers(variable: Any) -> Iterator[str | bytes | int]:
+    """Yield the strings, paths and integers in a variable. Of a container, yield the length and the first entries."""
+    values = [variable]
+    if type(variable) in (tuple, list, dict):  # a subclass could run code of the user
+        yield len(variable)
+        values = list(islice(variable.values() if type(variable) is dict else variable, FIRST_ENTRIES))
+    for value in values:
+        if type(value) in (str, int):
+            yield value
+        elif issubclass(type(value), PurePath | os.DirEntry):
+            yield os.fspath(value)

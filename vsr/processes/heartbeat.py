@@ -1,15 +1,22 @@
-"""Wait for slow processes without a time limit, and still notice a lost one.
+"""Wait for slow processes without a time limit, notice a lost one, and end the exchanges that wait for it.
 
 A machine that loses its power or its link closes no connection. It differs from a slow one only in that it no longer
 answers. So a thread of each process exchanges three numbers with all the others, about once a second. They also tell
 the watch for hangs whether any process makes progress.
+
+gloo can abort an exchange only by its timeout, which a suspended job would exceed, too. But an exchange fails as soon
+as its connection ends. So ``Connections`` ends them, and the process can then save its state and report the error.
 """
 
 import atexit
 import contextlib
 import datetime
+import os
+import socket
+import stat
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from typing import NamedTuple
 
 import torch
 from torch import distributed as torch_dist
@@ -17,6 +24,9 @@ from torch import distributed as torch_dist
 from vsr.processes import hangs
 
 LONGEST_PAUSE = 1.0  # seconds between two exchanges
+
+
+_DESCRIPTORS = "/dev/fd"  # lists the open files of a process, on Linux and macOS
 
 
 class LostProcessError(RuntimeError):
@@ -118,3 +128,51 @@ class Heartbeat:
         self._loss = f"it has not answered within dist.timeout ({self._timeout:g} s)"
         hangs.give_up_waiting()
         raise LostProcessError(self._loss)
+
+
+class _Socket(NamedTuple):
+    """An open socket. The inode tells it from a later one with the same descriptor."""
+
+    descriptor: int
+    inode: int
+
+
+class Connections:
+    """The sockets that this process has opened in ``recording``."""
+
+    def __init__(self) -> None:
+        self._sockets: set[_Socket] = set()
+
+    @property
+    def can_end(self) -> bool:
+        """Whether any connection was found. Windows lists no sockets, and gloo can be set to connect later."""
+        return any(True for _ in self._connected())
+
+    @contextlib.contextmanager
+    def recording(self) -> Iterator[None]:
+        """Record the sockets that are opened in this block."""
+        before = _open_sockets()
+        yield
+        self._sockets = _open_sockets() - before
+
+    def end(self) -> None:
+        """End the connections, from any thread. gloo still owns their descriptors."""
+        for connection in self._connected():
+            with contextlib.suppress(OSError):  # the other side has just ended it
+                connection.shutdown(socket.SHUT_RDWR)
+
+    def _connected(self) -> Iterator[socket.socket]:
+        for found in self._sockets & _open_sockets():
+            with contextlib.suppress(OSError), socket.socket(fileno=os.dup(found.descriptor)) as connection:
+                connection.getpeername()  # fails for a socket that only listens
+                yield connection
+
+
+def _open_sockets() -> set[_Socket]:
+    found = set()
+    for name in os.listdir(_DESCRIPTORS) if os.path.isdir(_DESCRIPTORS) else ():
+        with contextlib.suppress(OSError):  # that of the listing itself is closed by now
+            status = os.fstat(int(name))
+            if stat.S_ISSOCK(status.st_mode):
+                found.add(_Socket(int(name), status.st_ino))
+    return found

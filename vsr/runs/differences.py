@@ -9,9 +9,9 @@ from pathlib import PureWindowsPath
 from typing import Any, Literal
 
 from vsr.config import effects as option_effects
+from vsr.config.dump import PER_SAMPLE
 from vsr.config.fields import EFFECTS, Effect
 from vsr.config.traits import trait_at
-from vsr.config.upgrade import PER_SAMPLE
 from vsr.runs.origin import listed
 from vsr.runs.record import FOLDER, TRAINING, Record
 from vsr.utils.source_files import OTHER_STATEMENTS, Source

@@ -9,8 +9,8 @@ from pathlib import Path
 from typing import Any
 
 from vsr.config import OptionError, Options
+from vsr.config.dump import upgraded
 from vsr.config.reader import Node, plain, read_file
-from vsr.config.upgrade import upgraded
 from vsr.utils import names
 
 log = logging.getLogger(__name__)

@@ -14,12 +14,11 @@ from vsr.config.dump import TextDumper, stored_options
 from vsr.config.effects import effect_of
 from vsr.config.fields import Effect
 from vsr.runs.folder import is_test, read_options
-from vsr.runs.older_records import FORMAT, NO_RECORD, upgraded
 from vsr.runs.origin import digest_of
-from vsr.runs.output import Output
+from vsr.runs.output import TRAINED, Output
 from vsr.runs.status import status_of
 from vsr.utils import names
-from vsr.utils.files import atomic_write, read_json
+from vsr.utils.files import atomic_write, format_of, read_json
 from vsr.utils.logins import without_logins
 from vsr.utils.source_files import Source
 
@@ -29,6 +28,13 @@ TRAINING: tuple[Effect, ...] = ("rates", "result", "length", "seed")  # the effe
 NO_WEIGHTS = "none"  # in place of a digest
 FOLDER = "folder"  # likewise
 MOST_KEPT = 4  # the newest versions
+
+
+FORMAT = 3
+_UNKNOWN = ("steps", "samples", "start", "teacher", "edits")
+NO_RECORD: Mapping[str, Any] = {"options": "{}", "data": {}, **dict.fromkeys(_UNKNOWN)}
+
+_OF_DATA = ("samples", "names", "sized", "sizes", "named")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -188,7 +194,7 @@ class Record:
         if not content:
             return None
         try:
-            content = upgraded(content, root)
+            content = _upgraded(content, root)
             start = content["start"]
             edits = content["edits"]
             parts = {
@@ -247,3 +253,44 @@ def as_trained(
         if name in source:
             section[name] = source[name]
     return section
+
+
+def _upgraded(content: Mapping[str, Any], root: Path | None) -> Mapping[str, Any]:
+    """Return a stored record in today's format. ``root`` is the folder that holds it; None: a state or a record."""
+    if format_of(content, FORMAT, names.RECORD) == FORMAT:
+        return content
+    checks = read_json(root / names.CHECKS, dict) if root else {}
+    measuring = read_json((root if is_test(root) else root / names.VALIDATION) / names.PROBE, dict) if root else {}
+    data = {**content["data"], **measuring.get("data", {})}
+    source = content.get("definitions")
+    kept = checks.get("accepted", [])
+
+    overruled = list(checks.get("overruled", ()))
+    if not overruled and source is not None and any(each.get("definitions") != source for each in kept):
+        overruled.append("the code was edited, in which a short trial found no effect")
+    if measuring.get("edited_network") or measuring.get("edits", {}).get("changed"):
+        overruled.append("the code of network_g computes something else now")
+
+    return {
+        **content,
+        "data": {key: {name: record[name] for name in _OF_DATA if name in record} for key, record in data.items()},
+        "paths": {},
+        "source": source,
+        "measuring": measuring.get("code", source),
+        "version": "",
+        "output": _upgraded_output(content.get("network") or content.get("probe")),
+        "overruled": overruled,
+        "kept": kept,
+        "retrained": bool(checks.get("retrained")),
+    }
+
+
+def _upgraded_output(probe: Mapping[str, Any] | None) -> dict[str, Any] | None:
+    """Return the readings of a probe that are still taken in the same way."""
+    if not probe:
+        return None
+    of_network = probe["readings"].get("network_g", {})
+    readings = {name: reading["values"] for name, reading in of_network.items() if name.startswith(TRAINED)}
+    if not readings:
+        return None
+    return {"readings": readings, "device": probe["basis"].get("device", "cpu"), "inputs": probe["inputs"]}

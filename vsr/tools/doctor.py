@@ -32,7 +32,7 @@ from vsr.ops import (
 )
 from vsr.ops.build import BuildError
 from vsr.ops.deform_trial import PRECISIONS, Result
-from vsr.processes import network_interface as interfaces
+from vsr.processes import rendezvous
 from vsr.utils import torch_private
 from vsr.utils.files import cache_root
 from vsr.utils.nvidia import driver_version, unused_gpu
@@ -299,19 +299,19 @@ def tf32_state() -> str:
 
 def gloo_interface() -> str:
     """Return the network interface that gloo would use to connect machines."""
-    here = dict(interfaces.addresses_here())
-    if named := os.environ.get(interfaces.VARIABLE):
-        return f"{named}, set by {interfaces.VARIABLE}" + ("" if named in here else ", which does not exist")
+    here = dict(rendezvous.addresses_here())
+    if named := os.environ.get(rendezvous.INTERFACE_VARIABLE):
+        return f"{named}, set by {rendezvous.INTERFACE_VARIABLE}" + ("" if named in here else ", which does not exist")
     if master := os.environ.get("MASTER_ADDR"):
-        own, towards = interfaces.address_towards(master), f"on the route to MASTER_ADDR, {master}"
+        own, towards = rendezvous.address_towards(master), f"on the route to MASTER_ADDR, {master}"
     else:
-        own, towards = interfaces.address_towards(socket.gethostname()), "the address of this machine's host name"
-    name = next((name for name, address in interfaces.addresses_here() if address == own), "no interface")
-    if interfaces.leaves_the_machine(own):
+        own, towards = rendezvous.address_towards(socket.gethostname()), "the address of this machine's host name"
+    name = next((name for name, address in rendezvous.addresses_here() if address == own), "no interface")
+    if rendezvous.leaves_the_machine(own):
         return f"{name} ({own}), {towards}"
     return (
         f"{own or 'no address'}, {towards}: other machines cannot reach it. With several machines, a run uses the "
-        f"interface that leads to them, or the one set in {interfaces.VARIABLE}"
+        f"interface that leads to them, or the one set in {rendezvous.INTERFACE_VARIABLE}"
     )
 
 

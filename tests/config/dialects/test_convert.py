@@ -6,7 +6,7 @@ from good_options import GOOD
 
 from vsr.cli.recipes.convert import convert_file
 from vsr.config import load_options
-from vsr.config.dialects.convert import convert
+from vsr.config.convert import convert
 
 if TYPE_CHECKING:
     from conftest import Case

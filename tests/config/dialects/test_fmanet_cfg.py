@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from vsr.config import OptionError, load_options
-from vsr.config.dialects.convert import convert
+from vsr.config.convert import convert
 from vsr.runs.weights.find import find_checkpoint
 
 ROOT = Path(__file__).parents[3]

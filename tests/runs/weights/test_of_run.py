@@ -19,8 +19,7 @@ from vsr.registry import NETWORKS
 from vsr.runs.validations import BestCheckpoint, StartValue, ValidationState, write_state
 from vsr.runs.weights.find import find_weights, weights_to_hand_out
 from vsr.runs.weights.load import convert, read_weights
-from vsr.weights.fill import fill
-from vsr.weights.mismatch import compare
+from vsr.weights.fill import compare, fill
 from vsr.weights.read import read_discriminator
 
 ROOT = Path(__file__).parents[3]
@@ -234,5 +233,5 @@ def test_a_constructor_that_loads_a_part_causes_no_warning_of_the_meta_device(tm
 @pytest.mark.parametrize(("named", "expected"), [("hf://lab/flow/spynet.pth", "fetched.pth"), ("./my.pth", "./my.pth")])
 def test_a_pretrained_part_may_be_an_address(monkeypatch, named, expected):
     monkeypatch.setitem(NETWORKS._entries, "LoadsItsPart", LoadsItsPart)
-    monkeypatch.setattr("vsr.weights.named.download", lambda _: Path("fetched.pth"))
+    monkeypatch.setattr("vsr.weights.zoo.fetch_named", lambda _: Path("fetched.pth"))
     assert vsr.build_network({"type": "LoadsItsPart", "spynet_path": named}).path == expected

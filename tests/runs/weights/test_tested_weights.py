@@ -8,10 +8,10 @@ import yaml
 from commands import run_test_main
 
 import vsr
+from vsr.runs.membership import Membership, write_membership
 from vsr.runs.weights.tested import options_for_weights
 from vsr.tools.comparing.checks import own_test
 from vsr.tools.comparing.runs import read_compared
-from vsr.tools.sweep.membership import Membership, write_membership
 
 SHORT = {"train.total_iter": 2, "train.scheduler": None}
 SMALL = {"type": "MSRResNet", "num_feat": 4, "num_block": 1, "upscale": 2}

@@ -9,8 +9,7 @@ import sys
 import pytest
 from kit import ROOT
 
-from vsr.tools.sweep import free_gpus, sweep
-from vsr.tools.sweep import processes as sweep_processes
+from vsr.tools.sweep import processes, sweep
 from vsr.tools.sweep.processes import run_on_gpus
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="needs a shell and signals")
@@ -32,13 +31,13 @@ def use(tmp_path, monkeypatch):
     for name in ("VSR_DEVICE", "CUDA_VISIBLE_DEVICES", "CUDA_DEVICE_ORDER"):
         monkeypatch.delenv(name, raising=False)
     monkeypatch.setattr("torch.cuda.device_count", lambda: 3)
-    monkeypatch.setattr(free_gpus, "_QUERY", "raise SystemExit('a context was made')")
-    monkeypatch.setattr(sweep_processes, "POLL", 0.005)
+    monkeypatch.setattr(processes, "_QUERY", "raise SystemExit('a context was made')")
+    monkeypatch.setattr(processes, "POLL", 0.005)
     return lambda *used: [(tmp_path / str(number)).write_text(str(each)) for number, each in enumerate(used)]
 
 
 def idle_gpus():
-    return [gpu.name for gpu in free_gpus.ask_gpus(free_gpus.gpu_names()) if gpu.is_idle]
+    return [gpu.name for gpu in processes.ask_gpus(processes.gpu_names()) if gpu.is_idle]
 
 
 def outcomes(command, count, gpus=("0", "1", "2")):
@@ -73,8 +72,8 @@ def test_without_an_idle_gpu_the_one_with_most_room_trains(use):
 
 def test_the_sweep_waits_while_all_gpus_are_full(use, monkeypatch):
     use(15900, 15900, 15900)
-    monkeypatch.setattr(sweep_processes, "ASK_AGAIN", 0)
-    monkeypatch.setattr(sweep_processes.log, "info", lambda *_: use(15900, 4, 15900))
+    monkeypatch.setattr(processes, "ASK_AGAIN", 0)
+    monkeypatch.setattr(processes.log, "info", lambda *_: use(15900, 4, 15900))
     assert outcomes(WORKS, 1) == [("1", 0)]
 
 
@@ -92,8 +91,8 @@ def test_without_nvidia_smi_each_gpu_is_asked_alone(use, tmp_path, monkeypatch):
     errors = {"0": "CUDA error: out of memory", "1": "unknown error"}
     query = f"import os, sys; error = {errors}.get(os.environ['CUDA_VISIBLE_DEVICES'])\n"
     query += "sys.exit(error) if error else print(8, 8)"
-    monkeypatch.setattr(free_gpus, "_QUERY", query)
-    assert [(gpu.name, gpu.is_full) for gpu in free_gpus.ask_gpus(["0", "1", "2"])] == [("0", True), ("2", False)]
+    monkeypatch.setattr(processes, "_QUERY", query)
+    assert [(gpu.name, gpu.is_full) for gpu in processes.ask_gpus(["0", "1", "2"])] == [("0", True), ("2", False)]
 
 
 def test_a_run_beside_others_sees_one_gpu_and_shows_why_it_failed(use, tiny, tmp_path, monkeypatch, caplog):

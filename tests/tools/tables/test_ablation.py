@@ -9,8 +9,8 @@ import pytest
 from run_folders import write_frames, write_run
 
 from vsr.cli.main import main
+from vsr.runs.membership import Membership, write_membership
 from vsr.tools.comparing.runs import read_runs
-from vsr.tools.sweep.membership import Membership, write_membership
 from vsr.tools.tables.ablation import Verdict, paired_difference, variants_of
 
 

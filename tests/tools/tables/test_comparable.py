@@ -21,13 +21,13 @@ from vsr.engine.train import train
 from vsr.media.images import write_image
 from vsr.runs.budget import Budget, write_budget
 from vsr.runs.folder import run_root
+from vsr.runs.membership import Membership, write_membership
 from vsr.runs.record import NO_WEIGHTS, DataRecord, Edit, Record, Start, write_record
 from vsr.tools.comparing.checks import differences
 from vsr.tools.comparing.comparable import of_measurement, of_training, telling_pairs
 from vsr.tools.comparing.runs import read_compared, read_runs
 from vsr.tools.pages import figure
 from vsr.tools.pages.terminal import compare_text
-from vsr.tools.sweep.membership import Membership, write_membership
 from vsr.tools.tables.columns import HOURS, PARAMETERS, Columns
 from vsr.tools.tables.table import make_table, own_size
 from vsr.tools.tables.table_text import Row, Table, shown_columns

@@ -49,7 +49,7 @@ def convert_file(old: Path, new: Path | None, *, force: bool) -> None:
         ValueError, OSError: The file cannot be converted or written, or the new file is a base of the old one,
             or it exists and ``force`` is off.
     """
-    from vsr.config.dialects.convert import convert
+    from vsr.config.convert import convert
     from vsr.utils.files import atomic_write
 
     converted = convert(old)

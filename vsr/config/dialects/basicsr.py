@@ -9,12 +9,11 @@ import re
 from typing import Any
 
 import vsr.registry
-from vsr.config.base import put
 from vsr.config.dialects.datasets import translate_sets
 from vsr.config.dialects.edvr_2019 import refuse_overrides, rename_arguments, translate_2019, translate_batches
-from vsr.config.dialects.memory import translate_mode
 from vsr.config.dialects.realesrgan import translate_realesrgan
 from vsr.config.dialects.renames import allow_small, find_paths, ignore, move, move_keys, overrule, rename
+from vsr.config.merging import put
 from vsr.config.own_language import MODEL_TYPES, sets
 from vsr.config.reader import Node, OptionError, mapping, show
 from vsr.registry import is_own
@@ -112,7 +111,7 @@ def translate(root: Node, problems: list[str], *, over: Node | None = None, gpus
     _fix_edvr(root, problems)
     if logged:
         _fix_scale(root)
-    translate_mode(root, problems, over=over)
+    _translate_mode(root, problems, over=over)
     if isinstance(train, Node):
         _gather_freezing(train, (root if over is None else over).at("network_g", "type"), problems, logged=logged)
         _gather_rates(train, below, problems, logged=logged)
@@ -211,6 +210,40 @@ def _gather_freezing(train: Node, network_type: Any, problems: list[str], *, log
         if logged:
             log.info("%s: read as train.freeze: {%s}", mark, ", ".join(f"{k}: {show(v)}" for k, v in phase.items()))
         train.put("freeze", phase, mark)
+
+
+def _translate_mode(root: Node, problems: list[str], *, over: Node | None) -> None:
+    """Translate ``train.mode`` to ``train.freeze``, in a file or in an override that is merged into the file ``over``.
+
+    The key is for networks with a memory. ``freeze`` trains only the memory, and all other parameters keep the weights
+    of path.pretrain_network_g; ``train.freeze: {until: N}`` is then the first step that trains all of them. ``scratch``
+    trains all parameters, and needs no checkpoint. Both set path.strict_load_g: false, so parameters that the
+    checkpoint lacks start random, and are logged. An override with scratch or null removes the freezing of the file.
+    """
+    train = root.section("train")
+    if "mode" not in train:
+        return
+    mode, mark = train.take("mode")
+    if mode in ("scratch", None) and "freeze" not in train and over and "pretrained" in over.section("train", "freeze"):
+        train.put("freeze", None, mark)  # remove the freezing by the mode of the file
+    if mode is None:
+        return
+    if mode not in ("freeze", "scratch"):
+        problems.append(f"{mark}: expected freeze or scratch, got {show(mode)}. Or write train.freeze.")
+        return
+    if mode == "freeze":
+        phase = train.get("freeze")
+        others = [key for key in ("tsa_iter", "fix_flow") if train.get(key)]
+        if isinstance(phase, Node) and set(phase) - {"until"}:
+            others.append("freeze")
+        if others:
+            problems.append(f"{mark}: expected either this or {others[0]}, got both. Keep one; freeze may have until.")
+            return
+        train.put("freeze", phase if isinstance(phase, Node) else mapping(mark), mark)
+        for key, value in (("except", ["memory"]), ("pretrained", True)):
+            put(root, ["train", "freeze", key], value, mark, problems)
+    if not any("strict_load_g" in layer.section("path") for layer in (root, over or root)):
+        put(root, ["path", "strict_load_g"], False, mark, problems)
 
 
 def _translate_grids(root: Node, problems: list[str]) -> None:

@@ -8,8 +8,8 @@ from collections.abc import Sequence
 from itertools import accumulate
 from typing import Any
 
-from vsr.config.base import put
 from vsr.config.dialects.renames import allow_small, find_paths, ignore, move, rename, type_of_set
+from vsr.config.merging import put
 from vsr.config.reader import Node, mapping, show
 
 log = logging.getLogger(__name__)

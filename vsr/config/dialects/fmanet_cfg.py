@@ -1,16 +1,21 @@
-"""Translate FMA-Net's experiment.cfg, an INI file in which all keys are required."""
+"""Translate FMA-Net's experiment.cfg, an INI file in which all keys are required.
+
+The file names only root folders. The functions at the end find the clips and the checkpoints below them, where
+FMA-Net's official code reads and writes them.
+"""
 
 import configparser
 import json
 import logging
+import os
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from vsr.config.dialects import fmanet_folders as folders
 from vsr.config.reader import Mark, Node, OptionError, parse, show
 from vsr.utils import snapshot
 from vsr.utils.files import read_text
+from vsr.utils.names import BEST_WEIGHTS, MODELS
 from vsr.utils.text import pasted_hint
 
 log = logging.getLogger(__name__)
@@ -34,6 +39,11 @@ _USED = {
     ),
     "validation": ("val_period",),
 }  # fmt: skip
+
+
+REDS4 = frozenset(("000", "011", "015", "020"))
+REDS_FRAMES = 100  # of each clip
+_FRAME_SUFFIXES = (".png", ".jpg", ".jpeg", ".bmp", ".tif", ".tiff", ".webp")
 
 
 class _Data(NamedTuple):
@@ -138,7 +148,7 @@ class _Reader:
             if self.ini.has_option(section, key):
                 log.info("%s: %s is ignored: %s", self.mark(section, key), show(self.ini.get(section, key)), instead)
         stage = self.get("training", "stage", int)
-        name, folder = folders.run_name(stage), self.get("training", "save_dir", str)
+        name, folder = run_name(stage), self.get("training", "save_dir", str)
         data = self._data()
         sections: dict[str, Any] = {
             "name": name,
@@ -164,37 +174,37 @@ class _Reader:
     def _weights(self, stage: int, for_test: bool) -> dict[str, Any]:
         """Return the keys of ``path`` for the weights that the official code would load; vsr's own runs come first."""
         folder, mark = self.get("training", "save_dir", str), self.mark("training", "save_dir")
-        official = folders.official_folder(folder, stage)
-        if for_test and not folders.has_run(folder, stage):
-            best = folders.official_weights(folder, stage, "best", "latest")
+        official = _official_folder(folder, stage)
+        if for_test and not _has_run(folder, stage):
+            best = _official_weights(folder, stage, "best", "latest")
             if best is None:
                 log.info("%s: has no run, and no official weights in %s", mark, official)
             return {"pretrain_network_g": best}
         if self.ini.has_option("training", "finetuning") and self.get("training", "finetuning", bool):
             mark = self.mark("training", "finetuning")
-            if latest := folders.official_weights(folder, stage, "latest", "best"):
+            if latest := _official_weights(folder, stage, "latest", "best"):
                 log.info("%s: starts from %s, with a new optimiser, for all num_epochs", mark, latest)
                 return {"pretrain_network_g": latest}
-            if not folders.has_run(folder, stage):  # which continues
+            if not _has_run(folder, stage):  # which continues
                 text = f"expected official weights to fine-tune in {official}, found none. Add them, or set False."
                 raise OptionError([f"{mark}: {text}"])
         if stage != 2:
             return {}
-        before = folders.best_of_stage_1(folder)
-        if not folders.has_run(folder, 1):
-            before = folders.official_weights(folder, 1, "best") or before
+        before = _best_of_stage_1(folder)
+        if not _has_run(folder, 1):
+            before = _official_weights(folder, 1, "best") or before
         log.info("%s: stage 2 starts from the best weights of stage 1, %s", self.mark("training", "stage"), before)
         return {"pretrain_network_g": before, "strict_load_g": False}
 
     def _data(self) -> _Data:
         root, scale = self.get("training", "dataset_path", str), self.get("training", "scale", int)
-        train, val = (folders.clip_lengths(f"{root}/{split}_sharp", scale) for split in ("train", "val"))
-        holds_reds4 = all(train.get(clip) == folders.REDS_FRAMES for clip in folders.REDS4)
-        is_in_train = folders.is_prepared_reds(root) or (holds_reds4 and not val)
+        train, val = (_clip_lengths(f"{root}/{split}_sharp", scale) for split in ("train", "val"))
+        holds_reds4 = all(train.get(clip) == REDS_FRAMES for clip in REDS4)
+        is_in_train = _is_prepared_reds(root) or (holds_reds4 and not val)
         val_split = "train" if is_in_train else "val"
         if is_in_train:
-            train = {clip: frames for clip, frames in train.items() if clip not in folders.REDS4}
-        has_reds4 = is_in_train or (val.keys() == folders.REDS4 and folders.REDS4.isdisjoint(train))
+            train = {clip: frames for clip, frames in train.items() if clip not in REDS4}
+        has_reds4 = is_in_train or (val.keys() == REDS4 and REDS4.isdisjoint(train))
         ends = self.get("training", "num_seq", int) - 1
         windows = sum(max(0, frames - ends) for frames in train.values())
         if not windows:
@@ -212,7 +222,7 @@ class _Reader:
         log.info("%s: read as separate dataroots %s/train_sharp, %s/train_blur_bicubic ...", mark, root, root)
 
         def dataroot(name: str) -> str:  # with val_partition, a data set finds the clips at any depth
-            return f"{root}/{name}" if data.is_reds else folders.clips_root(f"{root}/{name}", scale)
+            return f"{root}/{name}" if data.is_reds else _clips_root(f"{root}/{name}", scale)
 
         scale = self.get("training", "scale", int)
         frames = {"num_frame": self.get("training", "num_seq", int), "val_partition": "REDS4" if data.is_reds else None}
@@ -283,3 +293,74 @@ def _nodes(value: Any, mark: Mark) -> Any:
     for key, entry in value.items():
         node.put(key, _nodes(entry, mark.below(key)), mark.below(key))
     return node
+
+
+def _names(folder: str) -> list[str]:
+    """Return the visible names in a folder; none if it cannot be listed, which the data set reports."""
+    try:
+        return [name for name in os.listdir(os.path.expanduser(folder)) if not name.startswith((".", "@"))]
+    except OSError:
+        return []
+
+
+def _subfolders(folder: str) -> list[str]:
+    return [name for name in _names(folder) if os.path.isdir(os.path.expanduser(f"{folder}/{name}"))]
+
+
+def _clips_root(root: str, scale: int) -> str:
+    """Return the folder that holds the clips: the official code nests them as in ROOT/train/train_blur_bicubic/X4."""
+    while True:
+        inside = _subfolders(root)
+        inside = [f"X{scale}"] if f"X{scale}" in inside else inside
+        if len(inside) != 1 or not _subfolders(f"{root}/{inside[0]}"):
+            return root
+        root = f"{root}/{inside[0]}"
+
+
+def _clip_lengths(root: str, scale: int) -> dict[str, int]:
+    """Return the number of frames of each clip below a root."""
+    folder = _clips_root(root, scale)
+    return {
+        clip: sum(name.lower().endswith(_FRAME_SUFFIXES) for name in _names(f"{folder}/{clip}"))
+        for clip in _subfolders(folder)
+    }
+
+
+def _is_prepared_reds(root: str) -> bool:
+    """Return whether `vsr data prepare reds` has written this folder, which may have fewer clips and frames."""
+    return "meta_info_REDS_GT.txt" in _names(root)
+
+
+def _official_folder(save_dir: str, stage: int) -> str:
+    return f"{save_dir}/model_stage{stage}"
+
+
+def _official_weights(save_dir: str, stage: int, *endings: str) -> str | None:
+    """Return the first checkpoint that exists, such as model_R_best.pt for 'best'; that of Net^D lies beside it."""
+    files = (f"{_official_folder(save_dir, stage)}/model_{'D' if stage == 1 else 'R'}_{end}.pt" for end in endings)
+    return next((file for file in files if os.path.isfile(os.path.expanduser(file))), None)
+
+
+def run_name(stage: int) -> str:
+    return f"FMANet_stage{stage}"
+
+
+def _has_run(save_dir: str, stage: int) -> bool:
+    """Return whether vsr has trained this stage."""
+    return bool(_names(f"{save_dir}/{run_name(stage)}/{MODELS}"))
+
+
+def _best_of_stage_1(save_dir: str) -> str:
+    return f"{save_dir}/{run_name(1)}/{MODELS}/{BEST_WEIGHTS}"
+
+
+def advice_on_stage_1(missing: Path) -> str:
+    """Return what to do if a missing checkpoint is the one from which stage 2 of an experiment.cfg starts; else ''."""
+    if missing.parts[-3:] != (run_name(1), MODELS, BEST_WEIGHTS):
+        return ""
+    save_dir = missing.parents[2].as_posix()
+    return (
+        "Stage 2 starts from stage 1: train that first, with --set training.stage=1, or put its official "
+        f"model_D_best.pt into {_official_folder(save_dir, 1)}. To fine-tune the official weights, put both files into "
+        f"{_official_folder(save_dir, 2)}, and set finetuning = True."
+    )

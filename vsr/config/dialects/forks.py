@@ -10,12 +10,12 @@ import logging
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Protocol
 
-from vsr.config.base import put
 from vsr.config.dialects.basicsr import IGNORED
 from vsr.config.dialects.renames import MOVES, find_paths
 from vsr.config.dialects.unread import OVERWRITTEN
 from vsr.config.dump import to_data
 from vsr.config.fields import default_of, key_of, keys_of, trait_of
+from vsr.config.merging import put
 from vsr.config.own_language import MODEL_TYPES, SECTIONS, sets
 from vsr.config.reader import Mark, Node, OptionError, mapping, plain
 from vsr.registry import DATASETS, LOSSES, METRICS, MODELS, NETWORKS, is_own, suggest

@@ -4,7 +4,7 @@ import logging
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
-from vsr.config.base import put
+from vsr.config.merging import put
 from vsr.config.reader import Mark, Node
 
 log = logging.getLogger(__name__)

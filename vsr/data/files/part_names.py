@@ -10,10 +10,10 @@ The stereo patches of vsr and iPASSR are numbered through all pairs, so their na
 
 import re
 
-# At the end of a folder's or a picture's name, and never the whole of it.
+# A mark such as _s001 counts only at the end of a folder's or a picture's name, and only if something precedes it.
 _MARKS = re.compile(r"(?<=[^/])(?:_s\d{3,}|T[0-3]|x[2348])+(?=/|$)")
 _PART = re.compile(r"(?<=[^/])(?:_s\d{3,})+(?=/|$)")
-# Frames with the clip in their own name: the LMDB keys of the first EDVR and of OpenMMLab, and NAFNet's files.
+# The LMDB keys of the first EDVR and of OpenMMLab, and NAFNet's files, join clip and frame in one name: 000_00000042.
 _OF_REDS = re.compile(r"(\d{3}(?:_s\d{3,})?)_(\d{8}(?:_s\d{3,})?)")
 _OF_VIMEO = re.compile(r"(\d{5})_(\d{4}(?:_s\d{3,})?)_([1-7])")
 

@@ -10,8 +10,8 @@ from typing import Any
 import psutil
 import torch
 
-from vsr.config.base import BATCH_OF_RECIPE
 from vsr.config.findings import found
+from vsr.config.merging import BATCH_OF_RECIPE
 from vsr.engine.guards.memory import memory_advice, trial_step
 from vsr.engine.planning.batch_dependence import Dependence, dependence_of, draws_once_a_batch
 from vsr.engine.planning.size_schedule import Phase

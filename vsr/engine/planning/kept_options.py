@@ -8,11 +8,10 @@ from dataclasses import replace
 from typing import Any
 
 from vsr.config import Options
-from vsr.config.base import BATCH_OF_RECIPE
-from vsr.config.dump import override, to_data
+from vsr.config.dump import PER_SAMPLE, SPLIT_SCENES, override, to_data
 from vsr.config.fields import Component
+from vsr.config.merging import BATCH_OF_RECIPE
 from vsr.config.traits import Setting, top_level
-from vsr.config.upgrade import PER_SAMPLE, SPLIT_SCENES
 from vsr.runs.budget import EMA_SHARE
 from vsr.runs.differences import Difference
 

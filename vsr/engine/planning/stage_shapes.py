@@ -13,8 +13,7 @@ from vsr.runs.folder import run_root
 from vsr.runs.status import status_of
 from vsr.utils.memory import on_meta
 from vsr.weights.build import build_network
-from vsr.weights.grey import folded_to_grey
-from vsr.weights.mismatch import compare
+from vsr.weights.fill import compare, folded_to_grey
 from vsr.weights.trained_with import PARTS_FROM
 
 log = logging.getLogger(__name__)

@@ -1,7 +1,9 @@
 """Write restored videos: test the plan, write independent segments, and join them."""
 
+import contextlib
 import errno
 import os
+import sys
 import tempfile
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
@@ -25,7 +27,6 @@ from vsr.media.opening import create_media, open_media, reason
 from vsr.media.pictures import Picture
 from vsr.media.source import VideoSource
 from vsr.utils.files import replacing
-from vsr.utils.priority import kept_priority
 
 __all__ = ["Converter", "Plan", "join", "plan_output", "write_segment"]
 
@@ -225,3 +226,23 @@ def _grey_frame(picture: Picture, encoding: Encoding) -> VideoFrame:
     step = 2 ** (8 * picture.itemsize - encoding.bits)  # by which ffmpeg multiplies 10 or 12 bits when it reads them
     levels = np.rint(picture[..., 0] / step).clip(max=white)
     return VideoFrame.from_ndarray(levels.astype(np.min_scalar_type(white)), format=encoding.pix_fmt)
+
+
+@contextlib.contextmanager
+def kept_priority() -> Iterator[None]:
+    """Keep the current priority for this thread and for those that start in this block.
+
+    SVT-AV1 gives itself and its caller the highest real-time priority when run as root, as in containers. That would
+    starve all other processes.
+    """
+    if sys.platform != "linux":
+        yield
+        return
+    policy, parameter = os.sched_getscheduler(0), os.sched_getparam(0)
+    try:
+        yield
+    finally:
+        for thread in map(int, os.listdir("/proc/self/task")):
+            with contextlib.suppress(OSError):  # the thread has exited
+                if os.sched_getscheduler(thread) == os.SCHED_FIFO:
+                    os.sched_setscheduler(thread, policy, parameter)

@@ -17,11 +17,17 @@ from vsr.models.support.build import build_model
 from vsr.models.support.own_forward import describe_unused_forward, forward_differs_on_noise, noise_for
 from vsr.processes import logs
 from vsr.processes.errors import users_line
-from vsr.runs.weights.load import add_facts, averaged_entry, code_of_weights, load_network, options_to_restore
+from vsr.runs.weights.load import (
+    add_facts,
+    averaged_entry,
+    code_of_weights,
+    load_network,
+    options_to_restore,
+    remember_checkpoint,
+)
 from vsr.runs.weights.noise_output import attempt
 from vsr.utils.command import with_flag
 from vsr.utils.seeds import seeded
-from vsr.weights.loaded_from import remember_checkpoint
 from vsr.weights.model_class import (
     OF_SAMPLES,
     base_of_vsr,

@@ -16,9 +16,9 @@ from vsr.inference.inputs import check_restores
 from vsr.interfaces import has_frames, spec_of
 from vsr.media.array_settings import array_settings_of
 from vsr.models.support.extra_inputs import DefaultInputs, is_image, per_view, take_extra_inputs
-from vsr.runs.weights.edited_network import EditedNetworkError
 from vsr.runs.weights.find import local_path
 from vsr.runs.weights.load import load_network
+from vsr.runs.weights.trained_network import EditedNetworkError
 from vsr.utils.frame_indices import generate_frame_indices
 from vsr.weights.trained_with import TrainedWith, check_settings
 

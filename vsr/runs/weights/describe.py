@@ -15,7 +15,7 @@ from vsr.weights.detect import deduce_option
 from vsr.weights.files import other_kind, read_file
 from vsr.weights.fmanet_weights import is_official
 from vsr.weights.key_maps import translate, unwrap
-from vsr.weights.layouts import as_mapping, describe_state, find_network
+from vsr.weights.read import as_mapping, describe_state, find_network
 
 
 def describe_file(path: str | Path) -> str:

@@ -9,9 +9,8 @@ from vsr.config.schema import PathOptions
 from vsr.runs.places import refuse_lost
 from vsr.runs.weights.of_run import check_gain, run_weights
 from vsr.utils.names import MODELS
-from vsr.weights.named import download, is_download
 from vsr.weights.published import TABLE
-from vsr.weights.zoo import advice, invisible
+from vsr.weights.zoo import advice, fetch_named, invisible, is_download
 
 Named = str | os.PathLike[str]  # also the result of ``vsr.train``
 
@@ -83,12 +82,12 @@ def local_path(named: Named) -> Path:
     if os.path.isdir(name):
         with contextlib.suppress(FileNotFoundError, ValueError):  # the caller reports it
             return _in_folder(Path(name))
-    return download(name) if is_download(name) else Path(name)
+    return fetch_named(name) if is_download(name) else Path(name)
 
 
 def not_found(path: Path, otherwise: str = "Check the path.") -> str:
     """Return the likely reason why there is no checkpoint at ``path``, and what to do."""
-    from vsr.config.dialects.fmanet_folders import advice_on_stage_1
+    from vsr.config.dialects.fmanet_cfg import advice_on_stage_1
 
     if os.path.islink(path):
         return f"It is a link to {os.readlink(path)}, which does not exist."

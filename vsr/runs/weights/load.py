@@ -10,6 +10,7 @@ from typing import Any
 
 import torch
 from torch import Tensor, nn
+from torch.utils.weak import WeakIdKeyDictionary
 
 from vsr.config import Options, load_options
 from vsr.config.dump import override
@@ -20,20 +21,17 @@ from vsr.processes import logs
 from vsr.registry import NETWORKS
 from vsr.runs.folder import is_of_run, read_options
 from vsr.runs.own_code import code_of_run
-from vsr.runs.weights.edited_network import check_network
 from vsr.runs.weights.find import Named, find_checkpoint, path_to_hand_out
 from vsr.runs.weights.of_run import warn_of_starting_weights
 from vsr.runs.weights.settings import trained_with
-from vsr.runs.weights.trained_network import log_other_network
+from vsr.runs.weights.trained_network import check_network, log_other_network
 from vsr.utils.files import same_file
 from vsr.utils.names import OPTIONS
 from vsr.weights import fmanet_weights
-from vsr.weights.build import build_network
+from vsr.weights.build import build_network, state_size_multiple
 from vsr.weights.detect import deduce
 from vsr.weights.files import holds, read_file, write_file
 from vsr.weights.fill import fill, fitting_option, in_own_names
-from vsr.weights.input_kind import state_size_multiple
-from vsr.weights.loaded_from import remember_checkpoint
 from vsr.weights.model_class import base_of_vsr, measures_average, restores_in_own_way
 from vsr.weights.read import read_network
 from vsr.weights.trained_with import PARTS_FROM, Restorer, TrainedWith, stored_with
@@ -50,6 +48,10 @@ _NOT_FOR_RESTORING = (
     "val.early_stop",
     "path.pretrain_network_d",
 )
+
+
+# No attribute of the network: that would count for the identity of a restore job, which names results on users' disks.
+_CHECKPOINTS = WeakIdKeyDictionary()
 
 
 def load_network(
@@ -347,3 +349,13 @@ def read_weights(
     weights = read_network(path, param_key, averaged=averaged, bgr=bgr, foreign_bgr=foreign_bgr)
     warn_of_starting_weights(path)
     return weights
+
+
+def remember_checkpoint(network: nn.Module, path: Path) -> None:
+    _CHECKPOINTS[network] = path.absolute()
+
+
+def checkpoint_of(network: object) -> Path | None:
+    """Return the checkpoint from which ``load_network`` has built this very object; None for any other."""
+    path: Path | None = _CHECKPOINTS.get(network) if isinstance(network, nn.Module) else None
+    return path

@@ -38,9 +38,9 @@ from vsr.runs.weights.of_run import check_gain
 from vsr.runs.weights.trained_network import (
     changes_of_output,
     changes_since_run,
-    described,
     log_other_network,
     refuse_other_arguments,
+    trained_values,
 )
 from vsr.utils.memory import on_meta
 from vsr.utils.names import MEASURED, MODELS, OPTIONS
@@ -209,7 +209,7 @@ def _with_options_of_run(options: Options, weights: Path, overrides: Sequence[st
     except ValueError as error:  # a class of the user's, or one of its arguments, may have been renamed
         log.debug("the options of the run cannot be loaded: %s", error)
         return load_options(_without_training(to_data(options)))
-    log.info("%s: using the options of this run, which has %s", root_of(weights), described(unasked))
+    log.info("%s: using the options of this run, which has %s", root_of(weights), trained_values(unasked))
     return options
 
 

@@ -1,4 +1,8 @@
-"""Check that stored results belong to the weights that they are shown for, and that those of several runs compare."""
+"""Check stored results before a table or a page shows them.
+
+``differences`` and ``caveats`` tell whether the values of several runs can be compared. ``own_test`` and ``results_of``
+make sure that a value was measured with the checkpoint for which it is shown.
+"""
 
 import logging
 import re
@@ -26,13 +30,17 @@ log = logging.getLogger(__name__)
 
 
 def differences(runs: Sequence[Run], set_name: str, metric: str) -> list[str]:
-    """Return in what the values of a metric on a set differ besides what the user varied; empty: they compare."""
+    """Return how the runs differ in training or in measuring a metric on a set, besides what the user has varied.
+
+    If the list is empty, their values can be compared.
+    """
     pairs = telling_pairs([run for run in runs if run.latest(set_name, metric)])
     return [*of_training(pairs), *of_measurement(pairs, set_name, metric)]
 
 
 def unranked_columns(runs: Sequence[Run], columns: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
-    """Return the sets and metrics that have ``differences``. Those of the same runs share the search for pairs."""
+    """Return the columns, each a set and a metric, whose values cannot be compared because of ``differences``."""
+    # Columns that have values of the same runs share one search for the pairs of runs to compare.
     by_runs: dict[tuple[int, ...], list[tuple[str, str]]] = {}
     for column in columns:
         numbers = tuple(number for number, run in enumerate(runs) if run.latest(*column))
@@ -47,7 +55,7 @@ def unranked_columns(runs: Sequence[Run], columns: Iterable[tuple[str, str]]) ->
 def ranked(
     runs: Sequence[Run], set_name: str, metric: str
 ) -> tuple[list[tuple[float, int | None] | None], object, int]:
-    """Return ``bests_of``, but no best value of all runs if their values do not compare."""
+    """Return the result of ``bests_of``, with None as the overall best value if the runs cannot be compared."""
     found, best, places = bests_of(runs, set_name, metric)
     if differences(runs, set_name, metric):
         best = None
@@ -117,7 +125,7 @@ def below_baseline(runs: Sequence[Run]) -> list[str]:
 
 
 def _of_code(runs: Sequence[Run]) -> list[Note]:
-    """Return a note for each difference that the user has accepted, and for what the records leave open."""
+    """Return notes on edited or unrecorded code, on accepted findings, and on different versions of vsr."""
     sources = [run.trained.record.source or {} for run in runs]
     has_own_code = any(not label.startswith("vsr.") for source in sources for label in source)
     names: dict[Note, list[str]] = {}
@@ -168,7 +176,7 @@ def _budgets(runs: Sequence[Run]) -> list[Note]:
 
 
 def sources(runs: Sequence[Run]) -> list[str]:
-    """Return a line for each run that names the weights of its values, and options of inference such as tiles."""
+    """Return one line per run: which checkpoint was measured, and with which options of inference, such as tiles."""
     lines = []
     for run in runs:
         part = next(iter(run.measured.values()), None)
@@ -182,7 +190,7 @@ def sources(runs: Sequence[Run]) -> list[str]:
 
 
 def own_test(run: Run) -> Run | None:
-    """Return the test of a training run; None if it has none, or one of other than its best or newest weights."""
+    """Return the test of a training run, if that test measured its best or its newest checkpoint; else None."""
     test = _stored_test(run)
     if test is None:
         return None
@@ -203,8 +211,8 @@ def results_of(run: Run, weights: Path, digest: str, step: int | None) -> Run:
     """Return a run with the results of one checkpoint alone: those of its test, or else of a validation.
 
     Args:
-        digest: The digest of the weights that are taken from it.
-        step: The step of the checkpoint in this run; None: it is from elsewhere.
+        digest: The digest of the weights that are taken from the checkpoint.
+        step: The step at which this run saved the checkpoint; None if the checkpoint is not from this run.
     """
     for test in filter(None, (_stored_test(run, each) for each in dict.fromkeys([step, None]))):
         if _tests(test, run, {digest}, [] if step is None else [weights.name]):
@@ -223,7 +231,7 @@ def _stored_test(run: Run, step: int | None = None) -> Run | None:
     if test.is_of_edited_network:
         log.info("%s: ignored, as the code of the network was edited between the training and this test", test.root)
         return None
-    # Until 0.5, a trial by --set took the folder of the run's test.
+    # Until vsr 0.5, a test that changed network_g by --set wrote into the folder of the run's regular test.
     if test.options.get("train") and (tried := _other_arguments(test)):
         log.info("%s: ignored, as it is a trial: %s", test.root, tried)
         return None
@@ -231,7 +239,7 @@ def _stored_test(run: Run, step: int | None = None) -> Run | None:
 
 
 def _other_arguments(test: Run) -> str:
-    """Return the arguments of network_g to which a test has given other values than the training; '' without any."""
+    """Describe the arguments of network_g that differ between a test and its training; '' if none does."""
     trained = replace(test.trained.record, kept=())
     changes = record_differences(trained, Record(options=test.options), TRAINING) if trained.options else []
     of_network = [each for each in changes if each.key.startswith("network_g.") and each.key != "network_g.type"]
@@ -246,7 +254,11 @@ def _is_of_weights(part: Measured, digest: str, step: int) -> bool:
 
 
 def _tests(test: Run, run: Run, digests: Collection[str], names: Collection[str] | None) -> bool:
-    """Return whether a test measured one of a run's checkpoints: by digest, or without one by name (None: any)."""
+    """Return whether a test measured one of a run's checkpoints.
+
+    ``digests`` decide. If the test has stored no digest, its checkpoint must lie in the run's folder and have one of
+    the ``names``; None allows any name.
+    """
     if measured := {part.origin.weights for part in test.measured.values() if part.origin}:
         return measured.issubset(digests)
     tested = PureWindowsPath(test.option("path.pretrain_network_g") or "")  # which also splits at slashes
@@ -268,7 +280,10 @@ def _outdated(test: Run) -> str:
 
 
 def _digests(checkpoints: Sequence[Path], test: Run) -> set[str]:
-    """Return the digests of the weights in checkpoints. If one is the very file of a test, that test has them."""
+    """Return the digests of the weights in checkpoints.
+
+    If the test has read one of these very files, the digests that it has stored are returned, and nothing is loaded.
+    """
     files = [path for path in checkpoints if path.is_file()]
     if test.record.paths.get(STARTING_WEIGHTS, "") in map(content_mark, files):
         return {part.origin.weights for part in test.measured.values() if part.origin}

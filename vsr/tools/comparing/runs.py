@@ -19,11 +19,11 @@ from vsr.reports.runs import StoredRun, read_run
 from vsr.runs.budget import read_budget
 from vsr.runs.differences import EDITED_OUTPUT, differences
 from vsr.runs.folder import has_started, is_of_run, is_test, root_of
+from vsr.runs.membership import Membership, read_membership
 from vsr.runs.output import TRAINED
 from vsr.runs.record import TRAINING, Record, read_record
 from vsr.runs.status import Status, status_of
 from vsr.runs.weights.of_run import OF_STEP
-from vsr.tools.sweep.membership import Membership, read_membership
 from vsr.utils.names import values_name
 from vsr.utils.text import and_more, natural_key
 

@@ -197,7 +197,7 @@ def _of_length(one: Record, other: Record, found: Sequence[Difference], intent: 
 
 
 def _see_equal_samples(one: Record, other: Record) -> bool:
-    """Return whether train.scale_iterations has turned other batches into other steps."""
+    """Return whether train.scale_iterations gave the runs equally many samples, in batches of different sizes."""
     is_scaled = any(_option(each, "train", "scale_iterations") for each in (one, other))
     if not (is_scaled and one.steps and one.samples and other.steps and other.samples):
         return False
@@ -209,7 +209,7 @@ def _option(record: Record, section: str, name: str) -> Any:
 
 
 def _of_fit(one: Start, other: Start, *, same_network: bool) -> Iterator[Obstacle]:
-    """Yield starting weights that did not fit, unless both runs have lost the same part of them."""
+    """Yield an obstacle if starting weights did not fit the network, unless that holds alike for both runs."""
     is_alike = same_network and (one.fits == other.fits or None in (one.fits, other.fits))
     if False in (one.fits, other.fits) and not is_alike:
         words = {True: "fitted", False: "did not fit", None: "unknown"}
@@ -233,7 +233,9 @@ def _of_start(one: Record, other: Record, intent: _Intent, *, same_network: bool
     other_content = Obstacle(f"the weights in {STARTING_WEIGHTS}", *digests)
     same_seed = one.options.get("manual_seed") == other.options.get("manual_seed")
     first, second = one.start.run, other.start.run
-    if first is None or second is None:  # each network, and each seed, may have weights of its own
+    if first is None or second is None:
+        # No record tells how these weights were trained. Another file is expected for another network or seed, so
+        # it is an obstacle only if network and seed are equal. One path with two contents always is one.
         if paths[0] == paths[1]:
             yield other_content
         elif same_network and same_seed:

@@ -15,7 +15,7 @@ from vsr.reports.pages.rendering import Chart
 from vsr.tools.comparing.checks import caveats
 from vsr.tools.comparing.runs import Run, metrics_of
 from vsr.tools.pages.curves import HOW_TO_READ, Curves
-from vsr.tools.pages.figure_files import save_figure
+from vsr.tools.pages.figure import save_figure
 from vsr.tools.tables.ablation import compare_variants, variants_of
 
 COLOURS = ("#0b62c4", "#d1570a", "#107a45", "#a12fa0", "#b3261e", "#007f8c", "#7a6100", "#5c636b")  # as in chart.css

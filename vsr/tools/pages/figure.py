@@ -12,6 +12,7 @@ from pathlib import Path
 
 import cv2
 import numpy as np
+from matplotlib import rc_context
 from matplotlib.axes import Axes
 from matplotlib.cm import ScalarMappable
 from matplotlib.colors import Normalize
@@ -24,10 +25,11 @@ from vsr.reports.results import decimals_of
 from vsr.tools.comparing.checks import differences
 from vsr.tools.comparing.comparable import of_measurement, telling_pairs
 from vsr.tools.comparing.runs import Run, frames_of, metrics_of, worst_frames
-from vsr.tools.pages.figure_files import figure_files, save_figure
 from vsr.tools.pages.originals import originals
 from vsr.tools.pages.pictures import saved_picture, shown_picture
 from vsr.tools.prepare.contact_sheet import largest_square
+from vsr.utils.files import atomic_write
+from vsr.utils.own_files import record_own
 from vsr.utils.records import Record
 from vsr.utils.text import and_more
 
@@ -46,6 +48,13 @@ ERROR_COLOURS = "inferno"
 ERROR_PERCENTILE = 99.5  # of all errors in the crops has the brightest colour, so that no single pixel darkens the maps
 INPUT = "input"
 TRUTH = "ground truth"
+
+
+CREATOR = "vsr compare"  # in the metadata of both files; only such files are replaced
+METADATA = {"png": {"Software": CREATOR}, "pdf": {"Creator": CREATOR, "CreationDate": None}}
+DPI = 300
+# Publishers refuse Type 3 fonts. A $ in a name stays text, whatever the user's matplotlibrc says.
+STYLE = {"pdf.fonttype": 42, "text.parse_math": False, "text.usetex": False, "axes.formatter.use_mathtext": False}
 
 
 @dataclass(frozen=True)
@@ -338,3 +347,30 @@ def _mark_box(axes: Axes, box: Region, *, with_line: bool) -> None:
     if with_line:
         middle = box.top + box.height // 2
         axes.plot([left, left + box.width], [middle, middle], color="yellow", linewidth=0.8, scalex=False, scaley=False)
+
+
+def figure_files(path: Path) -> dict[str, Path]:
+    """Return the PNG and the PDF by their format, given the path of either.
+
+    Raises:
+        ValueError: Another file is in the way.
+    """
+    stem = path.with_suffix("") if path.suffix.lower() in (".png", ".pdf") else path
+    files = {kind: stem.with_name(f"{stem.name}.{kind}") for kind in METADATA}
+    for file in files.values():
+        if file.exists() and not (file.is_file() and CREATOR.encode() in file.read_bytes()):
+            raise ValueError(f"{file}: expected a new file or an earlier figure, got something else. Name another one.")
+    return files
+
+
+def save_figure(path: Path, draw: Callable[[], Figure]) -> list[Path]:
+    """Write the figure that ``draw`` returns to the files of ``figure_files``, and return these."""
+    files = figure_files(path)
+    path.parent.mkdir(parents=True, exist_ok=True)
+    with rc_context(STYLE):  # type: ignore[arg-type]
+        figure = draw()
+        for kind, file in files.items():
+            with atomic_write(file) as out:
+                figure.savefig(out, format=kind, dpi=DPI, metadata=METADATA[kind])
+    record_own(files["png"])
+    return list(files.values())

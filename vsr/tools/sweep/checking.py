@@ -1,14 +1,19 @@
-"""Check the stored runs of a sweep before it trains, and refuse, keep or archive those that differ."""
+"""Check the runs of a sweep before it trains.
+
+Stored runs that differ from what the sweep asks for are refused, kept or archived. The variants of a fine-tuning
+inherit its weights and its low learning rate, so ``_check_start`` checks that these suit each of them.
+"""
 
 import itertools
 import logging
 from collections.abc import Collection, Sequence
 from pathlib import Path
 
-from vsr.config import StageOptions
+from vsr.config import OptionError, Options, StageOptions, load_options
 from vsr.config.findings import found, refusing
 from vsr.engine.checks.in_advance import check_in_advance
 from vsr.engine.planning.reference_batch import batch_factor, samples_a_step, stated_batch
+from vsr.engine.planning.stage_shapes import without_weights
 from vsr.engine.run_folder import RunFolder
 from vsr.engine.stages import check_stage, starting_weights
 from vsr.processes import logs
@@ -16,10 +21,14 @@ from vsr.runs.conflicts import lines_of
 from vsr.runs.differences import Difference
 from vsr.runs.own_code import way_to_own_code
 from vsr.runs.record import Record, write_record
-from vsr.tools.sweep.starts import check_start
+from vsr.runs.weights.find import find_checkpoint
+from vsr.runs.weights.load import read_weights
+from vsr.runs.weights.noise_output import attempt
+from vsr.tools.comparing.runs import overlaps
 from vsr.tools.sweep.sweep_run import SweepRun, numbered, trained_record
 from vsr.utils.command import with_flag
 from vsr.utils.text import and_more
+from vsr.weights.fill import Mismatch, compare, folded_to_grey
 
 log = logging.getLogger(__name__)
 
@@ -27,6 +36,10 @@ WAYS_OUT = (
     "Give the new experiment another name (--set name=NAME), or run the sweep with --fresh, which archives these runs "
     "and trains them again."
 )
+
+
+LEAST_RATE = 1e-4  # with which recipes train from random weights
+_FROM_SCRATCH = "path.pretrain_network_g: null, train.optim_g.lr: 2e-4"
 
 
 def check_runs(
@@ -67,7 +80,7 @@ def check_runs(
     for run in runs:
         if run.earlier is None and run in new:
             _check_named_stage(run)
-            check_start(run)
+            _check_start(run)
     for run in numbered(runs):
         if run.root in archived:
             RunFolder(run.options, fresh=True).close()
@@ -137,3 +150,54 @@ def _check_named_stage(run: SweepRun) -> None:
             check_stage(run.options, run.arguments[3:])
     except (FileNotFoundError, ValueError) as error:
         raise ValueError(f"{error}\nOr let the sweep train the stages of each run: vsr sweep --all-stages") from error
+
+
+def _check_start(run: SweepRun) -> None:
+    """Raise ValueError now, and not in each run, if a new run cannot use what it inherits from the option file."""
+    try:
+        with logs.muted(logging.WARNING):
+            inherited = load_options(run.arguments[1])
+    except OptionError:  # only the variants complete the file
+        return
+    weights = inherited.path.pretrain_network_g
+    options = run.options
+    if not isinstance(weights, str) or inherited.train is None:
+        return
+    variant = run.membership.variant if run.membership else options.name
+
+    # The user may have put an own network into the option file itself.
+    is_other_network = bool(options.imports) or options.network_g != inherited.network_g
+    may_not_fit = is_other_network and options.path.pretrain_network_g == weights
+    mismatch = attempt(lambda: _mismatch(options, weights)) if may_not_fit else None
+    if mismatch and mismatch.exists and (options.path.strict_load_g or not mismatch.fitting):
+        in_part = "\nTo load the parts that fit, add path.strict_load_g: false." if mismatch.fitting else ""
+        raise ValueError(
+            f"{variant}: expected a network that fits {weights}, the starting weights of the option file, got "
+            f"{options.network_g.type} with other tensors. To train it from scratch, give the variant "
+            f"{{{_FROM_SCRATCH}}}; for a fair comparison, give that to all{_flag_for_all(run)}{in_part}"
+        )
+
+    rate = options.training.optim_g.args["lr"]
+    if options.path.pretrain_network_g is None and rate == inherited.train.optim_g.args["lr"] < LEAST_RATE:
+        with refusing(options.accept):
+            found(
+                "fine_tuning_rate",
+                f"{variant}: would train from random weights at {rate:g}, the rate at which the option file "
+                f"fine-tunes {weights}. Give the variant {{{_FROM_SCRATCH}}}",
+            )
+
+
+def _flag_for_all(run: SweepRun) -> str:
+    """Return the end of the remedy; --set takes no option that the sweep file varies."""
+    varied = (run.membership and run.membership.varied) or ()
+    if overlaps("path.pretrain_network_g", varied) or overlaps("train.optim_g.lr", varied):
+        return "."
+    return ": --set path.pretrain_network_g=null train.optim_g.lr=2e-4"
+
+
+def _mismatch(options: Options, source: str) -> Mismatch | None:
+    network = without_weights(options.network_g.as_option())
+    if network is None:
+        return None
+    weights = read_weights(find_checkpoint(source), options.path.param_key_g, foreign_bgr=options.path.bgr_g)
+    return compare(network, folded_to_grey(network, weights)[0])

@@ -14,8 +14,8 @@ from vsr.engine.planning.reference_batch import samples_a_step
 from vsr.reports.file_names import is_archived
 from vsr.runs.differences import STARTING_WEIGHTS, differences
 from vsr.runs.folder import has_started, is_test
+from vsr.runs.membership import read_membership
 from vsr.runs.record import Record
-from vsr.tools.sweep.membership import read_membership
 from vsr.tools.sweep.sweep_run import STAGE_FILE, SweepRun, trained_record
 from vsr.utils.files import UnknownFormatError
 from vsr.utils.names import OPTIONS

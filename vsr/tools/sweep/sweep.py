@@ -14,9 +14,10 @@ from pathlib import Path
 import torch
 
 from vsr.config import OptionError, Options, load_options
-from vsr.config.base import last_with, read_chain
+from vsr.config.base import read_chain
 from vsr.config.dump import override
 from vsr.config.effects import differences
+from vsr.config.merging import last_with
 from vsr.config.packaged import option_file
 from vsr.config.reader import read_file
 from vsr.config.schema import PathOptions
@@ -36,8 +37,7 @@ from vsr.tools.sweep.earlier_stages import with_earlier_stages
 from vsr.tools.sweep.equal_time import share_steps, with_seeds
 from vsr.tools.sweep.flags import NO_FLAGS, Flags, stored_flags
 from vsr.tools.sweep.folders import in_their_folders
-from vsr.tools.sweep.free_gpus import gpu_names
-from vsr.tools.sweep.processes import Ended, RunProcesses, run_on_gpus
+from vsr.tools.sweep.processes import Ended, RunProcesses, gpu_names, run_on_gpus
 from vsr.tools.sweep.sweep_file import read_sweep_file
 from vsr.tools.sweep.sweep_run import SweepRun, numbered, trained_record
 from vsr.tools.tables.ablation import not_counted

@@ -14,8 +14,8 @@ from vsr.config import OptionError, load_options
 from vsr.config.dump import is_within, key_in, override, value_text
 from vsr.config.reader import plain, read_file
 from vsr.config.rules import MAX_NAME
+from vsr.runs.membership import Membership
 from vsr.runs.origin import digest_of
-from vsr.tools.sweep.membership import Membership
 from vsr.utils import snapshot
 from vsr.utils.files import read_text
 from vsr.utils.logins import without_logins

@@ -20,10 +20,10 @@ from vsr.runs.checkpoints import start_of
 from vsr.runs.conflicts import conflicts, edits_before_test, stops_sooner
 from vsr.runs.differences import STARTING_WEIGHTS, Difference, differences
 from vsr.runs.folder import by_step, newest_weights, run_root
+from vsr.runs.membership import Membership, write_membership
 from vsr.runs.record import Record, read_record
 from vsr.runs.status import Status, status_of
 from vsr.runs.weights.of_run import run_weights
-from vsr.tools.sweep.membership import Membership, write_membership
 from vsr.utils import names
 
 STAGE_FILE = f"{STARTING_WEIGHTS}.stage"

@@ -12,10 +12,11 @@ from typing import Any
 
 import yaml
 
-from vsr.config.base import merged, read_chain
+from vsr.config.base import read_chain
 from vsr.config.dump import TextDumper
 from vsr.config.fields import keys_of
 from vsr.config.load import load_options, read_options
+from vsr.config.merging import merged
 from vsr.config.own_language import is_cfg, needs_translation
 from vsr.config.packaged import RECIPES, option_file
 from vsr.config.reader import Node, OptionError
