@@ -28,6 +28,7 @@ OTHER_MEANINGS = {  # by file or folder: the same text, which names no file of a
     "config/dialects/fmanet_cfg.py": {"validation"},  # a section
     # BasicSR's packages, methods, and keys of its options
     "compat/": {"models", "models/archs", "models/losses", "*/models", "validation", "visualization"},
+    "compat/forks.py": {"*/models/base_model.py"},
     "data/files/": {".lock"},  # locks of other things
     "processes/work_queue.py": {".lock"},
     "utils/download.py": {".lock"},

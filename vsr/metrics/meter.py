@@ -24,9 +24,9 @@ from vsr.metrics.base import OVERSHOOT, UNDERSHOOT
 from vsr.metrics.rounding import Rounding, as_measured, plain, rounding_of, to_floats
 from vsr.processes import dist
 from vsr.registry import METRICS
-from vsr.utils.cores import processors
 from vsr.utils.levels import to_levels
 from vsr.utils.records import Record, totals
+from vsr.utils.resources import processors
 
 log = logging.getLogger(__name__)
 

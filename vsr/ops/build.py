@@ -30,7 +30,7 @@ from vsr.ops.toolchain import find_compiler as find_compiler
 from vsr.ops.toolchain import installed_torch as installed_torch
 from vsr.ops.toolchain import kinds as kinds
 from vsr.ops.toolchain import torch_version as torch_version
-from vsr.utils.cores import processors
+from vsr.utils.resources import processors
 
 OLDEST_TORCH = (2, 10)
 REPORT_SECONDS = 10.0  # between two lines on the progress

@@ -17,7 +17,7 @@ from typing import Any
 import psutil
 import torch
 
-from vsr.utils.cores import processors
+from vsr.utils.resources import processors
 
 PAUSE = 0.25  # seconds between two looks
 LACKING = 0.3  # of a core; background services take less

@@ -11,7 +11,7 @@ from traceback import walk_stack, walk_tb
 import torch
 
 from vsr.utils.breakpoints import skipping_breakpoints
-from vsr.utils.host_memory import free_host_memory
+from vsr.utils.resources import free_host_memory
 
 _TEXTS = re.compile(
     r"out[ _]?of[ _]?memory"  # PyTorch, the driver (CUDA_ERROR_OUT_OF_MEMORY), and NCCL, which quotes it

@@ -89,7 +89,7 @@ def test_more_than_fits_in_memory_is_not_preloaded(textured: Path, monkeypatch: 
 
 
 def test_frames_in_memory_may_use_what_a_container_is_allowed(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("vsr.utils.host_memory.memory_left", lambda: [1000])
+    monkeypatch.setattr("vsr.utils.resources.memory_left", lambda: [1000])
     assert pairs.free_host_memory() == 1000
 
 

@@ -5,7 +5,7 @@ import pytest
 from vsr.config.schema import Component, DatasetOptions
 from vsr.data.loading import worker_count as module
 from vsr.data.loading.worker_count import advice_for_slow_data, describe_auto, worker_count
-from vsr.utils.cores import Cores
+from vsr.utils.resources import Cores
 
 BATCH = 10**7  # bytes
 

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 from typing import Any, TypeVar
 
-from vsr.utils.cores import processors
+from vsr.utils.resources import processors
 
 ENCODINGS = ("png", "tiles", "raw")  # of images in an LMDB
 FLOW_METHODS = ("dis", "raft")

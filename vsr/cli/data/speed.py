@@ -12,7 +12,7 @@ import tempfile
 from pathlib import Path
 
 from vsr.cli.arguments import add_option_file
-from vsr.utils.cores import processors
+from vsr.utils.resources import processors
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -27,7 +27,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(given: argparse.Namespace) -> int:
     from vsr.config import load_options
     from vsr.tools.prepare.storage_speed import advice, compare
-    from vsr.utils.host_memory import free_host_memory
+    from vsr.utils.resources import free_host_memory
 
     options = load_options(given.opt, given.overrides, kind="train")
     with tempfile.TemporaryDirectory(prefix="vsr-bench-", dir=given.folder) as folder:

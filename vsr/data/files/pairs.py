@@ -17,10 +17,10 @@ from vsr.data.checks import check_at_least
 from vsr.data.files.storage import Storage
 from vsr.media.images import Frame
 from vsr.processes.launcher import local_world_size
-from vsr.utils.host_memory import free_host_memory
 from vsr.utils.parallel_map import map_files
 from vsr.utils.progress import size_text
 from vsr.utils.resize import Placement, imresize, output_length, taps
+from vsr.utils.resources import free_host_memory
 from vsr.utils.text import amount
 
 log = logging.getLogger(__name__)

@@ -38,8 +38,8 @@ from vsr.media.images import Frame
 from vsr.utils.disk_space import lack_of_files
 from vsr.utils.drives import read_again
 from vsr.utils.files import cache_root
-from vsr.utils.host_memory import free_host_memory
 from vsr.utils.progress import size_text
+from vsr.utils.resources import free_host_memory
 
 log = logging.getLogger(__name__)
 

@@ -19,10 +19,10 @@ from vsr import media
 from vsr.data.files.lmdb_encodings import encode
 from vsr.data.worker_status import note_work
 from vsr.media.images import Frame
-from vsr.utils.cores import processors
 from vsr.utils.files import flush_file, temporary_beside
 from vsr.utils.progress import size_text
 from vsr.utils.resize import imresize
+from vsr.utils.resources import processors
 
 log = logging.getLogger(__name__)
 

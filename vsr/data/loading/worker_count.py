@@ -8,9 +8,9 @@ import torch
 
 from vsr.config.schema import DatasetOptions
 from vsr.data.loading.worker_start import start_method
-from vsr.utils.cores import own_cores, processes_here
 from vsr.utils.memory import free_memory
 from vsr.utils.progress import size_text
+from vsr.utils.resources import own_cores, processes_here
 from vsr.utils.text import amount
 
 USUAL_WORKERS = 2  # unless the options state any

@@ -28,10 +28,10 @@ from vsr.media.pictures import Picture
 from vsr.media.source import VideoSource
 from vsr.media.tiff_marks import TiffMarks
 from vsr.processes.work_queue import claim_segments
-from vsr.utils.cores import processors
 from vsr.utils.files import temporary_beside
 from vsr.utils.frame_indices import spread
 from vsr.utils.parallel_map import map_ahead
+from vsr.utils.resources import processors
 from vsr.utils.text import amount
 from vsr.utils.trash import remove
 

@@ -33,12 +33,12 @@ from vsr.data.files.names import check_listable
 from vsr.data.files.roots import absolute
 from vsr.tools.prepare.jobs import no_room
 from vsr.tools.prepare.lmdb_sources import ImageToStore, Sources, estimated_bytes, find_sources, read_sources, sample_of
-from vsr.utils.cores import processors
 from vsr.utils.files import DISK_FULL, atomic_write, take_place, way_to
 from vsr.utils.locks import LockedError, holding
 from vsr.utils.parallel_map import map_in
 from vsr.utils.progress import Progress, size_text
 from vsr.utils.provenance import FOLDER_RECORD, FolderRecord, changed_settings, content_mark
+from vsr.utils.resources import processors
 from vsr.utils.text import require_known
 from vsr.utils.trash import remove
 

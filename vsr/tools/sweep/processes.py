@@ -16,9 +16,9 @@ import torch
 
 from vsr.engine.guards.stopping import StopRequest
 from vsr.processes.orphans import stop_with_parent
-from vsr.utils.cores import RUNS_AT_ONCE
 from vsr.utils.devices import VARIABLE
 from vsr.utils.nvidia import query_gpus
+from vsr.utils.resources import RUNS_AT_ONCE
 
 log = logging.getLogger(__name__)
 

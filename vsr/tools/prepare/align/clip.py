@@ -32,11 +32,11 @@ from vsr.tools.prepare.align.matching import FASTEST, NO_PARTNER, SAMPLED, Match
 from vsr.tools.prepare.align.registration import Registration
 from vsr.tools.prepare.outputs import write_image_once
 from vsr.tools.prepare.scan.cuts import AROUND, FLASH, find_cuts, thumbnail
-from vsr.utils.cores import processors
 from vsr.utils.files import atomic_write, take_place
 from vsr.utils.frame_indices import spread
 from vsr.utils.parallel_map import map_ahead
 from vsr.utils.progress import Progress
+from vsr.utils.resources import processors
 from vsr.utils.trash import remove_tree
 
 LARGEST_SCALE = 4  # that is chosen by default: most networks, and `vsr recipes new`, have no larger one
