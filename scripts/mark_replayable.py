@@ -13,20 +13,22 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
-replay = importlib.import_module("vsr.models.support.replay")
+registry = importlib.import_module("vsr.registry")
+replay = importlib.import_module("vsr.models.step.replay")
 graph_rules = importlib.import_module("vsr.ops.graph_rules")
 
-PACKAGES = ("archs", "losses", "models")
-BASES = ("training_parts", "inference_parts", "showing")  # of the model classes, in models/support
+PACKAGES = ("archs", "losses")
+BASES = ("restoration", "step/training_parts", "step/showing", "validation/inference_parts")  # of the model classes
 LAYERS = ("deform_conv", "folding", "recompute", "winograd")  # in ops
 
 
 def digests() -> dict[str, str]:
     """Return the digest of each file that a replay may record, by its path."""
     files = [file for package in PACKAGES for file in (ROOT / "vsr" / package).glob("*.py")]
-    files += [ROOT / f"vsr/models/support/{name}.py" for name in BASES]
+    files += [ROOT / f"vsr/models/{name}.py" for name in BASES]
     files += [ROOT / f"vsr/ops/{name}.py" for name in LAYERS]
-    files += [ROOT / f"{module.replace('.', '/')}.py" for module in replay.OF_EVERY_STEP]
+    modules = {*registry.MODELS.table.values(), *replay.OF_EVERY_STEP}
+    files += [ROOT / f"{module.replace('.', '/')}.py" for module in modules]
     return {file.relative_to(ROOT).as_posix(): graph_rules.digest_of(file.read_text("utf-8")) for file in sorted(files)}
 
 

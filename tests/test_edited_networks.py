@@ -91,7 +91,7 @@ def test_vsr_restore_writes_what_the_forward_of_a_subclass_returns(
     name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     white = subclassed(build(name), lambda out: out.clamp(0, 1) + 1)
-    monkeypatch.setattr("vsr.models.support.as_network.load_network", lambda *_, **__: white)
+    monkeypatch.setattr("vsr.models.as_network.load_network", lambda *_, **__: white)
     (tmp_path / "in").mkdir()
     (tmp_path / "w.pth").touch()
     for i in range(3):

@@ -21,7 +21,7 @@ TABLES = {
     "archs": NETWORKS.table,
     "data": DATASETS.table,
     "optim": OPTIMIZERS.table | SCHEDULERS.table,
-    "models": MODELS.table | {"build_model": "vsr.models.support.build", "RestorationModel": "vsr.models.restoration"},
+    "models": MODELS.table | {"build_model": "vsr.models.build", "RestorationModel": "vsr.models.restoration"},
 }
 
 

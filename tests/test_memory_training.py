@@ -17,7 +17,7 @@ from vsr.config import Options, load_options
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
 from vsr.media.images import read_image
-from vsr.models.support.weight_pictures import WORDS_HEIGHT
+from vsr.models.validation.weight_pictures import WORDS_HEIGHT
 from vsr.runs.weights.load import read_weights
 
 EDVR_OPTIONS = {

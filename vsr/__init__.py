@@ -49,7 +49,7 @@ if TYPE_CHECKING:
     from vsr.engine.validating.callback import Validated as Validated
     from vsr.inference.complexity import complexity as complexity
     from vsr.jobs.from_python import restore as restore
-    from vsr.models.support.build import build_model as build_model
+    from vsr.models.build import build_model as build_model
     from vsr.runs.weights.load import load_network as load_network
     from vsr.weights.build import build_network as build_network
     from vsr.weights.build import list_networks as list_networks
@@ -67,7 +67,7 @@ _LAZY = {
     "load_options": "vsr.config",
     "build_network": "vsr.weights.build",
     "build_dataset": "vsr.data.build",
-    "build_model": "vsr.models.support.build",
+    "build_model": "vsr.models.build",
     "load_network": "vsr.runs.weights.load",
     "list_networks": "vsr.weights.build",
     "restore": "vsr.jobs.from_python",

@@ -463,7 +463,7 @@ METRICS = Registry(
     },
 )
 PROTOCOLS = Registry(  # metrics and totals of a publication
-    "protocol", {"FMANet": "vsr.models.support.fmanet_options", "NTIRE2025": "vsr.metrics.noncommercial"}
+    "protocol", {"FMANet": "vsr.models.systems.fmanet_options", "NTIRE2025": "vsr.metrics.noncommercial"}
 )
 OPTIMIZERS = Registry(
     "optimizer",

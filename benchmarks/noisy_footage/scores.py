@@ -13,7 +13,7 @@ import torch
 
 from benchmarks.noisy_footage.footage import Frames, rounded
 from vsr.metrics.temporal import WarpingError
-from vsr.models.support.flashes import discs
+from vsr.models.systems.noisy_targets import discs
 from vsr.utils.files import atomic_write
 
 FLICKER_STEP = 4  # frames between the measured pairs

@@ -15,7 +15,7 @@ from vsr.archs.memory_edvr import MemoryEDVR
 from vsr.config import OffsetWatchOptions
 from vsr.inference.export import export_onnx
 from vsr.inference.shortcuts import FeatureCache
-from vsr.models.support.offset_watch import OffsetWatch
+from vsr.models.step.offset_watch import OffsetWatch
 from vsr.ops import accelerated
 from vsr.ops.deform_conv import ModulatedDeformConv2dPack
 from vsr.ops.warp import flow_warp

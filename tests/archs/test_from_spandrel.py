@@ -16,7 +16,7 @@ from vsr.archs.from_spandrel import EXTRA, PUBLISHED, Spandrel, recognise
 from vsr.config.findings import refusing
 from vsr.inference.export import export_program
 from vsr.interfaces import outputs_of
-from vsr.models.support.gradients import check_gradients
+from vsr.models.step.gradients import check_gradients
 from vsr.registry import NETWORKS
 from vsr.runs.weights.describe import describe_use
 from vsr.runs.weights.load import convert

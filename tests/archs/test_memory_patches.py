@@ -9,7 +9,7 @@ from torch import nn
 from vsr.archs.edvr import EDVR
 from vsr.archs.memory_edvr import MemoryEDVR
 from vsr.archs.memory_patches import pixpatch
-from vsr.models.support.weight_pictures import mean_offsets
+from vsr.models.validation.weight_pictures import mean_offsets
 
 SMALL = {"num_feat": 8, "num_frame": 3, "deformable_groups": 2, "num_extract_block": 1, "num_reconstruct_block": 1}
 

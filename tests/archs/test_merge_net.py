@@ -5,7 +5,7 @@ import torch
 from noisy_clips import SIGMA, scene, with_noise
 
 import vsr
-from vsr.models.support.flashes import discs
+from vsr.models.systems.noisy_targets import discs
 
 
 @torch.no_grad()

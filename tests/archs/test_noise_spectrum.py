@@ -10,7 +10,7 @@ from vsr.archs.noise_spectrum import NoiseSpectrum
 from vsr.config import load_options
 from vsr.inference import Runner
 from vsr.models import build_model
-from vsr.models.support.neighbours import targets_of, with_detail
+from vsr.models.systems.noisy_targets import targets_of, with_detail
 
 SHAPE = (2, 3, 96, 96)
 GREY = torch.full(SHAPE, 0.5)

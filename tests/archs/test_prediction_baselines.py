@@ -17,7 +17,7 @@ from kit import ROOT
 import vsr
 from vsr.config import load_options
 from vsr.models.prediction import READS_TRUTH
-from vsr.models.support.prediction_rollout import Rollout
+from vsr.models.systems.prediction_rollout import Rollout
 from vsr.registry import MODELS
 
 SHAPES = json.loads((ROOT / "tests/golden/openstl.json").read_text())

@@ -15,8 +15,8 @@ import vsr
 from vsr.cli.main import main
 from vsr.compat.basicsr import ARCH_REGISTRY, MODEL_REGISTRY, SRModel
 from vsr.compat.metrics import reported_metrics
-from vsr.models.support.as_network import ModelAsNetwork, load_to_restore
-from vsr.models.support.measures import higher_is_better
+from vsr.models.as_network import ModelAsNetwork, load_to_restore
+from vsr.models.validation.measures import higher_is_better
 from vsr.registry import MODELS, NETWORKS
 
 pytestmark = pytest.mark.slow

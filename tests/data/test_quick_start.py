@@ -13,7 +13,7 @@ from vsr.data.files import clips, folders
 from vsr.data.files.listing import quick_start
 from vsr.data.inspect.overlap import shared_frames
 from vsr.data.inventory import inventory
-from vsr.engine.evaluation import trials
+from vsr.engine.evaluation import methods
 
 CLIPS = 40
 
@@ -92,12 +92,12 @@ def test_a_clip_that_two_sets_share_by_links_is_found(root, tmp_path):
 
 
 def test_the_check_of_a_large_validation_set_reads_samples_from_all_over_it(root):
-    keys = sorted(sample["key"] for sample in trials.samples_to_check(validation_set(root)))
-    assert (len(keys), keys[0], keys[-1]) == (trials.SPREAD, "00/0", "39/2")
+    keys = sorted(sample["key"] for sample in methods.samples_to_check(validation_set(root)))
+    assert (len(keys), keys[0], keys[-1]) == (methods.MOST_SPREAD, "00/0", "39/2")
 
 
 def test_the_check_of_a_slow_validation_set_ends_early(root, monkeypatch):
     small = validation_set(root, clips=["00", "01"])
-    assert len(list(trials.samples_to_check(small))) == 6
-    monkeypatch.setattr(trials, "SECONDS", -1.0)
-    assert len(list(trials.samples_to_check(validation_set(root)))) == trials.LEAST
+    assert len(list(methods.samples_to_check(small))) == 6
+    monkeypatch.setattr(methods, "READING_SECONDS", -1.0)
+    assert len(list(methods.samples_to_check(validation_set(root)))) == methods.FEWEST_SPREAD

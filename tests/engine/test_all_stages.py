@@ -9,7 +9,7 @@ from kit import ROOT, history
 from vsr.config import load_options
 from vsr.config.packaged import recipe_names
 from vsr.engine.all_stages import RecipeStage, read_stages
-from vsr.engine.planning.speed_trial import Timing
+from vsr.engine.hours_to_steps import Timing
 from vsr.models.restoration import RestorationModel
 from vsr.runs.budget import read_budget
 
@@ -48,7 +48,7 @@ def test_both_stages_train_in_another_root_and_a_finished_one_is_skipped(second,
 
 def test_the_hours_are_shared_once_and_a_signal_stops_all_stages(second, tmp_path, monkeypatch):
     speeds = [Timing(step=550.0, validation=1.0, save=1.0, start=0.0)] * 2  # a third measurement would fail
-    monkeypatch.setattr("vsr.engine.planning.hours_to_steps.measure_speed", lambda *_: speeds.pop())
+    monkeypatch.setattr("vsr.engine.hours_to_steps.measure_speed", lambda *_: speeds.pop())
     command = ["-opt", str(second), "--all-stages", "--hours", "1"]
     runs = tmp_path / "experiments"
     step = RestorationModel.train_step

@@ -18,7 +18,7 @@ from vsr.engine.test import test as run_test
 from vsr.engine.train import train
 from vsr.interfaces import Network
 from vsr.media.images import write_image
-from vsr.models.support.alone import check_alone, restore_alone
+from vsr.models.alone import check_alone, restore_alone
 from vsr.registry import MODELS
 
 ALONE = "val.compare_alone=true"

@@ -9,11 +9,10 @@ from commands import train_main
 from kit import ROOT, assert_same_run, history, run, validations
 
 from vsr.config import load_options
-from vsr.engine.planning import speed_trial as timing
-from vsr.engine.planning.hours_to_steps import fit_steps
+from vsr.engine import hours_to_steps
+from vsr.engine.hours_to_steps import Timing, fit_steps
 from vsr.engine.planning.plan import as_planned
 from vsr.engine.planning.size_schedule import phases_of
-from vsr.engine.planning.speed_trial import Timing
 from vsr.engine.train import train
 from vsr.models.restoration import RestorationModel
 from vsr.optim import build_schedule
@@ -125,7 +124,7 @@ def test_the_hours_include_validations_and_saves_and_stages_get_one_fraction():
 def test_hours_become_steps_once_and_a_killed_run_ends_with_the_same_weights(tiny, tmp_path, monkeypatch):
     options = load_options(tiny, [*LONG, "train.hours=1"])
     speeds = [Timing(step=400.0, validation=1.0, save=1.0, start=0.0)]  # a second measurement would fail
-    monkeypatch.setattr("vsr.engine.planning.hours_to_steps.measure_speed", lambda *_: speeds.pop())
+    monkeypatch.setattr("vsr.engine.hours_to_steps.measure_speed", lambda *_: speeds.pop())
     root, twin = tmp_path / "experiments/tiny", tmp_path / "experiments/twin"
     for step in (1, 7):  # before the first state, and after it
         with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):  # noqa: PT012
@@ -141,7 +140,7 @@ def test_hours_become_steps_once_and_a_killed_run_ends_with_the_same_weights(tin
 
 def test_the_trial_times_frozen_and_thawed_steps_and_all_of_the_validation(tiny, tmp_path, monkeypatch):
     now = [0.0]
-    monkeypatch.setattr(timing, "time", type("Clock", (), {"perf_counter": lambda: now[0]}))
+    monkeypatch.setattr(hours_to_steps, "time", type("Clock", (), {"perf_counter": lambda: now[0]}))
 
     def tick(network, _, __):
         if hasattr(network, "num_frame"):
@@ -149,7 +148,7 @@ def test_the_trial_times_frozen_and_thawed_steps_and_all_of_the_validation(tiny,
 
     options = load_options(tiny, [*LONG, "train.freeze={parts: first, until: 201}"])
     with torch.nn.modules.module.register_module_forward_hook(tick):
-        measured = timing.measure_speed(options, None, torch.device("cpu"), tmp_path, 20)
+        measured = hours_to_steps.measure_speed(options, None, torch.device("cpu"), tmp_path, 20)
     assert measured.step == 0.25 * 1 + 0.75 * 3
     assert measured.validation == 9 * 5  # the set has nine frames, of which three were restored
 

@@ -11,8 +11,8 @@ from tiny_networks import WindowNet
 
 from vsr.archs.nafssr import StochasticDepth
 from vsr.config import dump_options, load_options
+from vsr.engine.batch_fitting import batch_candidates
 from vsr.engine.building import plan_memory
-from vsr.engine.planning.batch_fitting import batch_candidates
 from vsr.engine.planning.size_schedule import phases_of
 from vsr.engine.steps import StepBatches
 from vsr.engine.train import train

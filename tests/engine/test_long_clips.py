@@ -16,7 +16,7 @@ from vsr.archs.head import OutputLayers
 from vsr.archs.spynet import SpyNet
 from vsr.config import load_options
 from vsr.data.sets.video import VideoRecurrentTestDataset
-from vsr.engine.evaluation import progress
+from vsr.engine.evaluation import sets
 from vsr.engine.evaluation.frame_pictures import pictures_of
 from vsr.engine.evaluation.methods import network_of
 from vsr.engine.evaluation.sets import LoadedSet
@@ -65,7 +65,7 @@ def test_frame_by_frame_the_results_are_the_same(
     tiny: Path, clips: Path, network: str, chunk: int, read: list[Any], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     counts: list[int] = []  # the frames that the progress is shown of
-    monkeypatch.setattr(progress.SetProgress, "of", lambda _, items, name, count: (counts.append(count), items)[1])
+    monkeypatch.setattr(sets.SetProgress, "of", lambda _, items, name, count: (counts.append(count), items)[1])
     part, model, records, frames = measure(tiny, clips, network, f"val.chunk={chunk}")
     each_frame = [(clip, i) for clip, length in enumerate(part.dataset.clips.lengths) for i in range(length)]
     assert read == [(0, 0), *each_frame]  # the depth of the first frame decides the rounding

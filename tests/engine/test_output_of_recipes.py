@@ -7,7 +7,7 @@ from test_option_files import RUNS, place, reduced, save_pretrained, tree  # noq
 from vsr.config import load_options
 from vsr.data.build import dataset_of
 from vsr.engine.records import input_shapes
-from vsr.models.support.build import build_model
+from vsr.models.build import build_model
 from vsr.runs.weights.noise_output import output_of
 
 TRAININGS = [file for file in RUNS if "/test/" not in file]

@@ -8,7 +8,7 @@ import torch
 from kit import history
 
 from vsr.config import Trait, load_options
-from vsr.engine.checks.unreached import log_unreached
+from vsr.engine.checks import log_unreached
 from vsr.engine.ending import Ending, Outcome
 from vsr.engine.planning.plan import as_planned
 from vsr.engine.train import train

@@ -13,7 +13,7 @@ from tiny_networks import WindowNet
 import vsr
 from vsr.config import load_options
 from vsr.config.findings import refusing
-from vsr.engine.checks.in_advance import check_in_advance
+from vsr.engine.checks import check_in_advance
 from vsr.engine.planning.reference_batch import check_stated_batch, report_batch, samples_a_step
 from vsr.registry import MODELS
 from vsr.tools.sweep.checking import check_runs

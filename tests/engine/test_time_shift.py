@@ -9,7 +9,7 @@ import torch
 import yaml
 
 from vsr.cli.main import main
-from vsr.engine.evaluation.time_shift import ShiftWatch
+from vsr.engine.evaluation.restored_frames import ShiftWatch
 from vsr.media.images import write_image
 
 SCENE = cv2.GaussianBlur(np.random.default_rng(0).random((48, 120, 3), np.float32), (0, 0), 1.5)

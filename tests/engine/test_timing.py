@@ -7,10 +7,9 @@ import pytest
 import torch
 
 from vsr.config import load_options
+from vsr.engine import hours_to_steps
 from vsr.engine.evaluation.sets import LoadedSet
-from vsr.engine.planning import hours_to_steps as hours
-from vsr.engine.planning import speed_trial as timing
-from vsr.engine.planning.speed_trial import Timing
+from vsr.engine.hours_to_steps import Timing
 from vsr.engine.steps import StepBatches
 
 NO_WORKERS = ["datasets.train.num_worker_per_gpu=0", "datasets.val.num_worker_per_gpu=0"]
@@ -21,7 +20,7 @@ LONG = ["train.total_iter=800", "train.scheduler.periods=[800]", "datasets.train
 def clock(monkeypatch):
     """Each call of the network takes a second."""
     clock = SimpleNamespace(now=0.0)
-    monkeypatch.setattr(timing, "time", SimpleNamespace(perf_counter=lambda: clock.now))
+    monkeypatch.setattr(hours_to_steps, "time", SimpleNamespace(perf_counter=lambda: clock.now))
 
     def tick(network, *_):
         clock.now += hasattr(network, "num_frame")
@@ -31,7 +30,7 @@ def clock(monkeypatch):
 
 
 def measure(options, root):
-    return timing.measure_speed(options, None, torch.device("cpu"), root, 20)
+    return hours_to_steps.measure_speed(options, None, torch.device("cpu"), root, 20)
 
 
 @pytest.mark.parametrize(("again", "step", "cold"), [(0, 1, 9), (9, 10, 0)])
@@ -59,10 +58,10 @@ def test_only_first_reads_that_are_slower_count_as_cold(tiny, tmp_path, clock, m
 
 def test_the_first_pass_is_planned_as_slow_with_a_warning(tiny, tmp_path, monkeypatch, caplog):
     speed = Timing(step=1.0, validation=0.0, save=0.0, start=0.0, cold=9.0, cold_steps=100)
-    monkeypatch.setattr(hours, "measure_speed", lambda *_: speed)
-    monkeypatch.setattr(hours, "time", SimpleNamespace(monotonic=lambda: 0.0))
-    run = hours.Unplanned(load_options(tiny, [*LONG, "train.hours=1"]), tmp_path)
-    (budget,) = hours.plan_hours([run], 3600, torch.device("cpu"), began=0)
+    monkeypatch.setattr(hours_to_steps, "measure_speed", lambda *_: speed)
+    monkeypatch.setattr(hours_to_steps, "time", SimpleNamespace(monotonic=lambda: 0.0))
+    run = hours_to_steps.Unplanned(load_options(tiny, [*LONG, "train.hours=1"]), tmp_path)
+    (budget,) = hours_to_steps.plan_hours([run], 3600, torch.device("cpu"), began=0)
     assert budget.steps == 100 + (3600 - 100 * 10)
     assert "takes up to 7.5 h" in caplog.text  # 2700 steps of 10 s
 

@@ -15,9 +15,8 @@ from kit import validations, write_frames
 from runs_in_parts import interrupted, options_of
 
 from vsr.config import OptionError
-from vsr.engine.evaluation import progress
 from vsr.engine.evaluation.methods import network_of
-from vsr.engine.evaluation.sets import LoadedSet
+from vsr.engine.evaluation.sets import LoadedSet, SetProgress
 from vsr.engine.test import test as run_test
 from vsr.engine.train import train
 from vsr.media.images import read_image
@@ -239,10 +238,10 @@ def test_tiles_asked_for_in_the_options_give_what_whole_frames_give(
 
 def test_a_long_validation_logs_its_progress(monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture) -> None:
     clock = itertools.count(0, 25.0)
-    monkeypatch.setattr(progress, "SECONDS_BETWEEN_LINES", 90)
-    monkeypatch.setattr(progress.time, "perf_counter", lambda: next(clock))
+    monkeypatch.setattr("vsr.engine.evaluation.sets.SECONDS_BETWEEN_LINES", 90)
+    monkeypatch.setattr("time.perf_counter", lambda: next(clock))
     with caplog.at_level(logging.INFO):
-        of_set = progress.SetProgress()
+        of_set = SetProgress()
         assert list(of_set.of(range(6), "REDS4", 6)) == list(range(6))
         list(of_set.of(range(2), "REDS4, input", 2))
     assert [record.getMessage() for record in caplog.records] == [

@@ -119,7 +119,7 @@ def test_other_weights_of_the_same_name_are_named(tmp_path: Path, undisturbed: P
 def test_another_version_is_named(tmp_path: Path) -> None:
     machines = _, second = two_copies(tmp_path)
     with (second / "lab.py").open("a") as file:
-        file.write("from vsr.engine.machines import checks\nchecks.__version__ = '0.1.0'\n")
+        file.write("from vsr.engine.machines import agreement\nagreement.__version__ = '0.1.0'\n")
     assert "the version of vsr is 0.1.0, but " in refusal(machines, *TRAIN, by_srun=True)
 
 

@@ -18,7 +18,7 @@ from vsr import build_model, build_network, load_options
 from vsr.cli.main import main
 from vsr.engine.train import train
 from vsr.models.restoration import RestorationModel
-from vsr.models.support import replay
+from vsr.models.step import replay
 from vsr.ops import graph_rules, warp
 from vsr.runs.folder import read_options, run_root
 from vsr.utils.cuda_graphs import Graphs

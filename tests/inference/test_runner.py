@@ -111,7 +111,7 @@ def test_validation_leaves_the_ground_truth_and_whole_clips_as_they_were_loaded(
     options = vsr.load_options(tiny, ["network_g={type: BasicVSR, num_feat: 4, num_block: 0}", "scale=4"])
     model = MODELS.build({"type": "VideoModel"}, options=options, device=torch.device("cpu"), train=False)
     monkeypatch.setattr(
-        "vsr.models.support.inference_parts.to_device", lambda batch, device: pytest.fail(f"moved {list(batch)}")
+        "vsr.models.validation.inference_parts.to_device", lambda batch, device: pytest.fail(f"moved {list(batch)}")
     )
     lq, gt = (torch.zeros(1, 1, 3, side, side, dtype=torch.uint8).expand(-1, 2, -1, -1, -1) for side in (8, 32))
     assert len(model.validate([{"lq": lq, "gt": gt, "key": ["a"], "frames": [["0"], ["1"]]}])) == 2

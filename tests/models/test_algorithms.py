@@ -15,7 +15,7 @@ from torch import nn
 from vsr import build_network
 from vsr.config import load_options
 from vsr.engine.train import train
-from vsr.models.support.algorithms import MOST_SIZES, Benchmark, warn_of_atomics
+from vsr.models.step.algorithms import MOST_SIZES, Benchmark, warn_of_atomics
 from vsr.ops.compiling import CACHE_VARIABLE, blocks_of, compile_blocks
 from vsr.ops.deform_conv import ModulatedDeformConv2d
 
@@ -81,7 +81,7 @@ def graphs(monkeypatch: pytest.MonkeyPatch) -> Iterator[list[str | None]]:
         return compile_(function, backend=backend, fullgraph=True, **arguments)
 
     monkeypatch.setattr(torch, "compile", cheaply)
-    monkeypatch.setattr("vsr.models.support.algorithms.find_compiler", lambda _: None)
+    monkeypatch.setattr("vsr.models.step.algorithms.find_compiler", lambda _: None)
     monkeypatch.setitem(SETTINGS["layout"], "compiled", ("train.compile=reduce-overhead",))
     torch.compiler.reset()
     yield found

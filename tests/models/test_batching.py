@@ -9,7 +9,7 @@ import vsr
 from vsr.engine.evaluation.evaluate import evaluate
 from vsr.engine.evaluation.methods import network_of
 from vsr.engine.evaluation.sets import LoadedSet
-from vsr.models.support.batching import in_batches
+from vsr.models.validation.inference_parts import in_batches
 
 
 def measured(file, overrides, size):

@@ -10,8 +10,8 @@ from kit import tensors
 from test_restoration import batch, make_model
 from torch import Tensor, nn
 
+from vsr.engine.guards.diverged import describe_finding, examine
 from vsr.models.restoration import RestorationModel
-from vsr.models.support.examine import describe, examine
 
 pytestmark = pytest.mark.fault
 
@@ -21,7 +21,7 @@ def test_a_finite_step_has_no_findings(tiny: Path) -> None:
     assert found["first_bad"] is None
     assert found["bad_inputs"] == []
     assert set(found["finite"].values()) == {True}
-    assert describe(None) == "all values were finite when the step was repeated"
+    assert describe_finding(None) == "all values were finite when the step was repeated"
 
 
 @pytest.mark.parametrize("name", ["lq", "gt"])
@@ -31,7 +31,7 @@ def test_the_sample_of_a_bad_input_is_named(tiny: Path, name: str) -> None:
     bad[name].flatten(1)[1, 5] = float("inf")
     found = examine(make_model(tiny), [batch(), bad], 1)
     assert found["bad_inputs"] == [{"key": "bad", "tensor": name}]
-    assert describe(found["first_bad"]) == f"the input is not finite: {name} of sample bad"
+    assert describe_finding(found["first_bad"]) == f"the input is not finite: {name} of sample bad"
 
 
 def test_a_layer_whose_output_overflows_is_named_before_those_behind_it(tiny: Path) -> None:
@@ -45,7 +45,9 @@ def test_a_layer_whose_output_overflows_is_named_before_those_behind_it(tiny: Pa
 def test_weights_with_nan_are_named(tiny: Path) -> None:
     model = make_model(tiny)
     nn.init.constant_(model.network_g.last.bias[:1], float("nan"))
-    assert describe(examine(model, [batch()], 1)["first_bad"]) == "the weights are not finite: network_g.last.bias"
+    assert (
+        describe_finding(examine(model, [batch()], 1)["first_bad"]) == "the weights are not finite: network_g.last.bias"
+    )
 
 
 class Criterion(nn.Module):
@@ -62,7 +64,7 @@ class Criterion(nn.Module):
 def test_a_loss_of_nan_is_named(tiny: Path) -> None:
     model = make_model(tiny)
     model.criteria["odd"] = Criterion(lambda x: (x.abs().sum() * 0).log())
-    assert describe(examine(model, [batch()], 1)["first_bad"]) == (
+    assert describe_finding(examine(model, [batch()], 1)["first_bad"]) == (
         "the network's output is finite, the loss is not: odd"
     )
 
@@ -92,7 +94,7 @@ def test_a_norm_that_is_too_large_names_no_layer(tiny: Path) -> None:
     model.criteria["steep"] = Criterion(lambda x: x.mean() * 1e25)
     found = examine(model, [batch()], 1)
     assert found["first_bad"]["where"] == "all layers"
-    assert "overflows" in describe(found["first_bad"])
+    assert "overflows" in describe_finding(found["first_bad"])
 
 
 @pytest.mark.parametrize(

@@ -16,7 +16,7 @@ from vsr.archs.fmanet import FMANet
 from vsr.config import OptionError, Options, dump_options, load_options
 from vsr.config.findings import refusing
 from vsr.models.fmanet import FMANetModel
-from vsr.models.support.fmanet_options import FMANET_LOSSES
+from vsr.models.systems.fmanet_options import FMANET_LOSSES
 from vsr.optim import build_schedule
 from vsr.registry import MODELS
 from vsr.utils.resize import imresize

@@ -18,7 +18,7 @@ from vsr.engine.test import test as run_test
 from vsr.engine.train import train
 from vsr.media.images import read_image
 from vsr.models.prediction import READS_TRUTH
-from vsr.models.support.prediction_rollout import Rollout
+from vsr.models.systems.prediction_rollout import Rollout
 from vsr.registry import MODELS
 
 DIGITS = """\
@@ -210,7 +210,7 @@ def test_a_run_of_ten_frames_ahead_killed_and_resumed_in_two_processes_ends_with
 
 
 def test_the_progress_counts_every_predicted_frame(digits, monkeypatch, caplog):
-    monkeypatch.setattr("vsr.engine.evaluation.progress.SECONDS_BETWEEN_LINES", 0)
+    monkeypatch.setattr("vsr.engine.evaluation.sets.SECONDS_BETWEEN_LINES", 0)
     options = load_options(digits)
     with caplog.at_level("INFO", logger="vsr"):
         network_of(model_of(options)).validate_on(LoadedSet("val", options))

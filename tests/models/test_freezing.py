@@ -5,7 +5,7 @@ import torch
 from torch import nn
 
 from vsr.config import FreezeOptions
-from vsr.models.support.freezing import Freezing
+from vsr.models.step.freezing import Freezing
 
 
 class Net(nn.Module):

@@ -8,7 +8,7 @@ from differences import assert_identical
 from torch import nn
 
 from vsr.config import ClipGradOptions
-from vsr.models.support.gradients import Gradients
+from vsr.models.step.gradients import Gradients
 
 CPU = torch.device("cpu")
 

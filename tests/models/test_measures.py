@@ -8,7 +8,7 @@ import torch
 from vsr.config import load_options
 from vsr.interfaces import Array, Metric
 from vsr.models.image import ImageModel
-from vsr.models.support.measures import check_measurable
+from vsr.models.validation.measures import check_measurable
 from vsr.registry import METRICS, MODELS
 
 

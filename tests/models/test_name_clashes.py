@@ -8,7 +8,7 @@ from kit import ROOT
 import vsr
 from vsr.config.findings import RefusalError, refusing
 from vsr.models import VideoModel
-from vsr.models.support.name_clashes import OVERRIDABLE, SETTABLE, names_of_vsr
+from vsr.models.subclass_checks import OVERRIDABLE, SETTABLE, names_of_vsr
 from vsr.registry import MODELS
 
 

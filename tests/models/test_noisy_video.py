@@ -21,7 +21,7 @@ from vsr.inference import Runner
 from vsr.interfaces.network_spec import NetworkSpec
 from vsr.models import build_model
 from vsr.models.noisy_video import check_noisy_sample, verdict
-from vsr.models.support.neighbours import moving_share, noise_between, split, targets_of
+from vsr.models.systems.noisy_targets import moving_share, noise_between, split, targets_of
 from vsr.runs.weights.load import build_network, load_network
 
 WINDOW = 3  # in samples of 5 frames: the network sees 0, 2 and 4, and the targets are 1 and 3

@@ -12,7 +12,7 @@ from torch.utils._python_dispatch import TorchDispatchMode
 
 from vsr.config import OffsetWatchOptions, load_options
 from vsr.models.restoration import RestorationModel
-from vsr.models.support.offset_watch import OffsetWatch
+from vsr.models.step.offset_watch import OffsetWatch
 from vsr.ops.deform_conv import ModulatedDeformConv2dPack
 from vsr.ops.recompute import checkpoint_activations
 from vsr.registry import MODELS
@@ -208,7 +208,7 @@ import sys
 import torch
 from torch import nn
 from vsr.config import OffsetWatchOptions
-from vsr.models.support.offset_watch import OffsetWatch
+from vsr.models.step.offset_watch import OffsetWatch
 from vsr.ops.deform_conv import ModulatedDeformConv2dPack
 from vsr.processes import dist
 dist.init(60)

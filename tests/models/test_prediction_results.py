@@ -20,7 +20,7 @@ from vsr.engine.test import test as run_test
 from vsr.engine.train import train
 from vsr.media.images import read_image
 from vsr.models.restoration import RestorationModel
-from vsr.models.support.prediction_results import flow_picture, results_folder, weight_pictures
+from vsr.models.systems.prediction_results import flow_picture, results_folder, weight_pictures
 from vsr.registry import MODELS, NETWORKS
 
 
@@ -207,7 +207,7 @@ def test_a_disk_that_takes_no_pictures_stops_neither_run_nor_test(
     def full(*_: Any, **__: Any) -> None:
         raise OSError(28, "No space left on device")
 
-    monkeypatch.setattr("vsr.models.support.prediction_results.write_image", full)
+    monkeypatch.setattr("vsr.models.systems.prediction_results.write_image", full)
     train(load_options(option))
     assert (tmp_path / "experiments" / "predicted" / "training_states" / "2.json").is_file()
     assert len([r for r in caplog.records if "could not write" in r.getMessage()]) == 1

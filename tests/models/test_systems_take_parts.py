@@ -15,7 +15,7 @@ from torch import Tensor, nn
 from vsr.config import dump_options, load_options
 from vsr.data.sample import collated
 from vsr.engine.train import train
-from vsr.models.support.build import build_model
+from vsr.models.build import build_model
 from vsr.registry import NETWORKS
 
 SIDE = 16  # of LQ

@@ -13,7 +13,7 @@ from torch import Tensor, nn
 
 from vsr.config import OptionError
 from vsr.engine.train import train
-from vsr.models.support.terms import Term, readings
+from vsr.models.step.criteria import Term, readings
 
 
 def test_logged_loss_values_equal_those_computed_by_hand() -> None:
@@ -54,7 +54,7 @@ def test_logged_loss_values_are_without_their_weights(tiny: Path) -> None:
 
 def test_each_part_of_a_perceptual_loss_has_its_factor() -> None:
     from vsr.losses.perceptual import PerceptualLoss
-    from vsr.models.support.terms import describe_terms
+    from vsr.models.step.criteria import describe_terms
 
     loss = PerceptualLoss.__new__(PerceptualLoss)
     nn.Module.__init__(loss)

@@ -12,7 +12,7 @@ from torch.utils._python_dispatch import TorchDispatchMode
 import vsr
 from vsr.archs.matching_flow import shifted_copies
 from vsr.config.findings import RefusalError, refusing
-from vsr.models.support.algorithms import attention_kernels
+from vsr.models.step.algorithms import attention_kernels
 from vsr.ops import deform_choice, deform_trial, pooling
 
 

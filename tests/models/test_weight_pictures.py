@@ -2,7 +2,7 @@
 
 import torch
 
-from vsr.models.support.weight_pictures import slot_pictures
+from vsr.models.validation.weight_pictures import slot_pictures
 
 DARK, BRIGHT = [68, 1, 84], [253, 231, 37]  # the ends of the colour map viridis
 

@@ -154,6 +154,6 @@ def test_the_data_check_finds_one_hot_pixel_in_many_files_and_a_run_clips_it(cap
 
 def test_a_validation_picture_that_the_memory_cannot_hold_is_refused_by_its_header(monkeypatch):
     tifffile.imwrite("val/scene.tif", shape=(4000, 4000), dtype=np.uint16)
-    monkeypatch.setattr("vsr.engine.evaluation.picture_sizes.free_memory", lambda device: 100 << 20)
+    monkeypatch.setattr("vsr.engine.evaluation.sets.free_memory", lambda device: 100 << 20)
     with pytest.raises(ValueError, match=r"datasets\.val: .*scene\.tif: expected memory for its result of 4000x4000"):
         vsr.test("run.yml")

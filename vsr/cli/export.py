@@ -92,7 +92,7 @@ def run(given: argparse.Namespace) -> int:
     from vsr.inference.export import export_onnx, export_program, save_program
     from vsr.inference.players import export_for_players, for_players, write_script
     from vsr.media.array_settings import array_settings_of
-    from vsr.models.support.as_network import load_to_restore
+    from vsr.models.as_network import load_to_restore
     from vsr.processes import logs
     from vsr.runs.weights.find import weights_to_hand_out
     from vsr.runs.weights.load import options_to_restore

@@ -320,7 +320,7 @@ def _load_networks(
 ) -> dict[str, "torch.nn.Module"]:
     """Load the weights of ``names``, which the option file describes, and those of ``--then``."""
     from vsr.jobs.command_weights import set_pooling, training_crop
-    from vsr.models.support.as_network import load_to_restore
+    from vsr.models.as_network import load_to_restore
     from vsr.runs.weights.find import weights_to_hand_out
     from vsr.runs.weights.tested import with_trained_network
 

@@ -84,13 +84,13 @@ def _load_with_any_network(given: argparse.Namespace) -> "Options":
     except OptionError as error:
         if not any("network_g" in problem for problem in error.problems):
             raise
-    importlib.import_module("vsr.models.support.no_network")
+    importlib.import_module("vsr.models.no_network")
     return load_options(given.opt, [*given.overrides, "network_g={type: NoNetwork}"], kind="test")
 
 
 def _named_after(restored: Path, options: "Options", given: argparse.Namespace) -> "Options":
     """Name the results after the frames, unless --set names them; the results of a network stay in place."""
-    from vsr.engine.evaluation.restored_names import results_name
+    from vsr.engine.evaluation.restored_frames import results_name
 
     if any(re.match(r"name\s*=", text) for text in given.overrides):
         return options

@@ -25,8 +25,8 @@ from vsr.compat.options import Opt
 from vsr.compat.saved_attributes import bare
 from vsr.data.sample import to_float
 from vsr.interfaces import outputs_of
-from vsr.models.support.average import update_ema
-from vsr.models.support.parallel import parallel
+from vsr.models.step.average import update_ema
+from vsr.models.step.parallel import parallel
 from vsr.optim import build_optimizer
 from vsr.processes import dist
 from vsr.registry import OPTIMIZERS

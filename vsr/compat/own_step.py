@@ -21,7 +21,7 @@ from vsr.compat.saved_attributes import networks_of
 from vsr.compat.validation import modes_of, set_modes
 from vsr.data.batch_augment import augment_batch
 from vsr.models.restoration import Batch
-from vsr.models.support.gradients import check_gradients
+from vsr.models.step.gradients import check_gradients
 from vsr.ops.recompute import checkpoint_activations
 from vsr.optim.optional import ScheduleFree
 from vsr.processes import dist

@@ -1,6 +1,6 @@
 """Check that networks, losses and metrics fit the channels of the data: three for RGB, one for `color: gray`.
 
-With `color: bands` only the data know their channels: see ``vsr.models.support.bands``.
+With `color: bands` only the data know their channels: see ``vsr.models.sample_checks``.
 """
 
 import math

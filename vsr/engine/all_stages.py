@@ -17,18 +17,17 @@ from vsr.config import OptionError, Options, StageOptions, load_options
 from vsr.config.dump import key_in, to_data
 from vsr.config.load import Source
 from vsr.config.traits import trait_at
-from vsr.engine.checks.in_advance import check_in_advance
-from vsr.engine.machines.checks import check_start, starts_over
+from vsr.engine.checks import check_in_advance
+from vsr.engine.hours_to_steps import Unplanned, plan_hours, stored_budget
+from vsr.engine.machines.agreement import check_start, starts_over
 from vsr.engine.machines.folders import check_run_folder
-from vsr.engine.planning.hours_to_steps import Unplanned, plan_hours, stored_budget
-from vsr.engine.planning.stage_shapes import check_next_stage
 from vsr.engine.present import Present
 from vsr.engine.resume import find_state
 from vsr.engine.run_folder import RunFolder
-from vsr.engine.stages import is_finished, with_budget_of
+from vsr.engine.stages import check_next_stage, is_finished, with_budget_of
 from vsr.engine.train import Outcome, train
 from vsr.engine.validating.callback import CallbackFunction
-from vsr.models.support.algorithms import deterministic
+from vsr.models.step.algorithms import deterministic
 from vsr.processes import dist, logs
 from vsr.processes.failures import MachineLeftError
 from vsr.processes.transfer import on_rank_0

@@ -12,20 +12,33 @@ from vsr.data.inspect.refusals import check_sets
 from vsr.data.inventory import inventories
 from vsr.engine.evaluation.sets import LoadedSet, check_first_samples, validation_sets
 from vsr.engine.guards.memory import try_largest
-from vsr.engine.machines.checks import check_data
-from vsr.engine.planning.plan import Launch, RunPlan
+from vsr.engine.machines.agreement import check_data
+from vsr.engine.planning.plan import RunPlan
 from vsr.engine.planning.reference_batch import fits_batch
 from vsr.engine.run_folder import RunFolder
 from vsr.engine.steps import StepBatches
+from vsr.engine.validating.callback import CallbackFunction
 from vsr.inference.complexity import complexity
+from vsr.models.build import build_model
 from vsr.models.restoration import RestorationModel
-from vsr.models.support.build import build_model
 from vsr.ops import library
 from vsr.processes import dist
 from vsr.utils.memory import empty_cache
 from vsr.utils.precision import set_tf32
 from vsr.utils.seeds import keeping_random_state
 from vsr.weights.model_class import steps_itself
+
+
+@dataclass(frozen=True, kw_only=True)
+class Launch:
+    """How a run was started: the arguments of ``train``, and the device of this process."""
+
+    device: torch.device
+    keep: bool
+    began: float
+    earlier_stage: Options | None
+    overrides: Sequence[str] | None = None
+    callback: CallbackFunction | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -114,7 +127,7 @@ def plan_memory(
             f"train.fit_batch: expected false for {options.model_type}, whose optimize_parameters takes one batch per "
             "step, got true. Remove it, and set datasets.train.batch_size_per_gpu."
         )
-    from vsr.engine.planning.batch_fitting import fit_batches
+    from vsr.engine.batch_fitting import fit_batches
 
     chosen = fit_batches(data, build, before)
     empty_cache()

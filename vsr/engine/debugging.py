@@ -36,8 +36,8 @@ from vsr.interfaces import Metric
 from vsr.media.images import write_image
 from vsr.metrics.meter import Frame, Meter
 from vsr.models.restoration import Batch
-from vsr.models.support.measures import build_metrics, values_by_frame
-from vsr.models.support.parallel import finds_unused
+from vsr.models.step.parallel import finds_unused
+from vsr.models.validation.measures import build_metrics, values_by_frame
 from vsr.ops.recompute import is_in_backward_pass
 from vsr.processes import dist, logs
 from vsr.processes.transfer import on_rank_0

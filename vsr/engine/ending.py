@@ -5,7 +5,7 @@ import logging
 
 from vsr.engine import checkpoint
 from vsr.engine.building import BuiltRun
-from vsr.engine.checks.in_order import check_result
+from vsr.engine.checks import check_result
 from vsr.engine.guards.diverged import FaultWatch
 from vsr.engine.guards.stopping import StopRequest
 from vsr.engine.planning.early_finish import FinishRequest, drop_open_request

@@ -15,7 +15,7 @@ from vsr.config.findings import found
 from vsr.engine import stages
 from vsr.engine.machines.folders import newest_step, weights_of_rank_0
 from vsr.models.restoration import RestorationModel
-from vsr.models.support.own_forward import describe_unused_forward, forward_differs_on_noise
+from vsr.models.subclass_checks import describe_unused_forward, forward_differs_on_noise
 from vsr.processes import dist, logs, machines
 from vsr.processes.transfer import on_rank_0
 from vsr.runs.checkpoints import start_of

@@ -13,10 +13,10 @@ from vsr.config import Options
 from vsr.config.dump import to_data
 from vsr.data.inventory import compare_inventories
 from vsr.engine import checkpoint
-from vsr.engine.building import BuiltRun
+from vsr.engine.building import BuiltRun, Launch
 from vsr.engine.finished import has_steps_left, warn_of_no_training
 from vsr.engine.planning.kept_options import how_to_keep
-from vsr.engine.planning.plan import Launch, RunPlan, State
+from vsr.engine.planning.plan import RunPlan, State
 from vsr.engine.planning.reference_batch import samples_a_step
 from vsr.engine.records import input_shapes, record_of, record_of_state
 from vsr.engine.run_folder import RunFolder

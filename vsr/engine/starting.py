@@ -1,31 +1,48 @@
-"""The set-up of a training: ``open_run`` takes the run folder, and ``start_run`` makes the run ready for a step."""
+"""The set-up of a training, from the option file to the first step.
+
+``open_run`` locks the run folder. ``start_run`` then decides the number of steps (``plan_run``), builds the data sets
+and the model, loads a training state or the starting weights, and checks the run.
+"""
 
 import logging
 import math
 from collections.abc import Iterator
 from contextlib import ExitStack, closing, contextmanager
+from dataclasses import replace
+from pathlib import Path
 
 import torch
 
-from vsr.config import Options
+from vsr.config import Component, Options, StageOptions
+from vsr.config.dump import stored_options
+from vsr.config.effects import differences
 from vsr.config.findings import refusing
 from vsr.config.load import check_left_out, without_missing_sets
 from vsr.config.model_rules import check_sharpening
 from vsr.data.files.listing import quick_start
 from vsr.data.loading.bad_samples import with_advice_on_bad_files
 from vsr.engine import checkpoint
-from vsr.engine.building import BuiltRun, build_run
-from vsr.engine.checks.in_order import check_first_step
+from vsr.engine.building import BuiltRun, Launch, build_run
+from vsr.engine.checks import check_first_step
 from vsr.engine.finished import as_finished, how_to_continue
-from vsr.engine.machines.checks import check_start, share_weights, starts_over
+from vsr.engine.hours_to_steps import budget_by_hours
+from vsr.engine.machines.agreement import check_start, share_weights, starts_over
 from vsr.engine.machines.folders import check_run_folder
-from vsr.engine.planning.plan import Launch, plan_run
+from vsr.engine.planning.early_finish import answer_request, ended_at
+from vsr.engine.planning.kept_options import kept_values, with_kept
+from vsr.engine.planning.plan import RunPlan, State
+from vsr.engine.planning.reference_batch import batch_factor, check_stated_batch, report_batch, samples_a_step
+from vsr.engine.planning.scaling import budget_by_fraction, describe_scaling, scaled
 from vsr.engine.resume import find_state, start_from
 from vsr.engine.run_folder import RunFolder
 from vsr.engine.same_run import begin_record, write_start
-from vsr.models.support.algorithms import deterministic
+from vsr.engine.stages import check_stage
+from vsr.models.step.algorithms import deterministic, with_chosen_precision
 from vsr.ops import library
 from vsr.processes import dist, hangs, logs
+from vsr.processes.transfer import on_rank_0
+from vsr.registry import SCHEDULERS
+from vsr.runs.budget import Budget, budget_from
 from vsr.runs.source import files_of_run
 from vsr.utils.devices import describe_device
 from vsr.utils.names import TRAIN_LOG
@@ -88,6 +105,74 @@ def start_run(options: Options, folder: RunFolder, launch: Launch) -> BuiltRun:
     write_start(plan, folder)
     _describe(run)
     return run
+
+
+def plan_run(stated: Options, root: Path, state: State | None, launch: Launch) -> RunPlan:
+    """Plan a run, and log how it differs from its recipe. All processes call it.
+
+    Args:
+        root: The run folder, which this process has locked. It may hold a measured budget, and a request of --finish.
+        state: The state to resume from; None for a new run.
+    """
+    start = draw = 0
+    if state is not None:
+        start = int(state["step"])
+        draw = int(state["draw"])
+        stated = with_kept(stated, kept_values(stated, stored_options(state)))
+    elif launch.earlier_stage is None and isinstance(stated.path.pretrain_network_g, StageOptions):
+        # --all-stages has compared its stages itself. As there, --keep builds on a stage as it is.
+        with refusing(["stale_stage"] if launch.keep else stated.accept):
+            on_rank_0(lambda: check_stage(stated, launch.overrides))
+    check_stated_batch(stated, stored_options(state) if state is not None and start else None)
+    stated = with_chosen_precision(stated, launch.device)
+    report_batch(stated)
+    budget = _choose_budget(stated, root, state, launch)
+    budget = _end_on_request(stated, budget, root, start)
+
+    begun_with = budget_from(state.get("budget")) if start and state else None
+    may_limit = not start or bool(begun_with and begun_with.limits_average)  # a run continues as it began
+    budget = replace(budget, limits_average=may_limit and "long_average" not in stated.accept)
+    options = scaled(stated, budget)
+    describe_scaling(stated, options, budget)
+    if state is not None:
+        options = _with_stored_schedule(options, stated, state)
+    return RunPlan(options=options, stated=stated, budget=budget, start=start, draw=draw)
+
+
+def _choose_budget(stated: Options, root: Path, state: State | None, launch: Launch) -> Budget:
+    """Return the budget of train.fraction or train.hours."""
+    if stated.training.hours is None:
+        return budget_by_fraction(stated)
+    return budget_by_hours(stated, root, state, launch)
+
+
+def _end_on_request(stated: Options, budget: Budget, root: Path, start: int) -> Budget:
+    """Return the budget with the last step that ``vsr train --finish`` has asked for, now or in an earlier start."""
+    last_step = None
+    if dist.is_main():  # on a shared disk the other processes might not see the request yet
+        answer_request(scaled(stated, budget), root, start)
+        last_step = ended_at(stated, root, budget.steps)
+    return replace(budget, ended_at=dist.broadcast_json(last_step))
+
+
+def _with_stored_schedule(options: Options, stated: Options, state: State) -> Options:
+    """Keep the stored arguments of a user's schedule, if only their scaling by train.scale_iterations differs."""
+    scheduler = options.training.scheduler
+    if scheduler is None or scheduler.type in SCHEDULERS.table or batch_factor(stated) == 1:
+        return options
+    course = state.get("course", {})
+    stored = course.get("scheduler")
+    if stored is None or stored == scheduler.as_option():
+        return options
+
+    # If the user has changed the schedule or its factor, the resume reports that.
+    before = stored_options(state)
+    same_reference = before.get("train", {}).get("reference_batch") == stated.training.reference_batch
+    if not same_reference or course["samples"] != samples_a_step(stated) or differences(before, stated, ["rates"]):
+        return options
+    log.info("train.scheduler: keeps the rates that the run began with; in new runs it follows train.scale_iterations")
+    arguments = {key: value for key, value in stored.items() if key != "type"}
+    return replace(options, train=replace(options.training, scheduler=Component(type=stored["type"], args=arguments)))
 
 
 def _describe(run: BuiltRun) -> None:

@@ -15,8 +15,7 @@ from vsr.config.findings import refusing
 from vsr.config.load import without_missing_sets
 from vsr.engine.evaluation.evaluate import evaluate, save_outputs
 from vsr.engine.evaluation.methods import NETWORK, Method, network_of
-from vsr.engine.evaluation.restored_frames import find_restored
-from vsr.engine.evaluation.restored_names import place_digest, place_name
+from vsr.engine.evaluation.restored_frames import find_restored, place_digest, place_name
 from vsr.engine.evaluation.sets import LoadedSet, check_first_samples
 from vsr.engine.given_weights import (
     accepted_edits,
@@ -24,11 +23,11 @@ from vsr.engine.given_weights import (
     load_tested_weights,
     tested_weights,
 )
-from vsr.engine.machines.checks import check_restored, check_start
+from vsr.engine.machines.agreement import check_restored, check_start
 from vsr.engine.run_folder import ResultsFolder
 from vsr.engine.seen_frames import check_unseen
 from vsr.engine.test_report import Report, Subject, begin_report, subject_of
-from vsr.models.support.build import build_model
+from vsr.models.build import build_model
 from vsr.ops import library
 from vsr.processes import dist, hangs, logs
 from vsr.processes.transfer import on_rank_0

@@ -18,12 +18,12 @@ from vsr.engine.evaluation.frame_pictures import frame_writer
 from vsr.engine.evaluation.methods import input_of, network_of
 from vsr.engine.evaluation.restored_frames import RestoredFrames
 from vsr.engine.evaluation.sets import LoadedSet
-from vsr.engine.machines.checks import check_data, share_weights
+from vsr.engine.machines.agreement import check_data, share_weights
 from vsr.engine.machines.folders import check_results_folder, collect_pictures, pictures_folder
 from vsr.engine.records import record_of
 from vsr.engine.run_folder import ResultsFolder
 from vsr.models.restoration import RestorationModel
-from vsr.models.support.inference_parts import OnFrame
+from vsr.models.validation.inference_parts import OnFrame
 from vsr.processes import dist, logs
 from vsr.reports.costs import cost_to_store
 from vsr.reports.measured import Cost, budget_note, write_about

@@ -10,20 +10,19 @@ from contextlib import closing
 
 from vsr.config import Options
 from vsr.data.loading.bad_samples import BadSamples
-from vsr.engine.building import BuiltRun
+from vsr.engine.building import BuiltRun, Launch
 from vsr.engine.ending import Ending, Outcome, finish
 from vsr.engine.finished import step_without_state
 from vsr.engine.guards.diverged import FaultWatch
 from vsr.engine.guards.memory import memory_advice
 from vsr.engine.guards.stopping import StopRequest
-from vsr.engine.planning.plan import Launch
 from vsr.engine.saver import Saver
 from vsr.engine.starting import open_run, start_run
 from vsr.engine.validating.callback import Callback, CallbackFunction
 from vsr.engine.validating.validation import Validation
 from vsr.engine.watch import Watch
-from vsr.models.support.own_code import as_scalars
-from vsr.models.support.showing import logging_to
+from vsr.models.step.showing import logging_to
+from vsr.models.subclass_checks import as_scalars
 from vsr.reports.tracking.log import TrainLog
 from vsr.reports.tracking.signs_of_life import breaking_silence
 from vsr.utils.names import BAD_SAMPLES
@@ -72,7 +71,7 @@ def train(
             device=device, keep=keep, began=began, earlier_stage=earlier_stage, overrides=overrides, callback=callback
         )
         if (step := step_without_state(options, folder)) is not None:  # it is finished, and can only be measured
-            from vsr.engine.validating.from_weights import validate_from_weights
+            from vsr.engine.validating_again import validate_from_weights
 
             validate_from_weights(options, folder, launch, step)
             return Outcome.FINISHED

@@ -22,7 +22,7 @@ from vsr.jobs.job import Outcome, RestoreJob
 from vsr.jobs.options import FileOptions, check_units
 from vsr.jobs.predicting import OF_PREDICTION, Predictor, predict_frames, predicts
 from vsr.jobs.run import run_job
-from vsr.models.support.as_network import load_to_restore
+from vsr.models.as_network import load_to_restore
 from vsr.ops import library
 from vsr.runs.weights.find import weights_to_hand_out
 from vsr.utils.devices import choose_device

@@ -20,7 +20,7 @@ from vsr.inference.complexity import input_shapes
 from vsr.inference.identity import NetworkIdentity, hash_parts, network_source
 from vsr.inference.inputs import frames_first
 from vsr.interfaces import example_extras, spec_of
-from vsr.models.support.as_network import ModelAsNetwork
+from vsr.models.as_network import ModelAsNetwork
 from vsr.ops.twins import with_weights
 from vsr.runs.conflicts import described
 from vsr.runs.differences import differences

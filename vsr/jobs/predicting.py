@@ -21,7 +21,7 @@ from vsr.inference.restore import to_array, to_tensor
 from vsr.interfaces import name_of, spec_of
 from vsr.media.array_settings import array_settings_of
 from vsr.media.images import in_groups
-from vsr.models.support.prediction_rollout import Rollout
+from vsr.models.systems.prediction_rollout import Rollout
 from vsr.utils.levels import check_finite
 from vsr.utils.text import amount
 from vsr.weights.trained_with import PredictionSettings

@@ -14,7 +14,7 @@ from vsr.config import Options
 from vsr.config.findings import found
 from vsr.interfaces import Loss, with_defaults
 from vsr.models.restoration import Batch, RestorationModel
-from vsr.models.support.fmanet_options import FMANET_LOSSES, check_fmanet
+from vsr.models.systems.fmanet_options import FMANET_LOSSES, check_fmanet
 from vsr.ops import accelerated
 from vsr.registry import MODELS
 

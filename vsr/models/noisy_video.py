@@ -28,9 +28,8 @@ from vsr.archs.noise_spectrum import NoiseSpectrum
 from vsr.config import Options
 from vsr.interfaces import NetworkSpec, OwnMetric, outputs_of, spec_of
 from vsr.models.restoration import Batch
-from vsr.models.support.flashes import discs, random_flashes
-from vsr.models.support.inference_parts import Totals
-from vsr.models.support.neighbours import Targets, middle, split, targets_of, with_detail
+from vsr.models.systems.noisy_targets import Targets, discs, middle, random_flashes, split, targets_of, with_detail
+from vsr.models.validation.inference_parts import Totals
 from vsr.models.video import VideoModel
 from vsr.processes import dist
 from vsr.registry import MODELS

@@ -14,17 +14,21 @@ from vsr.config import Options, PredictionOptions
 from vsr.interfaces import Metric
 from vsr.losses.routes import Route
 from vsr.models.restoration import Batch, RestorationModel
-from vsr.models.support import prediction_verdict as verdict
-from vsr.models.support.batching import is_for_batches, takes_batches
-from vsr.models.support.inference_parts import OnFrame, Restore, Totals
-from vsr.models.support.prediction_checks import check_network, check_prediction, check_sequence
-from vsr.models.support.prediction_results import write_pictures, write_run_results
-from vsr.models.support.prediction_rollout import Forecast, Rollout, as_frame, with_time
-from vsr.models.support.prediction_teacher import TEACHER_FLOW, PredictionTeacher
-from vsr.models.support.prediction_verdict import CONSTANT, COPY, DEFINITIONS, LOSS, ItemLoss, Unrounded
-from vsr.models.support.samples import frame_keys
-from vsr.models.support.teacher import Teacher
-from vsr.models.support.terms import Term
+from vsr.models.step.criteria import Term
+from vsr.models.step.teacher import Teacher
+from vsr.models.systems import prediction_verdict as verdict
+from vsr.models.systems.prediction_checks import check_network, check_prediction, check_sequence
+from vsr.models.systems.prediction_results import write_pictures, write_run_results
+from vsr.models.systems.prediction_rollout import (
+    TEACHER_FLOW,
+    Forecast,
+    PredictionTeacher,
+    Rollout,
+    as_frame,
+    with_time,
+)
+from vsr.models.systems.prediction_verdict import CONSTANT, COPY, DEFINITIONS, LOSS, ItemLoss, Unrounded
+from vsr.models.validation.inference_parts import OnFrame, Restore, Totals, frame_keys, is_for_batches, takes_batches
 from vsr.ops import accelerated
 from vsr.registry import MODELS
 from vsr.utils.records import Record

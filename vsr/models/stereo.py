@@ -8,8 +8,8 @@ from torch import Tensor
 
 from vsr.config import Options
 from vsr.interfaces import Metric, outputs_of
+from vsr.models.extra_inputs import per_view
 from vsr.models.restoration import Batch, RestorationModel
-from vsr.models.support.extra_inputs import per_view
 from vsr.registry import MODELS
 
 

@@ -13,11 +13,11 @@ from vsr.inference.restore import stacked
 from vsr.interfaces import has_frames, has_own_objective, outputs_of, spec_of
 from vsr.interfaces.network_io import flow_there_and_back, is_clip_flow
 from vsr.interfaces.network_spec import FLOW
+from vsr.models.extra_inputs import of_clip, per_frame
 from vsr.models.restoration import Batch, RestorationModel
-from vsr.models.support.extra_inputs import of_clip, per_frame
-from vsr.models.support.inference_parts import OnDemand
-from vsr.models.support.pieces import Carry, Piece, check_carries, split_clips
-from vsr.models.support.video_checks import check_fits_network, check_is_video
+from vsr.models.sample_checks import check_fits_network, check_is_video
+from vsr.models.step.pieces import Carry, Piece, check_carries, split_clips
+from vsr.models.validation.inference_parts import OnDemand
 from vsr.registry import MODELS
 from vsr.utils.frame_indices import generate_frame_indices
 from vsr.weights.build import state_temporal_by_sample

@@ -16,7 +16,7 @@ from torch import Tensor
 from vsr.config.dump import flatten
 from vsr.inference.tiles import select_output
 from vsr.interfaces import example_extras
-from vsr.models.support.own_forward import noise_for
+from vsr.models.subclass_checks import noise_for
 from vsr.processes import logs
 from vsr.runs.weights.find import Named, find_weights
 from vsr.runs.weights.load import load_network, options_beside, read_weights, restorer_of, takes_average

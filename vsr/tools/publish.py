@@ -14,7 +14,7 @@ import yaml
 from vsr import __version__
 from vsr.config import Options, load_options
 from vsr.config.dump import TextDumper
-from vsr.models.support.as_network import ModelAsNetwork, load_to_restore
+from vsr.models.as_network import ModelAsNetwork, load_to_restore
 from vsr.reports.private import STAND_IN, FileNames, without_folders, without_folders_within
 from vsr.runs.checkpoints import step_of, weights_digest
 from vsr.runs.folder import has_started, is_of_run

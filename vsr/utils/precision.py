@@ -109,3 +109,8 @@ def _asked(setting: Callable[[], Setting]) -> Setting | None:
         return setting()
     except RuntimeError:
         return None
+
+
+def autocast(device: torch.device, dtype: torch.dtype) -> contextlib.AbstractContextManager[object]:
+    """Return the context in which networks compute in ``dtype``; does nothing for float32."""
+    return contextlib.nullcontext() if dtype == torch.float32 else torch.autocast(device.type, dtype=dtype)

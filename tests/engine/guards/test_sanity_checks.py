@@ -10,7 +10,7 @@ import torch
 from torch import nn
 
 from vsr.config import load_options
-from vsr.engine.checks.sanity import check_frozen, check_rates, steps_at_rate_zero
+from vsr.engine.checks import check_frozen, check_rates, steps_at_rate_zero
 from vsr.engine.train import train
 from vsr.optim import build_schedule
 from vsr.registry import MODELS, NETWORKS

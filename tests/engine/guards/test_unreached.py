@@ -4,7 +4,7 @@ import pytest
 import torch
 
 from vsr.config import load_options
-from vsr.engine.checks.unreached import log_unreached
+from vsr.engine.checks import log_unreached
 from vsr.engine.planning.plan import as_planned
 from vsr.engine.train import train
 from vsr.registry import MODELS

@@ -235,7 +235,7 @@ def test_with_equal_time_the_seeds_of_a_variant_get_the_same_steps(done, monkeyp
         write_budget(runs[0].root, budget)
         return [budget]
 
-    monkeypatch.setattr("vsr.engine.planning.hours_to_steps.plan_hours", measure)
+    monkeypatch.setattr("vsr.engine.hours_to_steps.plan_hours", measure)
     run_sweep(done, "--hours", "0.5")
     counted, _ = sweep.counted_runs(Path("s.yml"))
     assert [run.status().step for run in counted] == [3, 5, 3, 5]

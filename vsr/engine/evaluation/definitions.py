@@ -13,7 +13,7 @@ from vsr.config.traits import top_level
 from vsr.engine.evaluation.sets import LoadedSet
 from vsr.interfaces import Metric, OwnMetric, spec_of, viewed
 from vsr.models.restoration import RestorationModel
-from vsr.models.support.measures import higher_is_better
+from vsr.models.validation.measures import higher_is_better
 from vsr.registry import DATASETS, METRICS, parameters_of
 from vsr.reports.results import REFERENCES
 from vsr.runs.counted_arguments import COUNTED

@@ -4,7 +4,7 @@ The calls on the way of a frame:
 
 1. ``evaluate`` runs the network and its baselines on one set.
 2. ``Method.validate_on`` loads the set for one of them, and passes the batches to the model's ``validate``.
-3. ``restore_and_measure``, in ``vsr/models/support/inference_parts.py``, lets the model restore each batch.
+3. ``restore_and_measure``, in ``vsr/models/validation/inference_parts.py``, lets the model restore each batch.
 4. ``Meter.measure_frames`` rounds each frame, and calls ``measure`` of each metric.
 """
 
@@ -16,10 +16,10 @@ from vsr.engine.evaluation.frame_pictures import output_pictures, writing_in_thr
 from vsr.engine.evaluation.methods import INPUT, Method, alone_of, baselines_of
 from vsr.engine.evaluation.sets import LoadedSet
 from vsr.engine.guards.stopping import StopRequest
+from vsr.models.alone import describe_alone
 from vsr.models.restoration import RestorationModel
-from vsr.models.support.alone import describe_alone
-from vsr.models.support.inference_parts import OnFrame
-from vsr.models.support.measures import higher_is_better
+from vsr.models.validation.inference_parts import OnFrame
+from vsr.models.validation.measures import higher_is_better
 from vsr.processes import dist
 from vsr.reports.results import Results
 

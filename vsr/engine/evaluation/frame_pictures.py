@@ -16,8 +16,7 @@ from vsr.engine.evaluation.sets import LoadedSet
 from vsr.inference import AHEAD, BEHIND
 from vsr.media.images import write_image
 from vsr.models.restoration import Batch, RestorationModel
-from vsr.models.support.inference_parts import OnFrame, on_set
-from vsr.models.support.samples import frame_keys
+from vsr.models.validation.inference_parts import OnFrame, frame_keys, on_set
 from vsr.reports.file_names import frame_file
 from vsr.reports.results import Example, Results, pick_examples
 from vsr.reports.saved_frames import read_saved, save_frame, saved_file

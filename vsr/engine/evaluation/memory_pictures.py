@@ -13,7 +13,7 @@ from vsr.engine.evaluation.frame_pictures import to_show
 from vsr.engine.evaluation.sets import LoadedSet
 from vsr.interfaces.network_spec import spec_of
 from vsr.models.restoration import RestorationModel
-from vsr.models.support.weight_pictures import arrow_picture, drawn_indices, slot_pictures
+from vsr.models.validation.weight_pictures import arrow_picture, drawn_indices, slot_pictures
 from vsr.utils.levels import to_levels
 
 SIDE = 64  # of the middle of the features, which is drawn

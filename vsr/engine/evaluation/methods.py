@@ -1,33 +1,63 @@
-"""The methods that restore a set: the network, and what it is compared with. A new baseline needs only this file."""
+"""The methods that restore a set: the network, and what it is compared with. A new baseline needs only this file.
 
+The functions after the methods try a set before the first step, so that an error need not wait for the first
+validation.
+"""
+
+import functools
 import itertools
 import logging
 import math
-from collections.abc import Callable
+import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import nullcontext
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
+from typing import Any
 
 from torch import Tensor
+from torch.utils.data import default_collate
 
-from vsr.engine.evaluation import trials
+from vsr.data.file_list import file_list
+from vsr.data.files.clips import clips_of
+from vsr.data.loading.loader import items_of, read_item
+from vsr.data.worker_status import prefixed
 from vsr.engine.evaluation.definitions import warn_of_unapplied_methods
-from vsr.engine.evaluation.frame_pictures import enlarged_input, examples_of, writing_in_thread
+from vsr.engine.evaluation.frame_pictures import enlarged_input, examples_of, output_pictures, writing_in_thread
 from vsr.engine.evaluation.sets import LoadedSet
 from vsr.engine.guards.stopping import StopRequest
+from vsr.interfaces import spec_of
+from vsr.models.alone import check_alone, restore_alone
 from vsr.models.restoration import RestorationModel
-from vsr.models.support.alone import restore_alone
-from vsr.models.support.batching import takes_batches
-from vsr.models.support.inference_parts import OnFrame, Restore, SetRules, on_set
+from vsr.models.validation.inference_parts import (
+    Batch,
+    OnFrame,
+    Restore,
+    SetRules,
+    meter_of,
+    on_set,
+    restore_and_measure,
+    takes_batches,
+)
 from vsr.processes import dist
 from vsr.reports.results import Example, Results
 from vsr.runs.origin import listed
+from vsr.utils.frame_indices import spread
+from vsr.utils.memory import out_of_memory
+from vsr.utils.progress import Progress
 from vsr.utils.records import Record
+from vsr.utils.seeds import seeded
 
 log = logging.getLogger(__name__)
 
 NETWORK, INPUT, ALONE = "network", "input", "alone"  # names of methods
+
+
+# The samples that are checked before the first step:
+READING_SECONDS = 3.0  # to read samples in their order; then as long again for samples from all over the rest
+MOST_SPREAD = 32  # of those, at most
+FEWEST_SPREAD = 4  # of those, however long they take
 
 
 @dataclass(frozen=True)
@@ -83,16 +113,16 @@ class NetworkMethod(Method):
 
     def check(self, eval_set: LoadedSet) -> None:
         """Raise ValueError if the options of val have no meaning on a set, or its workers would lack memory."""
-        trials.check_alone_on(eval_set, self.model)
+        check_alone_on(eval_set, self.model)
         eval_set.check_memory(self.model)
 
     def check_samples(self, eval_set: LoadedSet) -> None:
         """Raise an error, with its name, for a sample that cannot be read or does not fit."""
-        trials.check_samples(eval_set, self.model)
+        check_samples(eval_set, self.model)
 
     def try_out(self, eval_set: LoadedSet) -> None:
         """Restore and measure the first samples, so that errors show before the first step."""
-        trials.try_first_samples(eval_set, self.model)
+        try_first_samples(eval_set, self.model)
 
     @property
     def bicubic(self) -> Callable[..., Tensor] | None:
@@ -133,7 +163,7 @@ class OwnValidation(NetworkMethod):
 
     def try_out(self, eval_set: LoadedSet) -> None:
         with on_set(self.model, SetRules(key=eval_set.key)):
-            trials.try_memory_pictures(eval_set, self.model)
+            try_memory_pictures(eval_set, self.model)
             self.model.validate_set(eval_set.dataset, eval_set.key, stop=lambda: False, trial=True)
 
     @property
@@ -186,3 +216,97 @@ def input_of(model: RestorationModel, eval_set: LoadedSet) -> Method | None:
 def alone_of(model: RestorationModel) -> Method:
     """Return the network without neighbours, or without the other view."""
     return Method(ALONE, model, partial(restore_alone, model))
+
+
+# ---------------------------------------------------------------- trials before the first step
+
+
+def check_alone_on(eval_set: LoadedSet, model: RestorationModel) -> None:
+    """Raise ValueError if val.compare_alone has no meaning for this model on this set."""
+    if not model.options.val.compare_alone:
+        return
+    with seeded(0):  # a user's data set may draw from the global random numbers
+        sample = eval_set.first_sample(model)
+    check_alone(model, sample, f"datasets.{eval_set.key}")
+    if not model.metrics:
+        raise ValueError("val.compare_alone: expected a metric in val.metrics to compare by, got none. Add one.")
+
+
+def check_samples(eval_set: LoadedSet, model: RestorationModel) -> None:
+    """Raise an error, with its name, for a sample of this process's share that cannot be read or does not fit."""
+    where = f"datasets.{eval_set.key}"
+    progress = Progress(f"{where}: checking", None, unit="samples")
+    samples = samples_to_check(eval_set.dataset, rank=dist.rank(), world_size=dist.world_size())
+    while True:
+        with prefixed(where):
+            sample = next(samples, None)
+        if sample is None:
+            return
+        with prefixed(f"sample {sample['key']}"):
+            model.check_sample(sample, where, train=False)
+        progress.step()
+
+
+def samples_to_check(dataset: Any, *, rank: int = 0, world_size: int = 1) -> Iterator[Mapping[str, Any]]:
+    """Yield every sample of a small set; of a large or slow one as many from all over it as take some seconds."""
+    items = items_of(dataset, rank, world_size)
+    done = 0
+    if file_list(dataset).is_small:
+        end = time.monotonic() + READING_SECONDS
+        while done < len(items) and time.monotonic() < end:
+            yield read_item(dataset, items[done])
+            done += 1
+    rest = list(spread(items[done:], MOST_SPREAD))
+    stride = MOST_SPREAD // FEWEST_SPREAD
+    end = time.monotonic() + READING_SECONDS
+    for first in range(stride):
+        yield from (read_item(dataset, item) for item in rest[first::stride])
+        if time.monotonic() > end:
+            return
+
+
+def try_first_samples(eval_set: LoadedSet, model: RestorationModel) -> None:
+    """Restore and measure as few samples as run the network, every metric and every option of val."""
+    with on_set(model, SetRules(key=eval_set.key)):  # no frame is left out: these may be the only ones
+        try_memory_pictures(eval_set, model)
+        _try_batches(eval_set, model, [default_collate([sample]) for sample in _trial_samples(eval_set, model)])
+
+
+def try_memory_pictures(eval_set: LoadedSet, model: RestorationModel) -> None:
+    """Draw the first picture of val.draw_memory, if that is set."""
+    if model.options.val.draw_memory:
+        from vsr.engine.evaluation.memory_pictures import memory_pictures
+
+        next(memory_pictures(eval_set, model))
+
+
+def _try_batches(eval_set: LoadedSet, model: RestorationModel, batches: Sequence[Batch]) -> None:
+    meter = replace(meter_of(model), warns=False)  # the frames of an untrained network may well have no value
+    try:
+        restore_and_measure(model, batches, meter=meter)
+        if model.options.val.compare_alone:
+            restore_and_measure(model, batches[:1], restore=functools.partial(restore_alone, model), meter=meter)
+        for name in model.options.val.save_outputs:
+            list(output_pictures(model, batches, name))
+    except (RuntimeError, MemoryError) as error:
+        if not out_of_memory(error):  # the first step reports that, with advice
+            raise
+        log.warning("datasets.%s: restoring a sample ran out of memory. Set val.tile, or val.chunk", eval_set.key)
+        return
+    warn_of_unapplied_methods(model, eval_set)
+
+
+def _trial_samples(eval_set: LoadedSet, model: RestorationModel) -> list[Any]:
+    """Return the first sample, or two if metrics compare frames. Of clips the shortest, which may be too short."""
+    dataset = eval_set.dataset
+    clips = clips_of(dataset)
+    if hasattr(dataset, "frame") and clips is not None:
+        shortest = min(range(len(dataset)), key=clips.lengths.__getitem__)
+        if not eval_set.reads_by_frame(model):
+            return [dataset[shortest]]
+        needed = max(2, spec_of(model.network_g).num_frame or 0, model.options.val.chunk)
+        return [dataset.frame(shortest, frame) for frame in range(min(needed, clips.lengths[shortest]))]
+    compares_frames = any(metric.follows for metric in model.metrics.values())
+    if compares_frames and eval_set.facts.consecutive and len(dataset) > 1:
+        return [dataset[0], dataset[1]]
+    return [eval_set.first_sample(model)]

@@ -1,31 +1,55 @@
-"""Find and read the frames that another program has restored, for ``vsr test --restored``."""
+"""``vsr test --restored``: find and read the frames that another program has restored.
 
+The results are named after the folder of the frames. ``ShiftWatch`` detects frames that are shifted in time against GT,
+which happens when that program drops or repeats the first frame.
+"""
+
+import itertools
 import logging
+import math
+from collections import defaultdict, deque
 from collections.abc import Generator, Mapping, Sequence
+from dataclasses import astuple, dataclass
 from pathlib import Path
 from typing import Any
 
 import numpy as np
 import torch
 from torch import Tensor
+from torch.nn import functional
 
+from vsr.config import Options
+from vsr.config.findings import found
 from vsr.data.files.folders import is_litter, kind_of
 from vsr.data.files.picture_files import PicturesAndArrays, frame_names
 from vsr.data.grey import luma, studio_luma
 from vsr.data.sample import to_float
 from vsr.engine.evaluation.sets import LoadedSet
-from vsr.engine.evaluation.time_shift import ShiftWatch
 from vsr.media.array_files import ARRAY_SUFFIXES
 from vsr.media.arrays import ArrayRules, Axes, array_header
 from vsr.media.images import Frame, quick_header
 from vsr.media.reader import count_frames, read_pictures
 from vsr.models.restoration import Batch
+from vsr.processes import dist
+from vsr.reports.measured import read_about
+from vsr.runs.origin import digest_of
 from vsr.utils.names import PICTURES
 from vsr.utils.text import amount, and_more, natural_key
 
 log = logging.getLogger(__name__)
 
 VIEWS = ("_L", "_R")  # as vsr saves a stereo pair
+
+
+# For ``ShiftWatch``:
+MOST_FRAMES = 5  # the largest shift that is tried, in both directions
+SIDE = 96  # pixels; the short side of frames is reduced to about this, which removes most noise but keeps the motion
+FLOOR = 1e-5  # added to each mean squared error, so that rounding cannot decide between equal frames
+LEAST_CONTRAST = 1e-3  # standard deviation; flatter frames are not amplified further
+# A clip is shifted if other frames of GT fit it much better in most frames, or a little better in nearly all.
+LARGE_GAIN = 1.0  # dB, mean of the frames
+SMALL_GAIN = 0.1
+LEAST_SIGMAS = 3  # of the sign test for a small gain
 
 
 class Video:
@@ -269,3 +293,153 @@ def _common_affixes(names: Sequence[str], files: Mapping[str, Path]) -> list[tup
         if found and all(prefix + name + suffix in files for name in names):
             affixes.append((prefix, suffix))
     return affixes
+
+
+def place_digest(restored: Path) -> str:
+    """Return the digest that is stored with the results, where a network's have that of its weights."""
+    return digest_of(str(restored.resolve()))
+
+
+def place_name(restored: Path) -> str:
+    """Return the last two parts of the path, such as 'vrt/results': many programs share the last one."""
+    return "/".join(_parts(restored.resolve())[-2:])
+
+
+def results_name(restored: Path, options: Options) -> str:
+    """Return the name of the folder for the results; those of a network or of other frames stay in place.
+
+    It is the name of the frames' folder or video, after as many folders above it as it takes to differ.
+    """
+    place = restored.resolve()
+    parts = _parts(place.with_suffix("") if place.is_file() else place)
+    names = ["_".join(parts[-count:]) for count in range(1, len(parts) + 1)]
+    if names[0] == "results" and len(names) > 1:  # results/results would name no program
+        del names[0]
+    numbered = (f"{names[0]}_{number}" for number in itertools.count(2))
+    root = Path(options.path.results_root)
+    for name in itertools.chain(names, numbered):
+        is_of_network = (root / name).exists() and not read_about(root / name).get("restored_by")
+        chosen = f"{name}_restored" if is_of_network or name == options.name else name
+        if not _has_other_results(root / chosen, place_digest(restored)):
+            return chosen
+    raise AssertionError("the numbers do not end")
+
+
+def _parts(place: Path) -> tuple[str, ...]:
+    """Return the parts of an absolute path without its root or drive."""
+    return place.parts[1:] or ("restored",)
+
+
+def _has_other_results(folder: Path, digest: str) -> bool:
+    origins = read_about(folder).get("origins")
+    if not isinstance(origins, dict):
+        return False
+    return any(isinstance(origin, dict) and origin.get("weights") != digest for origin in origins.values())
+
+
+@dataclass
+class _Fit:
+    """How much better the frames of a clip fit GT at one shift than without it.
+
+    Args:
+        gain: The gain in PSNR, in dB, summed over the frames.
+        better: The number of frames that fit better.
+        worse: The number of those that fit worse. Where GT repeats a frame, neither counts.
+    """
+
+    gain: float = 0.0
+    better: int = 0
+    worse: int = 0
+
+    def add(self, other: "_Fit") -> None:
+        self.gain += other.gain
+        self.better += other.better
+        self.worse += other.worse
+
+    @property
+    def is_clear(self) -> bool:
+        frames = self.better + self.worse
+        if self.gain >= LARGE_GAIN * frames and self.better >= 2 * max(self.worse, 1):
+            return True
+        return self.gain > SMALL_GAIN * frames and self.better - self.worse >= LEAST_SIGMAS * math.sqrt(frames)
+
+
+@dataclass(frozen=True)
+class _Frame:
+    """Small grey copies of a restored frame and of its GT, and the error between them."""
+
+    restored: Tensor
+    gt: Tensor
+    error: float
+
+
+class ShiftWatch:
+    """Compares each restored frame of a set with the neighbours of its GT; it holds only a few small frames."""
+
+    def __init__(self) -> None:
+        self._clip: str | None = None
+        self._recent: deque[_Frame] = deque(maxlen=MOST_FRAMES)  # the newest first
+        self._fits: dict[tuple[str, int], _Fit] = defaultdict(_Fit)  # by clip and shift; positive: late
+
+    def add(self, key: str, restored: Tensor, gt: Tensor) -> None:
+        """Take the next frame (c, h, w) of the set and its GT, both in [0, 1]."""
+        if restored.shape[-2:] != gt.shape[-2:]:  # the metrics report that
+            return
+        restored, gt = _small(restored), _small(gt)
+        clip = key.rpartition("/")[0]
+        if clip != self._clip or (self._recent and self._recent[0].gt.shape != gt.shape):
+            self._clip = clip
+            self._recent.clear()
+        frame = _Frame(restored, gt, _error(restored, gt))
+        for distance, earlier in enumerate(self._recent, start=1):
+            self._fits[clip, distance].add(_fit(frame, earlier.gt))
+            self._fits[clip, -distance].add(_fit(earlier, gt))
+        self._recent.appendleft(frame)
+
+    def shifts(self) -> dict[str, int]:
+        """Return by how many frames each shifted clip is late; negative: early. Every process calls it."""
+        fits: dict[tuple[str, int], _Fit] = defaultdict(_Fit)
+        for share in dist.gather_json([[*place, *astuple(fit)] for place, fit in self._fits.items()]):
+            for clip, shift, *values in share:
+                fits[clip, shift].add(_Fit(*values))
+        clear = sorted((fit.gain, clip, shift) for (clip, shift), fit in fits.items() if fit.is_clear)
+        return {clip: shift for _, clip, shift in clear}  # the largest gain of a clip comes last
+
+    def check(self, set_name: str) -> str:
+        """Refuse shifted clips, or return the accepted finding for a caption; '' if none. Every process calls it."""
+        shifts = self.shifts()
+        if not shifts:
+            return ""
+        finding = _finding(set_name, shifts)
+        found(
+            "shifted_frames",
+            f"--restored: the frames are shifted in time against GT, which lowers their values: {finding}. "
+            "Check whether the other program drops or repeats frames at the start, and align them",
+        )
+        return finding
+
+
+def _finding(set_name: str, shifts: Mapping[str, int]) -> str:
+    parts = []
+    for clip, shift in sorted(shifts.items()):
+        or_more = " or more" if abs(shift) == MOST_FRAMES else ""
+        name = f"{set_name}/{clip}" if clip else set_name
+        parts.append(f"{name} is {amount(abs(shift), 'frame')}{or_more} {'late' if shift > 0 else 'early'}")
+    return and_more(parts)
+
+
+def _small(frame: Tensor) -> Tensor:
+    """Return a reduced grey frame of mean 0 and contrast 1: a dark or dull method must not seem late in a fade."""
+    shortest = min(frame.shape[-2:])
+    factor = min(max(shortest // SIDE, 2), shortest)
+    small = functional.avg_pool2d(frame.float().mean(0, keepdim=True), factor).cpu()
+    return (small - small.mean()) / small.std(correction=0).clamp(min=LEAST_CONTRAST)
+
+
+def _error(restored: Tensor, gt: Tensor) -> float:
+    return float(functional.mse_loss(restored, gt)) + FLOOR
+
+
+def _fit(frame: _Frame, other_gt: Tensor) -> _Fit:
+    gain = 10 * math.log10(frame.error / _error(frame.restored, other_gt))
+    return _Fit(gain, better=int(gain > 0), worse=int(gain < 0)) if math.isfinite(gain) else _Fit()

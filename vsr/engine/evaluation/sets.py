@@ -1,13 +1,23 @@
-"""One validation or test set: its batches, the rules by which its frames are measured, and its files."""
+"""One validation or test set: its batches, the rules by which its frames are measured, and its files.
+
+``LoadedSet`` is the set. ``check_picture_sizes`` refuses a picture that would not fit into memory, before it is read.
+``SetProgress`` shows how far a pass over the set has come.
+"""
 
 import itertools
-from collections.abc import Collection, Iterable, Iterator, Sequence
+import logging
+import math
+import sys
+import time
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from functools import cached_property
-from typing import Any
+from typing import Any, TypeVar
 
 import numpy as np
+import torch
 from torch.utils.data import Dataset, Subset, default_collate
+from tqdm import tqdm
 
 from vsr import interfaces
 from vsr.config import DatasetOptions, Options
@@ -17,12 +27,10 @@ from vsr.data.files.clips import clips_of
 from vsr.data.files.picture_files import FLOAT_BYTES, Source
 from vsr.data.files.reading import Reading
 from vsr.data.files.storage import middle
-from vsr.data.fingerprint import Sources, fingerprint, sources_of
+from vsr.data.fingerprint import Sources, fingerprint, some_images, sources_of
 from vsr.data.grey import GreyDataset
 from vsr.data.loading.loader import build_val_loader, share_of
 from vsr.data.loading.workers import WatchedLoader
-from vsr.engine.evaluation.picture_sizes import check_picture_sizes
-from vsr.engine.evaluation.progress import SetProgress
 from vsr.engine.guards.stopping import StopRequest
 from vsr.interfaces import with_defaults
 from vsr.media.array_settings import SAMPLED, ArraySettings, check_values
@@ -30,13 +38,28 @@ from vsr.media.arrays import Crop, read_array
 from vsr.media.tiff_marks import TiffMarks, marks_of_picture
 from vsr.metrics.rounding import Rounding, rounding_of
 from vsr.models.restoration import RestorationModel
-from vsr.models.support.inference_parts import Batch, SetRules, on_set
+from vsr.models.validation.inference_parts import Batch, SetRules, on_set
 from vsr.processes import dist
 from vsr.reports.saved_frames import reading_of_results, source_for_result
 from vsr.utils.frame_indices import spread
+from vsr.utils.memory import free_memory
+from vsr.utils.progress import duration_text, size_text
 from vsr.utils.records import Record
 from vsr.utils.seeds import seeded
+from vsr.utils.text import amount
 from vsr.weights.model_class import replaces
+
+log = logging.getLogger(__name__)
+
+
+# Bytes for each value of a result, a little below the peaks of a validation in tiles with PSNR, which were 13.4 without
+# GT, 16.6 with GT of 8 bits, and 34.3 with GT of 16 bits.
+BYTES_PER_VALUE = 13
+BYTES_WITH_DEEP_GT = 28
+MEASURED = 300  # images or clips of a set whose sizes are checked
+
+Item = TypeVar("Item")
+SECONDS_BETWEEN_LINES = 20
 
 
 class LoadedSet:
@@ -350,3 +373,62 @@ class ClipFrames(Dataset[Any]):
 
     def __getitem__(self, index: int) -> Any:
         return self.dataset.frame(*self.places[index])
+
+
+def check_picture_sizes(dataset: Any, key: str, *, scale: int, colours: int) -> None:
+    """Raise ValueError if the memory cannot hold the largest picture of a set. It reads only some headers."""
+    try:
+        images = some_images(dataset, MEASURED)
+    except (TypeError, ValueError, OSError):  # it lists no files; damaged ones are reported when they are read
+        return
+    largest = max(images, key=lambda image: math.prod(image.pair.size), default=None)
+    if largest is None:
+        return
+    height, width = (side * scale for side in largest.pair.size)
+    path = largest.files[0]
+    header = largest.storage_of(path).source(path).header
+    bands = header.bands if header else colours
+    has_deep_gt = largest.pair.gt is not None and header is not None and header.bits > 8
+    need = height * width * bands * (BYTES_WITH_DEEP_GT if has_deep_gt else BYTES_PER_VALUE)
+    free = free_memory(torch.device("cpu"))
+    if need > free:
+        raise ValueError(
+            f"datasets.{key}: {path}: expected memory for its result of {width}x{height} pixels with "
+            f"{amount(bands, 'band')}, at least {size_text(need)}, got {size_text(free)}. Metrics need a whole "
+            "picture, even with val.tile: cut it into parts, or remove it from the set."
+        )
+
+
+class SetProgress:
+    """Rank 0's progress on one set. The time between lines runs on from pass to pass: each may be short."""
+
+    def __init__(self) -> None:
+        self.begin()
+
+    def begin(self) -> None:
+        """Begin the passes of one validation or test."""
+        self._last_line = time.perf_counter()
+
+    def of(self, items: Iterable[Item], title: str, count: int) -> Iterator[Item]:
+        """Yield the batches of one pass, which have ``count`` frames in all."""
+        shows_bar = dist.is_main() and sys.stderr.isatty()
+        logs_lines = dist.is_main() and not shows_bar
+        began = time.perf_counter()
+        done = 0
+        with tqdm(total=count, desc=title, unit="frame", leave=False, disable=not shows_bar, dynamic_ncols=True) as bar:
+            for item in items:
+                yield item
+                frames = _frames_in(item)
+                done += frames
+                bar.update(frames)
+                now = time.perf_counter()
+                if logs_lines and now - self._last_line >= SECONDS_BETWEEN_LINES:
+                    self._last_line = now
+                    seconds_left = (now - began) / done * (count - done)
+                    log.info("%s: %d of %d frames, about %s left", title, done, count, duration_text(seconds_left))
+
+
+def _frames_in(batch: object) -> int:
+    if isinstance(batch, Mapping) and "frames" in batch:  # a whole clip
+        return len(batch["frames"])
+    return 1

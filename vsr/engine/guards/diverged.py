@@ -1,23 +1,31 @@
-"""Notice NaN, infinity and runaway offsets in training steps, find their cause, and stop the run or roll it back."""
+"""Notice NaN, infinity and runaway offsets in training steps, find their cause, and stop the run or roll it back.
+
+``FaultWatch`` notices and decides. ``examine`` finds the first non-finite value: it repeats the bad step, and watches
+every layer. The repetition is exact, because a skipped step changes nothing, and a step depends only on the weights,
+its batches, its number and the rank. So good steps need no watching.
+"""
 
 import contextlib
+import functools
 import json
 import logging
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
 import torch
-from torch import Tensor
+from torch import Tensor, nn
 
 from vsr.engine.run_folder import RunFolder
 from vsr.engine.states import newest_valid, note_roll_backs, set_aside
 from vsr.models.restoration import Batch, RestorationModel
-from vsr.models.support.examine import describe, examine
-from vsr.models.support.gradients import FIRST_SCALE
+from vsr.models.step.gradients import FIRST_SCALE
+from vsr.models.step.training_parts import computing_alone
+from vsr.ops.recompute import is_in_backward_pass
 from vsr.optim import check_parts
 from vsr.processes import dist
+from vsr.utils import torch_private
 from vsr.utils.files import atomic_write
 from vsr.utils.names import BAD_STEPS, DIVERGED, bad_step_name, description_of, state_name
 from vsr.utils.precision import half_precision
@@ -29,6 +37,9 @@ MOST_FILES = 20  # reports that a run writes about skipped steps
 MOST_NOTED = 100  # steps between two checks: their small tensors keep the memory around them from being reused
 MOST_NAMED = 20  # skipped steps that one warning lists
 LAST_IDLE_STEPS = 20  # in float16, a run fails if so many last steps learn nothing; finding the loss scale takes fewer
+
+
+Finding = dict[str, Any]  # {"pass": "input" | "weights" | "forward" | "loss" | "backward", "where": ..., "what": ...}
 
 
 class FaultWatch:
@@ -323,10 +334,10 @@ def _cause(ranks: list[dict[str, Any]]) -> str:
     """Describe the first value that was not finite, in the first process that has found one."""
     culprit = next((rank for rank in ranks if rank["first_bad"]), None)
     if culprit is None:
-        return describe(None)
+        return describe_finding(None)
     if len(ranks) == 1:
-        return describe(culprit["first_bad"])
-    return f"process {culprit['rank']}: {describe(culprit['first_bad'])}"
+        return describe_finding(culprit["first_bad"])
+    return f"process {culprit['rank']}: {describe_finding(culprit['first_bad'])}"
 
 
 def _only_backward(ranks: list[dict[str, Any]]) -> bool:
@@ -348,3 +359,133 @@ def _plain_numbers(terms: dict[str, Tensor]) -> dict[str, float | str]:
     """Return values that JSON can hold: 'nan', 'inf' and '-inf' become text."""
     numbers = {name: float(value) for name, value in terms.items() if name != "skipped"}
     return {name: value if math.isfinite(value) else str(value) for name, value in numbers.items()}
+
+
+# ---------------------------------------------------------------- the first non-finite value
+
+
+def examine(model: RestorationModel, batches: Sequence[Batch], step: int) -> dict[str, Any]:
+    """Repeat a step's forward and backward pass on this process, and check all values.
+
+    Only the gradients are changed, which the next step clears: the weights are not updated, running statistics are
+    restored, and processes exchange nothing. In float16 the current loss scale is used: if all values are finite then,
+    the step had only failed because the loss scale was being adjusted.
+
+    Returns:
+        ``finite``: whether input, weights, outputs of all layers, loss and gradient were finite; ``bad_inputs``: the
+        samples with non-finite values, as {"key", "tensor"}; ``first_bad``: the first finding, None if all is
+        finite. Layers are ordered by execution in the forward pass, and by their gradients in the backward
+        pass.
+    """
+    bad_inputs = [bad for batch in batches for bad in _bad_samples(model.prepare(batch))]
+    watch = _LayerWatch(model)
+    with watch, computing_alone(model):
+        terms = model.accumulate(list(batches), step)
+    gradients = [p.grad for network in watch.networks.values() for p in network.parameters() if p.grad is not None]
+    gradients_finite = not gradients or _finite(torch.stack(torch_private.foreach_norm(gradients)).norm())
+    losses = [name for name, value in terms.items() if not _finite(value)]
+    bad_weights = _bad_weights(watch.networks)
+    first: Finding | None = None
+    if bad_inputs:
+        first = {"pass": "input", "where": bad_inputs[0]["key"], "what": bad_inputs[0]["tensor"]}
+    elif bad_weights:
+        first = {"pass": "weights", "where": bad_weights[0], "what": "weights"}
+    elif watch.forward:
+        first = watch.forward
+    elif losses:
+        first = {"pass": "loss", "where": losses[0], "what": "value"}
+    elif not gradients_finite:
+        too_large = {"pass": "backward", "where": "all layers", "what": "norm, whose square overflows"}
+        first = watch.backward or too_large
+    finite = {
+        "input": not bad_inputs,
+        "weights": not bad_weights,
+        "output": watch.forward is None,
+        "loss": not losses,
+        "gradient": gradients_finite,
+    }
+    return {"finite": finite, "bad_inputs": bad_inputs, "first_bad": first}
+
+
+def describe_finding(finding: Finding | None) -> str:
+    """Describe where the first non-finite value occurred."""
+    if finding is None:
+        return "all values were finite when the step was repeated"
+    where, what = finding["where"], finding["what"]
+    return {
+        "input": f"the input is not finite: {what} of sample {where}",
+        "weights": f"the weights are not finite: {where}",
+        "forward": f"first not finite: the {what} of {where}",
+        "loss": f"the network's output is finite, the loss is not: {where}",
+        "backward": f"the loss is finite, the gradient is not, first: the {what} of {where}",
+    }[finding["pass"]]
+
+
+class _LayerWatch:
+    """Context manager that records the first non-finite value of the forward pass, and that of the backward pass."""
+
+    def __init__(self, model: RestorationModel) -> None:
+        self.networks = model.trained_networks()
+        self.forward: Finding | None = None
+        self.backward: Finding | None = None
+        self._handles = contextlib.ExitStack()
+
+    def __enter__(self) -> "_LayerWatch":
+        for prefix, network in self.networks.items():
+            for name, module in network.named_modules():
+                layer = ".".join(filter(None, (prefix, name)))
+                hook = module.register_forward_hook(functools.partial(self._done, layer))
+                self._handles.callback(hook.remove)
+            for name, parameter in network.named_parameters():
+                if parameter.requires_grad:
+                    handle = parameter.register_hook(functools.partial(self._came_back, f"{prefix}.{name}", "gradient"))
+                    self._handles.callback(handle.remove)
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._handles.close()
+
+    def _done(self, layer: str, module: nn.Module, arguments: tuple[Any, ...], output: Any) -> None:
+        named = f"{layer} ({type(module).__name__})"
+        for tensor in _tensors(output):
+            if self.forward is None and not _finite(tensor):
+                seen = all(_finite(argument) for argument in _tensors(arguments))
+                what = "output" if seen else "output, and before it the input"
+                self.forward = {"pass": "forward", "where": named, "what": what}
+            if tensor.requires_grad and not is_in_backward_pass():  # not during recomputation
+                tensor.register_hook(functools.partial(self._came_back, named, "gradient with respect to the output"))
+
+    def _came_back(self, where: str, what: str, gradient: Tensor) -> None:
+        if self.backward is None and not _finite(gradient):
+            self.backward = {"pass": "backward", "where": where, "what": what}
+
+
+def _bad_samples(batch: Mapping[str, Any]) -> list[dict[str, str]]:
+    """Return the samples of a batch with non-finite values, and the tensor that contains them."""
+    return [
+        {"key": str(batch["key"][i]), "tensor": name}
+        for name, value in batch.items()
+        if isinstance(value, Tensor) and value.dim() and len(value) == len(batch["key"]) and not _finite(value)
+        for i, sample in enumerate(value)
+        if not _finite(sample)
+    ]
+
+
+def _bad_weights(networks: Mapping[str, nn.Module]) -> list[str]:
+    states = {prefix: network.state_dict() for prefix, network in networks.items()}
+    return [f"{p}.{name}" for p, state in states.items() for name, value in state.items() if not _finite(value)]
+
+
+def _tensors(value: Any) -> Iterator[Tensor]:
+    if isinstance(value, Tensor):
+        yield value
+    elif isinstance(value, Mapping):
+        for part in value.values():
+            yield from _tensors(part)
+    elif isinstance(value, list | tuple):
+        for part in value:
+            yield from _tensors(part)
+
+
+def _finite(value: Tensor | None) -> bool:
+    return value is None or bool(torch.isfinite(value.detach()).all())

@@ -1,1 +1,4 @@
-"""One run on several machines: compare their copies of it, and do without a shared folder. Start at ``checks``."""
+"""One run on several machines.
+
+``agreement.py`` checks that they all run the same. ``folders.py`` lets them work without a shared run folder.
+"""

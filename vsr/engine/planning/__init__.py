@@ -1,1 +1,4 @@
-"""Decide what a run will do before its first step: its length, its rates, its sizes and its batch. Read ``plan.py``."""
+"""Derive from the options what a run will do: its length, rates, sizes and batch. Read ``plan.py`` first.
+
+Nothing here runs a network. The trials that do are in ``hours_to_steps.py`` and ``batch_fitting.py``, one folder up.
+"""

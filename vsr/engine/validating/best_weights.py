@@ -19,7 +19,7 @@ from vsr.engine.machines.folders import weights_of_rank_0
 from vsr.engine.run_folder import RunFolder
 from vsr.engine.states import abandoned
 from vsr.models.restoration import RestorationModel
-from vsr.models.support.measures import higher_is_better
+from vsr.models.validation.measures import higher_is_better
 from vsr.processes import dist
 from vsr.reports.results import Best, Results, decimals_of, format_bests
 from vsr.runs.checkpoints import checkpoint_digests, checkpoint_entries, step_of, weights_digest

@@ -1,14 +1,21 @@
-"""Validation during training: when it runs, what it logs and stores, and when it stops a run early."""
+"""Validation during training: when it runs, what it logs and stores, and when it stops a run early.
+
+A fine-tuning also measures the weights that it started from, and ``log_verdict`` reports the gain at its end.
+"""
 
 import functools
 import logging
+import math
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict
+from pathlib import Path
 from typing import Any
 
 import numpy as np
+import torch
 
 from vsr.config import Options
+from vsr.config.dump import to_data
 from vsr.config.sections.datasets import validation_keys
 from vsr.engine.evaluation.definitions import check_directions
 from vsr.engine.evaluation.evaluate import evaluate, save_outputs
@@ -16,22 +23,25 @@ from vsr.engine.evaluation.frame_pictures import frame_writer, pictures_of
 from vsr.engine.evaluation.methods import network_of
 from vsr.engine.evaluation.sets import LoadedSet
 from vsr.engine.guards.stopping import StopRequest
-from vsr.engine.machines.folders import collect_pictures
+from vsr.engine.machines.folders import collect_pictures, weights_of_rank_0
 from vsr.engine.run_folder import RunFolder
-from vsr.engine.validating import verdict
 from vsr.engine.validating.best_weights import BestWeights, Remeasured, note_infinite_values
 from vsr.engine.validating.callback import Callback, Validated
 from vsr.models.restoration import RestorationModel
-from vsr.models.support.inference_parts import OnFrame
+from vsr.models.validation.inference_parts import OnFrame
 from vsr.processes import dist
 from vsr.reports.costs import cost_to_store
 from vsr.reports.measured import Cost, finite, write_newest
 from vsr.reports.results import Results
 from vsr.reports.tracking.log import TrainLog
-from vsr.runs.validations import BestValue, ValidationState, read_state, since_improvement, write_state
+from vsr.runs.checkpoints import checkpoint_entries
+from vsr.runs.validations import BestValue, StartValue, ValidationState, read_state, since_improvement, write_state
+from vsr.runs.weights.of_run import definition_of_start, trades_metric_for_texture
 from vsr.utils.devices import device_name
+from vsr.utils.files import atomic_write
 from vsr.utils.log_names import IN_LOG, apart_from
-from vsr.utils.names import VALIDATION, VALIDATION_STATE
+from vsr.utils.names import STARTING_WEIGHTS, VALIDATION, VALIDATION_STATE
+from vsr.utils.trash import remove
 
 log = logging.getLogger(__name__)
 
@@ -161,7 +171,7 @@ class Validation:
             self._best.drop(state)
             state = ValidationState()
             self._best.follow(state)
-            self.progress.guarded("the starting weights", verdict.keep_starting_weights, self.model, self.folder.root)
+            self.progress.guarded("the starting weights", keep_starting_weights, self.model, self.folder.root)
 
         if self.sets:
             check_directions(self.model, self._best.selection.metric)
@@ -189,9 +199,9 @@ class Validation:
         if self.options.path.pretrain_network_g is None or not self.sets:
             return
         state = self._load_state()
-        if verdict.measure_start(self._best, state) and dist.is_main():
+        if measure_start(self._best, state) and dist.is_main():
             self._store_state(state)
-            verdict.log_verdict(self._best, state)
+            log_verdict(self._best, state)
 
     # ---------------------------------------------------------------- early stopping
 
@@ -357,3 +367,73 @@ def _log_entry(results: Results, step: int, values: Mapping[str, float]) -> dict
     totals = {IN_LOG.stored(name): finite(value) for name, value in values.items()}
     origin = asdict(results.origin) if results.origin else None
     return {"step": step, "val": results.name, **totals, "origin": origin}
+
+
+def keep_starting_weights(model: RestorationModel, root: Path) -> None:
+    """Before the first step, save the weights of a run that starts from a checkpoint and has a validation set.
+
+    The run needs a copy, since path.pretrain_network_g may be replaced or deleted before the run ends.
+    """
+    if not dist.is_main():
+        return
+    remove(root / STARTING_WEIGHTS)  # of an attempt that saved no state
+    options = model.options
+    if options.path.pretrain_network_g is None or not validation_keys(options.datasets):
+        return
+    weights = {name: value.cpu() for name, value in model.inference_network.state_dict().items()}
+    with atomic_write(root / STARTING_WEIGHTS, "wb") as file:
+        torch.save({"params": weights}, file)
+
+
+def measure_start(best: BestWeights, state: ValidationState) -> bool:
+    """Set ``state.start`` by the present definition of the selecting metric; return whether it has a value.
+
+    Every process calls it.
+    """
+    set_name, metric = best.selection
+    if metric is None or not state.history or best.direction(metric) is None:
+        return False
+    definition = definition_of_start(state)
+    if state.start is not None and state.start.definition == definition:
+        return True
+    log.info("measuring the weights that the run started from, on %s", set_name)
+    weights = checkpoint_entries(weights_of_rank_0(best.folder.root / STARTING_WEIGHTS)).get("params", {})
+    results = best.evaluate_weights(state, weights).get(set_name)
+    if results is None:
+        log.info("no verdict: the run has no %s", STARTING_WEIGHTS)
+        return False
+    value = results.totals.get(metric, math.nan)
+    if not math.isfinite(value):
+        log.info("no verdict: %s of the weights that the run started from is %s", metric, value)
+        return False
+    state.start = StartValue(definition, value)
+    return True
+
+
+def log_verdict(best: BestWeights, state: ValidationState) -> None:
+    """Log how the best and the last weights compare with ``state.start``."""
+    assert state.start is not None
+    set_name, metric = best.selection
+    higher_is_better = best.higher_is_better(str(metric))
+    start = state.start.value
+    last_step, last_value = state.history[-1]
+
+    parts = [f"{start:.4f} with the starting weights"]
+    if state.best:
+        parts.append(f"{_with_gain(state.best.value, start)} with the best weights, of step {state.best.step}")
+    if state.best is None or state.best.step != last_step:
+        parts.append(f"{_with_gain(last_value, start)} with the last weights, of step {last_step}")
+    direction = "higher" if higher_is_better else "lower"
+    text = f"verdict: {metric} on {set_name} ({direction} is better) is {'; '.join(parts)}"
+    if not best.model.options.path.strict_load_g:
+        text += ". Tensors that the checkpoint lacked were untrained at the start"
+
+    if trades_metric_for_texture(to_data(best.model.options), metric):
+        text += ". This run trades such metrics for texture, so other commands use the last weights"
+    log.info("%s", text)
+
+
+def _with_gain(value: float | None, start: float) -> str:
+    if value is None:
+        return "not finite"
+    return f"{value:.4f} ({value - start:+.4f})"

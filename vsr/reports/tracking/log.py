@@ -16,8 +16,8 @@ from torch import Tensor
 from tqdm import tqdm
 
 from vsr.config import LoggerOptions
-from vsr.models.support.offset_watch import PREFIX as OFFSET
-from vsr.models.support.terms import Term, readings
+from vsr.models.step.criteria import Term, readings
+from vsr.models.step.offset_watch import PREFIX as OFFSET
 from vsr.processes import dist
 from vsr.reports.tracking.signs_of_life import SignsOfLife
 from vsr.utils.log_names import IN_LOG, apart_from

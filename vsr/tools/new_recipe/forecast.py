@@ -13,8 +13,7 @@ from vsr.config.traits import trait_at
 from vsr.data.build import dataset_of
 from vsr.data.fingerprint import some_images
 from vsr.data.inspect.refusals import OF_ONE_SET, OF_THE_DATA, check_sets
-from vsr.engine.planning.hours_to_steps import run_seconds
-from vsr.engine.planning.speed_trial import measure_speed
+from vsr.engine.hours_to_steps import measure_speed, run_seconds
 from vsr.ops import library
 from vsr.processes import logs
 from vsr.processes.errors import SharedError

@@ -14,7 +14,6 @@ from vsr.inference.complexity import allocated_by
 from vsr.inference.descriptor import has_default
 from vsr.inference.inputs import frames_first
 from vsr.interfaces import NetworkSpec, RecurrentNetwork, outputs_of, spec_of, with_defaults
-from vsr.models.support.gradients import autocast
 from vsr.ops import accelerated, library
 from vsr.processes import logs
 from vsr.runs.weights.find import find_weights
@@ -22,6 +21,7 @@ from vsr.runs.weights.load import find_option, load_network
 from vsr.tools.new_recipe.items import Material
 from vsr.utils.frame_indices import spread
 from vsr.utils.memory import free_memory
+from vsr.utils.precision import autocast
 from vsr.utils.seeds import keeping_random_state
 from vsr.weights.build import build_network
 from vsr.weights.published import TABLE, BuiltIn

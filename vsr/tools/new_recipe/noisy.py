@@ -27,7 +27,7 @@ from vsr.media.array_settings import range_text
 from vsr.media.arrays import ArrayRules, Axes, to_unit_range
 from vsr.media.colour import is_grey
 from vsr.media.images import Frame
-from vsr.models.support.neighbours import middle, moving_share, noise_between
+from vsr.models.systems.noisy_targets import middle, moving_share, noise_between
 from vsr.tools.new_recipe import option_file
 from vsr.tools.new_recipe.items import Item, LeftOut, Material
 from vsr.tools.new_recipe.material import find_material

@@ -65,7 +65,7 @@ def _options(run: Run) -> Mapping[str, Any]:
     if not run.options.get("imports") and not run.options.get("basicsr"):
         return run.options
     if run.restored_by:  # its options may name this stand-in
-        importlib.import_module("vsr.models.support.no_network")
+        importlib.import_module("vsr.models.no_network")
     return to_data(load_options(run.root / OPTIONS))
 
 

@@ -11,11 +11,10 @@ from pathlib import Path
 
 from vsr.config import OptionError, Options, StageOptions, load_options
 from vsr.config.findings import found, refusing
-from vsr.engine.checks.in_advance import check_in_advance
+from vsr.engine.checks import check_in_advance
 from vsr.engine.planning.reference_batch import batch_factor, samples_a_step, stated_batch
-from vsr.engine.planning.stage_shapes import without_weights
 from vsr.engine.run_folder import RunFolder
-from vsr.engine.stages import check_stage, starting_weights
+from vsr.engine.stages import check_stage, starting_weights, without_weights
 from vsr.processes import logs
 from vsr.runs.conflicts import lines_of
 from vsr.runs.differences import Difference

@@ -5,7 +5,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from vsr.config.effects import chosen_values
-from vsr.engine.planning.hours_to_steps import speed_digest
+from vsr.engine.hours_to_steps import speed_digest
 from vsr.runs.budget import Budget, read_budget, write_budget
 from vsr.tools.sweep.sweep_run import STAGE_FILE, SweepRun, trained_record
 
