@@ -129,7 +129,6 @@ def _apart(options: Options, flag: str, *, follows_trial: bool) -> Options:
         path=replace(options.path, resume_state=None),
         logger=replace(options.logger, visdom=None, wandb=None, mlflow=None, trackio=None),
         val=replace(options.val, val_at=[], early_stop=None),
-        prediction=options.prediction and replace(options.prediction, load=False),
     )
     named = options.path.pretrain_network_g
     if not isinstance(named, StageOptions):

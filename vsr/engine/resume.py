@@ -97,7 +97,8 @@ def start_from(
 
 def _start_new_run(model: RestorationModel, options: Options, folder: RunFolder, earlier_stage: Options | None) -> None:
     """Load the weights that a new run starts from, if any, and add them to its record."""
-    model.check_new_run(folder.states)
+    if not folder.trial:  # which always begins anew
+        model.check_new_run(folder.states)
     start = start_of(None)
     if options.path.pretrain_network_g:
         from vsr.engine.given_weights import load_starting_weights
