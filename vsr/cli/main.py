@@ -168,7 +168,7 @@ def _users_code(name: str, given: argparse.Namespace, words: Sequence[str]) -> I
         if not is_of_sweep and not is_trial:
             stack.enter_context(own_code.code_of_run(opt, keep=keep))
         if name == "test" and given.weights:
-            stack.enter_context(own_code.code_for_test(opt, given.overrides, given.weights, keep=given.keep))
+            stack.enter_context(own_code.code_for_test(given.opt, given.overrides, given.weights, keep=given.keep))
         elif name == "export":
             stack.enter_context(own_code.code_of_run(given.checkpoint, keep=keep, restores=opt is None))
         elif name == "restore" and len(given.weights or ()) == 1:  # several are loaded one by one

@@ -528,7 +528,7 @@ class OverfitWatch(Watch):
         return totals(meter.measure_frames(frames()), meter.metrics)
 
     def _save_picture(self, restored: Sequence[Tensor]) -> None:
-        shown = {
+        shown: dict[str, Tensor] = {
             name: torch.cat([each[name] for each in self._samples]) for name in ("lq", "gt") if name in self._samples[0]
         }
         picture = batch_picture({**shown, "restored": torch.cat(list(restored))}, self.model.options)

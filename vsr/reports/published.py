@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path, PurePath, PureWindowsPath
 from typing import Any
 
-from vsr.config import base
+from vsr.config import base, merging
 from vsr.config.effects import differences
 from vsr.config.load import load_options
 from vsr.config.packaged import RECIPES
@@ -87,12 +87,12 @@ def _values(match: Match) -> set[tuple[str, float]]:
 
 def _load_quietly(recipe: str) -> Options:
     """Load a recipe without the log of what it removes from its base: the user has not named this file."""
-    was_disabled = base.log.disabled
-    base.log.disabled = True
+    was_disabled = merging.log.disabled
+    merging.log.disabled = True
     try:
         return load_options(RECIPES / f"{recipe}.yml")
     finally:
-        base.log.disabled = was_disabled
+        merging.log.disabled = was_disabled
 
 
 def _candidates(options: Options, set_name: str) -> Iterator[str]:

@@ -247,7 +247,7 @@ def code_of_run(
         measuring: Definitions that the block needs as they are today. Their files are not taken from the copy.
     """
     root = None if keep else run_of(named)
-    copy = root and (_own_copy(root) or _asked_copy(root))
+    copy = (_own_copy(root) or _asked_copy(root)) if root else None
     if root is not None and copy is None:
         _log_unused_copy(root)
     if root is None or copy is None:

@@ -258,10 +258,10 @@ class BestWeights:
         if table:
             log.debug("step %d\n%s", step, format_bests(table))
         if best := state.best:
-            value = f"{best.value:.{decimals_of([best.value])}f}"
+            shown = f"{best.value:.{decimals_of([best.value])}f}"
             log.info(
                 "best so far: %s %s on %s, at step %d. The table of each set is in %s",
-                best.metric, value, best.set, best.step, TRAIN_LOG,
+                best.metric, shown, best.set, best.step, TRAIN_LOG,
             )  # fmt: skip
 
     def _update_checkpoint(self, state: ValidationState, results: Results, metric: str, step: int) -> None:

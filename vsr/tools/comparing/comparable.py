@@ -111,7 +111,9 @@ def _described(pairs: Pairs, find: Callable[[Run, Run], Sequence[Obstacle]]) -> 
         names: dict[str, list[str]] = {}  # by their value
         for name, value in of_key.items():
             names.setdefault(value, []).append(name)
-        by_value = [f"{and_more(sorted(each, key=natural_key), 3)}: {value}" for value, each in names.items()]
+        for each in names.values():
+            each.sort(key=natural_key)
+        by_value = [f"{and_more(each, 3)}: {value}" for value, each in names.items()]
         if len(by_value) > MOST_VALUES:
             by_value[MOST_VALUES:] = [f"and {len(by_value) - MOST_VALUES} more"]
         described.append(f"{key} ({'; '.join(by_value)})")
