@@ -1,7 +1,9 @@
 """The verdict at the end of a fine-tuning, and runs that began with a recipe which has been corrected since."""
 
+import csv
 import logging
 import re
+import statistics
 from pathlib import Path
 
 import pytest
@@ -41,6 +43,20 @@ def test_the_gain_is_that_over_a_validation_before_the_first_step(tmp_path, capl
     assert verdict(caplog).getMessage() == (
         f"verdict: l1 on val (lower is better) is {before:.4f} with the starting weights; "
         f"{after:.4f} ({after - before:+.4f}) with the best weights, of step 3"
+    )
+
+
+def test_a_run_ends_with_the_psnr_of_its_input_beside_its_own(tmp_path, caplog) -> None:
+    psnr = "val.metrics.psnr={type: calculate_psnr}"
+    train(tuning(tmp_path, 0.5, psnr, "name=compared", "val.compare_bicubic=true"))
+    assert "with the last weights, and" not in caplog.text
+    with (tmp_path / "compared" / "validation" / "val.csv").open() as file:
+        of_input = statistics.fmean(float(row["input psnr"]) for row in csv.DictReader(file))
+
+    train(tuning(tmp_path, 0.5, psnr))
+    last = validations(tmp_path / "run")[3, "val"]["psnr"]
+    assert (
+        f"psnr on val: {last:.2f} dB with the last weights, and {of_input:.2f} dB with the input itself" in caplog.text
     )
 
 

@@ -129,6 +129,7 @@ def check_result(run: BuiltRun, validation: Validation, step: int) -> None:
     if run.folder.trial:  # nobody uses its weights
         return
     options = run.plan.options
+    validation.compare_with_input()
     validation.compare_with_start()
     if step < run.plan.last_step:
         log_early_stop(options, step)

@@ -57,6 +57,7 @@ LIST = "files.json"  # in the copy
 LARGEST_LIST = 2**24  # bytes
 
 _asked_for: list[str] = []  # the modules of --import that only the copy of a run has
+_noted: list[Path] = []  # the runs of the open blocks of ``_noting_unused_copy``
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -248,10 +249,9 @@ def code_of_run(
     """
     root = None if keep else run_of(named)
     copy = (_own_copy(root) or _asked_copy(root)) if root else None
-    if root is not None and copy is None:
-        _log_unused_copy(root)
     if root is None or copy is None:
-        yield
+        with _noting_unused_copy(root) if root else contextlib.nullcontext():
+            yield
         return
     listing, files = copy
     options = read_options(root)
@@ -300,15 +300,22 @@ def code_for_test(
     return code_of_run(root, keep=keep, measuring=source_of_classes(own))
 
 
-def _log_unused_copy(root: Path) -> None:
-    """Log how to run the modules of a run that only its copy has."""
+@contextlib.contextmanager
+def _noting_unused_copy(root: Path) -> Iterator[None]:
+    """Log how to run the modules of a run that only its copy has, unless an outer block has done so."""
     copied = [module for module in _imports(read_options(root)) if _is_copied(root, module)]
-    if lost := [module for module in copied if module not in sys.modules and not working_folder.find_module(module)]:
+    lost = [module for module in copied if module not in sys.modules and not working_folder.find_module(module)]
+    if lost and root not in _noted:
         with logs.shown():
             log.info(
                 "%s: is not run, as it was sent, changed or made before vsr 0.6. If you trust it, add %s",
                 root / names.SOURCE, shlex.join(word for module in lost for word in ("--import", module)),
             )  # fmt: skip
+    _noted.append(root)
+    try:
+        yield
+    finally:
+        _noted.pop()
 
 
 def _is_copied(root: Path, module: str) -> bool:

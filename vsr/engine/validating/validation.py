@@ -1,13 +1,14 @@
 """Validation during training: when it runs, what it logs and stores, and when it stops a run early.
 
-A fine-tuning also measures the weights that it started from, and ``log_verdict`` reports the gain at its end.
+At its end, a run shows the PSNR of its input beside its own. A fine-tuning also measures the weights that it started
+from, and ``log_verdict`` reports the gain.
 """
 
 import functools
 import logging
 import math
 from collections.abc import Mapping, Sequence
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from pathlib import Path
 from typing import Any
 
@@ -28,7 +29,7 @@ from vsr.engine.run_folder import RunFolder
 from vsr.engine.validating.best_weights import BestWeights, Remeasured, note_infinite_values
 from vsr.engine.validating.callback import Callback, Validated
 from vsr.models.restoration import RestorationModel
-from vsr.models.validation.inference_parts import OnFrame
+from vsr.models.validation.inference_parts import OnFrame, meter_of, restore_and_measure
 from vsr.processes import dist
 from vsr.reports.costs import cost_to_store
 from vsr.reports.measured import Cost, finite, write_newest
@@ -41,9 +42,12 @@ from vsr.utils.devices import device_name
 from vsr.utils.files import atomic_write
 from vsr.utils.log_names import IN_LOG, apart_from
 from vsr.utils.names import STARTING_WEIGHTS, VALIDATION, VALIDATION_STATE
+from vsr.utils.records import totals
 from vsr.utils.trash import remove
 
 log = logging.getLogger(__name__)
+
+_PSNR_TYPES = ("calculate_psnr", "calculate_psnr_left")
 
 
 class Validation:
@@ -77,6 +81,7 @@ class Validation:
         self._best = BestWeights(model, sets, folder)
         self._state = ValidationState()  # as it was last read or stored
         self._is_unwritten = False  # True: storing it has failed, so the file is outdated
+        self._newest: tuple[LoadedSet, Results] | None = None  # of the set that selects the best weights
         self._first_frames: dict[str, tuple[str, np.ndarray]] = {}  # key and picture by set, for TensorBoard
         self._explained: list[object] = []  # the columns of the tables so far
         if options.val.metrics and options.datasets.keys() == {"train"}:
@@ -117,6 +122,8 @@ class Validation:
             return None
         note_infinite_values(state, results)
         results = self._best.comparable(state, val_set, results)
+        if val_set is self._best.selecting_set:
+            self._newest = (val_set, results)
         self._log_table(results, step)
 
         self._show_first_frame(val_set, step)
@@ -193,6 +200,35 @@ class Validation:
             self.run(start)
         else:
             self._agree_on_stop()
+
+    def compare_with_input(self) -> None:
+        """At the end of a run, log the PSNR of the enlarged input beside that of the last weights."""
+        model = self.model
+        bicubic = network_of(model).bicubic
+        if self._newest is None or bicubic is None:
+            return
+        val_set, results = self._newest
+        kinds = {name: entry.metric.type for name, entry in self.options.val.metrics.items()}
+        name = next((name for name in results.totals if kinds.get(name) in _PSNR_TYPES), None)
+        if name is None or results.baseline is not None:  # then each validation has shown it
+            return
+
+        enlarge = functools.partial(bicubic, val_set, scale=model.enlarges)
+        meter = replace(meter_of(model), metrics={name: model.metrics[name]})  # other metrics may take minutes
+        try:
+            if not val_set.compares_input(model):  # LQ has other bands than GT
+                return
+            with val_set.batches(model, f"{val_set.name}, input", stop=self.stop) as batches:
+                records = restore_and_measure(model, batches, restore=enlarge, meter=meter)
+        except Exception as error:  # whatever a user's classes raise: the run is complete, and must not fail now
+            log.info("could not compare the last weights with the input: %s", error)
+            return
+        if not self.stop.asked():
+            log.info(
+                "%s on %s: %.2f dB with the last weights, and %.2f dB with %s",
+                name, val_set.name, results.totals[name], totals(records, [name]).get(name, math.nan),
+                "bicubic upsampling" if model.enlarges > 1 else "the input itself",
+            )  # fmt: skip
 
     def compare_with_start(self) -> None:
         """At the end of a fine-tuning, compare its weights with those that it started from."""

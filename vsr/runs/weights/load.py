@@ -3,6 +3,7 @@
 import contextlib
 import logging
 import os
+import sys
 from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
@@ -27,6 +28,7 @@ from vsr.runs.weights.settings import trained_with
 from vsr.runs.weights.trained_network import check_network, log_other_network
 from vsr.utils.files import same_file
 from vsr.utils.names import OPTIONS
+from vsr.utils.working_folder import find_module
 from vsr.weights import fmanet_weights
 from vsr.weights.build import build_network, state_size_multiple
 from vsr.weights.detect import deduce
@@ -202,6 +204,8 @@ def options_to_restore(path: Path, *, bare: bool = False) -> Options | None:
     # The checkpoint can only take modules away: those that stay are named by the file, and need the user's consent.
     imports = [module for module in stated.get("imports") or () if module not in restorer.training_imports]
     refuse_code({"imports": imports}, file.parent)
+    if any(module not in sys.modules and find_module(module) is None for module in imports):
+        return options_beside(path)  # its error names the line of the file, and no override
     changes: dict[str, Any] = {"imports": imports, **dict.fromkeys(_NOT_FOR_RESTORING)}
     if not restorer.needs_class:
         changes |= {"model_type": restorer.base, "extra": None}
