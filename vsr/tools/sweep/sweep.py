@@ -1,6 +1,7 @@
 """Sweeps: read the runs that a file asks for, check the folders that hold them, and train the rest."""
 
 import contextlib
+import itertools
 import logging
 import os
 import re
@@ -13,14 +14,17 @@ from pathlib import Path
 
 import torch
 
-from vsr.config import OptionError, Options, load_options
+from vsr.config import OptionError, Options, StageOptions, load_options
 from vsr.config.base import read_chain
-from vsr.config.dump import override
+from vsr.config.dump import is_within, key_in, override
 from vsr.config.effects import differences
+from vsr.config.fields import Effect
 from vsr.config.merging import last_with
 from vsr.config.packaged import option_file
 from vsr.config.reader import read_file
 from vsr.config.schema import PathOptions
+from vsr.engine.all_stages import RecipeStage, read_stages
+from vsr.engine.planning.scaling import recipe_steps
 from vsr.engine.present import Present
 from vsr.engine.records import record_of
 from vsr.processes import logs
@@ -29,16 +33,15 @@ from vsr.runs.conflicts import conflicts
 from vsr.runs.differences import Difference
 from vsr.runs.folder import has_started, read_options
 from vsr.runs.own_code import can_run, code_of_run
-from vsr.runs.record import read_record
+from vsr.runs.record import TRAINING, read_record
 from vsr.runs.source import read_copy
 from vsr.tools.comparing.notes import Note
 from vsr.tools.sweep.checking import WAYS_OUT
-from vsr.tools.sweep.earlier_stages import with_earlier_stages
 from vsr.tools.sweep.equal_time import share_steps, with_seeds
 from vsr.tools.sweep.flags import NO_FLAGS, Flags, stored_flags
 from vsr.tools.sweep.folders import in_their_folders
 from vsr.tools.sweep.processes import Ended, RunProcesses, gpu_names, run_on_gpus
-from vsr.tools.sweep.sweep_file import read_sweep_file
+from vsr.tools.sweep.sweep_file import PlannedRun, read_sweep_file
 from vsr.tools.sweep.sweep_run import SweepRun, numbered, trained_record
 from vsr.tools.tables.ablation import not_counted
 from vsr.utils import names
@@ -49,6 +52,9 @@ log = logging.getLogger(__name__)
 TRAIN = (sys.executable, "-m", "vsr", "train")
 TEST = (sys.executable, "-m", "vsr", "test")
 _NAMES_WEIGHTS = re.compile(r"^[^=]*(pretrain_(network|model)_g|param_key_g|strict_load_g)", re.IGNORECASE)
+
+
+BUDGET = ("fraction", "hours", "fit_batch")  # options of train that all stages take from the last one
 
 
 def read_sweep(path: Path, flags: Flags = NO_FLAGS, *, with_code: bool = True) -> list[SweepRun]:
@@ -346,3 +352,51 @@ def _execute(job: Job) -> Ended:
         processes.start(str(job.run.root), job.command)
         (ended,) = processes.wait()
     return ended
+
+
+def with_earlier_stages(
+    run: SweepRun, planned: PlannedRun, last_stage_only: Sequence[str], known: list[SweepRun]
+) -> SweepRun:
+    """Return a run with its stages. ``known`` has the stages of the runs before it, and gets the new ones."""
+    passed_on = [text for text in planned.overrides if not is_within(key_in(text), last_stage_only)]
+    stages = read_stages(RecipeStage(planned.option_file, run.options), passed_on)
+    if len(stages) == 1:
+        return run
+    all_steps = sum(recipe_steps(stage.options) for stage in stages)
+
+    earlier = None
+    for number, (stage, following) in enumerate(itertools.pairwise(stages), start=1):
+        options = stage.options
+        overrides = list(stage.overrides)
+        if any(getattr(run.options.training, name) for name in BUDGET):
+            overrides += [override(f"train.{name}", getattr(options.training, name)) for name in BUDGET]
+        if overrides:  # else it is the run of its option file, and keeps that name
+            options = replace(options, name=f"{run.options.name}_stage{number}")
+            overrides.append(override("name", options.name))
+        arguments = ["-opt", stage.file, "--set", *overrides] if overrides else ["-opt", stage.file]
+        new = _with_share_of_hours(SweepRun(options, arguments, earlier=earlier, present=run.present), all_steps)
+
+        earlier = next((other for other in known if _is_same_stage(other, new, following.options)), new)
+        if earlier is new:
+            known.append(new)
+    return _with_share_of_hours(replace(run, earlier=earlier), all_steps)
+
+
+def _with_share_of_hours(run: SweepRun, all_steps: int) -> SweepRun:
+    """Give a stage the share of train.hours that it has of the recipe's steps."""
+    train = run.options.training
+    if train.hours is None:
+        return run
+    hours = float(f"{train.hours * recipe_steps(run.options) / all_steps:.6g}")
+    options = replace(run.options, train=replace(train, hours=hours))
+    return replace(run, options=options, arguments=[*run.arguments, override("train.hours", hours)])
+
+
+def _is_same_stage(one: SweepRun, other: SweepRun, following: Options) -> bool:
+    """Return whether two stages give the same weights to the stage that follows."""
+    named = following.path.pretrain_network_g
+    effects: list[Effect] = list(TRAINING)
+    if isinstance(named, StageOptions) and named.weights == "best":
+        effects.append("measurement")
+    is_as_precise = one.options.training.precision == other.options.training.precision  # 'auto' differs from none
+    return one.earlier is other.earlier and is_as_precise and not differences(one.options, other.options, effects)
