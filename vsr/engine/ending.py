@@ -53,6 +53,8 @@ class Ending:
         """After the loop, check and record a finished run. Return ``outcome``, unless a signal has come."""
         self.validation.callback.raise_error()  # now that the state is saved
         if outcome is Outcome.FINISHED:
+            if self.validation.stopped_at:  # the last step of the plan is checked before it is saved
+                self.faults.check_updated(step)
             check_result(self.run, self.validation, step)
             end_record(self.run, step)
         if self.stop.asked():  # also during these last measurements

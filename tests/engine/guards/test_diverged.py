@@ -118,6 +118,27 @@ def test_a_large_print_freq_does_not_put_off_the_check_of_the_steps(
     assert "step 3: 3 steps in a row" in capsys.readouterr().err
 
 
+@pytest.mark.parametrize(
+    "words",
+    [
+        ["--debug", "--set"],
+        ["--set", "logger.print_freq=100"],
+        ["--set", "val.val_freq=1", "val.early_stop.patience=2"],
+    ],
+    ids=["trial", "real", "early stop"],
+)
+def test_a_run_that_has_skipped_every_step_fails(
+    tiny: Path, words: list[str], capsys: pytest.CaptureFixture[str]
+) -> None:
+    overflow = "train.pixel_opt={type: L1Loss, loss_weight: 3e38, reduction: sum}"
+    assert train_main(["-opt", str(tiny), *words, *QUICK, overflow]) == 1
+    error = capsys.readouterr().err
+    assert "has updated the weights: each had a gradient that is not finite" in error, error
+    assert error.count("the update was skipped") <= 2
+    assert "finished" not in error
+    assert "got a gradient" not in error
+
+
 def test_a_run_that_stops_leaves_a_report_with_the_first_bad_layer(
     tiny: Path, tmp_path: Path, before_step: Any, capsys: pytest.CaptureFixture[str]
 ) -> None:

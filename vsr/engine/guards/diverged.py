@@ -71,6 +71,8 @@ class FaultWatch:
         self.has_rolled_back = False
         self._noted: list[tuple[int, list[str], dict[str, Tensor]]] = []
         self._bad_before = False  # whether the steps before were bad, too
+        self._unreported: list[int] = []  # skipped steps that the next warning names
+        self._last_cause = ""
         self._idle_steps = 0  # in float16: the last steps in a row that were skipped, or whose gradient vanished
         self._zero_steps = 0  # in float16: the last steps in a row whose gradient was 0 at any loss scale
         watch = model.offsets
@@ -131,16 +133,37 @@ class FaultWatch:
             return self._roll_back(step, first, "offsets above train.offset_watch.limit")
         in_a_row = int(self.model.bad_steps_in_a_row)
         stops = in_a_row > self.options.max_bad_steps
+        is_last = step == self.options.total_iter
+        self._unreported += [number for number, _, _ in bad]
+        if stops or is_last or in_a_row <= len(noted):  # a row of bad steps gets a warning at its start and at its end
+            self._warn_of_skipped()
         why = ""
         if bad:
             why = self._report(step, bad, batches, stops=stops)
+            self._last_cause = why or self._last_cause
         self._bad_before = in_a_row > 0
         if not stops:
             self._check_loss_scale(step, [terms for _, _, terms in noted])
+            if is_last:
+                self.check_updated(step)
             return False
         limit = f"(train.max_bad_steps: {self.options.max_bad_steps})"
         fault = f"{in_a_row} steps in a row had {self._fault()} {limit}{why}"
         return self._end(step, step - in_a_row + 1, fault)
+
+    def check_updated(self, step: int) -> None:
+        """Raise RuntimeError if a run that ends with ``step`` has skipped all its steps."""
+        if int(self.model.bad_steps_in_a_row) < step:
+            return
+        text = f"no step of {step} has updated the weights"
+        scale = self.model.gradients.scale
+        if scale is not None and float(scale) != FIRST_SCALE and not self._last_cause:
+            log.warning("%s: float16 needs more steps to find its loss scale", text)
+            return
+        again = "" if self.folder.trial else " with --fresh"
+        raise self._diverged(
+            f"{text}: each had {self._fault()}{self._last_cause}. Correct that, and start again{again}."
+        )
 
     def _check_loss_scale(self, step: int, steps: list[dict[str, Tensor]]) -> None:
         """Raise RuntimeError if a run in float16 no longer learns, although it skips too few steps to diverge."""
@@ -195,12 +218,17 @@ class FaultWatch:
 
     # ---------------------------------------------------------------- cause
 
+    def _warn_of_skipped(self) -> None:
+        if self._unreported:
+            scale = self.model.gradients.scale
+            precision = "" if scale is None else f" (train.precision: float16, loss scale {float(scale):g})"
+            log.warning("%s had %s: the update was skipped%s", _steps(self._unreported), self._fault(), precision)
+            self._unreported = []
+
     def _report(self, step: int, bad: list[Any], batches: list[Batch], *, stops: bool) -> str:
-        """Warn about bad steps, examine the last one, and write a report if it adds something. Return its summary."""
+        """Examine the last of these bad steps, and write a report if it adds something. Return its summary."""
         steps = [number for number, _, _ in bad]
         scale = self.model.gradients.scale
-        precision = "" if scale is None else f" (train.precision: float16, loss scale {float(scale):g})"
-        log.warning("%s had %s: the update was skipped%s", _steps(steps), self._fault(), precision)
         broken = not self._drops or any(not math.isfinite(float(terms["grad_norm"])) for _, _, terms in bad)
         is_news = False
         if dist.is_main() and broken and not self._bad_before:
