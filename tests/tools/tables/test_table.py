@@ -18,8 +18,9 @@ from vsr.engine import test as engine_test
 from vsr.engine.train import train
 from vsr.tools.comparing.runs import read_runs
 from vsr.tools.tables.caption import Caption
-from vsr.tools.tables.columns import HOURS, MACS, PARAMETERS, SPEED
+from vsr.tools.tables.columns import HOURS, MACS, PARAMETERS, SPEED, Columns
 from vsr.tools.tables.table import make_table
+from vsr.tools.tables.table_text import Row, Table, shown_columns
 
 
 @pytest.fixture
@@ -72,11 +73,25 @@ def test_the_main_table_has_clips_their_mean_joined_cells_and_quoted_rows(table_
     flags = ("--per-clip", "--quote", str(papers))
     head, _, rival, a, b, _, caption, *_ = table_of(*flags)
     assert head == "| method | A x | A y | A Mean | B PSNR/SSIM |"
-    assert rival == "| Rival (quoted) | <ins>30.50</ins>/0.7000 | - | - | - |"
+    assert rival == "| Rival (quoted) | <ins>30.5</ins>/0.7 | - | - | - |"
     assert a.startswith("| a | 30.00/**0.9000** | <ins>33.00</ins>/**0.9000** | <ins>31.50</ins>/**0.9000** |")
     assert b.startswith("| b | **31.00**/<ins>0.8000</ins> |")
     assert caption.strip().endswith("Quoted from its table 1.")
     assert r"b & \textbf{31.00}/\underline{0.8000} & " in "\n".join(table_of(*flags, "--format", "latex"))
+
+
+def test_a_quoted_value_keeps_its_digits_and_is_ranked_by_its_value(table_of, tmp_path: Path) -> None:
+    papers = tmp_path / "papers.yml"
+    papers.write_text("Rival: {source: x, A: {psnr: 24.80, ssim: 0.9}, B: {psnr: 30.2, ssim: 0.700}}", encoding="utf-8")
+    _, _, rival, a, *_ = table_of("--columns", "psnr/ssim", "--mean", "--quote", str(papers))
+    assert rival == "| Rival (quoted) | 24.80/**0.9** | 30.2/0.700 | 27.5/<ins>0.8</ins> |"
+    assert a.startswith("| a | <ins>31.50</ins>/**0.9000** |")
+
+
+def test_a_quoted_cost_keeps_its_unit_beside_small_networks() -> None:
+    quoted = Row(name="EDVR", costs={PARAMETERS: 20.6}, places={PARAMETERS: 1})
+    (column,) = shown_columns(Table(rows=[quoted, Row(name="a", costs={PARAMETERS: 0.00432})], columns=Columns([])))
+    assert (column.title, [cell.text for cell in column.cells]) == ("Params (M)", ["20.6", "0.0043"])
 
 
 def test_columns_are_chosen_averaged_and_transposed(table_of, tmp_path: Path, capsys) -> None:

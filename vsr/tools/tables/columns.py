@@ -84,6 +84,16 @@ class Columns:
             for metric in result.metrics
         }
 
+    @property
+    def means(self) -> dict[Column, list[Column]]:
+        """For each number that is a mean over places, the numbers of these."""
+        return {
+            (result.place.name, metric): [(place.name, metric) for place in result.place.mean_of]
+            for result in self.results
+            for metric in result.metrics
+            if result.place.mean_of
+        }
+
     def values(self, known: Mapping[Column, float], records: Mapping[str, Sequence[Record]]) -> dict[Column, float]:
         """Return the ``known`` values of a row, with those of the clips and the means that these columns show.
 
@@ -96,11 +106,9 @@ class Columns:
             for clip, frames in by_clip(record for record in records.get(set_name, ()) if record.clip).items():
                 name = Place(set_name, clip).name
                 values |= {(name, metric): value for metric, value in totals(frames, metric_names(frames)).items()}
-        for result in self.results:
-            for metric in result.metrics:
-                parts = [(place.name, metric) for place in result.place.mean_of]
-                if parts and all(part in values for part in parts):
-                    values[result.place.name, metric] = fmean(values[part] for part in parts)
+        for mean, parts in self.means.items():
+            if all(part in values for part in parts):
+                values[mean] = fmean(values[part] for part in parts)
         return values
 
     def of_run(self, run: Run) -> dict[Column, float]:

@@ -1,10 +1,14 @@
 """Result tables as in papers: one row per run, or per variant of an ablation, with its cost."""
 
 import logging
+import math
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from decimal import Decimal
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
+
+import yaml
 
 from vsr.config.reader import plain, read_file
 from vsr.config.traits import top_level
@@ -282,7 +286,13 @@ def _rows(compared: _Compared, columns: Columns, costs: _Costs, *, is_ablation: 
 def _quoted_rows(path: Path, runs: Sequence[Run], measured: Sequence[Column], columns: Columns) -> list[Row]:
     """Return the rows of ``--quote``, which may have values that these columns do not show."""
     of_clips = [(clip.name, metric) for set_name, metric in measured for clip in clips_of(runs, set_name)]
-    return [replace(row, values=columns.values(row.values, {})) for row in read_quoted(path, [*measured, *of_clips])]
+    rows = []
+    for row in read_quoted(path, [*measured, *of_clips]):
+        places = dict(row.places)
+        for mean, parts in columns.means.items():  # it is no more exact than what it is made of
+            places[mean] = min(row.places.get(part, 0) for part in parts)
+        rows.append(replace(row, values=columns.values(row.values, {}), places=places))
+    return rows
 
 
 def _input_row(runs: Sequence[Run], columns: Columns, other_tasks: Collection[Column]) -> Row | None:
@@ -316,19 +326,35 @@ def read_quoted(path: Path, columns: Sequence[Column]) -> list[Row]:
         ValueError, FileNotFoundError: The file has another form, or does not exist.
     """
     rows = []
-    for name, entry in plain(read_file(path)).items():
+    entries = plain(read_file(path))
+    written = yaml.load(path.read_bytes(), yaml.BaseLoader)  # only text, in which 24.80 is not 24.8
+    for name, entry in entries.items():
         where = f"{path}: {name}"
         if not isinstance(entry, Mapping) or not entry.get("source"):
             raise ValueError(f"{where}: expected a source and values, got {entry!r}. For example: {EXAMPLE}")
-        costs = {column: _number(entry[key], f"{where}.{key}") for key, column in QUOTED_COSTS.items() if key in entry}
+        texts = written.get(name, {})
+        costs = {
+            column: _number(entry[key], texts.get(key), f"{where}.{key}")
+            for key, column in QUOTED_COSTS.items()
+            if key in entry
+        }
         sets = {key: value for key, value in entry.items() if key != "source" and key not in QUOTED_COSTS}
+        values = _quoted_values(sets, texts, columns, where)
         rows.append(
-            Row(name=str(name), costs=costs, values=_quoted_values(sets, columns, where), source=str(entry["source"]))
+            Row(
+                name=str(name),
+                costs={cost: float(number) for cost, number in costs.items()},
+                values={column: float(number) for column, number in values.items()},
+                source=str(entry["source"]),
+                places={key: _places(number) for key, number in (*costs.items(), *values.items())},
+            )
         )
     return rows
 
 
-def _quoted_values(sets: Mapping[str, Any], columns: Sequence[Column], where: str) -> dict[Column, float]:
+def _quoted_values(
+    sets: Mapping[str, Any], texts: Mapping[str, Any], columns: Sequence[Column], where: str
+) -> dict[Column, Decimal]:
     by_spelling = {(set_name.lower(), metric.lower()): (set_name, metric) for set_name, metric in columns}
     values = {}
     for set_name, metrics in sets.items():
@@ -340,11 +366,16 @@ def _quoted_values(sets: Mapping[str, Any], columns: Sequence[Column], where: st
             if column is None:
                 known = and_more([".".join(each) for each in columns], 12)
                 raise ValueError(f"{where}: expected one of {known}, got {set_name}.{metric}. Rename or remove it.")
-            values[column] = _number(value, f"{where}.{set_name}.{metric}")
+            values[column] = _number(value, texts.get(set_name, {}).get(metric), f"{where}.{set_name}.{metric}")
     return values
 
 
-def _number(value: Any, where: str) -> float:
-    if type(value) not in (int, float):
+def _number(value: Any, text: str | None, where: str) -> Decimal:
+    """Return a number with the digits of its ``text``; None: it comes from a merge of YAML."""
+    if type(value) not in (int, float) or not math.isfinite(value):
         raise ValueError(f"{where}: expected a number, got {value!r}.")
-    return float(value)
+    return Decimal(text if text and type(value) is float else str(value))
+
+
+def _places(number: Decimal) -> int:
+    return len(f"{number:f}".partition(".")[2])

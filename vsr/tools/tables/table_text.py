@@ -40,6 +40,7 @@ class Row:
         scores: The scores, for a variant of an ablation.
         seeds: Number of a variant's runs.
         source: The source of a row that is quoted from a paper.
+        places: The decimal places that this paper gives, by cost or column.
     """
 
     name: str
@@ -48,11 +49,18 @@ class Row:
     scores: Mapping[Column, Score] = field(default_factory=dict)
     seeds: int | None = None
     source: str = ""
+    places: Mapping[Column | str, int] = field(default_factory=dict)
 
     @property
     def label(self) -> str:
         """The name, and a mark if the row is quoted."""
         return f"{self.name} {QUOTED}" if self.source else self.name
+
+    def value_text(self, column: Column, places: int) -> str:
+        """Return a value with so many decimal places, but with no more than its paper gives."""
+        if column not in self.values:
+            return NONE
+        return f"{self.values[column]:.{min(places, self.places.get(column, places))}f}"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -154,7 +162,7 @@ def shown_columns(table: Table) -> list[ShownColumn]:
     """Return all columns but that of the names."""
 
     def of_costs(costs: Sequence[str]) -> list[ShownColumn]:
-        return [_cost_column(cost, [row.costs.get(cost) for row in table.rows]) for cost in table.known(costs)]
+        return [_cost_column(cost, table.rows) for cost in table.known(costs)]
 
     columns = of_costs(table.columns.before)
     if table.has_seeds:
@@ -165,17 +173,27 @@ def shown_columns(table: Table) -> list[ShownColumn]:
     return [*columns, *of_costs(table.columns.after)]
 
 
-def _cost_column(cost: str, values: Sequence[float | None]) -> ShownColumn:
-    """Return a cost in the largest unit that shows its smallest value; counts that differ get the digits to show it."""
-    smallest = min(filter(None, values), default=math.inf)
-    unit = next(unit for unit in UNITS[cost] if smallest >= unit.smallest)
-    distinct = {value * unit.factor for value in values if value is not None}
+def _cost_column(cost: str, rows: Sequence[Row]) -> ShownColumn:
+    """Return a cost in the largest unit that shows its smallest value; counts that differ get the digits to show it.
+
+    A quoted value keeps its digits, and its unit unless it is small itself.
+    """
+    smallest = min((row.costs[cost] for row in rows if row.costs.get(cost)), default=math.inf)
+    quoted = [row.costs[cost] for row in rows if cost in row.places]
+    unit = next(unit for unit in UNITS[cost] if max([smallest, *quoted]) >= unit.smallest)
+    distinct = {row.costs[cost] * unit.factor for row in rows if cost in row.costs and cost not in row.places}
     places = unit.places
+    if smallest < unit.smallest:  # two digits of it
+        places = max(places, 1 - math.floor(math.log10(smallest * unit.factor)))
     is_counted = cost in (PARAMETERS, MACS)  # times always differ
     while is_counted and places < MOST_PLACES and len({f"{value:.{places}f}" for value in distinct}) < len(distinct):
         places += 1
-    texts = [NONE if value is None else f"{value * unit.factor:.{places}f}" for value in values]
-    return ShownColumn(unit.title, [Cell(text) for text in texts])
+
+    def text_of(row: Row) -> str:
+        own = max(0, row.places[cost] - round(math.log10(unit.factor))) if cost in row.places else places
+        return f"{row.costs[cost] * unit.factor:.{own}f}" if cost in row.costs else NONE
+
+    return ShownColumn(unit.title, [Cell(text_of(row)) for row in rows])
 
 
 def _places(table: Table, column: Column) -> int:
@@ -198,13 +216,13 @@ def _ranked_values(table: Table, column: Column) -> list[Cell]:
     """Return single values, ranked as they are printed: values that look equal share a rank."""
     metric = column[1]
     places = _places(table, column)
-    texts = [f"{row.values[column]:.{places}f}" if column in row.values else NONE for row in table.rows]
-    finite = {text for text in texts if text != NONE and math.isfinite(float(text))}
-    order = sorted(finite, key=float, reverse=bool(table.higher[metric]))
+    texts = [row.value_text(column, places) for row in table.rows]
+    printed = [math.nan if text == NONE else float(text) for text in texts]
+    order = sorted(set(filter(math.isfinite, printed)), reverse=bool(table.higher[metric]))
     ranks = {}
     if len(order) > 1 and column not in table.unranked and table.higher[metric] is not None:
         ranks = {order[0]: 1, order[1]: 2}
-    return [Cell(text, (ranks.get(text, 0),)) for text in texts]
+    return [Cell(text, (ranks.get(value, 0),)) for text, value in zip(texts, printed, strict=True)]
 
 
 def _score_columns(table: Table, result: ResultColumn) -> list[ShownColumn]:
@@ -217,8 +235,7 @@ def _score_columns(table: Table, result: ResultColumn) -> list[ShownColumn]:
     for row in table.rows:
         score = row.scores.get(column)
         if score is None:
-            value = row.values.get(column)
-            means.append(Cell(NONE if value is None else f"{value:.{places_of_others}f}"))
+            means.append(Cell(row.value_text(column, places_of_others)))
             differences.append(Cell(NONE))
             continue
         ranks = (int(score.verdict is Verdict.BETTER),)
