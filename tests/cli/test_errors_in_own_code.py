@@ -201,3 +201,15 @@ def test_a_breakpoint_stops_at_real_data(
     monkeypatch.delenv("PYTHONBREAKPOINT", raising=False)
     assert train_main(ARGUMENTS) == 0
     assert set(re.findall(r"\(Pdb\) (.+)\n\(Pdb\)", screen.getvalue())) == answers
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("line", ["state, frames =", "return {"], ids=["network", "data set"])
+def test_quitting_the_debugger_is_no_error_in_the_code(
+    line: str, plant: Plant, capsys: pytest.CaptureFixture[str]
+) -> None:
+    plant(line, f"raise __import__('bdb').BdbQuit  # as q does\n        {line}")
+    assert train_main(ARGUMENTS) == 1
+    shown = capsys.readouterr().err
+    assert shown.endswith("stopped: you have quit the debugger\n"), shown
+    assert "Traceback" not in shown

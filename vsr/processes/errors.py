@@ -3,6 +3,7 @@
 This file does not import PyTorch: the options and the command line need it.
 """
 
+import bdb
 import dis
 import errno
 import sysconfig
@@ -45,6 +46,8 @@ def users_error(error: BaseException) -> BaseException | None:
 
 def users_traceback(error: BaseException) -> str:
     """Return the report of a ``users_error``: Python's traceback, without the calls of vsr that lead to the user's."""
+    if isinstance(error, bdb.BdbQuit):
+        return "stopped: you have quit the debugger"
     first = next(filter(_is_in_users_code, _calls(error)), None)
     lines = traceback.format_exception(type(error), error, first)
     return "".join(["error in your code:\n", *lines]).rstrip()
@@ -91,7 +94,7 @@ def _is_users(error: BaseException) -> bool:
     """Return whether an error comes from the user's code, or from a library or a block of vsr that this has called."""
     if isinstance(error, SyntaxError):  # the file has not run, so it is in no traceback
         return bool(error.filename) and _is_users_file(str(error.filename))
-    if IN_A_WORKER in str(error):
+    if isinstance(error, bdb.BdbQuit) or IN_A_WORKER in str(error):
         return True
     calls = _calls(error)
     own = [number for number, call in enumerate(calls) if _is_in_users_code(call)]
