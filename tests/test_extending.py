@@ -94,6 +94,24 @@ def test_the_examples_of_a_mask_and_of_deep_supervision_train_and_test(my_lab: P
         np.testing.assert_array_equal(changed.any(2), holes[..., 0] > 0)
 
 
+@pytest.mark.slow
+def test_the_example_of_a_data_set_trains_the_recurrent_example(my_lab: Path) -> None:
+    (my_lab / "clips").mkdir()
+    gt = np.random.default_rng(0).integers(256, size=(3, 3, 1, 1), dtype=np.uint8).repeat(16, 2).repeat(16, 3)
+    for name in ("a", "b"):
+        np.savez(my_lab / "clips" / name, lq=gt[..., ::2, ::2], gt=gt)
+    section = re.search(r"`datasets.train: (.*?)`", PAGE)[1]
+    (my_lab / "clips.yml").write_text(
+        "name: clips\nmodel_type: VideoModel\nscale: 2\nimports: [my_lab.clips, my_lab.recurrent]\n"
+        f"datasets: {{train: {section}}}\nnetwork_g: {{type: TwoWaySR, scale: 2, num_feat: 4}}\n"
+        "train: {total_iter: 1, losses: {pixel: {type: L1Loss}}, optim_g: {type: Adam, lr: 1e-3}}\n",
+        encoding="utf-8",
+    )
+    settings = ["datasets.train.num_worker_per_gpu=0", "logger={use_tb_logger: false, log_keys: true}"]
+    train(load_options(my_lab / "clips.yml", settings))
+    assert sorted(history(my_lab / "experiments" / "clips")[1]["keys"]) == ["a", "b"]
+
+
 def test_the_recurrent_example_streams_an_endless_video_with_flat_memory(my_lab: Path) -> None:
     network = importlib.import_module("my_lab.recurrent").TwoWaySR(num_feat=4)
     alive: weakref.WeakSet[torch.Tensor] = weakref.WeakSet()
