@@ -1,5 +1,6 @@
 """``vsr train --debug``, ``--overfit`` and ``--profile``, and what a real run shows of its network and its data."""
 
+import itertools
 import json
 import re
 import sys
@@ -21,6 +22,7 @@ from vsr.compat.forks import unload_fork
 from vsr.engine.debugging import _by_layer
 from vsr.engine.watch import GAP, LINE, LOWEST, batch_picture
 from vsr.media.images import read_image
+from vsr.models.step.gradients import check_gradients
 from vsr.registry import NETWORKS
 from vsr.reports.tracking import log as train_log
 
@@ -140,6 +142,47 @@ def test_profile_splits_a_step_and_writes_a_trace(tiny, inputs, capsys):
     assert sum(int(row(table, part)[2].rstrip("%")) for part in parts) == pytest.approx(100, abs=3)
     trace = json.loads((tiny.parent / "experiments/profile_tiny/trace.json").read_text())
     assert {"forward.first", "losses.pixel", "backward"} <= {event.get("name") for event in trace["traceEvents"]}
+
+
+@pytest.mark.slow
+def test_the_rows_of_a_profile_add_up_for_a_list_of_blocks_and_for_each_network_of_a_gan(tiny, capsys, monkeypatch):
+    class WithCells(nn.Module):
+        temporal, num_frame, scale = "window", 3, 2
+
+        def __init__(self):
+            super().__init__()
+            self.cells = nn.ModuleDict({"b": nn.Conv2d(9, 12, 1), "f": nn.Conv2d(12, 12, 1)})
+
+        def forward(self, x):
+            return nn.functional.pixel_shuffle(self.cells["f"](self.cells["b"](x.flatten(1, 2)).exp()), 2)
+
+    monkeypatch.setitem(NETWORKS._entries, "WithCells", WithCells)
+    monkeypatch.setattr("vsr.engine.profiling.SMALL", 0)
+    gan = ["network_d={type: UNetDiscriminatorSN, num_in_ch: 3, num_feat: 4}", "train.optim_d={type: Adam, lr: 1e-4}"]
+    gan.append("train.gan_opt={type: GANLoss, gan_type: vanilla}")
+    text = shown(capsys, tiny, "--profile", "--set", "network_g={type: WithCells}", *gan)
+    assert not re.search("shortened|ema_decay|are free|epochs", text)
+
+    table = text[text.index("\nforward of network_g") : text.index("\nmemory:")]
+    rows = [(len(indent), name, float(ms)) for indent, name, ms in re.findall(r"\n( *)(\S.*?)  +(\S+)", table)]
+    below = {}
+    for number, (depth, name, ms) in enumerate(rows):
+        inner = itertools.takewhile(lambda each, depth=depth: each[0] > depth, rows[number + 1 :])
+        if times := {title: time for level, title, time in inner if level == depth + 2}:
+            assert sum(times.values()) == pytest.approx(ms, abs=0.06 * (len(times) + 2)), table
+            below[name] = list(times)
+    assert below["cells"] == ["cells.b", "cells.f"], table
+    assert below["forward of network_d"][:2] == ["conv0", "conv1"]
+    assert below["losses"][:2] == ["pixel", "gan"]
+    assert below["backward"][:2] == below["update"][:2] == ["network_g", "network_d"]
+
+
+def test_a_list_of_tensors_without_a_gradient_says_that_it_is_cut(caplog):
+    network = nn.Sequential(*(nn.Linear(1, 1) for _ in range(4)))
+    network[0](torch.ones(1)).backward()
+    with caplog.at_level("INFO", "vsr"):
+        check_gradients(network, allow_unused=True)
+    assert "6 tensors got no gradient: 1.weight, 1.bias, 2.weight, 2.bias, 3.weight and 1 more" in caplog.text
 
 
 @pytest.mark.slow

@@ -34,6 +34,7 @@ from vsr.inference.complexity import CostCounter
 from vsr.inference.inputs import evaluating
 from vsr.interfaces import Metric
 from vsr.media.images import write_image
+from vsr.metrics.base import LEFT_MARGIN
 from vsr.metrics.meter import Frame, Meter
 from vsr.models.restoration import Batch
 from vsr.models.step.parallel import finds_unused
@@ -510,8 +511,12 @@ class OverfitWatch(Watch):
     def _totals(self, restored: Sequence[Any], *, with_own_metrics: bool) -> dict[str, float]:
         """Return the means over the samples of all processes, by each metric that can measure frames of their size."""
         model = self.model
-        side = min(restored[0].shape[-2:])
-        metrics: dict[str, Metric] = {name: each for name, each in self._metrics.items() if each.min_size <= side}
+        height, width = restored[0].shape[-2:]
+        metrics: dict[str, Metric] = {
+            name: each
+            for name, each in self._metrics.items()
+            if each.min_size <= min(height, width - LEFT_MARGIN * getattr(each, "left_only", False))
+        }
         own_metrics = {name: model.metrics[name] for name in model.own_metrics} if with_own_metrics else {}
 
         def frames() -> Iterator[Frame]:

@@ -15,19 +15,21 @@ import os
 import time
 import warnings
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from functools import partial
 from typing import Any
 from unittest import mock
 
 import torch
 from torch import Tensor, nn
+from torch.optim import Optimizer
+from torch.optim.optimizer import register_optimizer_step_post_hook, register_optimizer_step_pre_hook
 from torch.profiler import DeviceType, profile, record_function
 
 from vsr.config import DatasetOptions
 from vsr.data.loading.worker_count import worker_count
 from vsr.engine.building import BuiltRun
-from vsr.engine.watch import LISTS, Watch, blocks_in, hooked, indented, is_in_block, may_hook_network
+from vsr.engine.watch import LISTS, Watch, blocks_in, hooked, is_in_block, may_hook_network
 from vsr.models.restoration import Batch
 from vsr.processes import dist
 from vsr.reports.tracking.log import TrainLog, memory
@@ -42,17 +44,18 @@ REAL_STEPS = 5  # at least
 SPLIT_STEPS = 3  # the first one only warms up
 TRACED_STEPS = 2  # the profiler knows the size of what a step frees only from the step before
 SMALL = 0.01  # a block with a smaller share of the time and of the memory gets no row
+VISIBLE_SECONDS, VISIBLE_BYTES = 0.05e-3, 0.05e6  # less is printed as 0.0
 
-# The parts of a step. A block or a loss follows its part after a dot.
+# The parts of a step. A block, a loss or a network follows its part after a dot.
 DATA = "waiting for data"
 AUGMENTATION = "to the device, augmentation"
-FORWARD = "forward"
+FORWARD = "forward"  # of network_g; that of another network is "forward of network_d"
 LOSSES = "losses"
-OTHER_NETWORKS = "forward of other networks"
 BACKWARD = "backward"
 UPDATE = "update"
-PARTS = (DATA, AUGMENTATION, FORWARD, LOSSES, OTHER_NETWORKS, BACKWARD, UPDATE)
 STEP = "step"  # all but the wait for data, in a step that is not split
+REST = "(rest)"  # the row of what a part does besides the rows below it
+GENERATOR = "network_g"
 
 
 def profiled_steps(section: DatasetOptions, device: torch.device) -> int:
@@ -81,7 +84,12 @@ class ProfileWatch(Watch):
         self._split = range(self._traced.start - SPLIT_STEPS, self._traced.start)
         self._real = range(self._split.start - real_steps, self._split.start)
 
-        self._blocks = blocks_in(self.model.network_g)
+        self._networks = self.model.trained_networks()
+        self._blocks = {_forward_of(option): blocks_in(network) for option, network in self._networks.items()}
+        self._losses = dict(self.model.criteria)
+        if adversary := self.model.adversary:
+            self._losses[adversary.name] = adversary.criterion
+        self._learner = GENERATOR  # the network that the next backward pass trains
         self._real_seconds: dict[str, float] = defaultdict(float)  # of all these steps, by part
         self._split_seconds: dict[str, float] = defaultdict(float)
         self._peak: float | None = None
@@ -132,15 +140,22 @@ class ProfileWatch(Watch):
         with contextlib.ExitStack() as stack:
             stack.enter_context(model.uncompiled())
             stack.enter_context(mock.patch("torch.autograd.backward", partial(self._backward, torch.autograd.backward)))
-            for name, block in self._blocks.items():
-                for module in _called_modules(block) if name else ():
-                    stack.enter_context(self._as_part(module, f"{FORWARD}.{name}"))
-            if may_hook_network(model, step):
-                stack.enter_context(self._as_part(model.network_g, FORWARD, then=LOSSES))
-            for option, network in model.trained_networks().items():
-                if option != "network_g":
-                    stack.enter_context(self._as_part(network, OTHER_NETWORKS, then=LOSSES))
-            for name, loss in model.criteria.items():
+            stack.enter_context(register_optimizer_step_pre_hook(self._begin_update))
+            stack.enter_context(register_optimizer_step_post_hook(lambda *_: self._enter(UPDATE)))
+            parts = {  # one for each module: a member of a list that has a row of its own counts for that row
+                module: f"{forward}.{name}"
+                for forward, blocks in self._blocks.items()
+                for name, block in blocks.items()
+                for module in _called_modules(block)
+                if name
+            }
+            for module, part in parts.items():
+                stack.enter_context(self._as_part(module, part))
+            for option, network in self._networks.items():
+                if option != GENERATOR or may_hook_network(model, step):
+                    stack.enter_context(self._as_part(network, _forward_of(option), then=LOSSES))
+                    stack.enter_context(network.register_forward_pre_hook(partial(self._note_learner, option)))
+            for name, loss in self._losses.items():
                 if isinstance(loss, nn.Module):
                     stack.enter_context(self._as_part(loss, f"{LOSSES}.{name}", then=LOSSES))
             yield
@@ -150,22 +165,40 @@ class ProfileWatch(Watch):
         before: list[str] = []
 
         def enter() -> None:
-            if self._part != BACKWARD:  # which may compute blocks again
+            if not is_in_block(self._part, BACKWARD):  # which may compute blocks again
                 before.append(self._part if self._part.startswith(FORWARD) else FORWARD)
                 self._enter(part)
 
         def leave(_: Any) -> None:
-            if self._part != BACKWARD:
+            if not is_in_block(self._part, BACKWARD):
                 outer = before.pop()
                 self._enter(then or outer)
 
         return hooked(module, enter, leave)
 
+    def _note_learner(self, option: str, network: nn.Module, _: Any) -> None:
+        """A discriminator is frozen while it judges for network_g, and is not while it learns."""
+        if torch.is_grad_enabled() and any(parameter.requires_grad for parameter in network.parameters()):
+            self._learner = option
+
     def _backward(self, backward: Any, *args: Any, **kwargs: Any) -> None:
-        outer = self._part
-        self._enter(BACKWARD)
+        if is_in_block(self._part, BACKWARD):  # that of a block which is computed again
+            backward(*args, **kwargs)
+            return
+        self._enter(self._of_network(BACKWARD, self._learner))
         backward(*args, **kwargs)
-        self._enter(BACKWARD if outer == BACKWARD else UPDATE)
+        self._learner = GENERATOR
+        self._enter(UPDATE)
+
+    def _begin_update(self, optimizer: Optimizer, *_: Any) -> None:
+        updated = {parameter for group in optimizer.param_groups for parameter in group["params"]}
+        for option, network in self._networks.items():
+            if not updated.isdisjoint(network.parameters()):
+                self._enter(self._of_network(UPDATE, option))
+                return
+
+    def _of_network(self, part: str, option: str) -> str:
+        return f"{part}.{option}" if len(self._networks) > 1 else part
 
     def after(self, step: int, terms: Mapping[str, Tensor]) -> None:
         super().after(step, terms)
@@ -196,7 +229,7 @@ class ProfileWatch(Watch):
             return
         trace = self.run.folder.root / TRACE
         profiler.export_chrome_trace(str(trace))
-        allocated, peak = _memory_of_last_step(profiler, self.model.device)
+        allocated, peak = _memory_of_last_step(profiler, self.model.device, self._parts())
 
         waiting = self._real_seconds[DATA] / len(self._real)
         computing = self._real_seconds[STEP] / len(self._real)
@@ -205,13 +238,15 @@ class ProfileWatch(Watch):
         table = self._table(seconds, allocated, peak)
 
         model = self.model
-        kept = _megabytes([network.state_dict() for network in model.trained_networks().values()])
+        kept = _megabytes([network.state_dict() for network in self._networks.values()])
+        optimizers = [model.optimizer, *([model.adversary.optimizer] if model.adversary else [])]
+        moments = _megabytes([list(optimizer.state.values()) for optimizer in optimizers])
         lines = [
             f"--profile: a step takes {1000 * (waiting + computing):.1f} ms, as the mean of "
             f"{amount(len(self._real), 'step')} with {self.run.data.remaining[0].phase.samples} samples",
             *table,
             f"memory: +MB is what a part leaves allocated. A step adds at most {peak / 1e6:.1f} MB to the weights "
-            f"({kept:.1f} MB) and the optimiser ({_megabytes(list(model.optimizer.state.values())):.1f} MB)",
+            f"({kept:.1f} MB) and the optimiser ({moments:.1f} MB)",
         ]
         if self._peak is not None:
             lines[-1] += (
@@ -224,21 +259,58 @@ class ProfileWatch(Watch):
         lines.append(f"PyTorch's trace, for ui.perfetto.dev: {trace}")
         log.info("%s", "\n".join(lines))
 
+    def _parts(self) -> dict[str, list[str]]:
+        """Return the parts of a step in the order of the table, each with the names of what it consists of."""
+        forwards = {forward: [name for name in blocks if name] for forward, blocks in self._blocks.items()}
+        networks = list(self._networks)
+        return {
+            DATA: [],
+            AUGMENTATION: [],
+            **forwards,
+            LOSSES: list(self._losses),
+            BACKWARD: networks,
+            UPDATE: networks,
+        }
+
     def _table(self, seconds: Mapping[str, float], allocated: Mapping[str, float], peak: float) -> list[str]:
-        """Return a row for each part of a step, and below it for its larger blocks or its losses."""
-        inner = {FORWARD: [name for name in self._blocks if name], LOSSES: list(self.model.criteria)}
+        """Return a row for each part of a step, and below it rows that add up to it."""
         total = sum(seconds.values())
+
+        def cost_of(name: str) -> tuple[float, float]:
+            return _sum_in(seconds, name), _sum_in(allocated, name)
+
+        def is_large(taken: float, added: float) -> bool:
+            return taken >= SMALL * total or abs(added) > SMALL * peak
+
+        def row(title: str, taken: float, added: float) -> list[str]:
+            return [title, f"{1000 * taken:z.1f}", f"{taken / total:z.0%}", f"{added / 1e6:z.1f}"]
+
+        def rows_below(name: str, members: Collection[str], depth: int) -> Iterator[list[str]]:
+            part = name.partition(".")[0]
+            inner = [each for each in members if each != name and is_in_block(each, name)]
+            direct = [each for each in inner if not any(each != other and is_in_block(each, other) for other in inner)]
+            shown = [
+                each for each in direct if is_large(*cost_of(each)) or (each in seconds and part not in self._blocks)
+            ]
+            taken, added = cost_of(name)
+            for each in shown:
+                own_seconds, own_bytes = cost_of(each)
+                taken, added = taken - own_seconds, added - own_bytes
+                yield row("  " * depth + each.removeprefix(f"{part}."), own_seconds, own_bytes)
+                yield from rows_below(each, inner, depth + 1)
+            if shown and (taken >= VISIBLE_SECONDS or abs(added) >= VISIBLE_BYTES):
+                yield row("  " * depth + REST, taken, added)
+
         rows = [["part", "ms", "share", "+MB"]]
-        for part in PARTS:
-            titles = {part: part} | {f"{part}.{name}": f"  {indented(name)}" for name in inner.get(part, ())}
-            for name, title in titles.items():
-                own_seconds = _sum_in(seconds, name)
-                own_bytes = _sum_in(allocated, name)
-                is_large = own_seconds >= SMALL * total or abs(own_bytes) > SMALL * peak
-                if is_large or (name == part and own_seconds):
-                    shares = [f"{1000 * own_seconds:.1f}", f"{own_seconds / total:.0%}", f"{own_bytes / 1e6:z.1f}"]
-                    rows.append([title, *shares])
+        for part, names in self._parts().items():
+            if _sum_in(seconds, part):
+                title = f"{FORWARD} of {GENERATOR}" if part == FORWARD and len(self._networks) > 1 else part
+                rows += [row(title, *cost_of(part)), *rows_below(part, [f"{part}.{name}" for name in names], 1)]
         return aligned(rows, numbers=True)
+
+
+def _forward_of(option: str) -> str:
+    return FORWARD if option == GENERATOR else f"{FORWARD} of {option}"
 
 
 def _sum_in(values: Mapping[str, float], part: str) -> float:
@@ -254,11 +326,13 @@ def _called_modules(block: nn.Module) -> Iterator[nn.Module]:
         yield block
 
 
-def _memory_of_last_step(profiler: profile, device: torch.device) -> tuple[dict[str, float], float]:
+def _memory_of_last_step(
+    profiler: profile, device: torch.device, parts: Collection[str]
+) -> tuple[dict[str, float], float]:
     """Return the bytes that each part of the last step has allocated and not freed, and the peak of their sum."""
     events = sorted(profiler.profiler.kineto_results.events(), key=lambda event: event.start_ns())  # type: ignore[union-attr]
     labels = [event for event in events if event.is_user_annotation() and event.device_type() == DeviceType.CPU]
-    labels = [event for event in labels if event.name().partition(".")[0] in PARTS]
+    labels = [event for event in labels if event.name().partition(".")[0] in parts]
     starts = [label.start_ns() for label in labels]
     *_, begin, end = (number for number, label in enumerate(labels) if label.name() == DATA)
 

@@ -7,7 +7,7 @@ and the model, loads a training state or the starting weights, and checks the ru
 import logging
 import math
 from collections.abc import Iterator
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import AbstractContextManager, ExitStack, closing, contextmanager
 from dataclasses import replace
 from pathlib import Path
 
@@ -92,7 +92,7 @@ def start_run(options: Options, folder: RunFolder, launch: Launch) -> BuiltRun:
 
     # A trial of the speed in ``plan_run`` builds the data sets, too.
     with quick_start(), with_advice_on_bad_files():
-        plan = plan_run(options, folder.root, state, launch)
+        plan = plan_run(options, folder, state, launch)
         folder.budget = plan.budget
         if state is not None:
             folder.fitted = state.get("fit_batch")
@@ -107,11 +107,11 @@ def start_run(options: Options, folder: RunFolder, launch: Launch) -> BuiltRun:
     return run
 
 
-def plan_run(stated: Options, root: Path, state: State | None, launch: Launch) -> RunPlan:
+def plan_run(stated: Options, folder: RunFolder, state: State | None, launch: Launch) -> RunPlan:
     """Plan a run, and log how it differs from its recipe. All processes call it.
 
     Args:
-        root: The run folder, which this process has locked. It may hold a measured budget, and a request of --finish.
+        folder: This process has locked it. It may hold a measured budget, and a request of --finish.
         state: The state to resume from; None for a new run.
     """
     start = draw = 0
@@ -126,17 +126,23 @@ def plan_run(stated: Options, root: Path, state: State | None, launch: Launch) -
     check_stated_batch(stated, stored_options(state) if state is not None and start else None)
     stated = with_chosen_precision(stated, launch.device)
     report_batch(stated)
-    budget = _choose_budget(stated, root, state, launch)
-    budget = _end_on_request(stated, budget, root, start)
+    budget = _choose_budget(stated, folder.root, state, launch)
+    budget = _end_on_request(stated, budget, folder.root, start)
 
     begun_with = budget_from(state.get("budget")) if start and state else None
     may_limit = not start or bool(begun_with and begun_with.limits_average)  # a run continues as it began
     budget = replace(budget, limits_average=may_limit and "long_average" not in stated.accept)
     options = scaled(stated, budget)
-    describe_scaling(stated, options, budget)
+    with _only_warnings_in_trial(folder):
+        describe_scaling(stated, options, budget)
     if state is not None:
         options = _with_stored_schedule(options, stated, state)
     return RunPlan(options=options, stated=stated, budget=budget, start=start, draw=draw)
+
+
+def _only_warnings_in_trial(folder: RunFolder) -> AbstractContextManager[None]:
+    """Drop notices in this block that matter only for a run whose weights are used."""
+    return logs.muted(logging.INFO if folder.trial else logging.NOTSET)
 
 
 def _choose_budget(stated: Options, root: Path, state: State | None, launch: Launch) -> Budget:
@@ -181,7 +187,7 @@ def _describe(run: BuiltRun) -> None:
     model = run.model
     parameters = sum(parameter.numel() for parameter in model.network_g.parameters())
     log.info("network_g: %s, %s parameters, on %s", plan.options.network_g.type, f"{parameters:,}", model.device)
-    run.data.describe()
+    run.data.describe(with_epochs=not run.folder.trial)
     if plan.start >= plan.last_step:
         advice = how_to_continue(plan, run.folder)
         log.info("this run is already finished: %s to continue it, or start over with --fresh", advice)
@@ -191,4 +197,5 @@ def _describe(run: BuiltRun) -> None:
         for phase, sample in run.data.remaining:
             log.info("schedule: %s", phase.describe(sample))
     if dist.is_main():
-        checkpoint.announce_space(run.folder, model, plan.saves_left)
+        with _only_warnings_in_trial(run.folder):
+            checkpoint.announce_space(run.folder, model, plan.saves_left)

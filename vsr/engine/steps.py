@@ -128,7 +128,7 @@ class StepBatches:
         """Return the number of the first sample after ``step``."""
         return self._draw + self.samples_until(step) - self.samples_until(self.start)
 
-    def describe(self) -> None:
+    def describe(self, *, with_epochs: bool) -> None:
         """Log the training set, the batch and the epochs."""
         phase = self.remaining[0].phase
         section = phase.section
@@ -145,7 +145,7 @@ class StepBatches:
             batch += f" = {phase.samples} samples per step"
         last_step = self._options.training.total_iter
         epochs = self.draw_after(last_step) / (len(self.dataset) * section.dataset_enlarge_ratio)
-        log.info("data: %s; %s; %.1f epochs in %d steps", samples, batch, epochs, last_step)
+        log.info("data: %s; %s%s", samples, batch, f"; {epochs:.1f} epochs in {last_step} steps" if with_epochs else "")
 
     def _steps(self, phase: Phase) -> range:
         return range(max(phase.first, self.start + 1), phase.last + 1)

@@ -93,7 +93,9 @@ def run_test(
     edits = accepted_edits(options, weights, keep=keep)
     name = on_rank_0(lambda: _name_of_test(options, weights))
     if name != options.name:
-        log.info("the run %s stands for other weights than %s, so this test is named %s", options.name, weights, name)
+        log.info(
+            "this test is named %s, as %s is not the default checkpoint of the run %s", name, weights, options.name
+        )
         options = replace(options, name=name)
     if edits:  # the run's true results stay
         options = replace(options, name=options.name.removesuffix(EDITED) + EDITED)

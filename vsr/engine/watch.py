@@ -146,18 +146,13 @@ def is_in_block(name: str, block: str) -> bool:
     return not block or name == block or name.startswith(f"{block}.")
 
 
-def indented(block: str) -> str:
-    """Return the name of a block for a row of a table, below the block that holds it."""
-    return "  " * block.count(".") + block
-
-
 def table_of_blocks(network: nn.Module, columns: Mapping[str, Callable[[str], str]] | None = None) -> str:
     """Return the table of a network; ``columns`` gives the text of further columns for the name of a block."""
     columns = columns or {}
     rows = [["block", "parameters", *columns]]
     (_, whole), *blocks = blocks_in(network).items()
     for name, block in [*blocks, ("", whole)]:
-        title = f"{indented(name) or 'all'} ({type(block).__name__})"
+        title = f"{'  ' * name.count('.')}{name or 'all'} ({type(block).__name__})"
         rows.append([title, f"{_parameters(block):,}", *(cell(name) for cell in columns.values())])
     return "\n".join(aligned(rows, numbers=True))
 

@@ -85,10 +85,11 @@ def describe_scaling(stated: Options, options: Options, budget: Budget) -> None:
             _describe_budget(stated, options)
 
     if options.training.ema_decay != stated.training.ema_decay:
+        accepted = replace(budget, limits_average=False).ema_decay(stated.training.ema_decay)
+        advice = f". For {accepted:.4g}, add accept: [long_average]" if accepted != options.training.ema_decay else ""
         log.info(
-            "train.ema_decay: %.4g instead of %g, which would average over too much of so short a run. To keep it, add "
-            "accept: [long_average]",
-            options.training.ema_decay, stated.training.ema_decay,
+            "train.ema_decay: %.4g instead of %g, which would average over too much of so short a run%s",
+            options.training.ema_decay, stated.training.ema_decay, advice,
         )  # fmt: skip
 
     total = stated.training.total_iter

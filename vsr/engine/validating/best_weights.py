@@ -61,6 +61,7 @@ class BestWeights:
         self.folder = folder
         self.file = folder.models / names.BEST_WEIGHTS
         self._file_checked = False  # whether this process has compared the file with its stored digest
+        self._has_named_log = False
         self._default_metric = self.first_metric
 
     @property
@@ -259,10 +260,9 @@ class BestWeights:
             log.debug("step %d\n%s", step, format_bests(table))
         if best := state.best:
             shown = f"{best.value:.{decimals_of([best.value])}f}"
-            log.info(
-                "best so far: %s %s on %s, at step %d. The table of each set is in %s",
-                best.metric, shown, best.set, best.step, TRAIN_LOG,
-            )  # fmt: skip
+            hint = "" if self._has_named_log else f". The table of each set is in {TRAIN_LOG}"
+            self._has_named_log = True
+            log.info("best so far: %s %s on %s, at step %d%s", best.metric, shown, best.set, best.step, hint)
 
     def _update_checkpoint(self, state: ValidationState, results: Results, metric: str, step: int) -> None:
         value = results.totals[metric]

@@ -13,6 +13,7 @@ from vsr.config.findings import found
 from vsr.processes import dist
 from vsr.utils import torch_private
 from vsr.utils.precision import autocast
+from vsr.utils.text import and_more
 
 log = logging.getLogger(__name__)
 
@@ -192,12 +193,12 @@ def check_gradients(network: nn.Module, *, allow_unused: bool = False) -> bool:
     idle = [name for name, gradient in trainable.items() if gradient is None]
     if idle and len(idle) < len(trainable):
         if allow_unused:
-            log.info("network_g: %d tensors got no gradient: %s", len(idle), ", ".join(idle[:5]))
+            log.info("network_g: %d tensors got no gradient: %s", len(idle), and_more(idle, 5))
             return True
         found(
             "unused_parameters",
             f"network_g: expected a gradient for each of the {len(trainable)} trainable parameters, got none for "
-            f"{len(idle)}: {', '.join(idle[:5])}. Do they affect the output? If they should not be trained, set "
+            f"{len(idle)}: {and_more(idle, 5)}. Do they affect the output? If they should not be trained, set "
             "requires_grad to False in the network, or freeze them (train.freeze)",
         )
         return True
