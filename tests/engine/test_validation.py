@@ -3,6 +3,7 @@
 import itertools
 import json
 import logging
+import re
 from pathlib import Path
 from typing import Any
 
@@ -255,7 +256,7 @@ def test_the_terminal_gets_the_totals_and_the_log_file_the_table(tiny: Path, tmp
     shown = capsys.readouterr().err.splitlines()
     first = next(number for number, line in enumerate(shown) if " val: " in line)
     psnr = validations(tmp_path / "experiments/tiny")[1, "val"]["psnr"]
-    assert f"step 1  val: psnr {psnr:.3f} (bicubic " in shown[first]
+    assert re.search(rf"step 1  val: \d+ frames  psnr {psnr:.3f} \(bicubic ", shown[first])
     assert f"best so far: psnr {psnr:.3f} on val, at step 1" in shown[first + 1]
     assert not any(line.startswith("total ") for line in shown)
     assert "\ntotal " in (tmp_path / "experiments/tiny/train.log").read_text()

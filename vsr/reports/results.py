@@ -158,14 +158,15 @@ class Results:
         return set_row(self.name, self.records, self.baseline, self.reference, self.lower)
 
     def line(self) -> str:
-        """Return the totals in one line: 'REDS4: psnr 30.530 (bicubic 26.140)  ssim 0.8699 (bicubic 0.7292)'."""
+        """Return the totals in one line: 'REDS4: 400 frames  psnr 30.530 (bicubic 26.140)  ssim 0.8699'."""
         others = {self.beside: self.baselines.get("input", {}), "alone": self.totals_alone}
         parts = []
         for metric, total in self.totals.items():
             places = decimals_of([total])
             beside = ", ".join(f"{who} {its[metric]:.{places}f}" for who, its in others.items() if metric in its)
             parts.append(f"{metric} {total:.{places}f}" + (f" ({beside})" if beside else ""))
-        return f"{self.name}: {'  '.join(parts) or 'nothing was measured'}"
+        count = amount(len(self.records), "frame" if is_video(self.records) else "image")
+        return f"{self.name}: {count}  {'  '.join(parts) or 'nothing was measured'}"
 
     def table(self, *, explained: bool = True) -> str:
         """Return the table for the screen, and below it the other baselines and the comparison with ``alone``."""
