@@ -110,5 +110,5 @@ def test_dncnn_is_detected_from_its_tensors(mode: str) -> None:
 
 @pytest.mark.parametrize("channels", [(2, 8, 8, 1), (1, *[8] * 6, 1)], ids=["FDnCNN", "IRCNN"])
 def test_kairs_other_plain_networks_are_not_taken_for_it(channels: tuple[int, ...]) -> None:
-    with pytest.raises(UnknownNetworkError, match="KAIR"):
+    with pytest.raises(UnknownNetworkError, match="a network that vsr knows"):
         deduce_option({name: tuple(value.shape) for name, value in kairs_tensors(*channels).items()})

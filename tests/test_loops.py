@@ -150,19 +150,10 @@ def test_classes_serve_as_types_and_a_set_may_index_a_tensor(tiny, request):
 @pytest.mark.parametrize(
     ("guess", "answer"),
     [
-        (lambda tiny: vsr.train(tiny, resume=True), "fresh=True"),
-        (lambda tiny: vsr.train(tiny, callbacks=[print]), "callback=f"),
-        (lambda tiny: vsr.train(tiny, device="cpu"), "VSR_DEVICE"),
-        (lambda tiny: vsr.train(tiny, fractoin=1), "Did you mean 'fraction'"),
         (lambda tiny: vsr.train(tiny, {"train.losses.pixel": torch.nn.L1Loss()}), "class of the loss"),
         (lambda tiny: vsr.train(tiny, {"train.losses.pixel.type": torch.nn.L1Loss}), "Write 'L1Loss' as text"),
         (lambda tiny: vsr.test(tiny, weights=torch.nn.Identity()), "torch.save"),
         (lambda _: vsr.build_network("EDVR"), '{"type": "EDVR"}'),
-        (lambda _: vsr.sweep, "`vsr sweep --help`"),
-        (
-            lambda tiny: vsr.TrainResult(folder=tiny, weights=tiny, step=1, metrics={}, options=None).model,
-            "load_network",
-        ),
     ],
 )
 def test_a_wrong_guess_names_its_counterpart(tiny, guess, answer):

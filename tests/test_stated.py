@@ -174,7 +174,7 @@ def test_metrics_are_those_of_the_present_sets():
 
 def test_a_changed_variable_is_noticed_and_prints_are_not_hidden(tiny, lab, log, capsys):
     run = vsr.train(tiny, OF_LAB)
-    assert log.text.count("psnr: PSNR") == 1
+    assert (run.folder / "train.log").read_text().count("psnr: PSNR") == 1
     assert "nothing is trained" not in log.text
     vsr.train(tiny, OF_LAB)
     assert "nothing is trained, as this run is finished" in log.text
@@ -243,7 +243,7 @@ def test_a_run_opens_without_its_data_and_its_code(tiny, lab, clips, tmp_path, l
     assert (opened.step, opened.metrics, opened.history) == (run.step, run.metrics, run.history)
     assert (opened.options.network_g.type, opened.options.train.total_iter) == ("LabNet", 2)
     assert opened.weights.parent == moved / "models"
-    with pytest.raises(ValueError, match="stated_lab"):
+    with pytest.raises(FileNotFoundError, match="gone/val"):  # the run has its own code, but not its data
         vsr.test(opened)
     for folder in (tmp_path / "results/tiny", tmp_path / "nothing"):
         with pytest.raises(FileNotFoundError, match="expected the folder of a training run"):

@@ -32,6 +32,7 @@ def command(monkeypatch: pytest.MonkeyPatch) -> Any:
 
     module = SimpleNamespace(__doc__="Does it.\n\n    vsr info", add_arguments=add_arguments, run=run)
     monkeypatch.setitem(sys.modules, "vsr.cli.info", module)
+    monkeypatch.setitem(globals(), "__name__", "vsr.cli.info")  # or the error would be one in the user's code
     return module
 
 

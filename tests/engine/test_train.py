@@ -107,7 +107,7 @@ def test_tensorboard_gets_scalars_and_pictures(tiny: Path, tmp_path: Path) -> No
     assert {"train/pixel", "train/lr", "val/val/psnr"} <= set(tags["scalars"])
     assert [e.step for e in events.Scalars("train/pixel")] == [1, 2, 3, 4]
     assert np.isfinite([e.value for e in events.Scalars("val/val/psnr")]).all()
-    picture = events.Images(tags["images"][0])[0]
+    picture = events.Images(next(tag for tag in tags["images"] if tag != "train/first batch"))[0]
     assert (picture.width, picture.height) == (3 * 48, 32)  # input, restored, ground truth side by side
 
 

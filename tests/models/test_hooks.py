@@ -153,7 +153,8 @@ def test_a_class_logs_pictures_and_histograms_to_tensorboard_and_trackers(traine
     )
     histograms = [(tag, values.tolist(), step) for (tag, values, step), _ in board.add_histogram.call_args_list]
     assert histograms == [("numbers", [1, 2, 1], 1), ("numbers", [1, 2, 2], 2)]
-    assert [call.args[1].shape for call in board.add_image.call_args_list] == [(16, 32, 3)] * 2
+    own_pictures = [call.args[1] for call in board.add_image.call_args_list if call.args[0] != "train/first batch"]
+    assert [picture.shape for picture in own_pictures] == [(16, 32, 3)] * 2
     assert [call.args[0] for call in tracker.image.call_args_list] == sent * 2
 
 

@@ -96,7 +96,7 @@ def test_machines_that_gloo_cannot_connect_name_the_setting(monkeypatch: pytest.
     monkeypatch.setenv("GLOO_SOCKET_IFNAME", "eth7")
     monkeypatch.setattr(dist, "rendezvous", lambda *_, **__: iter([(torch.distributed.HashStore(), 0, 2)]))
     monkeypatch.setattr(dist, "meet", lambda store, *_: store)
-    monkeypatch.setattr(dist.interfaces, "address_towards", lambda _: "127.0.0.1")
+    monkeypatch.setattr("vsr.processes.rendezvous.address_towards", lambda _: "127.0.0.1")
     monkeypatch.setattr(dist, "_connect", refused)
     with pytest.raises(
         RuntimeError, match=r"refused\. If no other .* than eth7: name it in GLOO_SOCKET_IFNAME"

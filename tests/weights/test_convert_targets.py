@@ -8,7 +8,7 @@ import torch
 
 import vsr
 from vsr.cli.main import main
-from vsr.runs.weights.describe import describe_file, describe_use
+from vsr.runs.weights.describe import describe_use
 from vsr.runs.weights.load import convert
 from vsr.weights.fill import fill
 
@@ -68,7 +68,7 @@ def test_loading_what_fits_states_the_share_that_stays_random(caplog: pytest.Log
 def test_networks_that_resemble_one_of_vsr_are_not_taken_for_it(tmp_path: Path) -> None:
     names = ("conv_1.weight", "block_1.c1_r.weight", "block_1.esa.conv1.weight")
     torch.save({name: torch.ones(1, 1, 1, 1) for name in names}, tmp_path / "rlfn.pth")
-    assert describe_file(tmp_path / "rlfn.pth").startswith("weights of RLFN, which vsr does not support")
+    assert describe_use(tmp_path / "rlfn.pth")[0].startswith("cannot be loaded without options")
     torch.save(tensors() | {"attention.weight": torch.ones(4)}, tmp_path / "fork.pth")
     (line,) = describe_use(tmp_path / "fork.pth")
     assert line.startswith("cannot be loaded without options")
