@@ -76,8 +76,10 @@ def where_traceback_is(error: BaseException, log_file: Path | None = None) -> st
     Args:
         log_file: The log that has the traceback. None: it is written to a temporary file.
     """
-    is_bad_sample = isinstance(error, ValueError) and _FROM_A_WORKER in str(error)
-    if not isinstance(error, ValueError | RuntimeError) or _is_raised_by_vsr(error) or is_bad_sample:
+    # Of another process, only the text of the traceback arrives. Its ValueError is that of a bad sample or file.
+    is_remote = _FROM_A_WORKER in str(error) or type(error.__cause__).__name__.endswith("RemoteTraceback")
+    is_bad_input = is_remote and isinstance(error, ValueError)
+    if not isinstance(error, ValueError | RuntimeError) or _is_raised_by_vsr(error) or is_bad_input:
         return ""
     if log_file is not None:
         return f"\nThe traceback is in {log_file}"

@@ -11,7 +11,7 @@ from vsr.cli.main import main
 
 
 @pytest.mark.slow
-def test_restore_refuses_an_edit_that_matters_and_needs_no_data_for_it(tmp_path, monkeypatch, capsys):
+def test_restore_takes_the_runs_code_or_refuses_an_edit_that_matters(tmp_path, monkeypatch, capsys):
     def restore(name, *flags, status=0):
         capsys.readouterr()
         assert main(["restore", "in.png", name, "--weights", "experiments/run", *flags]) == status
@@ -28,6 +28,9 @@ def test_restore_refuses_an_edit_that_matters_and_needs_no_data_for_it(tmp_path,
         researcher.HARMLESS["new switch"]()
         assert "something else" not in restore("a.png")
         researcher.HARMFUL["helper"][0]()
+        assert "using the run's own code" in restore("own.png")
+        assert np.array_equal(cv2.imread("own.png"), cv2.imread("a.png"))
+        (tmp_path / "experiments/run/source_code/files.json").unlink()  # as in a run of 0.5.0
         refusal = restore("b.png", status=1)
         assert not (tmp_path / "b.png").exists()
         restore("b.png", "--keep")
