@@ -40,7 +40,7 @@ for command in json.loads(sys.argv[1]):
     with contextlib.suppress(SystemExit):  # after the help
         assert main(command.split()) == 0, f"vsr {command} has failed"
     assert "torch" not in sys.modules, f"vsr {command} has imported PyTorch"
-for name in "reds reds_options vimeo90k vid4 gopro_sidd stereo_sets motorcycle charades_humaneva".split():
+for name in "reds vimeo90k vid4 gopro_sidd stereo_sets motorcycle charades_humaneva".split():
     importlib.import_module(f"vsr.tools.prepare.{name}")
     assert "torch" not in sys.modules, f"{name}.py has imported PyTorch"
 """

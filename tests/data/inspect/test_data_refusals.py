@@ -231,7 +231,7 @@ def test_a_new_recipe_says_whether_the_training_will_refuse_it(shift, capsys, mo
     photos = [shot(seed)[0] for seed in range(8)]
     write("gt", photos)
     write("lq", (halved(moved(photo, shift)) for photo in photos))
-    assert main(["recipes", "new", "mine.yml", "--data", "gt", "--lq", "lq", "--task", "x2"]) == 0
+    assert main(["recipes", "new", "mine.yml", "--data", "gt", "--lq", "lq", "--task", "x2", "--kind", "photos"]) == 0
     printed = capsys.readouterr().out
     assert ("accept: [shifted_pairs]" in printed) == bool(shift)
     assert ("start with: vsr train" in printed) != bool(shift)
