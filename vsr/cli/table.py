@@ -71,7 +71,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(given: argparse.Namespace) -> int:
     from vsr.processes import logs
-    from vsr.tools.tables.ablation import named_by_variant, variants_of
+    from vsr.tools.tables.ablation import variants_of
     from vsr.tools.tables.columns import Choice
     from vsr.tools.tables.table import make_table
 
@@ -85,8 +85,6 @@ def run(given: argparse.Namespace) -> int:
     elif given.names:  # a row for each run
         runs = renamed(runs, given.names, "run")
         variants = []
-    elif not variants:
-        runs = named_by_variant(runs)
     device = None
     if given.device is not None:
         from vsr.utils.devices import choose_device

@@ -4,7 +4,6 @@ import csv
 import io
 import math
 import random
-from pathlib import Path
 
 import pytest
 from run_folders import write_frames, write_run
@@ -48,14 +47,6 @@ def test_a_variant_has_its_mean_and_its_paired_difference(runs, capsys):
     assert float(rows["idea"]["Set psnr low"]) == pytest.approx(0.5 - margin)
     assert float(rows["idea"]["Set psnr high"]) == pytest.approx(0.5 + margin)
     assert [row["Set psnr verdict"] for row in rows.values()] == ["", "", "better", "cannot be told from noise"]
-
-
-def test_the_rows_of_a_sweep_with_one_seed_have_the_names_of_their_variants(tmp_path, capsys):
-    roots = []
-    for number, (name, loss) in enumerate({"plain": "L1Loss", "idea": "MSELoss"}.items()):
-        roots += write_variant(tmp_path, name, [30.0], loss=loss, pattern="{name}_seed={seed}")
-        write_membership(Path(roots[-1]), Membership(variant=name, number=number, baseline=not number))
-    assert list(table_rows(roots, capsys)) == ["bicubic", "plain", "idea"]
 
 
 def test_only_a_gain_beyond_noise_is_bold_although_another_mean_is_higher(runs, capsys, tmp_path):

@@ -176,19 +176,6 @@ def _name_of(group: Sequence[Run]) -> str:
     return _name_without_seed(group[0])
 
 
-def named_by_variant(runs: Sequence[Run]) -> list[Run]:
-    """Return runs that have a row each; one of a sweep is 'plain' instead of 'plain_seed=0', if no other is."""
-
-    def name_of(run: Run) -> str:
-        variant = run.membership.variant if run.membership else run.name
-        return (
-            variant if run.name.rpartition("_seed=")[0] == variant and run.name.endswith(f"={run.seed}") else run.name
-        )
-
-    counts = Counter(map(name_of, runs))
-    return [replace(run, name=name_of(run)) if counts[name_of(run)] == 1 else run for run in runs]
-
-
 def _with_distinct_names(variants: Sequence[Variant]) -> list[Variant]:
     counts = Counter(variant.name for variant in variants)
     return [replace(each, name=each.runs[0].name) if counts[each.name] > 1 else each for each in variants]
