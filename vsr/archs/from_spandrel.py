@@ -100,7 +100,7 @@ def library() -> Any:
             f"spandrel: expected the package and a torchvision for torch {torch.__version__}, got: {error}. "
             f"pip install -U 'spandrel>=0.4.2' torchvision torch=={release}, with the --index-url that torch came "
             "from, if any"
-        ) from error
+        ) from None  # the traceback of an editable install would take the place of this advice
 
 
 def _registry() -> Any:

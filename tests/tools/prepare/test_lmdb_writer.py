@@ -395,11 +395,11 @@ def test_a_full_disk_is_foreseen(clips: Path, monkeypatch: pytest.MonkeyPatch) -
 
 LIMITED = """
 import resource, signal, sys
-from vsr.tools.prepare import lmdb_build
+from vsr.tools.prepare import lmdb_writer
 from vsr.tools.prepare.lmdb_writer import Recipe, make_lmdb
 signal.signal(signal.SIGXFSZ, signal.SIG_IGN)  # else the kernel kills the process
 resource.setrlimit(resource.RLIMIT_FSIZE, (40000, 40000))  # refuses bytes past the limit, as a full disk does
-lmdb_build.BATCH_BYTES = 10000
+lmdb_writer.BATCH_BYTES = 10000
 try:
     make_lmdb(Recipe(sys.argv[1], sys.argv[2], "raw"), workers=1)
 except OSError as error:
