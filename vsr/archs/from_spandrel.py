@@ -112,7 +112,7 @@ def _registry() -> Any:
         except ImportError as error:
             raise ValueError(
                 f"{EXTRA_PACKAGE}: expected a package that imports, got: {error}. pip install -U {EXTRA_PACKAGE}"
-            ) from error
+            ) from None
         registry.add(*extra.EXTRA_REGISTRY, ignore_duplicates=True)
     return registry
 
