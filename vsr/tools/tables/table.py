@@ -340,13 +340,15 @@ def read_quoted(path: Path, columns: Sequence[Column]) -> list[Row]:
         }
         sets = {key: value for key, value in entry.items() if key != "source" and key not in QUOTED_COSTS}
         values = _quoted_values(sets, texts, columns, where)
+        places: dict[Column | str, int] = {cost: _places(number) for cost, number in costs.items()}
+        places |= {column: _places(number) for column, number in values.items()}
         rows.append(
             Row(
                 name=str(name),
                 costs={cost: float(number) for cost, number in costs.items()},
                 values={column: float(number) for column, number in values.items()},
                 source=str(entry["source"]),
-                places={key: _places(number) for key, number in (*costs.items(), *values.items())},
+                places=places,
             )
         )
     return rows
