@@ -183,6 +183,17 @@ def _text_of(path: str | Path) -> str:
         raise OptionError([str(error)]) from error
 
 
+def read_as_written(path: Path) -> Any:
+    """Return the content of a valid YAML file, with each value as it is written: 24.80 is not 24.8."""
+
+    def text_of(node: Any) -> Any:
+        if isinstance(node, yaml.MappingNode):
+            return {key.value: text_of(value) for key, value in node.value}
+        return [text_of(entry) for entry in node.value] if isinstance(node, yaml.SequenceNode) else node.value
+
+    return text_of(yaml.compose(snapshot.read(path, _text_of), Loader=yaml.SafeLoader))
+
+
 def read_override(text: str) -> Node:
     """Return an override ``a.b=v`` (or ``a:b=v``) as nested mappings: {a: {b: v}}."""
     mark = Mark(f"--set {one_line(without_logins(text))}", hint=pasted_hint(text))

@@ -515,7 +515,7 @@ class OverfitWatch(Watch):
         metrics: dict[str, Metric] = {
             name: each
             for name, each in self._metrics.items()
-            if each.min_size <= min(height, width - LEFT_MARGIN * getattr(each, "left_only", False))
+            if each.min_size <= min(height, width - LEFT_MARGIN * each.left_only)
         }
         own_metrics = {name: model.metrics[name] for name in model.own_metrics} if with_own_metrics else {}
 

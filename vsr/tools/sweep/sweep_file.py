@@ -8,16 +8,12 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-import yaml
-
 from vsr.config import OptionError, load_options
 from vsr.config.dump import is_within, key_in, override, value_text
-from vsr.config.reader import plain, read_file
+from vsr.config.reader import plain, read_as_written, read_file
 from vsr.config.rules import MAX_NAME
 from vsr.runs.membership import Membership
 from vsr.runs.origin import digest_of
-from vsr.utils import snapshot
-from vsr.utils.files import read_text
 from vsr.utils.logins import without_logins
 from vsr.utils.text import and_more
 
@@ -158,21 +154,10 @@ def _with_written_name(entry: Overrides, number: int, path: Path) -> Overrides:
     name = entry.get("name", "")
     if isinstance(name, str):
         return entry
-    written = _as_text(path)["runs"][number].get("name", name)
+    written = read_as_written(path)["runs"][number].get("name", name)
     if name is None or not isinstance(written, str | int | float):
         raise OptionError([f"{path}: runs[{number}].name: expected text, got {name!r}. Name it, or remove the key."])
     return {**entry, "name": str(written)}
-
-
-def _as_text(path: Path) -> Any:
-    """Return the content of a valid sweep file, with each value as it is written."""
-
-    def text_of(node: Any) -> Any:
-        if isinstance(node, yaml.MappingNode):
-            return {key.value: text_of(value) for key, value in node.value}
-        return [text_of(entry) for entry in node.value] if isinstance(node, yaml.SequenceNode) else node.value
-
-    return text_of(yaml.compose(snapshot.read(path, read_text), Loader=yaml.SafeLoader))
 
 
 def _seeds(seeds: Any, variants: Sequence[Overrides], path: Path) -> list[int]:
@@ -200,7 +185,7 @@ def _baseline_number(baseline: Any, variants: Sequence[Overrides], names: Sequen
         return 0
     if isinstance(baseline, Mapping):
         found = _matching(baseline, variants)
-    elif (written := _as_text(path).get("baseline")) in names:
+    elif (written := read_as_written(path).get("baseline")) in names:
         found = [names.index(written)]
     else:  # the end of a name, such as lr=0.001, or only its value
         endings = (f"_{baseline}", f"={value_text(baseline)}")

@@ -8,9 +8,7 @@ from decimal import Decimal
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-import yaml
-
-from vsr.config.reader import plain, read_file
+from vsr.config.reader import plain, read_as_written, read_file
 from vsr.config.traits import top_level
 from vsr.reports.measured import Cost, Measured
 from vsr.reports.results import BESIDE
@@ -327,7 +325,7 @@ def read_quoted(path: Path, columns: Sequence[Column]) -> list[Row]:
     """
     rows = []
     entries = plain(read_file(path))
-    written = yaml.load(path.read_bytes(), yaml.BaseLoader)  # only text, in which 24.80 is not 24.8
+    written = read_as_written(path)
     for name, entry in entries.items():
         where = f"{path}: {name}"
         if not isinstance(entry, Mapping) or not entry.get("source"):
