@@ -92,7 +92,7 @@ def connect(tmp_path, monkeypatch):
         return tmp_path / "w.pth"
 
     monkeypatch.setattr(zoo, "fetch", fetch)
-    monkeypatch.setattr("vsr.processes.errors._is_users_file", lambda _: False)  # this fetch stands for vsr's own
+    monkeypatch.setattr("vsr.processes.errors._is_users_file", lambda _: False)  # this fetch imitates vsr's
     monkeypatch.setattr(zoo, "cache_root", lambda: tmp_path / "cache")
     return lambda on: online.append(True) if on else online.clear()
 
