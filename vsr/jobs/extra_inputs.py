@@ -32,7 +32,8 @@ from vsr.jobs.feed import Extra, ExtraFrames, Feed, Trial, of_pair
 from vsr.jobs.inputs import is_picture
 from vsr.jobs.names import absolute
 from vsr.jobs.output_folder import short_hash
-from vsr.jobs.picture_files import NPY, PictureFiles
+from vsr.jobs.picture_files import PictureFiles
+from vsr.media.array_files import NPY
 from vsr.media.arrays import ArrayRules, array_header, open_array, stored_frames
 from vsr.media.colour import is_grey
 from vsr.media.images import read_image

@@ -30,8 +30,8 @@ from vsr.jobs.names import (
     output_path,
 )
 from vsr.jobs.output_folder import ResultFolder
-from vsr.jobs.picture_files import NPY, PictureFiles
-from vsr.media.array_files import ARRAY_SUFFIXES, unread_array_format
+from vsr.jobs.picture_files import PictureFiles
+from vsr.media.array_files import ARRAY_SUFFIXES, NPY, unread_array_format
 from vsr.media.encoding.encoders import CONTAINERS
 from vsr.media.image_decoding import more_suffixes
 from vsr.media.images import UNREAD_IMAGE_SUFFIXES

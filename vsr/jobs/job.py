@@ -15,9 +15,9 @@ from vsr.jobs.extra_inputs import ExtraInputs
 from vsr.jobs.feed import Feed, Trial
 from vsr.jobs.job_hash import JobHash, JobRecord, hash_job
 from vsr.jobs.options import FileOptions, stated_bands
-from vsr.jobs.picture_files import NPY, PictureFiles, holds_bands
+from vsr.jobs.picture_files import PictureFiles, holds_bands
 from vsr.jobs.predicting import Predictor, predicts
-from vsr.media.array_files import ARRAY_SUFFIXES
+from vsr.media.array_files import ARRAY_SUFFIXES, NPY
 from vsr.media.array_settings import ArraySettings
 from vsr.media.photo_files import FORMATS
 from vsr.media.tiff_marks import TIFF_SUFFIXES

@@ -33,7 +33,6 @@ from vsr.utils.levels import three_bands
 
 log = logging.getLogger(__name__)
 
-NPY = ".npy"
 LOST_PLACE = "%s: the result loses the georeferencing, which only a file that ends in .tif holds"
 
 

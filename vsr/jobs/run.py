@@ -30,12 +30,11 @@ from vsr.jobs.names import frame_names, is_pattern, is_pipe, listed
 from vsr.jobs.options import FileOptions
 from vsr.jobs.output_folder import InputFiles, ResultFolder, file_ids
 from vsr.jobs.photos.files import restore_photo_files
-from vsr.jobs.picture_files import NPY
 from vsr.jobs.predicting import OF_PREDICTION
 from vsr.jobs.videos.mixing import shares_of
 from vsr.jobs.videos.segments import PipeBuffer, Sink, segments_of
 from vsr.jobs.videos.video_files import DamagedSegmentError
-from vsr.media.array_files import ARRAY_SUFFIXES
+from vsr.media.array_files import ARRAY_SUFFIXES, NPY
 from vsr.media.array_settings import range_text
 from vsr.media.arrays import counting_clipped
 from vsr.media.encoding.encoders import CONTAINERS

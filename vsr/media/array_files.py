@@ -14,9 +14,10 @@ from typing import Any, BinaryIO, Protocol
 import numpy as np
 import numpy.typing as npt
 
-from vsr.media.tiff_marks import TiffMarks
+from vsr.media.tiff_marks import TIFF_SUFFIXES, TiffMarks
 
-ARRAY_SUFFIXES = (".npy", ".tif", ".tiff")
+NPY = ".npy"
+ARRAY_SUFFIXES = (NPY, *TIFF_SUFFIXES)
 _SLICES = "and save each slice with numpy.save"
 _DICOM = f"DICOM. Read it with pydicom.dcmread(FILE).pixel_array, {_SLICES}"
 _NIFTI = f"NIfTI. Read it with nibabel.load(FILE).get_fdata(), {_SLICES}"

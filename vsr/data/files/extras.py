@@ -28,6 +28,7 @@ from vsr.data.files.roots import Clip, existing, in_order, list_roots, stem
 from vsr.data.files.storage import RootStorage
 from vsr.data.sample_arrays import stacked
 from vsr.data.worker_status import note_file, prefixed
+from vsr.media.array_files import NPY
 from vsr.media.images import Array
 from vsr.utils.disk_space import spread
 from vsr.utils.drives import read_again
@@ -41,7 +42,6 @@ ExtraOption: TypeAlias = Mapping[str, str | list[str]]  # by the name of the ent
 
 DRAWN_BYTES = 4  # of a pixel of a degradation's map, float32
 
-ARRAY_SUFFIX = ".npy"
 CHECKED_AT_START = 16  # evenly spaced files of each entry that are read before the first step
 
 
@@ -226,7 +226,7 @@ class ExtraRoot:
             return ""
         raise ValueError(
             f"{self._argument}: expected a folder '{name}' with a file for each frame of this clip, or one file "
-            f"'{name}.png' or '{name}{ARRAY_SUFFIX}' for all of them, in '{self._root}', got neither. Add it."
+            f"'{name}.png' or '{name}{NPY}' for all of them, in '{self._root}', got neither. Add it."
         )
 
     def _by_position(self, files: Sequence[str], clip: ClipPair) -> tuple[str, ...]:
@@ -268,19 +268,18 @@ class ExtraRoot:
             )
         skipped = Skipped(self.path)
         files: list[str] = []
-        for folder, names, videos in walk(self.path, every_kind=True, more_images=[ARRAY_SUFFIX], skipped=skipped):
+        for folder, names, videos in walk(self.path, every_kind=True, more_images=[NPY], skipped=skipped):
             below = Path(os.path.relpath(folder, self.path))
             files += [(below / name).as_posix() for name in names]
             skipped.videos += [(below / name).as_posix() for name in videos]
-        if skipped.kinds[ARRAY_SUFFIX]:  # the search prefers the pictures, which may be GT itself
+        if skipped.kinds[NPY]:  # the search prefers the pictures, which may be GT itself
             raise ValueError(
                 f"{self._argument}: expected one file for each name in '{self._root}', got pictures and arrays "
-                f"({ARRAY_SUFFIX}) of the same names. Move one kind to another folder."
+                f"({NPY}) of the same names. Move one kind to another folder."
             )
         if not files:
             raise ValueError(
-                f"{self._argument}: expected images or arrays ({ARRAY_SUFFIX}) in '{self._root}', got none."
-                f"{skipped.reasons()}"
+                f"{self._argument}: expected images or arrays ({NPY}) in '{self._root}', got none.{skipped.reasons()}"
             )
         return list(in_order(files))
 
@@ -345,7 +344,7 @@ class Extra:
             if self._grey and not _is_grey(value):
                 raise ValueError(
                     f"{path}: expected a grey picture like {self._first}, got colours. Make it grey, or save all files "
-                    f"of this entry as arrays ({ARRAY_SUFFIX})."
+                    f"of this entry as arrays ({NPY})."
                 )
             return value[:1] if self._grey else value
 
@@ -412,7 +411,7 @@ class Extra:
         if self.is_picture or self.factor is None or self._shape[0] % 2:
             got = "a picture" if self.is_picture else f"the shape {self._load(self._first).shape}"
             raise ValueError(
-                f"extra.{self.name}: {self._first}: expected a flow, an array ({ARRAY_SUFFIX}) of (h, w, 2) in the "
+                f"extra.{self.name}: {self._first}: expected a flow, an array ({NPY}) of (h, w, 2) in the "
                 f"size of its LQ or GT, got {got}. Save dx and dy, or remove the name from flow_inputs of the network."
             )
 
@@ -454,7 +453,7 @@ def layouts_of(array: Array) -> list[Array]:
 
 
 def _is_array(path: str) -> bool:
-    return os.path.splitext(path)[1].lower() == ARRAY_SUFFIX
+    return os.path.splitext(path)[1].lower() == NPY
 
 
 def _is_grey(planes: Array) -> bool:

@@ -23,17 +23,16 @@ from vsr.data.files.folders import folders_with
 from vsr.data.files.index import ClipPair
 from vsr.data.files.names import keyed_as
 from vsr.data.files.roots import Roots, absolute, existing, list_roots
+from vsr.media.array_files import NPY
 from vsr.utils.drives import read_again
 from vsr.utils.files import write_once
-
-SUFFIX = ".npy"
 
 _REDS = re.compile(r"(train|val|test)_sharp(_\w+)?")  # names of REDS's folders
 
 
 def flow_name(centre: str, neighbour: str) -> str:
     """Return the name of the file with the flow from frame ``centre`` to ``neighbour``; both without suffix."""
-    return f"{centre}_{neighbour}{SUFFIX}"
+    return f"{centre}_{neighbour}{NPY}"
 
 
 def flow_pairs(count: int, distance: int = 1, *, ends: bool = False) -> list[tuple[int, int]]:
@@ -164,7 +163,7 @@ class ClipFlows:
             folder = found[number].get(below) or found[number].get(last_folder)
             if folder is None:
                 raise ValueError(
-                    f"dataroot_flow: expected a folder '{below}' with flows ({SUFFIX}) of clip '{clip.name}' in "
+                    f"dataroot_flow: expected a folder '{below}' with flows ({NPY}) of clip '{clip.name}' in "
                     f"'{roots[number]}', got none. Compute them with `vsr data flow`."
                 )
             self._folders[clip.name] = folder
@@ -257,7 +256,7 @@ def _folders(root: Path) -> dict[str, str]:
     """Return the folders with flow files by their path relative to the root, and by their own name if it is unique."""
     found: dict[str, str] = {}
     by_name: dict[str, list[str]] = {}
-    for folder in sorted(folders_with(SUFFIX, root)):
+    for folder in sorted(folders_with(NPY, root)):
         found[folder.relative_to(root).as_posix()] = str(folder)
         by_name.setdefault(folder.name, []).append(str(folder))
     unique = {name: folders[0] for name, folders in by_name.items() if len(folders) == 1}

@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 
 from vsr.data.files.listing import facts_of, setting, takes_own_files
 from vsr.data.files.roots import in_order
-from vsr.media.array_files import ARRAY_SUFFIXES, UNREAD_ARRAY_SUFFIXES, unread_array_format
+from vsr.media.array_files import ARRAY_SUFFIXES, NPY, UNREAD_ARRAY_SUFFIXES, unread_array_format
 from vsr.media.images import IMAGE_SUFFIXES, MORE_IMAGE_SUFFIXES, UNREAD_IMAGE_SUFFIXES, VIDEO_SUFFIXES
 from vsr.utils.drives import missing_part, read_again
 from vsr.utils.own_files import OwnFiles
@@ -22,7 +22,6 @@ from vsr.utils.text import amount, some
 
 log = logging.getLogger(__name__)
 
-NPY = ".npy"
 _ARRAYS = {NPY: "image"}
 _TRIED = 100  # in so many folders, a search tests whether the first file can be reached
 

@@ -19,7 +19,7 @@ from vsr.data.augment import Region
 from vsr.data.files.reading import Reading
 from vsr.data.files.roots import Clip
 from vsr.data.files.tile_copies import TileCopies
-from vsr.media.array_files import ARRAY_SUFFIXES
+from vsr.media.array_files import ARRAY_SUFFIXES, NPY
 from vsr.media.arrays import (
     MOST_COLOURS,
     ArrayHeader,
@@ -42,13 +42,12 @@ from vsr.media.images import (
     read_bytes,
     read_image,
 )
+from vsr.media.tiff_marks import TIFF_SUFFIXES
 from vsr.utils.text import amount
 
 log = logging.getLogger(__name__)
 
 
-NPY = ".npy"
-TIFF = (".tif", ".tiff")
 SIDES = ("left", "right")  # the views in a packed picture; no picture has such a name, without a suffix
 RGB_BYTES = 3  # of a pixel of an ordinary picture
 FLOAT_BYTES = 4
@@ -180,7 +179,7 @@ class PicturesAndArrays:
         return decode_crop(read_bytes(path), path, region) if crop is None else crop
 
     def _opens_as_array(self, path: str) -> bool:
-        if not self.reads_arrays or not path.lower().endswith(TIFF):
+        if not self.reads_arrays or not path.lower().endswith(TIFF_SUFFIXES):
             return self.reads_arrays and path.lower().endswith(NPY)
         as_stored = self.keeps_bands or self._values.rules.describes_pictures
         is_array = holds_array(path, as_stored=as_stored)
@@ -205,7 +204,7 @@ def holds_array(path: str, *, as_stored: bool) -> bool:
     Args:
         as_stored: The options state the range, the bands or the axes of the files, so a picture is an array, too.
     """
-    if not path.lower().endswith(TIFF):
+    if not path.lower().endswith(TIFF_SUFFIXES):
         return path.lower().endswith(NPY)
     from vsr.media.array_tiff import holds_one_picture, open_tiff  # tifffile takes 0.1 s, and few sets need it
 

@@ -23,6 +23,7 @@ from vsr.data.files.tile_copies import TileCopies
 from vsr.data.files.video_cache import StoredVideo, frames_of_video, read_cached, reserve_videos
 from vsr.data.worker_status import note_file
 from vsr.media.images import IMAGE_SUFFIXES, VIDEO_SUFFIXES, Frame
+from vsr.media.tiff_marks import TIFF_SUFFIXES
 from vsr.registry import suggest
 from vsr.utils.drives import read_again
 
@@ -138,7 +139,7 @@ class DiskStorage:
             if clip.is_video and kind_of(path) != "video":
                 if self._files.is_array(str(path)):
                     self._files.size(str(path))  # its own error says more
-                is_tiff = path.suffix.lower() in (".tif", ".tiff")
+                is_tiff = path.suffix.lower() in TIFF_SUFFIXES
                 advice = " Save the pages of a stack as a folder of numbered files." if is_tiff else unpack_hint(root)
                 raise ValueError(f"{argument}: expected a folder or a video file, got the file '{root}'.{advice}")
             return {path.stem: clip}
