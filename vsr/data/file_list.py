@@ -14,7 +14,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from vsr.data.files.extras import Extras
+from vsr.data.files.extra_entries import Extras
 from vsr.data.files.folders import is_litter, kind_of
 from vsr.data.files.index import Index, Side, index_of, parts_of
 from vsr.data.files.listing import once

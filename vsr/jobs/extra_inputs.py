@@ -23,7 +23,7 @@ import torch
 from torch import Tensor
 
 from vsr.data.files.affixes import Affixes, find_affixes
-from vsr.data.files.extras import layouts_of
+from vsr.data.files.extra_entries import layouts_of
 from vsr.data.files.folders import walk
 from vsr.inference import NetworkDescriptor
 from vsr.interfaces import Array, name_of

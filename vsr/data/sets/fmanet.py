@@ -8,7 +8,7 @@ import numpy as np
 
 from vsr.data.augment import Flips, GtSize, Planes, Region, draw_flips
 from vsr.data.files.clips import ClipSet, Deinterlace
-from vsr.data.files.extras import ExtraOption
+from vsr.data.files.extra_entries import ExtraOption
 from vsr.data.files.index import ClipPair
 from vsr.data.files.part_names import source_name
 from vsr.data.sample_arrays import FLOW_BYTES, SampleArrays, stacked

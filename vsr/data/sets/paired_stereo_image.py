@@ -22,7 +22,7 @@ from vsr.data.augment import (
 from vsr.data.checks import check_roots, check_seed
 from vsr.data.degradations.pipeline import Degraded, StereoDegradations
 from vsr.data.files.disparity import find_disparities, read_disparity
-from vsr.data.files.extras import Extra, ExtraOption, ExtraRoot, Extras
+from vsr.data.files.extra_entries import Extra, ExtraOption, ExtraRoot, Extras
 from vsr.data.files.pairs import Pair, PairReader
 from vsr.data.files.picture_files import FLOAT_BYTES
 from vsr.data.files.reading import require_rgb

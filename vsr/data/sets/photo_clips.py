@@ -15,7 +15,7 @@ from vsr.config.findings import found
 from vsr.data.augment import Flips, Flow, Planes, Region, draw_flips, draw_region
 from vsr.data.checks import check_at_least, check_prob, check_range
 from vsr.data.degradations.pipeline import Degradations, named_generator, spread_draws
-from vsr.data.files.extras import DRAWN_BYTES, Extra, ExtraOption, check_one_source
+from vsr.data.files.extra_entries import DRAWN_BYTES, Extra, ExtraOption, check_one_source
 from vsr.data.files.pairs import Pair
 from vsr.data.sample_arrays import FLOW_BYTES, Item, SampleArrays, copied, index_and_draw, stacked
 from vsr.data.sets.base import IndexedSet

@@ -11,7 +11,7 @@ import numpy as np
 from vsr.data.augment import Planes, Region, draw_flips, draw_region
 from vsr.data.checks import check_prob, check_range
 from vsr.data.degradations.pipeline import StereoDegradations
-from vsr.data.files.extras import DRAWN_BYTES
+from vsr.data.files.extra_entries import DRAWN_BYTES
 from vsr.data.files.reading import require_rgb
 from vsr.data.sample_arrays import Item, SampleArrays, index_and_draw, joined_views, stacked
 from vsr.data.sets.photo_clips import BLOCK, Cutout, MadeOfPhotos, Picture, Rng, blend, draw_mask, log_uniform

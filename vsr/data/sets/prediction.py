@@ -21,7 +21,7 @@ from vsr.data.checks import check_at_least, check_seed
 from vsr.data.degradations.pipeline import Degradations
 from vsr.data.files.clip_selection import listed
 from vsr.data.files.clips import Deinterlace
-from vsr.data.files.extras import ExtraOption, ExtraRoot, Extras
+from vsr.data.files.extra_entries import ExtraOption, ExtraRoot, Extras
 from vsr.data.files.folders import note_change
 from vsr.data.files.index import ClipPair, Index
 from vsr.data.files.pairs import PairReader, require_memory

@@ -14,7 +14,7 @@ from typing import Any, Literal
 from vsr.data.augment import GtSize
 from vsr.data.files.clip_selection import Partition
 from vsr.data.files.clips import ClipSet
-from vsr.data.files.extras import ExtraOption
+from vsr.data.files.extra_entries import ExtraOption
 from vsr.data.files.index import ClipPair
 from vsr.data.files.part_names import source_name
 from vsr.data.sets.train_clips import TrainClips

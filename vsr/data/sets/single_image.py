@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any, Literal
 
 from vsr.data.files.clips import Deinterlace
-from vsr.data.files.extras import ExtraOption, ExtraRoot, Extras
+from vsr.data.files.extra_entries import ExtraOption, ExtraRoot, Extras
 from vsr.data.files.folders import Skipped, kind_of, unpack_hint, walk
 from vsr.data.files.index import Index, Pictures, Side
 from vsr.data.files.listing import even_if_own

@@ -14,7 +14,7 @@ from vsr.config.findings import found
 from vsr.data.augment import Flips, GtSize, Planes, Region, crop_fits, crop_size, draw_flips, draw_region
 from vsr.data.checks import check_at_least, check_seed
 from vsr.data.files.clips import ClipSet, Deinterlace
-from vsr.data.files.extras import ClipExtras, ExtraOption
+from vsr.data.files.extra_entries import ClipExtras, ExtraOption
 from vsr.data.files.index import ClipPair
 from vsr.data.files.pairs import Pair
 from vsr.data.sample_arrays import FLOW_BYTES, Item, SampleArrays, index_and_draw, stacked

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 from vsr.data.augment import Planes
 from vsr.data.files.clips import ClipSet, Deinterlace
-from vsr.data.files.extras import ClipExtras, ExtraOption
+from vsr.data.files.extra_entries import ClipExtras, ExtraOption
 from vsr.data.files.index import ClipPair
 from vsr.data.files.pairs import Pair
 from vsr.data.files.roots import Roots

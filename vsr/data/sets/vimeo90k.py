@@ -13,7 +13,7 @@ from vsr.config import findings
 from vsr.data.augment import GtSize
 from vsr.data.files.clip_selection import NAMED, Partition
 from vsr.data.files.clips import ClipSet
-from vsr.data.files.extras import ExtraOption
+from vsr.data.files.extra_entries import ExtraOption
 from vsr.data.files.index import ClipPair
 from vsr.data.files.name_lists import list_lines
 from vsr.data.files.part_names import whole_name

@@ -20,7 +20,7 @@ from vsr.config.findings import refusing
 from vsr.config.schema import Component, DatasetOptions, Options
 from vsr.data.augment import crop_fits, crop_size
 from vsr.data.build import dataset_of, section_of
-from vsr.data.files.extras import Extras
+from vsr.data.files.extra_entries import Extras
 from vsr.data.files.folders import noted
 from vsr.data.files.index import Row, parts_of
 from vsr.data.files.picture_files import Source

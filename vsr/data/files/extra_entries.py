@@ -1,6 +1,7 @@
-"""The further entries of samples, such as masks, depth or events: the option ``extra``.
+"""Read the entries that the option ``extra`` adds to samples, such as masks, depth or events.
 
-The files of an entry are found by the names of the images that they go with.
+With ``extra: {mask: datasets/masks}``, the sample of 0001.png gets the entry ``mask`` from datasets/masks/0001.png.
+``models/extra_inputs.py`` passes such entries to the network.
 """
 
 import logging
