@@ -237,23 +237,25 @@ class Runner:
             self._cached_half = self._fast.half
             self._cache.clear()
         while True:
-            partition = self._planner.partition(x)  # without tiles and self-ensemble, the only part is the whole frame
-            mosaic = self._planner.mosaic(partition, x)  # joins the results of the parts
             cache = self._cache if self._planner.is_whole else None  # tiles are for little memory
             try:
-                with self._prepared.computing(x, by_windows=cache is not None):
-                    for part, part_inputs in partition.cut(inputs):
-                        if cache:
-                            mosaic.add(part, cache(part_inputs.lq, keys, part_inputs.extras))
-                        else:
-                            mosaic.add(part, self.network(part_inputs.lq, **part_inputs.extras))
-                    return mosaic.result()
+                return self._run_parts(inputs, keys, cache)
             except (RuntimeError, MemoryError) as error:
                 self._planner.shrink_after_oom(error, x)
-            del mosaic
             if self._cache:
                 self._cache.clear()
             empty_cache()  # outside the handler, because the error keeps the tensors of the failed attempt in memory
+
+    def _run_parts(self, inputs: Inputs, keys: Sequence[Hashable] | None, cache: FeatureCache | None) -> Tensor:
+        """Call the network on each tile and each view of the self-ensemble, or on whole frames; join the results."""
+        partition = self._planner.partition(inputs.lq)
+        mosaic = self._planner.mosaic(partition, inputs.lq)
+        with self._prepared.computing(inputs.lq, by_windows=cache is not None):
+            for part, own in partition.cut(inputs):
+                calling = cache.serving(own.lq, keys, own.extras) if cache else contextlib.nullcontext(self.network)
+                with calling as network:
+                    mosaic.add(part, network(own.lq, **own.extras))
+            return mosaic.result()
 
     def _run_each(self, batches: Iterable[Batch]) -> Iterator[Tensor]:
         """Restore batches lazily; one whose result has overflowed in half precision is restored again."""
@@ -451,12 +453,8 @@ class Runner:
 
     def _afresh(self, inputs: Inputs) -> Tensor:
         """Restore a short clip for the watch, which must change neither the plan nor the compiled code."""
-        partition = self._planner.partition(inputs.lq)
-        mosaic = self._planner.mosaic(partition, inputs.lq)
-        with self._eagerly(), self._prepared.computing(inputs.lq):
-            for part, part_inputs in partition.cut(inputs):
-                mosaic.add(part, self.network(part_inputs.lq, **part_inputs.extras))
-            return mosaic.result()
+        with self._eagerly():
+            return self._run_parts(inputs, keys=None, cache=None)
 
     def _try_out(self, batches: Sequence[Inputs], precision: Precision) -> Tensor:
         with self._uncompiled():

@@ -139,7 +139,7 @@ def _finite_outputs(way: Way) -> Callable[[nn.Module, Tensor], dict[str, Any]]:
 
 
 class FeatureCache:
-    """Calls a window network, and keeps the features of the last window. Use it only for constant weights.
+    """Keeps the features that a window network has extracted of the last window. Use it only for constant weights.
 
     The network's ``forward`` runs for every window. The cache only answers its call of ``extract``, and only if that
     gets the frames of the window unchanged. So an edit of ``forward`` takes effect at any size.
@@ -157,16 +157,28 @@ class FeatureCache:
         self._frames: list[tuple[Hashable, Tensor]] = []
 
     def __call__(self, x: Tensor, keys: Sequence[Hashable] | None = None, extras: Extras | None = None) -> Any:
-        """Restore a window (1, t, c, h, w); ``keys`` identify its frames and their extra inputs, else the pixels do."""
-        network = self.network
+        """Restore one window; see ``serving``."""
         extras = extras or {}
-        if not self._is_one_window(x):
-            return network(x, **extras)  # several windows, or a shape that it will reject
+        with self.serving(x, keys, extras) as network:
+            return network(x, **extras)
+
+    @contextlib.contextmanager
+    def serving(self, x: Tensor, keys: Sequence[Hashable] | None, extras: Extras) -> Iterator[Callable[..., Any]]:
+        """Yield the function that restores the window x (1, t, c, h, w) with cached features. Call it once.
+
+        Args:
+            keys: Identify the frames with their extra inputs. None: the cache compares the pixels.
+        """
+        network = self.network
+        if not self._is_one_window(x):  # several windows, or a shape that the network will reject
+            yield network
+            return
         if extras:
             check_taken(network, extras, WINDOW_STEPS)
         for_extract = extras_for(network.extract, extras, after=1)
         if keys is None and for_extract:  # equal pixels may come with other extra inputs
-            return network(x, **extras)
+            yield network
+            return
 
         frame_keys = self._recognise(x[0]) if keys is None else keys
         extract = network.extract
@@ -181,7 +193,7 @@ class FeatureCache:
 
         with contextlib.ExitStack() as replacement:
             replacement.enter_context(replacing(network, "extract", cached_extract))
-            return network.forward(x, **extras)
+            yield network.forward
 
     def features(self, x: Tensor, keys: Sequence[Hashable], for_extract: Extras) -> list[Tensor]:
         """Return what ``extract`` gives for the frames of a window (1, t, c, h, w); it runs only for new keys."""
