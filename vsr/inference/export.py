@@ -11,7 +11,6 @@ import functools
 import inspect
 import io
 import logging
-import math
 import operator
 import warnings
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -23,7 +22,7 @@ import torch
 from torch import Tensor, nn
 from torch.export import ExportedProgram, ShapesCollection
 
-from vsr.inference.export_forms import Form, FreeForm, pooled_for_any_size, turns_of
+from vsr.inference.export_forms import MOST_CHECKED_PIXELS, Form, FreeForm, pooled_for_any_size, turns_of
 from vsr.inference.inputs import evaluating, frames_first
 from vsr.interfaces import outputs_of, spec_of
 from vsr.ops import library
@@ -43,8 +42,6 @@ HALF_TOLERANCE = 0.05  # of float16 against float32: above its rounding, and far
 BICUBIC = torch.ops.aten.upsample_bicubic2d.vec
 REACH = 2  # pixels to each side that bicubic interpolation reads
 SCALES = (2, 3, 4)
-
-MOST_CHECKED_PIXELS = 1 << 20  # a larger frame may take minutes and all memory
 
 Run = Callable[[Sequence[Tensor]], Any]  # runs a network or its export on the inputs of a form
 
@@ -115,7 +112,7 @@ def export_program(
     network = frames_first(folded(network))
     with evaluating(network), torch.no_grad(), full_float32():
         form = Form(network, size, batch, num_frame, channels, dynamic)
-        try_out(form)
+        form.try_out()
         if form.spec.extra_inputs:
             network = _WithNamedInputs(network, form.argument_names, only_tensors=False)
         program = _trace(network, form)
@@ -125,7 +122,7 @@ def export_program(
         except AssertionError as error:  # a condition on sizes that only fails at run time
             raise UntraceableError(form, error) from error
         difference = max(difference, compare_at_turns(run, form, tolerance, "the program"))
-    return program, Exported(form.names(), form.step, 0, "torch", difference, limits=limits_of(form))
+    return program, Exported(form.names(), form.step, 0, "torch", difference, limits=form.limits())
 
 
 def save_program(program: ExportedProgram, path: str | Path) -> None:
@@ -214,21 +211,18 @@ def write_onnx(form: Form, path: str | Path, *, opset: int, precision: str, defo
                 functools.partial(form.call, network), form, form.checks(), tolerance, "its float16 form", half=True
             )
         outputs: tuple[str, ...] = ()
-        result = try_out(form)
+        result = form.try_out()
         if form.output_names is None and (form.spec.extra_inputs or not isinstance(result, Tensor)):
             form.input_names = form.argument_names
             network = _WithNamedInputs(network, form.argument_names, only_tensors=True)
             form.output_names = outputs = tuple(_output_names(result, form.input_names))
         program = _trace(network, form, half=half)
         deformable = {node.target for node in program.graph.nodes} & translations.keys()
-        if deformable:
-            if deform == "GridSample":
-                with _quiet():
-                    program = program.run_decompositions(dict.fromkeys(deformable, by_grid_sample))
-            elif opset < DEFORM_CONV_OPSET:
-                raise ValueError(
-                    f"opset: expected {DEFORM_CONV_OPSET} or more, the first with DeformConv, got {opset}."
-                )
+        if deformable and deform == "GridSample":
+            with _quiet():
+                program = program.run_decompositions(dict.fromkeys(deformable, by_grid_sample))
+        elif deformable and opset < DEFORM_CONV_OPSET:
+            raise ValueError(f"opset: expected {DEFORM_CONV_OPSET} or more, the first with DeformConv, got {opset}.")
         model = _translate(form, program, translations, opset)
         form.name_axes(model)
         content = model.SerializeToString()
@@ -242,7 +236,7 @@ def write_onnx(form: Form, path: str | Path, *, opset: int, precision: str, defo
             raise
         difference = max(difference, compare_at_turns(run, form, tolerance, what, half=half))
     _write(path, content)
-    return Exported(form.names(), form.step, opset, runner, difference, outputs, limits_of(form))
+    return Exported(form.names(), form.step, opset, runner, difference, outputs, form.limits())
 
 
 def onnx_translations() -> dict[Callable[..., Any], Callable[..., Any]]:
@@ -419,17 +413,6 @@ def first_words(error: BaseException) -> str:
     return (lines[0] if lines else type(error).__name__).rstrip(".")[:300]
 
 
-def try_out(form: Form) -> Any:
-    """Return the result of the network for the form's inputs."""
-    inputs = form.tensors()
-    try:
-        return form.call(form.network, inputs)
-    except (ValueError, RuntimeError) as error:
-        shapes = " and ".join(str(tuple(x.shape)) for x in inputs)
-        advice = " Its method example_inputs may give other extra inputs." if form.spec.extra_inputs else ""
-        raise ValueError(f"{form.name}: expected to run on {shapes} before its export, but: {error}{advice}") from error
-
-
 def compare(
     run: Run, form: Form, inputs: Sequence[Sequence[Tensor]], tolerance: float, what: str, *, half: bool = False
 ) -> float:
@@ -454,7 +437,7 @@ def compare(
 
 
 def compare_at_turns(run: Run, form: Form, tolerance: float, what: str, *, half: bool = False) -> float:
-    """Like ``_compare``, beyond each size at which the network changes its computation; raise UntraceableError."""
+    """Call ``compare`` at each size where the network changes its computation; raise UntraceableError if one fails."""
     largest = 0.0
     for (height, width), condition in form.turns:
         if height * width > MOST_CHECKED_PIXELS:
@@ -465,10 +448,6 @@ def compare_at_turns(run: Run, form: Form, tolerance: float, what: str, *, half:
             reason = f"its trace holds only if {condition}, and not for {height} rows and {width} columns"
             raise UntraceableError(form, ValueError(reason)) from error
     return largest
-
-
-def limits_of(form: Form) -> tuple[str, ...]:
-    return tuple(turn.condition for turn in form.turns if math.prod(turn.size) > MOST_CHECKED_PIXELS)
 
 
 def onnx_runner(content: bytes) -> tuple[Run, str]:

@@ -30,6 +30,7 @@ Size = tuple[int, int]
 AXES = ("batch", "size")
 TRACED = (1083, 1923)  # a free size is traced at this one,
 CHECKED = ((64, 128), (77, 50))  # and checked at these: multiples of what networks pad to, and no multiples
+MOST_CHECKED_PIXELS = 1 << 20  # a larger frame may take minutes and all memory
 
 
 class Turn(NamedTuple):
@@ -251,6 +252,22 @@ class Form:
     def call(self, network: Callable[..., Any], inputs: Sequence[Tensor]) -> Any:
         positional, keywords = self.arguments(inputs)
         return network(*positional, **keywords)
+
+    def try_out(self) -> Any:
+        """Return the result of the network for the form's inputs."""
+        inputs = self.tensors()
+        try:
+            return self.call(self.network, inputs)
+        except (ValueError, RuntimeError) as error:
+            shapes = " and ".join(str(tuple(x.shape)) for x in inputs)
+            advice = " Its method example_inputs may give other extra inputs." if self.spec.extra_inputs else ""
+            raise ValueError(
+                f"{self.name}: expected to run on {shapes} before its export, but: {error}{advice}"
+            ) from error
+
+    def limits(self) -> tuple[str, ...]:
+        """Return the conditions of the turns that are too large for a check."""
+        return tuple(turn.condition for turn in self.turns if math.prod(turn.size) > MOST_CHECKED_PIXELS)
 
     def traced(self) -> tuple[Tensor, ...]:
         """Return the inputs of the trace."""
