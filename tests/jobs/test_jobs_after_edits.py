@@ -21,10 +21,9 @@ from vsr.archs.blocks import ResidualBlockNoBN
 from vsr.inference import RunMode, describe_network
 from vsr.inference.identity import identity_of
 from vsr.jobs import job_hash
-from vsr.jobs.arrays import stacks
 from vsr.jobs.job_hash import JobRecord
 from vsr.jobs.output_folder import RECORD
-from vsr.jobs.videos import segments, video_files
+from vsr.jobs.videos import segments, stacks, video_files
 from vsr.registry import NETWORKS
 from vsr.utils import source_files
 

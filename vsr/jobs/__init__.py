@@ -8,7 +8,7 @@ Read ``run.py`` first: it tells the way of a job from the command to the written
 - ``chain.py``: pass the frames through the networks. ``feed.py`` holds what these get besides the frames.
 - ``clip_outputs.py``: open the output of a clip. **Add an output format here.**
 - ``output_folder.py``: record each result, and protect all other files.
-- ``videos/``, ``photos/``, ``arrays/``: the code for one kind of file.
+- ``videos/``, ``photos/``: the code for clips, and for single pictures.
 
 Beside that way:
 

@@ -16,7 +16,6 @@ from pathlib import Path
 import torch
 
 from vsr.inference import Settings, describe_network
-from vsr.jobs.arrays.stacks import ArrayClip
 from vsr.jobs.chain import Chain, VideoRange
 from vsr.jobs.extra_inputs import check_count
 from vsr.jobs.feed import Feed
@@ -28,6 +27,7 @@ from vsr.jobs.picture_files import PictureFiles
 from vsr.jobs.videos.frame_files import Clip, FrameFolder, FrameVideo
 from vsr.jobs.videos.mixing import better_weights, bicubic_share
 from vsr.jobs.videos.predicted_clip import PredictedClip
+from vsr.jobs.videos.stacks import ArrayClip
 from vsr.jobs.videos.video_files import opened_pipe
 from vsr.media.array_files import ARRAY_SUFFIXES
 from vsr.media.array_settings import SAMPLED

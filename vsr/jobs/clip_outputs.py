@@ -4,7 +4,7 @@ To add an output format:
 
 - A container or a codec of FFmpeg goes into the tables of ``media/encoding/encoders.py``, and a format of pictures into
   ``FORMATS`` in ``media/photo_files.py``. Nothing changes here.
-- Any other format needs a ``Sink`` (see ``videos/segments.py``; ``arrays/stacks.py`` is a short example) and a branch
+- Any other format needs a ``Sink`` (see ``videos/segments.py``; ``videos/stacks.py`` is a short example) and a branch
   in ``ClipOutput``. ``Found.result`` in ``inputs.py`` must take its name for a file, and not for a folder.
 """
 
@@ -18,7 +18,6 @@ from typing import Any, BinaryIO
 
 import torch
 
-from vsr.jobs.arrays.stacks import ArrayClip, ArraySegments
 from vsr.jobs.chain import AHEAD, Chain, SomeFrames
 from vsr.jobs.clip_inputs import is_measured_video
 from vsr.jobs.comparison import ComparisonFiles, page_of_clips, side_by_side
@@ -32,6 +31,7 @@ from vsr.jobs.picture_files import LOST_PLACE, PictureFiles
 from vsr.jobs.videos.frame_files import Clip, FrameFolder, FrameSequence, FrameVideo, check_opaque, sequence_names
 from vsr.jobs.videos.mixing import mark_of_segments
 from vsr.jobs.videos.segments import Sink, has_segments
+from vsr.jobs.videos.stacks import ArrayClip, ArraySegments
 from vsr.jobs.videos.video_files import PipeSink, Segments, opened_pipe, remove_joined_parts
 from vsr.media.encoding.encoders import CONTAINERS
 from vsr.media.encoding.pipes import Y4mWriter

@@ -1,12 +1,18 @@
-"""``vsr.restore``: restore frames in memory, or files by the job that ``vsr restore`` runs."""
+"""``vsr.restore``: restore frames in memory, or files by the job that ``vsr restore`` runs.
+
+Frames in memory get the result of their files: the values of NumPy arrays are mapped by the range of the training, and
+a number for an extra input becomes a map.
+"""
 
 import functools
+import itertools
 import logging
 import os
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any, cast, overload
 
+import numpy as np
 import torch
 from torch import Tensor
 
@@ -15,21 +21,28 @@ from vsr.inference import restore as restore_frames
 from vsr.inference.settings import speed_settings
 from vsr.interfaces import Array, spec_of
 from vsr.interfaces.network_spec import extra_inputs_of
-from vsr.jobs.arrays.in_memory import OF_ARRAYS, with_file_values, with_maps
 from vsr.jobs.extra_inputs import checked_numbers_for_maps
 from vsr.jobs.inputs import Inputs
 from vsr.jobs.job import Outcome, RestoreJob
 from vsr.jobs.options import FileOptions, check_units
 from vsr.jobs.predicting import OF_PREDICTION, Predictor, predict_frames, predicts
 from vsr.jobs.run import run_job
+from vsr.media.array_settings import SAMPLED, ArraySettings
+from vsr.media.array_writing import from_unit_range, result_type
+from vsr.media.arrays import MOST_COLOURS, counting_clipped, to_unit_range
 from vsr.models.as_network import load_to_restore
 from vsr.ops import library
 from vsr.runs.weights.find import weights_to_hand_out
 from vsr.utils.devices import choose_device
+from vsr.utils.frame_indices import spread
+from vsr.utils.levels import in_unit_range
 
 log = logging.getLogger(__name__)
 
 NetworkOrName = AnyNetwork | str | os.PathLike[str]
+Check = Callable[..., None]
+
+OF_ARRAYS = ("range", "lq_range", "axes", "clip")  # the keywords of ``restore`` for NumPy arrays
 
 
 @overload
@@ -121,7 +134,7 @@ def restore(
             counts = (more.pop(name, None) for name in OF_PREDICTION)
             predictor = Predictor(loaded, Settings(device=device, precision=precision or "float32"), *counts)
             predicting = functools.partial(predict_frames, predictor, **more)
-            return with_file_values(predicting, frames, arrays, predictor.frames_ahead, check=check)
+            return _with_file_values(predicting, frames, arrays, predictor.frames_ahead, check=check)
         if arrays.input_rules.range is not None or arrays.unbounded:  # measured values have more than 8 bits
             precision = precision or "float32"
         restoring = functools.partial(
@@ -131,8 +144,8 @@ def restore(
         )  # fmt: skip
         if numbers:
             views = 2 if spec_of(loaded).is_stereo else 1
-            restoring = functools.partial(with_maps, restoring, numbers, views)
-        return with_file_values(restoring, frames, arrays, check=check)
+            restoring = functools.partial(_with_maps, restoring, numbers, views)
+        return _with_file_values(restoring, frames, arrays, check=check)
     settings = Settings(
         padding=padding,
         chunk=chunk,
@@ -155,3 +168,75 @@ def _load_if_name(network: NetworkOrName, device: torch.device | str | None, fla
     if isinstance(network, str | os.PathLike):
         return load_to_restore(weights_to_hand_out(network), device=choose_device(device), **flags)
     return network
+
+
+def _with_file_values(
+    restore: Callable[[Any], Any], frames: Any, settings: ArraySettings, count: int | None = None, *, check: Check
+) -> Any:
+    """Call ``restore``, which takes values in [0, 1] with the channels last; tensors are passed as they are.
+
+    Args:
+        count: The frames that it returns; None: one for each frame.
+        check: Gets some frames in [0, 1], and their ``dtype``, before any is restored, as ``check_units`` does.
+    """
+    has_effect = settings.input_rules.range is not None or settings.axes in ("chw", "thw") or settings.clip
+    if isinstance(frames, Tensor) or not has_effect:
+        return restore(frames)
+    if not isinstance(frames, np.ndarray):
+        return _each_array(restore, frames, settings, check)
+    if frames.ndim not in (2, 3, 4) or not frames.size:
+        return restore(frames)  # which explains the error
+    takes_stacks = settings.axes == "thw" or (settings.unbounded and not settings.bands and settings.axes is None)
+    is_clip = frames.ndim == 4 or (takes_stacks and frames.ndim == 3 and frames.shape[-1] > MOST_COLOURS)
+    clip = frames if is_clip else frames[None]
+    restored = np.empty(0)
+    for number, frame in enumerate(
+        _each_array(restore, clip, settings, check)
+    ):  # only single frames are held as floats
+        if number == 0:
+            restored = np.empty((count or len(clip), *frame.shape), frame.dtype)
+        restored[number] = frame
+    return restored if is_clip else restored[0]
+
+
+def _each_array(
+    restore: Callable[[Any], Any], frames: Iterable[Any], settings: ArraySettings, check: Check
+) -> Iterator[Any]:
+    rest = iter(frames)
+    first = next(rest, None)
+    all_frames = itertools.chain(() if first is None else [first], rest)
+    if not isinstance(first, np.ndarray):
+        yield from restore(all_frames)
+        return
+    has_channels_first = settings.axes == "chw"
+    dtype = result_type(first.dtype.newbyteorder("="), settings.input_rules, settings.result_rules)
+
+    def to_picture(number: int, values: Array) -> Array:
+        if has_channels_first and values.ndim == 3:
+            values = values.transpose(1, 2, 0)
+        native = values.astype(values.dtype.newbyteorder("="), copy=False)
+        mapped = to_unit_range(native, f"frames[{number}]", settings.input_rules)
+        return in_unit_range(mapped).astype(np.float32, copy=False)
+
+    with counting_clipped():
+        known = frames if isinstance(frames, np.ndarray | list | tuple) else [first]
+        check((to_picture(number, known[number]) for number in spread(range(len(known)), SAMPLED)), dtype=first.dtype)
+        for picture in restore(itertools.starmap(to_picture, enumerate(all_frames))):
+            if not np.isfinite(picture).all():
+                raise ValueError("network: expected finite values, got NaN or infinite ones. Use precision float32.")
+            values = from_unit_range(picture, dtype, settings.result_rules)
+            yield values.transpose(2, 0, 1) if has_channels_first and values.ndim == 3 else values
+
+
+def _with_maps(restore: Callable[..., Any], numbers: Mapping[str, float], channels: int, frames: Any) -> Any:
+    """Call ``restore`` on frames in memory, with a map of their size for each number."""
+    first = frames
+    if not isinstance(frames, Tensor | np.ndarray):
+        rest = iter(frames)
+        first = next(rest, None)
+        frames = itertools.chain(() if first is None else [first], rest)
+    shape = getattr(first, "shape", ())  # ``restore`` explains what is no frame
+    has_channels_last = isinstance(first, np.ndarray) and first.ndim > 2
+    size = shape[-3:-1] if has_channels_last else shape[-2:]
+    maps = {name: torch.full((channels, *size), number) for name, number in numbers.items()}
+    return restore(frames, **maps)
