@@ -30,9 +30,9 @@ _MAPPINGS = (dict, collections.abc.Mapping, collections.abc.MutableMapping)
 class MismatchError(Exception):
     """A value does not fit its annotation. ``str()`` is 'expected X, got Y.', ``path`` leads to the wrong entry."""
 
-    def __init__(self, hint: Any, value: Any, path: tuple[str | int, ...] = (), advice: str = "") -> None:
+    def __init__(self, hint: Any, value: Any, advice: str = "") -> None:
         super().__init__(f"expected {describe(hint)}, got {show(value)}.{advice}")
-        self.path = path
+        self.path: tuple[str | int, ...] = ()
 
 
 def origin_and_arguments(hint: Any) -> tuple[Any, tuple[Any, ...]]:

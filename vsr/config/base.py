@@ -58,8 +58,8 @@ def _read(path: str | Path, above: Sequence[Node], kind: Kind | None) -> Node:
         root = read_file(path, of_fork=any(layer.get("basicsr") for layer in above), once=True)
     except OptionError as error:
         root = _read_other_format(path, error)
-    if may_be_of_another_program(root):
-        _refuse_other_program(path, root)
+    if may_be_of_another_program(root) and (program := _program(root)):
+        raise OptionError([f"{path}: expected an option file of vsr, BasicSR or NAFNet, got {program}. {_WAY_OUT}"])
     return root
 
 
@@ -79,12 +79,6 @@ def _read_other_format(path: str | Path, error: OptionError) -> Node:
             if isinstance(root, Node):
                 return root
     raise error
-
-
-def _refuse_other_program(path: str | Path, root: Node) -> None:
-    """Raise OptionError for the file of a program whose options vsr does not translate."""
-    if program := _program(root):
-        raise OptionError([f"{path}: expected an option file of vsr, BasicSR or NAFNet, got {program}. {_WAY_OUT}"])
 
 
 def _program(root: Node) -> str:

@@ -8,6 +8,7 @@ from typing import Any, Literal, get_args
 import torch
 
 from vsr.interfaces import spec_of
+from vsr.utils import torch_private
 from vsr.utils.precision import full_float32, has_tf32, tf32
 
 AnyNetwork = Callable[..., Any]  # a network, or any function of frames and extra inputs
@@ -96,8 +97,7 @@ def fast_precision(network: AnyNetwork, device: torch.device) -> Precision:
     On CPUs with AMX, channels-last convolutions take a third to a fifth of the time in bfloat16; networks with their
     own kernels gain nothing.
     """
-    amx = getattr(torch.cpu, "_is_amx_tile_supported", lambda: False)
-    if device.type == "cpu" and spec_of(network).channels_last and amx():
+    if device.type == "cpu" and spec_of(network).channels_last and torch_private.has_amx():
         return "bfloat16"
     return "tf32" if has_tf32(device) else "float32"
 

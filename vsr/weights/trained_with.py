@@ -26,6 +26,7 @@ from vsr.utils.command import with_flag
 from vsr.utils.files import format_of
 from vsr.utils.logins import is_path
 from vsr.utils.plain_trees import tree_leaves
+from vsr.utils.snapshot import own_classes
 from vsr.utils.source_files import files_of
 from vsr.weights.files import ENTRY, read_entries
 from vsr.weights.model_class import base_of_vsr, class_named, replaces, restores_in_own_way
@@ -112,10 +113,10 @@ class Restorer:
         left_out = [*_private_keys("network_g", network), *_private_keys("extra", extra or {})]
 
         words = _words([network, extra, model_type if needs_class else None])
-        entries = _own_entries()
-        own = {name: entry.__module__ for name, entry in entries if name in words}
+        classes = own_classes()
+        own = {name: module for _, name, module in classes if name in words}
         imports = list(data.get("imports") or ())
-        training_imports = _training_imports(imports, own, [entry.__module__ for _, entry in entries])
+        training_imports = _training_imports(imports, own, [module for _, _, module in classes])
 
         settings = {key: data[key] for key in _SETTINGS if key in data}
         settings["val"] = {"weights": (data.get("val") or {}).get("weights", "ema")}
@@ -187,7 +188,7 @@ class Restorer:
 
     def _check(self, source: Path, names: Iterable[str], lacking: Sequence[str], otherwise: str = "") -> None:
         """Raise ValueError unless the user's classes among these names are imported, and no option is lacking."""
-        imported = {name for name, _ in _own_entries()}
+        imported = {name for _, name, _ in own_classes()}
         missing = {name: self.own[name] for name in sorted(names) if name in self.own and name not in imported}
         missing = {name: module for name, module in missing.items() if module != _SPANDREL}
         if missing:
@@ -393,12 +394,6 @@ def _can_store(key: str, value: Any) -> bool:
 
 def _words(data: Any) -> set[str]:
     return {leaf for leaf in tree_leaves(data) if isinstance(leaf, str)}
-
-
-def _own_entries() -> list[tuple[str, Any]]:
-    """Return the name and the class or function of all that a user's code has registered."""
-    tables = [table for table in vars(registry).values() if isinstance(table, registry.Registry)]
-    return [(name, table.get(name)) for table in tables for name in table if name not in table.table]
 
 
 def _training_imports(imports: Sequence[str], needed: Mapping[str, str], registering: Sequence[str]) -> list[str]:

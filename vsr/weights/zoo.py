@@ -32,27 +32,20 @@ log = logging.getLogger(__name__)
 
 
 _ADDRESS = re.compile(r"(https?|hf):[/\\]+.*", re.DOTALL)  # a Path has made one slash of the two
-
-
 FOLDER = "experiments/pretrained_models"  # also used by BasicSR's option files
-
-
-Report = Callable[[int, int], None]
-
-
 _INDEX = ("PIP_INDEX_URL", "UV_DEFAULT_INDEX", "UV_INDEX_URL")
 
 
-def fetch_named(name: str, *, report: Report | None = None) -> Path:
+def fetch_named(name: str) -> Path:
     """Return the file of a published name, a URL or hf://owner/repo/file, which is downloaded once."""
     if name in TABLE:
-        return _published(name, report)
+        return _published(name)
     if hidden := invisible(name):
         raise ValueError(f"{name}: expected the address of a file.{hidden}")
     scheme, _, place = name.partition(":")
     place = place.replace("\\", "/").lstrip("/")
     address = f"{scheme}://{place}"
-    return fetch_from_hub(address) if scheme == "hf" else fetch_url(address, report=report)
+    return fetch_from_hub(address) if scheme == "hf" else fetch_url(address)
 
 
 def is_download(name: str) -> bool:
@@ -60,25 +53,25 @@ def is_download(name: str) -> bool:
     return not os.path.exists(name) and (name in TABLE or _ADDRESS.fullmatch(name) is not None)
 
 
-def _published(name: str, report: Report | None) -> Path:
+def _published(name: str) -> Path:
     entry = TABLE[name]
     log.info("weights: %s (%s, %s; licence: %s)", name, entry.network, entry.what, entry.licence)
     if isinstance(entry.source, BuiltIn):
         return entry.source.path
     here = Path(FOLDER) / entry.file
     if not here.is_file():
-        return fetch(name, cache_root() / "weights", report=report)
+        return fetch(name, cache_root() / "weights")
     if not entry.digest or sha256(here).startswith(entry.digest):
         return here
     ignored = f"{here}: ignored, as its SHA-256 is not that of the published {name}. Name its path to use it"
     log.info("%s", ignored)
     try:
-        return fetch(name, cache_root() / "weights", report=report)
+        return fetch(name, cache_root() / "weights")
     except RuntimeError as error:  # the user believes that the file is there
         raise RuntimeError(f"{ignored}.\n{error}") from error
 
 
-def fetch(name: str, folder: str | Path = FOLDER, *, report: Report | None = None) -> Path:
+def fetch(name: str, folder: str | Path = FOLDER, *, report: Callable[[int, int], None] | None = None) -> Path:
     """Download the entry ``name`` of ``TABLE`` into ``folder``, unless it exists, and return its path.
 
     If several processes call this, one downloads and the others wait. ``vsr.utils.download`` explains ``report``.
@@ -120,7 +113,7 @@ def fetch(name: str, folder: str | Path = FOLDER, *, report: Report | None = Non
     return target
 
 
-def fetch_url(url: str, *, report: Report | None = None) -> Path:
+def fetch_url(url: str) -> Path:
     """Download a URL into the cache, as ``fetch`` does a name; the ending '#sha256=DIGITS' has it verified."""
     address, _, fragment = url.partition("#")
     if fragment and not re.fullmatch(r"sha256=[0-9a-fA-F]{8,64}", fragment):
@@ -136,7 +129,7 @@ def fetch_url(url: str, *, report: Report | None = None) -> Path:
         return target
     log.info("fetching %s", without_logins(address))
     try:
-        download(urllib.parse.quote(address, safe="%/:=&?~+!$,;'@()*[]"), target, digest=digest, report=report)
+        download(urllib.parse.quote(address, safe="%/:=&?~+!$,;'@()*[]"), target, digest=digest)
     except InterruptedTransferError as error:
         refused = isinstance(error.__cause__, urllib.error.HTTPError)
         way = "Check the address" if refused else "Run the same command again. Behind a proxy, set https_proxy"
