@@ -18,10 +18,9 @@ from vsr.api.results import TestResult, TrainResult, history_of, metrics_of
 from vsr.config import Options, load_options
 from vsr.config.dump import to_data
 from vsr.config.from_python import DICT, Overrides, budget_overrides, override_texts
-from vsr.config.load import Source
+from vsr.config.load import Source, unchecked_options
 from vsr.config.received import refuse_imports
 from vsr.config.sections.datasets import validation_keys
-from vsr.config.stored import unchecked_options
 from vsr.engine import test as testing
 from vsr.engine import train as training
 from vsr.engine.all_stages import RecipeStage, read_stages, train_all_stages

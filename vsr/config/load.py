@@ -3,7 +3,7 @@
 import logging
 import os
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -14,12 +14,13 @@ from vsr.config.base import read_chain
 from vsr.config.check import Checker
 from vsr.config.doubtful import use_noise_alone, warn_of_doubtful
 from vsr.config.dump import to_data
+from vsr.config.fields import Component
 from vsr.config.from_python import Overrides, override_texts, read_dict
 from vsr.config.merging import last_with, merged
 from vsr.config.own_folder import in_own_folder
 from vsr.config.own_language import CFG_ADVICE, is_cfg, needs_translation
 from vsr.config.packaged import Kind, find_demo_data, find_stage, option_file
-from vsr.config.reader import Node, OptionError, mapping, plain, read_override
+from vsr.config.reader import Node, OptionError, mapping, plain, read_file, read_override
 from vsr.config.rules import check_rules
 from vsr.config.schema import Options
 from vsr.config.sections.datasets import validation_keys
@@ -241,3 +242,24 @@ def without_missing_sets(options: Options) -> Options:
             result = ". Without a validation set, a run has no best weights, and tests take its last ones"
             log.warning("datasets.%s: skipped, as %s does not exist%s", key, missing[0], result if is_last else "")
     return replace(options, datasets=kept)
+
+
+class _AsStored(Checker):
+    """Keeps the arguments of each component as they are written, and needs none of their classes."""
+
+    def _component(self, table_name: str, node: Node, ignore: Iterable[str] = ()) -> Any:
+        arguments = {key: plain(value) for key, value in node.items() if key not in ("type", *ignore)}
+        return Component(type=str(node.get("type")), args=arguments)
+
+
+def unchecked_options(file: Path) -> Options:
+    """Read the options.yml of a run whose classes may have been edited or deleted. Nothing is imported or checked.
+
+    ``imports`` and ``basicsr`` are dropped if their code came with the run, because a later call would trust them.
+    """
+    root = read_file(file)
+    if strangers := received.received_modules(root.get("imports"), file.parent):
+        root["imports"] = [module for module in root["imports"] if module not in strangers]
+    if received.is_received_fork(root.get("basicsr"), file.parent):
+        root["basicsr"] = None
+    return in_own_folder(_AsStored().options(root), root)
