@@ -23,7 +23,7 @@ the network. The docstring of each package says what lives there, what it may im
 **On top** lies what users call. The framework and its support import none of it.
 
 - ``api/``: ``vsr.train``, ``vsr.test`` and what they return.
-- ``jobs/``: ``vsr restore``, which restores videos and photos.
+- ``jobs/``: ``vsr restore``, which restores videos and photos. To add an output format, read ``jobs/clip_outputs.py``.
 - ``compat/``: run code that was written for BasicSR. The registry loads it if an option file names a fork.
 - ``tools/``: prepare data, sweep, compare, publish, and examine the installation.
 - ``cli/``: the command ``vsr``, with one module for each subcommand.

@@ -1,6 +1,6 @@
 """Files in, files out: what ``vsr restore`` does with videos, folders of frames, arrays, photos and stereo pairs.
 
-Read ``run.py`` first: it tells the way of a job from the command to the written files. That way passes:
+Read ``run.py`` first: it leads from the command to the written files, and calls these modules in turn:
 
 - ``job.py``, ``options.py``: the networks and the options of a job. ``job_hash.py`` recognises an earlier job.
 - ``inputs.py``, ``names.py``: find the sources, and name their results. ``extra_inputs.py`` finds those of --extra.
@@ -10,7 +10,7 @@ Read ``run.py`` first: it tells the way of a job from the command to the written
 - ``output_folder.py``: record each result, and protect all other files.
 - ``videos/``, ``photos/``: the code for clips, and for single pictures.
 
-Beside that way:
+The other modules:
 
 - ``from_python.py``: ``vsr.restore``. ``command_weights.py``: the command's default weights, and --pooling.
 - ``preview.py``, ``comparison.py``: --preview and --compare. ``forecast.py``: the time and disk that a job will take.

@@ -1,4 +1,4 @@
-"""The way of a job, from the command to the written files.
+"""Run a job of ``vsr restore``, from the inputs to the written files.
 
 ``cli/restore.py`` and ``vsr.restore`` load the networks, put them with the options into a ``RestoreJob``, and call
 ``run_job``. Read on from there:
@@ -7,6 +7,7 @@
 2. ``restore_clip`` opens one video, folder of frames, array or pipe, and then its output.
 3. ``restore_segments`` passes the frames through the networks into that output, 120 frames at a time. A job that was
    stopped skips the segments that it has written, and several processes share the rest.
+4. ``Chain.pictures`` in ``chain.py`` gives the frames to ``inference/runner.py``, which calls the network.
 
 The checks of the options follow at the end.
 """
