@@ -1,4 +1,4 @@
-"""Valid options that hardly anybody means: a number in another unit, or a default that dilutes a value."""
+"""Detect valid options that are probably mistakes, such as a noise level of 0.1 where 0 to 255 is the unit."""
 
 import logging
 from collections.abc import Callable, Iterator, Mapping
@@ -42,7 +42,7 @@ _UNITS = {  # by the type and the argument
 
 
 def warn_of_doubtful(root: Node) -> None:
-    """Warn of such options in a file, before its defaults are filled in."""
+    """Log ``doubts_about`` each component of a file, before its defaults are filled in."""
     for mark, component in _components(root, root.mark):
         for doubt in doubts_about(component):
             log.warning("%s: %s", mark, doubt)
@@ -92,7 +92,7 @@ def check_units(options: Any, color: str, is_deep: Callable[[], bool] = lambda: 
 
 
 def of_noise_alone(component: Mapping[str, Any]) -> dict[str, float]:
-    """Return the arguments that a Noise lacks to add only the kind of noise that it states, in each channel."""
+    """Return the arguments that limit a Noise to the stated kind: with only noise_range, Gaussian colour noise."""
     has_sigma = "noise_range" in component
     is_one_kind = has_sigma != ("poisson_scale_range" in component)
     if "gaussian_noise_prob" in component:

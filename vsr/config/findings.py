@@ -90,7 +90,7 @@ def refusing(
 
 
 def found(finding: Finding, text: str, *, is_new: bool = False) -> None:
-    """Refuse a run for a finding, whose text has the cause and the remedy. A part that a program uses alone warns.
+    """Refuse a run for a finding, whose text has the cause and the remedy. Outside a training or test, only warn.
 
     Args:
         is_new: The finding follows from a change of this start, so it also stops a run that has begun.

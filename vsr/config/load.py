@@ -200,7 +200,7 @@ def _expand_protocol(root: Node) -> None:
 
 
 def _expand_fast(root: Node) -> None:
-    """Leave to train.fast the options that it chooses, unless they are stated."""
+    """With train.fast, set precision, channels_last and compile to auto, unless the options state them."""
     if root.at("train", "fast") is True:
         train = root.section("train")
         for key in ("precision", "channels_last", "compile"):

@@ -110,7 +110,7 @@ def find_stage(root: Node) -> None:
     name, mark = start["stage"], start.where("stage")
     file = mark.file
     if file is not None and (file.name == OPTIONS or file.resolve().is_relative_to(RECIPES)) and find_recipe(name):
-        return  # a recipe or a run means what it says, whatever lies beside it
+        return  # in a recipe or a run, the name means the recipe, even if such a file lies beside it
     own = _own_stage(name, file)
     if snapshot.exists(os.path.expanduser(name)):
         if own is not None and not is_same(own, Path(name).expanduser()):

@@ -57,7 +57,7 @@ def check_layers(layers: Sequence[Node], fork: Node, imports: Node) -> None:
 
 
 def check_stages(root: Node) -> None:
-    """Do the same for the earlier stages that such a file names: vsr loads their options to find their weights."""
+    """Like ``check_layers``, for the earlier stages that a file names: vsr loads their options to find weights."""
     seen = set()
     layers = [root]
     folder = None

@@ -1,7 +1,7 @@
 """The inputs with which a network is exported and checked, and their dynamic axes.
 
 A trace holds only the branches that its own input has taken. So this file first finds the sizes at which a network
-changes its computation, its turns. ``Form`` and ``FreeForm`` then describe the inputs.
+takes another branch, such as ``if width <= 384``; each is a ``Turn``. ``Form`` and ``FreeForm`` describe the inputs.
 """
 
 import math
@@ -28,8 +28,8 @@ LOCAL_POOLING = "vsr.archs.local.LocalAvgPool2d"  # by its name, because this pa
 Size = tuple[int, int]
 
 AXES = ("batch", "size")
-TRACED = (1083, 1923)  # a free size is traced at this one,
-CHECKED = ((64, 128), (77, 50))  # and checked at these: multiples of what networks pad to, and no multiples
+TRACED = (1083, 1923)  # the size at which a ``FreeForm`` is traced
+CHECKED = ((64, 128), (77, 50))  # the sizes at which it is checked: one that needs no padding, and one that does
 MOST_CHECKED_PIXELS = 1 << 20  # a larger frame may take minutes and all memory
 
 

@@ -31,7 +31,7 @@ class PreparedNetwork:
 
     Args:
         network: The network, on its device, see ``on_device``.
-        fast: Its present choice applies.
+        fast: The state of --fast: the half precision and the CUDA graphs to use.
     """
 
     def __init__(self, network: AnyNetwork, settings: Settings, fast: Fast | None = None) -> None:
@@ -54,7 +54,7 @@ class PreparedNetwork:
         precision = (self._fast and self._fast.half) or self._settings.precision
         if precision == "auto":
             precision = fast_precision(self.twin, x.device)
-            if precision != self._logged_precision and not (self._fast and x.is_cuda):  # that has its own line
+            if precision != self._logged_precision and not (self._fast and x.is_cuda):  # --fast logs its own choice
                 self._logged_precision = precision
                 log.info("precision: auto has chosen %s, which is faster here than float32", precision)
         tiling = self._settings.tiling
@@ -89,7 +89,7 @@ class PreparedNetwork:
 
 
 def work_per_pixel(network: AnyNetwork) -> float:
-    """Return ``macs_per_pixel`` of a copy of a network, which keeps its own states; infinite if there can be none."""
+    """Return ``macs_per_pixel``, measured on a copy to keep the network's state; infinite if it cannot be copied."""
     if not isinstance(network, nn.Module):
         return math.inf
     if network not in _work_per_pixel:
@@ -117,7 +117,7 @@ def _own_buffer(weight: Tensor) -> Tensor:
 
 
 def _copy_of(network: nn.Module, convert: Callable[[Tensor], Tensor] = Tensor.detach) -> nn.Module | None:
-    """Return a copy whose weights share their memory with the network's until it moves; None if there can be none."""
+    """Return a copy that shares the network's weights until it is moved; None if the network cannot be copied."""
     for layer in network.modules():
         for name, value in vars(layer).items():
             if isinstance(value, FunctionType) and hasattr(type(layer), name):

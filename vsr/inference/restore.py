@@ -1,4 +1,4 @@
-"""Restore tensors and arrays in one call: the public functions, each a short way to a ``Runner``."""
+"""The public functions that restore tensors and arrays in one call. Each builds a ``Runner``."""
 
 from collections.abc import Iterable, Iterator, Sized
 from pathlib import Path

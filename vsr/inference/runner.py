@@ -1,4 +1,4 @@
-"""The one way from frames to the network, for validation, ``vsr.restore`` and ``vsr restore``."""
+"""``Runner`` passes frames through a network. Validation, ``vsr.restore`` and ``vsr restore`` all use it."""
 
 import contextlib
 import itertools
@@ -287,7 +287,7 @@ class Runner:
                 yield sample.as_batch(), keys
 
         restored = self._run_each(itertools.islice(batches(), count))
-        yield from map(self._only_sample, restored)  # no name holds a result: a photo has gigabytes
+        yield from map(self._only_sample, restored)  # a variable would keep the last result, of gigabytes
 
     def _only_sample(self, result: Tensor, frames: int = 1) -> Tensor:
         """Return the result of a batch of one without that axis; raise ValueError if it has another form."""
@@ -322,7 +322,7 @@ class Runner:
         If a frame runs away, the rest is restored without the states so far, and with the next of ``spare_fades``.
         """
         states = States()
-        origin = sys.maxsize  # for the network, the clip begins where it has no state
+        origin = sys.maxsize  # the frame at which the network began without states; its frame numbers count from there
         for cut in cuts:
             frames, seen, kept = cut
             origin = min(origin, seen.start)
@@ -436,7 +436,7 @@ class Runner:
         """Choose the form of the network that runs: as it is, or ``stabilized`` with its own fade or another one."""
         if (stabilize, fade) not in self._forms:
             stable = stabilized(self._on_device, fade)
-            if fade is None:  # a stronger one has its own line
+            if fade is None:  # a stronger fade is logged where the result runs away
                 log_stabilizing(stable, self._on_device)
             self._forms[stabilize, fade] = PreparedNetwork(stable, self.settings, self._fast)
         if self._fast and self._fast.replays and self._prepared is not self._forms[stabilize, fade]:

@@ -42,7 +42,7 @@ CHANNELS = ("red", "green", "blue")
 Item = TypeVar("Item")
 
 AHEAD = 8  # maximum number of frames queued for restoring or writing
-FLOAT_BITS = 32  # of a sink that takes frames with any bands, not rounded
+FLOAT_BITS = 32  # the ``bits`` of a sink that takes float32 frames with any number of bands
 LUMA = (0.299, 0.587, 0.114)  # of red, green and blue
 
 
@@ -52,13 +52,13 @@ class Frames(Protocol):
     @property
     def frames(self) -> int: ...
 
-    def read(self, first: int, stop: int) -> Iterator[Pixels]:
+    def read(self, first: int, stop: int, /) -> Iterator[Pixels]:
         """Yield the frames from number ``first`` up to ``stop``."""
 
 
 @dataclass
 class SomeFrames:
-    """``Frames`` from their number and a function."""
+    """``Frames`` that are given by their count and by a function that reads them, such as a crop of a video."""
 
     frames: int
     read: Callable[[int, int], Iterator[Picture]]
@@ -84,7 +84,7 @@ class VideoRange:
 class _InRange:
     """The frames of a video as floats. A pipe learns its length while it is read."""
 
-    source: Frames | SomeFrames
+    source: Frames
     video_range: VideoRange
 
     @property
@@ -124,7 +124,7 @@ class Chain:
         self._is_stored_grey = is_stored_grey
         self._has_logged_grey = False
         self._has_colour: dict[range, bool] = {}  # by the frames that were searched
-        self._channel_runners: dict[Runner, GreyRunner] = {}  # of the grey networks, once they have met colours
+        self._channel_runners: dict[Runner, GreyRunner] = {}  # for networks with one channel, if the clip has colours
         self.runners: list[Runner] = []
         self._meters: list[Meter] = []
         tiling = settings.tiling or Tiling(shrink=True)
@@ -162,7 +162,7 @@ class Chain:
 
     def pictures(
         self,
-        source: Frames | SomeFrames,
+        source: Frames,
         segment: range,
         size: tuple[int, int],
         *,
@@ -187,7 +187,7 @@ class Chain:
         tensors = _Tensors(source, device, is_rgb=self.feed.bands is None, overlaps=overlaps)
         clip: FrameSource = tensors
         stages = []
-        extremes: list[Tensor] = []  # of each result of any network, until they are checked
+        extremes: list[Tensor] = []  # a sum of minimum and maximum for each result, until it is checked for NaN
         for number, (runner, meter) in enumerate(zip(self.runners, self._meters, strict=True), 1):
             extras = self.feed.extras_of(runner.descriptor)
             fitting = self._fitting_runner(runner, source, segment)
@@ -228,7 +228,7 @@ class Chain:
 
         return _timed(checked(), last.meter)
 
-    def _fitting_runner(self, runner: Runner, source: Frames | SomeFrames, segment: range) -> "Runner | GreyRunner":
+    def _fitting_runner(self, runner: Runner, source: Frames, segment: range) -> "Runner | GreyRunner":
         """Return a runner that takes the frames of a segment, even if they are RGB and its network is grey."""
         if self.feed.bands or runner.spec.input_channels != 1:
             return runner
@@ -241,7 +241,7 @@ class Chain:
             self._channel_runners[runner] = GreyRunner([runner, *further])
         return self._channel_runners[runner]
 
-    def _depends_on_colours(self, source: Frames | SomeFrames, segment: range) -> bool:
+    def _depends_on_colours(self, source: Frames, segment: range) -> bool:
         """Return whether any frame has colours that the result of a segment depends on.
 
         Most grey videos are stored as YUV, and a colour video may begin with grey frames, so only the pixels show it.
@@ -411,9 +411,9 @@ class _Tensors:
         overlaps: The frames go to a GPU while it computes, and also 16 bits go as integers.
     """
 
-    def __init__(self, source: Frames | SomeFrames, device: torch.device, *, is_rgb: bool, overlaps: bool) -> None:
+    def __init__(self, source: Frames, device: torch.device, *, is_rgb: bool, overlaps: bool) -> None:
         self.grey: set[int] = set()
-        self.blank: set[int] = set()  # those of them that show nothing, such as black ones
+        self.blank: set[int] = set()  # the grey frames with only one value, such as black ones
         self.has_one_band = False  # whether frames were expanded
         self._is_rgb = is_rgb
         self._source = source

@@ -135,7 +135,7 @@ def result_size(clip: Clip, chain: Chain, options: FileOptions, *, step: int) ->
 
 
 def _check_memory(clip: Clip, size: Size, height: int, width: int) -> None:
-    """Raise ValueError if the least that writing needs is too much: the system would kill the process."""
+    """Raise ValueError if the frames that wait to be written exceed the memory: the system would kill the process."""
     waiting_frames = min(clip.frames, max(AHEAD, SAMPLE))
     need = 3 * height * width * (torch.float32.itemsize + waiting_frames)
     free = free_memory(torch.device("cpu"))

@@ -287,7 +287,7 @@ class ExtraInputs:
         return extras
 
     def with_numbers(self, feed: Feed) -> Feed:
-        """Add the numbers: each as a tensor (1,), or as a map if only that runs, as with those of degradations."""
+        """Add the numbers to a feed: each as a tensor (1,), or as a constant map if the network needs a map."""
         if self._as_maps is None:
             choices = (itertools.combinations(self.numbers, count) for count in range(len(self.numbers) + 1))
             running = (choice for choice in itertools.chain(*choices) if self._runs(feed, choice))

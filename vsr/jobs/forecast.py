@@ -16,18 +16,18 @@ from vsr.utils.progress import duration_text, size_text
 
 log = logging.getLogger(__name__)
 
-FRAMES = 24  # measuring ends after so many frames,
-SECONDS = 10.0  # or after this time
+FRAMES = 24  # the forecast is logged after this many frames, or after SECONDS
+SECONDS = 10.0
 SAMPLE = 8  # frames that are encoded to measure their size
 
 
 class Space(NamedTuple):
-    """The disk space of a job in bytes: that of its result, and the most that it needs besides what it has written."""
+    """The disk space of a job in bytes: the size of its result, and the peak that it needs from now on."""
 
     folder: Path
     result: int
     peak: int
-    files: int = 1  # that it has still to write
+    files: int = 1  # the number of files that are still to be written
 
 
 @dataclass

@@ -113,8 +113,8 @@ class JobHash:
     """Identifies everything besides the sources that affects a result.
 
     Args:
-        value: What is recorded with new results.
-        record: That of its networks. It shows an edit of their code, which does not change the value.
+        value: The hash that is recorded with each new result.
+        record: The record of the job's networks. It detects an edit of their code, which does not change ``value``.
     """
 
     value: str

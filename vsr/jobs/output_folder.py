@@ -244,7 +244,7 @@ class ResultFolder:
         self._known: dict[str, list[Entry]] = {}  # by file, newest last
         self._default_weights: dict[str, str | None] = {}  # by command
         self._networks: dict[str | None, Any] = {}  # stored records, by their digests
-        self._read = 0  # bytes of the record that are in these three
+        self._read = 0  # bytes of the record that have been read into these three dicts
         self._reading = threading.Lock()
         self._began = time.time()
         self._temporary: dict[Path, list[Path]] = {}  # by folder, as found before the first write there
@@ -277,7 +277,7 @@ class ResultFolder:
         entry = self._entry(name, trust_date=True)
         if entry is None:
             return False
-        if entry.origins is None:  # so it may have
+        if entry.origins is None:  # its sources are unknown, so it may have replaced one
             return True
         path = self.folder / name
         sources = [self.folder / stored["path"] for stored in entry.origins if stored["path"] != PIPE]

@@ -235,7 +235,7 @@ def _check_for_prediction(job: RestoreJob, inputs: Inputs) -> None:
 
 
 def _has_values(job: RestoreJob, path: Path) -> bool:
-    """Return whether a range applies to a file. Arrays are known by their names, so that none is opened for this."""
+    """Return whether a range applies to a file. Arrays are recognised by their suffix, without opening them."""
     return job.files.arrays.unbounded or path.suffix.lower() in ARRAY_SUFFIXES or job.files.takes_range(path)
 
 

@@ -1,4 +1,4 @@
-"""The command that is running, so that a refusal can print the one that goes on."""
+"""The command that is running, so that a refusal can print it with the flag that lets it continue, such as --keep."""
 
 import contextlib
 import os

@@ -36,7 +36,7 @@ def fetch_from_hub(address: str) -> Path:
 
 
 def _fetch_if_it_exists(hub: Any, repository: str, file: str, **where: str) -> None:
-    """Download a file, unless the Hub says that it has none. A failure is raised: it shows nothing of that."""
+    """Download a file, unless the Hub answers that it does not exist. Any other failure is raised."""
     try:
         hub.hf_hub_download(repository, file, **where)
     except hub.errors.RemoteEntryNotFoundError:

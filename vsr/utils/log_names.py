@@ -22,7 +22,7 @@ class Entries:
         return PREFIX + name if self._taken.fullmatch(name) else name
 
     def stated(self, stored: str) -> str:
-        """Return the name of which ``stored`` has made this one."""
+        """Undo ``stored``: return 'lr' for 'own_lr'."""
         return stored.removeprefix(PREFIX) if self._taken.fullmatch(stored) else stored
 
 

@@ -1,4 +1,4 @@
-"""Ask NVIDIA's driver without PyTorch: for the memory of the GPUs, and to explain why PyTorch does not use one."""
+"""Ask NVIDIA's driver directly for the memory of the GPUs, and explain why PyTorch does not use one."""
 
 import os
 import re

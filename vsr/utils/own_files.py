@@ -23,7 +23,7 @@ RECORD = ".vsr-results.jsonl"  # a line for each file that vsr has written into 
 FORMAT = 4  # of its lines
 UNKNOWN_JOB = ""  # 'made_by' of a result that cannot be compared with any job
 PAGE_PICTURES = "_pictures"  # appended to the name of a page, for the folder of its pictures
-LARGE = 1 << 26  # bytes from which a file with the recorded size is not read: no other video has the very same size
+LARGE = 1 << 26  # bytes. A file this large counts as unchanged if it has the recorded size, and is not hashed
 
 # Beside options.yml, each of these marks the folder of a run, of a test or of `vsr publish`.
 _BESIDE_OPTIONS = (

@@ -42,7 +42,7 @@ _active: list["Snapshot"] = []  # the last one counts
 
 
 def current() -> "Snapshot | None":
-    """Return the active snapshot. Threads that a program had before it read the disk, as they did."""
+    """Return the active snapshot; None in a thread that was started before it, which keeps reading the disk."""
     thread = threading.current_thread() if _active else None
     return next((each for each in reversed(_active) if thread not in each.other_threads), None)
 
@@ -61,7 +61,7 @@ def read_python(path: Path) -> str:
 
 
 def read(path: Path, from_disk: Callable[[Path], str] = read_python) -> str:
-    """Return the text of a file as the active snapshot has it, which takes it now if it is new."""
+    """Return the text of a file from the active snapshot. A file that it lacks is read, and added to it."""
     snapshot = current()
     if snapshot is None or _is_written_by_vsr(path):
         return from_disk(path)
@@ -272,7 +272,7 @@ class Snapshot(MetaPathFinder):
     # ---------------------------------------------------------------- files
 
     def text(self, path: str, from_disk: Callable[[Path], str]) -> str:
-        """Return the text of a file, which stays from now on."""
+        """Return the text of a file. The first call reads it, and later calls return the same text."""
         if path not in self.texts:
             self._keep(path, self.outer.text(path, from_disk) if self.outer else from_disk(Path(path)))
         return self.texts[path]
@@ -346,7 +346,7 @@ class Snapshot(MetaPathFinder):
             self._searching.pop()
 
     def register(self, words: Collection[str]) -> None:
-        """Register the stored classes of these names that no import has: a program, or a deleted file, had done it."""
+        """Register the stored classes of these names that a script or a deleted file had registered."""
         for key, name, module in self.classes:
             table = vars(registry).get(key)
             if name in words and table is not None and name not in table and module.partition(".")[0] in self.tops:
@@ -436,7 +436,7 @@ def _digest(path: str, text: str) -> str:
 
 
 def _version() -> str:
-    """Return the digest of the file with vsr's version, which imports all layers, and so cannot be imported here."""
+    """Return the digest of ``vsr/__init__.py``, which holds the version. This low layer may not import that file."""
     return _digest(_INIT, on_disk(str(_VSR / _INIT)))
 
 

@@ -92,8 +92,8 @@ def state_temporal(network: nn.Module, option: Mapping[str, Any]) -> None:
 def state_temporal_by_sample(network: nn.Module, frames: Tensor, *, is_window: bool, may_guess: bool = True) -> None:
     """Try a network that has failed all trials of ``state_temporal`` with real frames (t, c, h, w), on its device.
 
-    One with a bug fails again. It gets the kind of input with which its code came further, so that the job then shows
-    the line of the bug, and not a correct line that fails for the wrong kind.
+    A network with a bug fails again, both with a clip and with an image. vsr then assumes the input with which its code
+    came further, so that the traceback shows the bug, and not a correct line that fails for the wrong input.
 
     Args:
         is_window: The frames have one GT frame.

@@ -104,7 +104,7 @@ class Restorer:
         """Return the record for the plain data of options that have a network_g."""
         model_type = str(data.get("model_type") or "")
         is_of_fork = bool(data.get("basicsr"))
-        # A forward of its own is refused if it gives other pictures: in the training, or else when it restores.
+        # A model class whose own forward changes the result is refused. Validation checks that, or else restoring does.
         is_settled = set(data.get("datasets") or ()) != {"train"} or "unused_forward" in (data.get("accept") or ())
         needs_check = not is_settled and replaces(class_named(model_type), "forward")
         needs_class = not is_of_fork and (restores_in_own_way(model_type) or needs_check)

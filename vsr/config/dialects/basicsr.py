@@ -335,7 +335,7 @@ def _drop_idle(root: Node) -> None:
 
 
 def _warn_of_unread(root: Node) -> None:
-    """Warn of options that vsr applies, although the model class of this name does not read them at home."""
+    """Log the options that vsr applies, although the original model class of this name ignores them."""
     model = str(root.get("model_type"))
     unread = []
     if model in ("SRModel", "SwinIRModel", "EDVRModel", "VideoBaseModel", "VideoRecurrentModel"):

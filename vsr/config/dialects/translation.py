@@ -1,4 +1,4 @@
-"""The door to all translators: files and overrides in any mixture of dialects become one file in vsr's language.
+"""Call all translators: files and overrides in any mixture of dialects become one file with vsr's keys.
 
 Some keys of other programs can only be translated together with their neighbours: ``--set tile.tile_size=128`` means
 nothing without the file's ``tile_pad``. So such a key of an override, or of a file with a base, is first moved into the

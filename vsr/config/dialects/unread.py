@@ -1,7 +1,7 @@
 """Remove from an option file of BasicSR the keys that have no effect there, and that vsr would refuse.
 
 BasicSR ignores every key that its code does not read. vsr ignores only those that it knows to be such, and those
-without a value: any other may be a slip of the pen, which costs a run.
+without a value: any other may be a typo, which costs a run.
 """
 
 import dataclasses
@@ -88,7 +88,7 @@ def _drop_empty(root: Node) -> None:
 
 
 def _is_near(key: str, known: Iterable[str]) -> bool:
-    """Return whether a key is a known one, or looks like a slip of the pen for one."""
+    """Return whether a key is a known one, or looks like a typo of one."""
     return bool(difflib.get_close_matches(key, list(known), cutoff=0.8))
 
 

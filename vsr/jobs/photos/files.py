@@ -37,9 +37,9 @@ log = logging.getLogger(__name__)
 Files = tuple[Path, ...]  # a photo, or the left and right view of a pair
 Source = str | Path | tuple[str | Path, str | Path]
 SAMPLE = 256  # side in pixels of the part of a large photo on which time and size are measured
-PHOTOS = 8  # the forecast follows so many small photos,
-SECONDS = 2.0  # or this time, without that of the first one
-IN_MEMORY = 4  # photos at a time with threads
+PHOTOS = 8  # the forecast is logged after this many small photos, or after SECONDS
+SECONDS = 2.0  # the time of the first photo does not count
+IN_MEMORY = 4  # photos that are in memory at once if threads read and write them
 
 
 @dataclass
@@ -250,7 +250,7 @@ class _Steps:
 class _PhotoForecast:
     """Measures the first photos, and logs the time and disk space that all will take.
 
-    The fastest one counts: any photo may be slowed by warming up, and a tiny one by what each call costs.
+    The photo with the least time per pixel counts: warming up slows any photo, and the overhead of a call a tiny one.
     """
 
     def __init__(self, name: str, restorer: PhotoRestorer, folder: Path, encode: Callable[[str, Photo], bytes]) -> None:
@@ -258,7 +258,7 @@ class _PhotoForecast:
         self._restorer = restorer
         self._folder = folder
         self._encode = encode
-        self.tasks: Sequence[PhotoTask] = ()  # all, until the forecast is logged
+        self.tasks: Sequence[PhotoTask] = ()  # all tasks of the job; empty once the forecast is logged
         self._paces: list[float] = []  # seconds per pixel of each measured photo
         self._seconds = 0.0  # of all of them but the first
         self._pixels = 0  # of the largest of them
@@ -430,7 +430,7 @@ class PhotosInPlace:
                 raise ValueError(f"{photo}: expected another output than this input, because {reason}. Name a folder.")
 
     def _records_above(self, folder: Path) -> list[tuple[ResultFolder, Path]]:
-        """Return each record that may list the files of a folder, and the way from there: a job may name any parent."""
+        """Return the records in a folder and in its parents, each with the relative path to the folder."""
         paths = dict.fromkeys([absolute(folder), folder.resolve()])
         return [
             (self._record(above), path.relative_to(above))

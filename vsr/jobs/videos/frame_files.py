@@ -61,8 +61,8 @@ class FrameFolder:
         ValueError: The folder has no pictures, or they differ in size.
     """
 
-    fills_gaps = True  # false if the result cannot hide them again
-    _with_alpha: Container[str] = ()  # the names of such frames
+    fills_gaps = True  # fill transparent or missing pixels from their neighbours; not if the result would show that
+    _with_alpha: Container[str] = ()  # the names of the frames that have an alpha channel
 
     def __init__(
         self, path: Path, names: Sequence[str] | None = None, *, limit: bool = True, files: PictureFiles | None = None

@@ -47,8 +47,8 @@ class Shares(NamedTuple):
     strong: float = 0.5
 
 
-# The published weights that are known to gain, by their ``fingerprint``: whatever their file is called, and only until
-# they are trained further. So the share follows from weights and source, which identify a job.
+# The published weights whose results improve by mixing. The key is their ``fingerprint``, so a renamed file matches and
+# a fine-tuned checkpoint does not. The share depends only on the weights and the source, which identify a job.
 MIXED = {
     "53d77c459a6d26c51395185504e1840e": Shares("basicvsr_reds4"),
     "c1dea8ded6bf8613689bb771fc65b840": Shares("basicvsr_vimeo90k_bi"),
@@ -64,7 +64,7 @@ def shares_of(network: AnyNetwork) -> Shares | None:
 
 
 def mark_of_segments(network: AnyNetwork, share: float) -> str:
-    """Return what keeps mixed segments apart from those that 0.5.0 wrote with the same weights, and did not mix."""
+    """Return a text for the hash of mixed segments: vsr 0.5.0 wrote unmixed ones with the same built-in weights."""
     shares = shares_of(network) if share else None
     return str(share) if shares and shares.name.startswith("builtin") else ""
 
@@ -167,6 +167,6 @@ def _measured(video: Path, *, middle: bool) -> Compression | None:
 
 
 def _mean_quantiser(parameters: Any) -> float:
-    """Return that of a frame's blocks. PyAV's ``qp_map`` fails if interlacing has added a row of them."""
+    """Return the mean quantiser of a frame. PyAV's ``qp_map`` fails if interlacing has added a row of blocks."""
     blocks = [parameters.block_params(number).delta_qp for number in range(parameters.nb_blocks)]
     return float(parameters.qp + sum(blocks) / max(len(blocks), 1))
