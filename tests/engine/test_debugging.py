@@ -19,8 +19,7 @@ from torch import nn
 
 from vsr import load_options
 from vsr.compat.forks import unload_fork
-from vsr.engine.debugging import _by_layer
-from vsr.engine.watch import GAP, LINE, LOWEST, batch_picture
+from vsr.engine.watch import GAP, LINE, LOWEST, _by_layer, batch_picture
 from vsr.media.images import read_image
 from vsr.models.step.gradients import check_gradients
 from vsr.registry import NETWORKS

@@ -13,14 +13,14 @@ In the loop
     guards/                        divergence, lack of memory, signals
     validating/, evaluation/       when to validate, and how a set is measured
     saver.py, checkpoint.py        when to save, and how
-    watch.py                       shows the network and a batch
+    watch.py                       shows the network and a batch; with --debug also shapes and gradients
 After the last step
     ending.py                      completes the run folder
     finished.py                    a finished run is started again; validating_again.py: one without states
 Other ways to run
     test.py                        a test, with test_report.py and seen_frames.py
     all_stages.py                  --all-stages
-    debugging.py, profiling.py     --debug, --overfit and --profile
+    debugging.py                   --debug, --overfit and --profile; with overfitting.py and profiling.py
 
 The package may import ``reports``, ``models`` and all below them. It knows of no tool and no command.
 """

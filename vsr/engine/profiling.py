@@ -11,6 +11,7 @@ Hooks and PyTorch's profiler slow a step down, so each figure has steps of its o
 import bisect
 import contextlib
 import logging
+import math
 import os
 import time
 import warnings
@@ -58,28 +59,22 @@ REST = "(rest)"  # the row of what a part does besides the rows below it
 GENERATOR = "network_g"
 
 
-def profiled_steps(section: DatasetOptions, device: torch.device) -> int:
-    """Return the number of steps of a profile, for this training set; the same on all processes."""
+def profiled_steps(section: DatasetOptions, device: torch.device) -> tuple[int, int]:
+    """Return the number of all steps of a profile, and of its real steps; the same on all processes."""
     workers = worker_count(section, 0, on_gpu=device.type == "cuda")
     warm = max(WARM_STEPS, workers * section.num_prefetch_queue)
-    steps: int = dist.broadcast_json(warm + _real_steps(section, device) + SPLIT_STEPS + TRACED_STEPS)
-    return steps
-
-
-def _real_steps(section: DatasetOptions, device: torch.device) -> int:
-    """Workers deliver at the same time, so only a whole round of them shows the wait."""
-    workers = max(1, worker_count(section, 0, on_gpu=device.type == "cuda"))
-    steps: int = dist.broadcast_json(workers * -(-REAL_STEPS // workers))
-    return steps
+    one_round = max(1, workers)  # workers deliver at the same time, so only whole rounds of them show the wait
+    real = one_round * math.ceil(REAL_STEPS / one_round)
+    warm, real = dist.broadcast_json([warm, real])
+    return warm + real + SPLIT_STEPS + TRACED_STEPS, real
 
 
 class ProfileWatch(Watch):
     """Measures the last steps of a run of ``profiled_steps``. All processes take the same steps; rank 0 reports."""
 
-    def __init__(self, run: BuiltRun, progress: TrainLog) -> None:
+    def __init__(self, run: BuiltRun, progress: TrainLog, *, real_steps: int) -> None:
         super().__init__(run, progress)
         end = run.plan.last_step + 1
-        real_steps = _real_steps(run.plan.options.datasets["train"], self.model.device)
         self._traced = range(end - TRACED_STEPS, end)
         self._split = range(self._traced.start - SPLIT_STEPS, self._traced.start)
         self._real = range(self._split.start - real_steps, self._split.start)

@@ -1,34 +1,46 @@
 """Show what a run trains: its network as a table of blocks, and a batch as the network gets it.
 
-The loop calls a ``Watch`` around each step. Those of --debug, --overfit and --profile are subclasses.
+The loop calls a ``Watch`` around each step. ``DebugWatch`` is that of --debug; --overfit and --profile have their own.
 """
 
 import contextlib
+import itertools
 import logging
 import sys
+from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import partial
 from typing import Any
 
 import cv2
 import numpy as np
 from torch import Tensor, nn
+from torch.optim.optimizer import register_optimizer_step_pre_hook
 
 from vsr.config import Options
 from vsr.data.sample import to_device, to_float
 from vsr.engine.building import BuiltRun
 from vsr.engine.evaluation.frame_pictures import to_show
+from vsr.inference.complexity import CostCounter
 from vsr.interfaces.propagation import Step
+from vsr.media.images import write_image
 from vsr.models.restoration import Batch, RestorationModel
+from vsr.models.step.parallel import finds_unused
+from vsr.ops.recompute import is_in_backward_pass
 from vsr.processes import dist
 from vsr.reports.tracking.log import TrainLog
 from vsr.utils.levels import to_levels
+from vsr.utils.names import BATCH_PICTURE
 from vsr.utils.seeds import keeping_random_state
-from vsr.utils.text import aligned
+from vsr.utils.text import aligned, amount, and_more
+from vsr.utils.torch_private import tree_leaves
 
 log = logging.getLogger(__name__)
 
-MOST_BLOCKS = 40  # rows of a table, as far as blocks are opened
-LARGE_LIST, LARGE_BLOCK = 0.2, 0.5  # shares of the parameters above which a table opens them
+DEBUG_SAMPLES = 4  # of each validation set, with --debug
+
+MOST_BLOCKS = 40  # a table lists the children of a block only while it stays within this many rows
+LARGE_LIST, LARGE_BLOCK = 0.2, 0.5  # shares of the parameters above which a table lists a block's children
 LISTS = (nn.ModuleList, nn.ModuleDict)  # they hold blocks, and are never called
 
 # Of the picture of a batch.
@@ -107,6 +119,173 @@ def _is_tensorboard_copied() -> bool:
 def _log_networks(model: RestorationModel) -> None:
     for option, network in model.trained_networks().items():
         log.debug("%s:\n%s\n%s", option, table_of_blocks(network), network)
+
+
+# ---------------------------------------------------------------- --debug
+
+
+class DebugWatch(Watch):
+    """Shows the first batch and the first pass of the network, and finds the parameters that do not learn.
+
+    Args:
+        stated: The options of the real run.
+    """
+
+    def __init__(self, run: BuiltRun, progress: TrainLog, *, stated: Options) -> None:
+        super().__init__(run, progress)
+        self._is_unused_refused = not (finds_unused(stated) or stated.has_foreign_code)
+        self._first_pass: _FirstPass | None = None
+        self._has_drawn = False
+        self._trainable: set[str] = set()
+        self._reached: set[str] = set()  # by a gradient
+        self._moved: set[str] = set()  # by a gradient that is not 0
+        for val_set in run.val_sets:
+            val_set.most_samples = DEBUG_SAMPLES
+            val_set.fingerprint = None  # it would read the whole set
+
+    @contextlib.contextmanager
+    def during(self, step: int, batches: list[Batch]) -> Iterator[None]:
+        with contextlib.ExitStack() as stack:
+            stack.enter_context(super().during(step, batches))
+            stack.enter_context(register_optimizer_step_pre_hook(self._note_gradients))
+            if step == 1:
+                self._first_pass = _FirstPass(self.model.network_g, samples=len(batches[0]["key"]))
+                stack.enter_context(self._first_pass.watching(with_network=may_hook_network(self.model, step)))
+            yield
+
+    def needs_batches(self, step: int) -> bool:
+        return not self._has_drawn
+
+    def begin_batch(self) -> None:
+        super().begin_batch()
+        if self._first_pass is not None and self._has_drawn:
+            self._first_pass.is_over = True
+
+    def see_batch(self, batch: Batch) -> None:
+        super().see_batch(batch)
+        if not self._has_drawn:  # now, since the network may fail
+            self._has_drawn = True
+            self.progress.guarded(BATCH_PICTURE, self._save_picture, batch)
+
+    def _save_picture(self, batch: Batch) -> None:
+        picture = batch_picture(batch, self.model.options)
+        if picture is not None:
+            write_image(self.run.folder.root / BATCH_PICTURE, picture)
+            log.info("the first batch, as the network gets it: %s", self.run.folder.root / BATCH_PICTURE)
+
+    def _parameters(self) -> Iterator[tuple[str, nn.Parameter]]:
+        for option, network in self.model.trained_networks().items():
+            yield from network.named_parameters("" if option == "network_g" else option)
+
+    def _note_gradients(self, *_: Any) -> None:
+        for name, parameter in self._parameters():
+            if parameter.requires_grad:
+                self._trainable.add(name)
+            if parameter.grad is not None and name not in self._moved:
+                self._reached.add(name)
+                if parameter.grad.any():
+                    self._moved.add(name)
+
+    def after(self, step: int, terms: Mapping[str, Tensor]) -> None:
+        super().after(step, terms)
+        if step != self.run.plan.last_step:
+            return
+        all_names = [name for name, _ in self._parameters()]
+        frozen = [name for name in all_names if name not in self._trainable]
+        unused = [name for name in all_names if name in self._trainable - self._reached]
+        still = [name for name in all_names if name in self._reached - self._moved]
+        steps = amount(step, "step")
+        if frozen:
+            log.info("frozen in all steps: %s", _by_layer(frozen, all_names))
+        if unused:
+            advice = "Do they affect the output?" + (" A real run refuses them" if self._is_unused_refused else "")
+            log.warning("no gradient in %s: %s. %s", steps, _by_layer(unused, all_names), advice)
+        if still:
+            log.warning("the gradient was 0 in %s: %s", steps, _by_layer(still, all_names))
+        if not unused and not still:
+            log.info("all %s got a gradient", amount(len(self._trainable), "trainable tensor"))
+
+
+def _by_layer(chosen: Sequence[str], all_names: Sequence[str]) -> str:
+    """List the names of parameters; if all those of a block are among them, 'BLOCK.*' stands for them."""
+
+    def blocks_of(name: str) -> list[str]:
+        return list(itertools.accumulate(name.split(".")[:-1], "{}.{}".format))
+
+    with_others = {block for name in set(all_names) - set(chosen) for block in blocks_of(name)}
+    listed = (next((f"{block}.*" for block in blocks_of(name) if block not in with_others), name) for name in chosen)
+    return and_more(dict.fromkeys(listed), 30)
+
+
+class _FirstPass:
+    """Notes the output and the multiply-adds of each layer in the first call of a network.
+
+    Args:
+        samples: The size of the batch.
+    """
+
+    def __init__(self, network: nn.Module, samples: int) -> None:
+        self.is_over = False
+        self._network = network
+        self._samples = samples
+        self._counter = CostCounter()
+        self._counted = 0
+        self._running: list[str] = []  # the layers that have been called and have not returned
+        self._macs: Counter[str] = Counter()  # without those of inner layers
+        self._calls: Counter[str] = Counter()
+        self._outputs: dict[str, str] = {}  # the last of each layer, and the latest layer last
+
+    @contextlib.contextmanager
+    def watching(self, *, with_network: bool) -> Iterator[None]:
+        """Take the first step in this block, and log the table, also after an error: it shows how far the pass came."""
+        try:
+            with contextlib.ExitStack() as stack:
+                for name, layer in self._network.named_modules():
+                    if name or with_network:
+                        stack.enter_context(hooked(layer, partial(self._enter, name), partial(self._leave, name)))
+                stack.enter_context(self._counter)
+                yield
+        finally:
+            columns = {"calls": self._calls_of, "output": self._output_of, "multiply-adds": self._macs_of}
+            title = f"network_g on a batch of {self._samples}; the multiply-adds are those of one sample"
+            log.info("%s\n%s", title, table_of_blocks(self._network, columns))
+
+    def _count(self) -> bool:
+        """Give the work since the last call to the running layer; return whether the pass goes on."""
+        before, self._counted = self._counted, self._counter.macs.total()
+        if self.is_over or is_in_backward_pass():
+            return False
+        if self._running:
+            self._macs[self._running[-1]] += self._counted - before
+        return True
+
+    def _enter(self, name: str) -> None:
+        if self._count():
+            self._running.append(name)
+            self._calls[name] += 1
+
+    def _leave(self, name: str, output: Any) -> None:
+        if not self._count():
+            return
+        self._running.pop()
+        shapes = ["x".join(map(str, leaf.shape)) or "()" for leaf in tree_leaves(output) if isinstance(leaf, Tensor)]
+        self._outputs.pop(name, None)
+        self._outputs[name] = and_more(shapes, 2)
+        self.is_over = not name
+
+    def _calls_of(self, block: str) -> str:
+        return str(self._calls[block] or "")
+
+    def _output_of(self, block: str) -> str:
+        """Return the shape of the last output; for a block that is not called itself, that of its last layer."""
+        if block in self._running and not self.is_over:
+            return "FAILED"
+        of_layers = [shapes for name, shapes in self._outputs.items() if is_in_block(name, block)]
+        return self._outputs.get(block, of_layers[-1] if of_layers else "not called")
+
+    def _macs_of(self, block: str) -> str:
+        macs = sum(macs for name, macs in self._macs.items() if is_in_block(name, block))
+        return f"{macs // self._samples:,}"
 
 
 # ---------------------------------------------------------------- the blocks of a network

@@ -94,23 +94,26 @@ def output_picture(output: Tensor, views: int = 1) -> np.ndarray:
     return to_levels(output, 8)
 
 
-def enlarged_input(eval_set: LoadedSet, batch: Batch, scale: int, *, of_pairs: bool) -> Tensor:
-    """Upsample the LQ of a prepared batch of a set by antialiased bicubic, to the shape of its restored frames."""
+def enlarged_input(batch: Batch, model: RestorationModel, *, baseline_frame: int | None) -> Tensor:
+    """Upsample the LQ of a prepared batch by antialiased bicubic, to the shape of the model's restored frames.
+
+    Args:
+        baseline_frame: If the next frame is predicted, the index of the LQ frame that stands in for it.
+    """
     lq = batch["lq"]
-    baseline_frame = eval_set.facts.baseline_frame  # set if the next frame is predicted
     if "interval" in batch and "frames" in batch:  # several frames are predicted
         last = -1 if baseline_frame is None else baseline_frame
         lq = lq[:, last, None].expand(-1, len(batch["frames"]), -1, -1, -1)
     elif lq.dim() == 5 and "frames" not in batch:  # a window
         shown = lq.shape[1] // 2 if baseline_frame is None else baseline_frame
         lq = lq[:, shown]
-    views = 2 if of_pairs else 1
-    colours = batch["gt"].shape[-3] // views if "gt" in batch else eval_set.colours
-    if eval_set.options.color != "bands":
-        lq = _colour_channels(lq, views, colours)
+    views = 2 if model.of_pairs else 1
+    colours = 1 if model.options.color == "gray" else 3
+    if not model.of_bands:
+        lq = _colour_channels(lq, views, batch["gt"].shape[-3] // views if "gt" in batch else colours)
     frames = lq.flatten(0, -4).cpu()
-    if scale > 1:
-        frames = torch.stack([imresize(frame, scale) for frame in frames])
+    if model.enlarges > 1:
+        frames = torch.stack([imresize(frame, model.enlarges) for frame in frames])
     return frames.unflatten(0, lq.shape[:-3])
 
 
@@ -182,7 +185,7 @@ def _pictures_of(
     target = to_show(_picture(prepared["gt"], index), eval_set.options) if "gt" in prepared else None
     if "frames" in prepared and "interval" not in prepared:  # upsample only the displayed frame of a clip
         prepared["lq"] = prepared["lq"][:, index : index + 1]
-    enlarged = enlarged_input(eval_set, prepared, model.enlarges, of_pairs=model.of_pairs)
+    enlarged = enlarged_input(prepared, model, baseline_frame=eval_set.facts.baseline_frame)
     return to_show(_picture(enlarged, 0), eval_set.options), to_show(restored, eval_set.options), target
 
 

@@ -9,14 +9,13 @@ import itertools
 import logging
 import math
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 from typing import Any
 
-from torch import Tensor
 from torch.utils.data import default_collate
 
 from vsr.data.file_list import file_list
@@ -124,11 +123,6 @@ class NetworkMethod(Method):
         """Restore and measure the first samples, so that errors show before the first step."""
         try_first_samples(eval_set, self.model)
 
-    @property
-    def bicubic(self) -> Callable[..., Tensor] | None:
-        """``enlarged_input`` for the samples of this model; None: vsr cannot compare the model with its input."""
-        return partial(enlarged_input, of_pairs=self.model.of_pairs)
-
     def check_replaceable(self) -> None:
         """Raise ValueError unless the frames of another program can be measured in place of the network's."""
 
@@ -166,10 +160,6 @@ class OwnValidation(NetworkMethod):
             try_memory_pictures(eval_set, self.model)
             self.model.validate_set(eval_set.dataset, eval_set.key, stop=lambda: False, trial=True)
 
-    @property
-    def bicubic(self) -> None:
-        return None
-
     def check_replaceable(self) -> None:
         raise ValueError(
             f"--restored: expected a model class of vsr, got {self._described}. Use an option file with ImageModel, "
@@ -206,10 +196,9 @@ def baselines_of(model: RestorationModel, eval_set: LoadedSet) -> dict[str, Meth
 
 def input_of(model: RestorationModel, eval_set: LoadedSet) -> Method | None:
     """Return the method that only enlarges the input, by antialiased bicubic; None: it cannot be measured."""
-    bicubic = network_of(model).bicubic
-    if bicubic is None:
+    if model.validates_itself:
         return None
-    enlarge = partial(bicubic, eval_set, scale=eval_set.scale)
+    enlarge = partial(enlarged_input, model=model, baseline_frame=eval_set.facts.baseline_frame)
     return Method(INPUT, model, takes_batches(enlarge), is_fixed=True)
 
 

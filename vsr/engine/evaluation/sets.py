@@ -68,12 +68,11 @@ class LoadedSet:
     def __init__(self, key: str, options: Options) -> None:
         self.key = key
         self.scale = options.scale
-        self.colours = 1 if options.color == "gray" else 3
         self.options = options
         self.section: DatasetOptions = options.datasets[key]
         self.name = self.section.name or key
         self.dataset: Any = dataset_of(options, key)
-        check_picture_sizes(self.dataset, key, scale=self.scale, colours=self.colours)
+        check_picture_sizes(self.dataset, key, scale=self.scale, colours=1 if options.color == "gray" else 3)
         self.facts = with_defaults(self.dataset, interfaces.EvaluationSet)
         self.results_reading = reading_of_results(options.color, options.arrays)
         self.progress = SetProgress()

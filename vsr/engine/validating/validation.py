@@ -21,7 +21,7 @@ from vsr.config.sections.datasets import validation_keys
 from vsr.engine.evaluation.definitions import check_directions
 from vsr.engine.evaluation.evaluate import evaluate, save_outputs
 from vsr.engine.evaluation.frame_pictures import frame_writer, pictures_of
-from vsr.engine.evaluation.methods import network_of
+from vsr.engine.evaluation.methods import input_of, network_of
 from vsr.engine.evaluation.sets import LoadedSet
 from vsr.engine.guards.stopping import StopRequest
 from vsr.engine.machines.folders import collect_pictures, weights_of_rank_0
@@ -204,22 +204,22 @@ class Validation:
     def compare_with_input(self) -> None:
         """At the end of a run, log the PSNR of the enlarged input beside that of the last weights."""
         model = self.model
-        bicubic = network_of(model).bicubic
-        if self._newest is None or bicubic is None:
+        if self._newest is None:
             return
         val_set, results = self._newest
+        enlarged = input_of(model, val_set)
         kinds = {name: entry.metric.type for name, entry in self.options.val.metrics.items()}
         name = next((name for name in results.totals if kinds.get(name) in _PSNR_TYPES), None)
-        if name is None or results.baseline is not None:  # then each validation has shown it
+        is_shown = results.baseline is not None  # by each validation
+        if enlarged is None or name is None or is_shown:
             return
 
-        enlarge = functools.partial(bicubic, val_set, scale=model.enlarges)
         meter = replace(meter_of(model), metrics={name: model.metrics[name]})  # other metrics may take minutes
         try:
             if not val_set.compares_input(model):  # LQ has other bands than GT
                 return
             with val_set.batches(model, f"{val_set.name}, input", stop=self.stop) as batches:
-                records = restore_and_measure(model, batches, restore=enlarge, meter=meter)
+                records = restore_and_measure(model, batches, restore=enlarged.restore, meter=meter)
         except Exception as error:  # whatever a user's classes raise: the run is complete, and must not fail now
             log.info("could not compare the last weights with the input: %s", error)
             return
