@@ -18,8 +18,7 @@ from vsr.cli.main import main
 from vsr.config import load_options
 from vsr.media.images import read_image
 from vsr.media.source import VideoSource
-from vsr.models.prediction import PredictionModel, constant_frame
-from vsr.models.systems.prediction_verdict import default_metric
+from vsr.models.prediction import PredictionModel, constant_frame, default_metric
 from vsr.reports.results import Results
 from vsr.runs.weights.load import convert
 from vsr.utils.records import Record

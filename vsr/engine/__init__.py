@@ -16,7 +16,7 @@ In the loop
     watch.py                       shows the network and a batch; with --debug also shapes and gradients
 After the last step
     ending.py                      completes the run folder
-    finished.py                    a finished run is started again; validating_again.py: one without states
+    finished.py                    a finished run is started again, with or without its training states
 Other ways to run
     test.py                        a test, with test_report.py and seen_frames.py
     all_stages.py                  --all-stages

@@ -13,7 +13,6 @@ from dataclasses import asdict, dataclass
 from functools import partial
 from typing import Any, Literal
 
-import psutil
 import torch
 from torch import Tensor, nn
 
@@ -22,26 +21,23 @@ from vsr.config.findings import found
 from vsr.config.merging import BATCH_OF_RECIPE
 from vsr.data.batch_augment import augment_batch
 from vsr.data.sample import collated
-from vsr.engine.guards.memory import memory_advice, trial_step
+from vsr.engine.guards.memory import fits_memory, largest_that_fits, trial_step
 from vsr.engine.planning.size_schedule import Phase
 from vsr.engine.steps import PhaseSample, StepBatches
 from vsr.interfaces import outputs_of
 from vsr.models.restoration import Batch, RestorationModel
 from vsr.models.step.criteria import terms_of_pair
 from vsr.processes import dist, logs
-from vsr.reports.tracking.log import memory as peak_megabytes
 from vsr.utils import torch_private
 from vsr.utils.breakpoints import skipping_breakpoints
 from vsr.utils.devices import device_name
-from vsr.utils.memory import empty_cache, free_memory, out_of_memory, without_spilling
+from vsr.utils.memory import empty_cache, out_of_memory
 from vsr.utils.seeds import keeping_random_state, seed_torch
 from vsr.weights.model_class import replaces
 
 log = logging.getLogger(__name__)
 
-USABLE = 0.85  # share of the free memory that a step may take; the rest is for fragmentation and validation
 MOST_WAITING = 1.15  # a step may take this much longer than the best one, if the processes get unequal shares
-
 
 TOLERANCE = 0.005  # of the value of a term; a GPU may round otherwise for another batch size
 STANDARD_ERRORS = 4  # the further tolerance for a term that draws random numbers
@@ -94,10 +90,10 @@ def fit_batches(
         may_grow = may_grow and not is_lowered
         may_grow = may_grow and (known.get(key, 0) > phase.recipe_batch or dependence().allows_growth)
         candidates = batch_candidates(phase, processes, may_grow=may_grow, is_gan=model.adversary is not None)
-        if known.get(key) in candidates and not dist.any_process(not _fits(model, phase, sample, known[key])):
+        if known.get(key) in candidates and not dist.any_process(not fits_memory(model, phase, sample, known[key])):
             size = known[key]
         else:
-            size = _largest_that_fits(model, data, phase, sample, candidates)
+            size = largest_that_fits(model, data, phase, sample, candidates)
         sizes[key] = size
         if size != phase.recipe_batch:
             data.summed_terms = dependence().summed
@@ -178,102 +174,6 @@ def _machine(device: torch.device) -> str:
     return f"{dist.world_size()} x {device_name(device)} ({memory} bytes)"
 
 
-# ---------------------------------------------------------------- memory
-
-
-@dataclass(frozen=True)
-class _Trial:
-    """A batch size, and the most bytes that its step has taken; 0 if the system does not report them."""
-
-    size: int
-    peak: float
-
-
-def _largest_that_fits(
-    model: RestorationModel, data: StepBatches, phase: Phase, sample: Batch, candidates: list[int]
-) -> int:
-    """Return the largest size that fits on all processes. The search runs uncompiled: each size would take minutes."""
-    with model.uncompiled():
-        sizes = _sizes_that_fit(model, data, phase, sample, candidates)
-    if model.options.training.compile not in (False, True, "default"):  # CUDA graphs and autotuning take more memory
-        while len(sizes) > 1 and not _fits(model, phase, sample, sizes[-1]):
-            sizes.pop()
-    if not sizes:  # the smallest one may still fit when it is compiled
-        sizes = [candidates[0]]
-        with memory_advice(model, [phase.batch_of(sample, sizes[0])], f"{phase.first}, tried in advance"):
-            _try(model, phase, sample, sizes[0])
-    dist.wait_for_all()
-    return int(min(dist.gather_json(sizes[-1])))
-
-
-def _sizes_that_fit(
-    model: RestorationModel, data: StepBatches, phase: Phase, sample: Batch, candidates: list[int]
-) -> list[int]:
-    """Try ascending sizes, and stop before one that would not fit: some systems swap instead of raising an error."""
-    device = model.device
-    parameters = sum(parameter.nbytes for parameter in model.network_g.parameters())
-    buckets = parameters if dist.world_size() > 1 else 0  # DDP's copy of the gradients, which the trial lacks
-    free: float = free_memory(device)
-    if device.type == "cpu":  # the processes of a machine share its memory
-        free /= dist.local_world_size()
-    limit = _in_use(device) + USABLE * free - buckets
-
-    smallest = _try_if_possible(model, phase, sample, candidates[0])
-    if smallest is None:
-        return []
-    trials = [smallest]
-    for size in candidates[1:]:
-        if _forecast(trials, size) > limit or not data.loader_fits(phase, size):
-            break
-        trial = _try_if_possible(model, phase, sample, size)
-        if trial is None or (device.type == "cuda" and trial.peak > limit):
-            break
-        trials.append(trial)
-    return [trial.size for trial in trials]
-
-
-def _forecast(trials: list[_Trial], size: int) -> float:
-    """Return the peak of a batch size, on the line through the last two trials; 0 while there is only one."""
-    if len(trials) < 2:
-        return 0
-    smaller, larger = trials[-2:]
-    per_sample = (larger.peak - smaller.peak) / (larger.size - smaller.size)
-    if per_sample <= 0:  # on a CPU, the peak of earlier work in this process hides that of the trials
-        return 0
-    return larger.peak + per_sample * (size - larger.size)
-
-
-def _in_use(device: torch.device) -> int:
-    if device.type == "cuda":
-        return torch.cuda.memory_allocated(device)
-    return int(psutil.Process().memory_info().rss)
-
-
-def _try(model: RestorationModel, phase: Phase, sample: Batch, size: int) -> _Trial:
-    """Take two steps. Only the second one has the optimiser's state in memory, and no search of cuDNN."""
-    batches = [phase.batch_of(sample, size)] * min(2, phase.samples // size)
-    with dist.alone(), without_spilling(model.device):
-        trial_step(model, phase, batches)
-        if model.device.type == "cuda":
-            torch.cuda.reset_peak_memory_stats(model.device)
-        trial_step(model, phase, batches)
-    return _Trial(size, 1e6 * (peak_megabytes() or 0))
-
-
-def _try_if_possible(model: RestorationModel, phase: Phase, sample: Batch, size: int) -> _Trial | None:
-    try:
-        return _try(model, phase, sample, size)
-    except (RuntimeError, MemoryError) as error:
-        if not out_of_memory(error):
-            raise
-    empty_cache()  # only now: the traceback held the tensors of the failed step
-    return None
-
-
-def _fits(model: RestorationModel, phase: Phase, sample: Batch, size: int) -> bool:
-    return _try_if_possible(model, phase, sample, size) is not None
-
-
 # ---------------------------------------------------------------- the log
 
 
@@ -282,7 +182,7 @@ def _parts_that_see_the_order(model: RestorationModel) -> list[str]:
     parts = []
     if model.batch_augments:
         parts.append("the random numbers of train.batch_augment")
-    if draws_once_a_batch(model):
+    if _draws_once_a_batch(model):
         parts.append("the random numbers of the drop path of network_g")
     for name, network in model.trained_networks().items():
         if any("Drop" in type(module).__name__ for module in network.modules()):
@@ -367,7 +267,7 @@ def _examine(model: RestorationModel, phases: Sequence[PhaseSample], *, own_term
     summed = sorted(name for name, kind in kinds.items() if kind == "sum")
     if summed and not obstacles and _bypasses_the_step(model, phases[0]):
         obstacles.append(f"the sums in {', '.join(summed)}, which the own step of {type(model).__name__} computes")
-    return Dependence(summed, obstacles, allows_growth=not (obstacles or draws_once_a_batch(model)))
+    return Dependence(summed, obstacles, allows_growth=not (obstacles or _draws_once_a_batch(model)))
 
 
 def _parts_that_see_the_batch(model: RestorationModel) -> list[str]:
@@ -396,7 +296,7 @@ def _normalises_by_batch(module: nn.Module) -> bool:
     return isinstance(module, torch_private.BatchNorm) and (module.training or module.running_mean is None)
 
 
-def draws_once_a_batch(model: RestorationModel) -> bool:
+def _draws_once_a_batch(model: RestorationModel) -> bool:
     """Return whether a drop path drops whole batches. Their size keeps the expected gradient, but not its noise."""
     drop_paths = [module for module in model.network_g.modules() if isinstance(module, StochasticDepth)]
     return any(each.drop_rate and not each.per_sample for each in drop_paths)

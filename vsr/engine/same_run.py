@@ -1,4 +1,4 @@
-"""Hold a start of a run against its stored record: refuse another experiment, and keep the record true."""
+"""Compare the options, code and data of a start with the run's record: refuse another experiment, or update it."""
 
 import contextlib
 import functools
@@ -14,10 +14,10 @@ from vsr.config.dump import to_data
 from vsr.data.inventory import compare_inventories
 from vsr.engine import checkpoint
 from vsr.engine.building import BuiltRun, Launch
-from vsr.engine.finished import has_steps_left, warn_of_no_training
 from vsr.engine.planning.kept_options import how_to_keep
 from vsr.engine.planning.plan import RunPlan, State
 from vsr.engine.planning.reference_batch import samples_a_step
+from vsr.engine.present import Present
 from vsr.engine.records import input_shapes, record_of, record_of_state
 from vsr.engine.run_folder import RunFolder
 from vsr.engine.states import set_aside
@@ -25,18 +25,19 @@ from vsr.optim import build_schedule
 from vsr.processes import dist
 from vsr.processes.transfer import on_rank_0
 from vsr.runs.budget import write_budget
-from vsr.runs.conflicts import BUDGET_KEYS, conflicts, described, is_of_length, lines_of
+from vsr.runs.conflicts import BUDGET_KEYS, EARLY_STOP, conflicts, described, is_of_length, lines_of, stops_sooner
 from vsr.runs.differences import STARTING_WEIGHTS, Difference, differences
-from vsr.runs.folder import has_started
+from vsr.runs.folder import has_started, newest_weights, run_root
 from vsr.runs.own_code import can_run, store_code, way_to_own_code
 from vsr.runs.record import TRAINING, Edit, Record, read_record
-from vsr.runs.source import changed_lines, read_copy
+from vsr.runs.source import changed_lines, read_copy, variables_read
 from vsr.runs.status import status_of
 from vsr.runs.validations import read_state, write_state
 from vsr.runs.weights.noise_output import output_like, output_of
 from vsr.utils import names
 from vsr.utils.command import with_flag
 from vsr.utils.source_files import Files
+from vsr.utils.text import and_more
 
 log = logging.getLogger(__name__)
 
@@ -74,8 +75,6 @@ def _begin(run: BuiltRun, launch: Launch, state: State | None) -> list[Any]:
 
 def _continue(now: Record, state: State, plan: RunPlan, folder: RunFolder, launch: Launch) -> None:
     """Set the records of a run that has a state, or refuse it."""
-    from vsr.engine.present import Present
-
     step = plan.start
     before = _record_until(state, folder.root)
     has_steps = has_steps_left(before, plan.stated, plan.last_step, keep=launch.keep)
@@ -101,12 +100,45 @@ def _continue(now: Record, state: State, plan: RunPlan, folder: RunFolder, launc
         folder.record = now
         folder.resumed = (step, before.keeping(asked, changes) if changes else before)
         if not launch.keep:
-            warn_of_no_training(before, plan.stated)
+            _warn_of_no_training(before, plan.stated)
         if not (changes or before.kept) and before.measuring != now.measuring and can_run(folder.root):
             _replace_copy(folder.root, plan.stated, folder.files, step)  # it trains alike, and has the new metrics
     expire_validations(before, now, folder.root)
     if has_steps:  # otherwise after the validation, which each start repeats until then
         take_measuring(folder)
+
+
+def has_steps_left(trained: Record, asked: Options, last_step: int, *, keep: bool) -> bool:
+    """Return whether a start with these options trains the run in their folder; call on rank 0."""
+    root = run_root(asked)
+    status = status_of(root, asked, last_step=last_step)
+    resumed_from = (trained.options.get("path") or {}).get("resume_state")
+    goes_back = asked.path.resume_state not in (None, resumed_from)
+    if not status.step or goes_back or newest_weights(root / names.MODELS) is None:
+        return True
+    if status.step >= last_step:
+        return False
+    if status.stopped_by_callback:
+        return keep
+    return not status.stopped_early or stops_sooner(trained.options, to_data(asked))
+
+
+def _warn_of_no_training(trained: Record, asked: Options) -> None:
+    """Warn of what the caller may expect to be trained, although the run counts as the one that is asked for."""
+    root = run_root(asked)
+    status = status_of(root, asked)
+    stated_steps = (trained.options.get("train") or {}).get("total_iter", asked.training.total_iter)
+    if status.stopped_early and asked.training.total_iter > stated_steps:
+        advice = "add --keep, or keep=True in Python" if status.stopped_by_callback else f"change {EARLY_STOP}"
+        log.warning(
+            "train.total_iter: nothing is trained, as the run has stopped early at step %d. To continue, %s",
+            status.step, advice,
+        )  # fmt: skip
+    if variables := variables_read(asked):
+        log.warning(
+            "%s: nothing is trained, as this run is finished. vsr cannot see whether a variable that your code reads "
+            "has changed (%s). If so, choose another name, or start over with --fresh", root, and_more(variables),
+        )  # fmt: skip
 
 
 def _record_until(state: State, root: Path) -> Record:

@@ -12,7 +12,7 @@ from vsr.config import Options
 from vsr.data.loading.bad_samples import BadSamples
 from vsr.engine.building import BuiltRun, Launch
 from vsr.engine.ending import Ending, Outcome, finish
-from vsr.engine.finished import step_without_state
+from vsr.engine.finished import step_without_state, validate_from_weights
 from vsr.engine.guards.diverged import FaultWatch
 from vsr.engine.guards.memory import memory_advice
 from vsr.engine.guards.stopping import StopRequest
@@ -71,8 +71,6 @@ def train(
             device=device, keep=keep, began=began, earlier_stage=earlier_stage, overrides=overrides, callback=callback
         )
         if (step := step_without_state(options, folder)) is not None:  # it is finished, and can only be measured
-            from vsr.engine.validating_again import validate_from_weights
-
             validate_from_weights(options, folder, launch, step)
             return Outcome.FINISHED
         while True:

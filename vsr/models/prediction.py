@@ -1,9 +1,10 @@
 """Predict what follows a sequence: the next frames, the differences to them, or the optical flow to them."""
 
+import logging
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import numpy as np
 import torch
@@ -11,12 +12,11 @@ import torch.nn.functional as F
 from torch import Tensor
 
 from vsr.config import Options, PredictionOptions
-from vsr.interfaces import Metric
+from vsr.interfaces import Array, Metric
 from vsr.losses.routes import Route
 from vsr.models.restoration import Batch, RestorationModel
 from vsr.models.step.criteria import Term
 from vsr.models.step.teacher import Teacher
-from vsr.models.systems import prediction_verdict as verdict
 from vsr.models.systems.prediction_checks import check_network, check_prediction, check_sequence
 from vsr.models.systems.prediction_results import write_pictures, write_run_results
 from vsr.models.systems.prediction_rollout import (
@@ -27,17 +27,25 @@ from vsr.models.systems.prediction_rollout import (
     as_frame,
     with_time,
 )
-from vsr.models.systems.prediction_verdict import CONSTANT, COPY, DEFINITIONS, LOSS, ItemLoss, Unrounded
 from vsr.models.validation.inference_parts import OnFrame, Restore, Totals, frame_keys, is_for_batches, takes_batches
 from vsr.ops import accelerated
 from vsr.registry import MODELS
 from vsr.utils.records import Record
+
+log = logging.getLogger(__name__)
 
 SUPERVISED = "wsupervised"  # name of the loss term for the memory's weights
 READS_TRUTH = "reads_truth"  # entry of a training batch: whether each true frame replaces its prediction as an input
 UNROUNDED = "unrounded"  # entry of a validation batch: for each sample its ``Unrounded`` frames, by key
 OF_INPUTS = "of_inputs"  # output with the predictions of the input frames
 FRAMES = "predicted_frames"  # output with the predicted frames, whatever the network returns
+
+LOSS = "loss"  # the metric of every prediction model: an L1 distance
+DEFINITIONS = {
+    "nextframe": "mean |predicted - true frame| in [0, 1], neither clamped nor rounded",
+    "subtract": "mean |predicted - true difference to the last frame|, frames in [0, 1], neither clamped nor rounded",
+    "opticalflow": "mean |predicted - DIS flow from the last frame to the true one|, in widths and heights of a frame",
+}
 
 
 @MODELS.register
@@ -237,7 +245,7 @@ class PredictionModel(RestorationModel):
             with_entries(loader), restore=predict_and_fill, on_frame=on_frame, lead=lead, after_gaps=after_gaps
         )
 
-    def _unrounded_frames(self, frames: Tensor, batch: Batch) -> Iterator[list[Unrounded]]:
+    def _unrounded_frames(self, frames: Tensor, batch: Batch) -> Iterator[list["Unrounded"]]:
         """Yield the predicted frames of each sample with GT; if they were not made from flows, assume zero flow."""
         if "gt" not in batch:
             return
@@ -275,7 +283,7 @@ class PredictionModel(RestorationModel):
     # ---------------------------------------------------------------- baselines and results
 
     def baselines(self) -> Mapping[str, Restore]:
-        return {"mean-of-memory": self.mean_of_memory, CONSTANT: constant_frame}
+        return {"mean-of-memory": self.mean_of_memory, "constant": constant_frame}
 
     @takes_batches
     def mean_of_memory(self, batch: Batch) -> Tensor:
@@ -288,8 +296,11 @@ class PredictionModel(RestorationModel):
     def compare(self, set_name: str, totals: Totals, baselines: Mapping[str, Totals]) -> Totals:
         others = dict(baselines)
         of_copy = others.pop("input", {})  # the baseline 'input' repeats the last frame
-        by_baseline = {COPY: of_copy, **others}
-        verdict.log_beside_baselines(set_name, totals, by_baseline, self.options)
+        by_baseline = {"copy-last": of_copy, **others}
+        metric = self.options.val.best.metric or default_metric(self.options)
+        shown = [f"{name} {its_totals[metric]:.5f}" for name, its_totals in by_baseline.items() if metric in its_totals]
+        if metric in totals and shown:
+            log.info("%s: %s %.5f, baselines: %s", set_name, metric, totals[metric], ", ".join(shown))
 
         values = {}
         for baseline, its_totals in by_baseline.items():
@@ -298,7 +309,7 @@ class PredictionModel(RestorationModel):
         return values
 
     def selecting_metric(self, so_far: str | None) -> str | None:
-        return LOSS if so_far == LOSS else verdict.default_metric(self.options)
+        return LOSS if so_far == LOSS else default_metric(self.options)
 
     def write_results(
         self, root: Path, name: str, dataset: Any, *, step: int | None = None, best: float | None = None
@@ -364,6 +375,34 @@ class PredictionModel(RestorationModel):
                 f"prediction.load: expected a state to continue from in {states}, found none. Set it to false, or "
                 "set path.resume_state."
             )
+
+
+class ItemLoss(Metric):
+    """The loss of the last prediction, as a metric. Other metrics get pictures, which are clamped and rounded."""
+
+    higher_is_better = False
+
+    def __init__(self, definition: str) -> None:
+        self.definition = definition
+        self.value = float("nan")
+
+    def measure(self, restored: Array, target: Array, **_: object) -> float:
+        return self.value
+
+
+class Unrounded(NamedTuple):
+    """A predicted frame and its GT, (c, h, w) as the network and the data set gave them, and its ``ItemLoss``."""
+
+    frame: Tensor
+    target: Tensor
+    loss: float
+
+
+def default_metric(options: Options) -> str:
+    """Return the metric that judges a predictor if val.best names none: ``loss`` if all losses are L1, like it."""
+    losses = options.train.losses.values() if options.train else ()
+    trains_with_l1 = {loss.type for loss in losses if loss.args.get("loss_weight") != 0} == {"L1Loss"}
+    return LOSS if trains_with_l1 else next(iter(options.val.metrics), LOSS)
 
 
 @takes_batches

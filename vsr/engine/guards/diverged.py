@@ -21,7 +21,7 @@ from vsr.engine.run_folder import RunFolder
 from vsr.engine.states import newest_valid, note_roll_backs, set_aside
 from vsr.models.restoration import Batch, RestorationModel
 from vsr.models.step.gradients import FIRST_SCALE
-from vsr.models.step.training_parts import computing_alone
+from vsr.models.step.parallel import computing_alone
 from vsr.ops.recompute import is_in_backward_pass
 from vsr.optim import check_parts
 from vsr.processes import dist

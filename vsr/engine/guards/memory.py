@@ -1,24 +1,33 @@
-"""Try the largest phases of a schedule in advance, and give advice for a step that runs out of memory."""
+"""Find out before the first step whether the batches fit into the memory, and give advice if a step runs out of it.
+
+``try_largest`` tries the later phases of a schedule. ``largest_that_fits`` searches the batch size for train.fit_batch.
+"""
 
 import contextlib
 import logging
 import math
 from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
 
+import psutil
 import torch
 from torch import Tensor
 
 from vsr.config import Options
 from vsr.engine.planning.reference_batch import fits_batch
 from vsr.engine.planning.size_schedule import Phase
+from vsr.engine.steps import StepBatches
 from vsr.interfaces import spec_of
 from vsr.models.restoration import Batch, RestorationModel
 from vsr.processes import dist, logs
-from vsr.utils.memory import empty_cache, out_of_memory, usage
+from vsr.reports.tracking.log import memory as peak_megabytes
+from vsr.utils.memory import empty_cache, free_memory, out_of_memory, usage, without_spilling
 from vsr.utils.precision import half_precision
 from vsr.weights.model_class import steps_itself
 
 log = logging.getLogger(__name__)
+
+USABLE = 0.85  # share of the free memory that a step may take; the rest is for fragmentation and validation
 
 
 def try_largest(phases: Sequence[tuple[Phase, Batch]], build: Callable[[], RestorationModel]) -> None:
@@ -66,6 +75,106 @@ def trial_step(model: RestorationModel, phase: Phase, batches: list[Batch]) -> N
         every = math.lcm(options.net_d_iters, options.net_d_reg_every)
     with logs.muted(logging.WARNING):  # the run repeats what applies to it
         model.train_step(batches, math.ceil(phase.last / every) * every)
+
+
+# ---------------------------------------------------------------- the largest batch that fits
+
+
+@dataclass(frozen=True)
+class _Trial:
+    """A batch size, and the most bytes that its step has taken; 0 if the system does not report them."""
+
+    size: int
+    peak: float
+
+
+def largest_that_fits(
+    model: RestorationModel, data: StepBatches, phase: Phase, sample: Batch, candidates: list[int]
+) -> int:
+    """Return the largest size that fits on all processes. The search runs uncompiled: each size would take minutes."""
+    with model.uncompiled():
+        sizes = _sizes_that_fit(model, data, phase, sample, candidates)
+    if model.options.training.compile not in (False, True, "default"):  # CUDA graphs and autotuning take more memory
+        while len(sizes) > 1 and not fits_memory(model, phase, sample, sizes[-1]):
+            sizes.pop()
+    if not sizes:  # the smallest one may still fit when it is compiled
+        sizes = [candidates[0]]
+        with memory_advice(model, [phase.batch_of(sample, sizes[0])], f"{phase.first}, tried in advance"):
+            _try(model, phase, sample, sizes[0])
+    dist.wait_for_all()
+    return int(min(dist.gather_json(sizes[-1])))
+
+
+def _sizes_that_fit(
+    model: RestorationModel, data: StepBatches, phase: Phase, sample: Batch, candidates: list[int]
+) -> list[int]:
+    """Try ascending sizes, and stop before one that would not fit: some systems swap instead of raising an error."""
+    device = model.device
+    parameters = sum(parameter.nbytes for parameter in model.network_g.parameters())
+    buckets = parameters if dist.world_size() > 1 else 0  # DDP's copy of the gradients, which the trial lacks
+    free: float = free_memory(device)
+    if device.type == "cpu":  # the processes of a machine share its memory
+        free /= dist.local_world_size()
+    limit = _in_use(device) + USABLE * free - buckets
+
+    smallest = _try_if_possible(model, phase, sample, candidates[0])
+    if smallest is None:
+        return []
+    trials = [smallest]
+    for size in candidates[1:]:
+        if _forecast(trials, size) > limit or not data.loader_fits(phase, size):
+            break
+        trial = _try_if_possible(model, phase, sample, size)
+        if trial is None or (device.type == "cuda" and trial.peak > limit):
+            break
+        trials.append(trial)
+    return [trial.size for trial in trials]
+
+
+def _forecast(trials: list[_Trial], size: int) -> float:
+    """Return the peak of a batch size, on the line through the last two trials; 0 while there is only one."""
+    if len(trials) < 2:
+        return 0
+    smaller, larger = trials[-2:]
+    per_sample = (larger.peak - smaller.peak) / (larger.size - smaller.size)
+    if per_sample <= 0:  # on a CPU, the peak of earlier work in this process hides that of the trials
+        return 0
+    return larger.peak + per_sample * (size - larger.size)
+
+
+def _in_use(device: torch.device) -> int:
+    if device.type == "cuda":
+        return torch.cuda.memory_allocated(device)
+    return int(psutil.Process().memory_info().rss)
+
+
+def _try(model: RestorationModel, phase: Phase, sample: Batch, size: int) -> _Trial:
+    """Take two steps. Only the second one has the optimiser's state in memory, and no search of cuDNN."""
+    batches = [phase.batch_of(sample, size)] * min(2, phase.samples // size)
+    with dist.alone(), without_spilling(model.device):
+        trial_step(model, phase, batches)
+        if model.device.type == "cuda":
+            torch.cuda.reset_peak_memory_stats(model.device)
+        trial_step(model, phase, batches)
+    return _Trial(size, 1e6 * (peak_megabytes() or 0))
+
+
+def _try_if_possible(model: RestorationModel, phase: Phase, sample: Batch, size: int) -> _Trial | None:
+    try:
+        return _try(model, phase, sample, size)
+    except (RuntimeError, MemoryError) as error:
+        if not out_of_memory(error):
+            raise
+    empty_cache()  # only now: the traceback held the tensors of the failed step
+    return None
+
+
+def fits_memory(model: RestorationModel, phase: Phase, sample: Batch, size: int) -> bool:
+    """Return whether this process can take the steps of a phase in batches of ``size``."""
+    return _try_if_possible(model, phase, sample, size) is not None
+
+
+# ---------------------------------------------------------------- advice
 
 
 @contextlib.contextmanager

@@ -70,6 +70,17 @@ def _can_compile(device: torch.device) -> bool:
     return importlib.util.find_spec("triton") is not None and torch.cuda.get_device_capability(device) >= (7, 0)
 
 
+def set_memory_format(network: nn.Module, train: TrainOptions) -> None:
+    """Apply train.channels_last to the parameters of a network."""
+    if not train.channels_last:
+        return
+    for parameter in network.parameters():
+        if parameter.dim() == 4:
+            parameter.data = parameter.data.contiguous(memory_format=torch.channels_last)
+        elif parameter.dim() == 5 and parameter.is_cuda:  # 3-D convolutions, as in FMA-Net
+            parameter.data = parameter.data.contiguous(memory_format=torch.channels_last_3d)
+
+
 def asks_for_graphs(train: TrainOptions) -> bool:
     """Return whether the options ask for CUDA graphs, by any of their three ways."""
     if train.cuda_graph is not None:

@@ -150,3 +150,24 @@ def checksum(tensor: Tensor) -> Tensor:
     values = (torch.view_as_real(values) if values.is_complex() else values).flatten().double()
     pattern = torch.arange(len(values), dtype=torch.float64, device=values.device).cos()
     return torch.stack((values.norm(), values @ pattern))
+
+
+@contextlib.contextmanager
+def computing_alone(model: Any) -> Iterator[None]:
+    """Let a model run passes without DDP and uncompiled in this block; then restore the buffers that they change."""
+    networks = [(model, model.network_g)]
+    if model.adversary:
+        networks.append((model.adversary, model.adversary.network))
+    kept = [(buffer, buffer.clone()) for _, network in networks for buffer in network.buffers()]
+    wrapped = [(owner, owner.parallel) for owner, _ in networks]
+    for owner, network in networks:
+        owner.parallel = network
+    try:
+        with model.uncompiled():
+            yield
+    finally:
+        for owner, wrapper in wrapped:
+            owner.parallel = wrapper
+        for buffer, before in kept:
+            buffer.copy_(before)
+        model.offsets.forget()

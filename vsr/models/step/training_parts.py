@@ -7,7 +7,7 @@ import logging
 from collections.abc import Iterator, Mapping
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any
 
 import torch
 from torch import Tensor, nn
@@ -27,6 +27,7 @@ from vsr.models.step.algorithms import (
     asks_for_graphs,
     check_compiler,
     describe_speed,
+    set_memory_format,
     with_chosen_precision,
     with_chosen_speed,
 )
@@ -59,13 +60,6 @@ if TYPE_CHECKING:  # few trainings need them
 log = logging.getLogger(__name__)
 
 
-class BatchWatcher(Protocol):
-    """The members of ``vsr.engine.watch.Watch`` that a model class calls."""
-
-    def begin_batch(self) -> None: ...
-    def see_batch(self, batch: Batch) -> None: ...
-
-
 class TrainingParts(Restorer, Showing):
     """The network with its metrics; with ``train`` also its losses, optimiser, schedule and moving average.
 
@@ -76,7 +70,6 @@ class TrainingParts(Restorer, Showing):
     forward_only_trains = False  # True: validation is meant to restore otherwise than a user's ``forward``
     validates_itself = False  # True: ``validate_set`` loads and measures the sets, instead of ``validate``
     cuda_graphs: "Replay | None" = None  # with train.cuda_graph, if the step may be replayed
-    batch_watcher: BatchWatcher | None = None  # only within a step of the loop
     batch_period: int | None = None  # with --overfit: the batches repeat after so many steps
 
     def __init__(self, *, options: Options, device: torch.device, train: bool = True) -> None:
@@ -206,7 +199,7 @@ class TrainingParts(Restorer, Showing):
     def _prepare_optimizer(self) -> None:
         """Build the optimiser, its schedule, and the network that holds the average of the weights."""
         options = self.options.training
-        self._set_memory_format()
+        set_memory_format(self.network_g, options)  # before the optimiser, whose moments copy it
         self.roll_backs: list[dict[str, Any]] = []  # of this run: {"at", "to": steps, "lr_mul": factor, "parts": [...]}
         self.optimizer = self._optimizer()
         self.schedule = build_schedule(
@@ -222,16 +215,6 @@ class TrainingParts(Restorer, Showing):
             )
         if averages or options.ema_decay > 0:
             self.network_ema = copy.deepcopy(self.network_g).requires_grad_(False)
-
-    def _set_memory_format(self) -> None:
-        """Apply train.channels_last; before the optimiser, whose moments copy the memory format of the parameters."""
-        if not self.options.training.channels_last:
-            return
-        for parameter in self.network_g.parameters():
-            if parameter.dim() == 4:
-                parameter.data = parameter.data.contiguous(memory_format=torch.channels_last)
-            elif parameter.dim() == 5 and parameter.is_cuda:  # 3-D convolutions, as in FMA-Net
-                parameter.data = parameter.data.contiguous(memory_format=torch.channels_last_3d)
 
     def _prepare_layers(self) -> None:
         """Build the other parts that refer to the layers of network_g."""
@@ -256,7 +239,7 @@ class TrainingParts(Restorer, Showing):
                 type(self).__name__,
             )
             self.network_g.to(self.device)
-            self._set_memory_format()
+            set_memory_format(self.network_g, self.options.training)
             is_complete = parameters_in([self.optimizer]) == set(self.network_g.parameters())
             if self.optimizer is self._layers.optimizer and not is_complete:  # otherwise the class has seen to it
                 self.optimizer = self._optimizer()
@@ -345,16 +328,11 @@ class TrainingParts(Restorer, Showing):
             self.check_frame_size(sample, where, *sample["lq"].shape[-2:])
             return
         if "gt" not in sample:
-            self._check_without_gt(where)
+            needs_gt = self.adversary or criteria.any_compares_with_gt(self.criteria, self.loss_routes)
+            if needs_gt and not has_own_objective(type(self)):  # such a class may supply it
+                raise ValueError(f"{where}.dataroot_gt: {NO_GT}")
         elif self.adversary:
             self.adversary.check_sample(sample.get("real", sample["gt"]), where)
-
-    def _check_without_gt(self, where: str) -> None:
-        """Raise ValueError if a loss needs GT, and the class has no way to supply it."""
-        if has_own_objective(type(self)):
-            return
-        if self.adversary or criteria.any_compares_with_gt(self.criteria, self.loss_routes):
-            raise ValueError(f"{where}.dataroot_gt: {NO_GT}")
 
     def _check_entries(self, entries: list[str], where: str, *, train: bool) -> None:
         """Check that samples with these entries have the extra inputs of the network and the targets of the losses."""
@@ -529,24 +507,3 @@ class TrainingParts(Restorer, Showing):
             for key, network in networks.items()
             if network is not None
         }
-
-
-@contextlib.contextmanager
-def computing_alone(model: TrainingParts) -> Iterator[None]:
-    """Let this process compute alone and uncompiled; afterwards restore all state that a step changes."""
-    networks: list[tuple[Any, Any]] = [(model, model.network_g)]
-    if model.adversary:
-        networks.append((model.adversary, model.adversary.network))
-    kept = [(buffer, buffer.clone()) for _, network in networks for buffer in network.buffers()]
-    wrapped = [(owner, owner.parallel) for owner, _ in networks]
-    for owner, network in networks:
-        owner.parallel = network
-    try:
-        with model.uncompiled():
-            yield
-    finally:
-        for owner, parallel in wrapped:
-            owner.parallel = parallel
-        for buffer, before in kept:
-            buffer.copy_(before)
-        model.offsets.forget()

@@ -4,6 +4,5 @@ fmanet_options.py      FMANetModel: its option rules, and the metrics of its pap
 noisy_targets.py       NoisyVideoModel: neighbouring frames as targets
 prediction_rollout.py  PredictionModel: forecasts of several frames, also by a teacher
 prediction_checks.py   PredictionModel: whether the options, the network and the samples suit it
-prediction_verdict.py  PredictionModel: its metric ``loss``, compared with baselines
 prediction_results.py  PredictionModel: the pictures and checkpoints in the folder Results
 """
