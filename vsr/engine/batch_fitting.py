@@ -135,7 +135,7 @@ def batch_candidates(phase: Phase, processes: int, *, may_grow: bool, is_gan: bo
     """Return the batch sizes into which the samples of a step can be divided, ascending.
 
     Args:
-        may_grow: Whether sizes above the recipe's are wanted.
+        may_grow: Also return sizes above the recipe's.
 
     Raises:
         ValueError: There is none.

@@ -39,7 +39,7 @@ from vsr.processes import dist, logs
 from vsr.processes.transfer import on_rank_0
 from vsr.registry import NETWORKS
 from vsr.runs.source import check_loaded_code
-from vsr.runs.validations import ValidationState, read_state
+from vsr.runs.validations import read_state_or_empty
 from vsr.utils.source_files import Files
 from vsr.utils.text import and_more
 from vsr.weights.build import build_network
@@ -52,7 +52,6 @@ SAMPLED_STEPS = 10_000  # at which the learning rate is checked
 # The arguments that hold the length of a schedule: in vsr's schedules, then in those of PyTorch and of users.
 LENGTHS_OF_SCHEDULES = ("periods", "T_max", "total_iter", "total_iters", "total_steps", "max_iter", "decay_steps")
 _WAYS_TO_THE_LOSSES = re.compile(r"""[.'"](losses|criteria|_terms_of_loss)\b""")
-
 
 _ADVICE = "Lower it, or train longer; train.fraction shortens all numbers of steps together"
 _SCHEDULER = "train.scheduler."
@@ -111,10 +110,7 @@ def check_validation(
             for val_set in sets:
                 network.try_out(val_set)
         return
-    try:
-        state = read_state(folder.root)
-    except (ValueError, OSError):  # the validation reports it
-        state = ValidationState()
+    state = read_state_or_empty(folder.root)
     for val_set in sets:
         files = folder.data.get(val_set.key)
         validated = state.files.get(val_set.name)
@@ -264,7 +260,8 @@ def check_thawing(options: Options, *, steps_before: int | None = None) -> None:
     """Refuse parameters that wait for a step after the last one; ``options`` has the numbers of steps of the run.
 
     Args:
-        steps_before: The length with which a run has begun. If that had the step, this start is to blame.
+        steps_before: The number of steps with which a resumed run has begun. If these reached the step of thawing,
+            then the user has shortened the run since, and it is refused although it has begun.
     """
     last = options.training.total_iter
     if last == 1:  # a trial that has no room for two phases, however its steps are scaled
@@ -281,7 +278,10 @@ def check_thawing(options: Options, *, steps_before: int | None = None) -> None:
 
 
 def log_unreached(options: Options) -> None:
-    """Log them at the start of a run; ``options`` has its numbers of steps, after a budget and after --finish."""
+    """At the start of a run, log what its options plan for steps after the last one, such as the end of a warm-up.
+
+    ``options`` has the numbers of steps of this run, after --fraction, --hours and --finish.
+    """
     total = options.training.total_iter
     for text in (*_unreached(options, total), *_unreached_rates(options)):
         log.info("the run ends at step %d: %s. %s", total, text, _ADVICE)
@@ -296,7 +296,7 @@ def log_unreached(options: Options) -> None:
 
 
 def log_early_stop(options: Options, step: int) -> None:
-    """Log them at the end of a run that val.early_stop has finished at ``step``."""
+    """Log what the options had planned for later steps, if val.early_stop has finished the run at ``step``."""
     for text in _unreached(options, step):
         log.info("the run has stopped early, at step %d: %s. To continue, raise val.early_stop.patience", step, text)
 
@@ -324,12 +324,9 @@ def _unreached_phases(options: Options, last: int) -> Iterator[str]:
     endless = replace(options, train=replace(options.training, total_iter=sys.maxsize))
     with logs.muted(logging.WARNING):  # the data have logged their limits
         late = [str(phase.first) for phase in phases_of(endless) if phase.first > last]
-    if not late:
-        return
-    key = "iters"
-    if options.datasets["train"].schedule:
-        key = "schedule"
-    yield f"it never reaches the phase of datasets.train.{key} from step {', '.join(late)}"
+    if late:
+        key = "schedule" if options.datasets["train"].schedule else "iters"
+        yield f"it never reaches the phase of datasets.train.{key} from step {', '.join(late)}"
 
 
 def _unreached_updates(options: Options, last: int) -> Iterator[str]:

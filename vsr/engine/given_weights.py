@@ -59,7 +59,7 @@ def load_starting_weights(model: RestorationModel, options: Options, earlier_sta
 
 
 def tested_weights(options: Options, named: bool | None, overrides: Sequence[str]) -> tuple[Options, Path]:
-    """Return the checkpoint to test, after the options with it and with its network. All processes call it.
+    """Return the options of a test, with the network of its checkpoint, and that checkpoint. All processes call it.
 
     A range or a test_type that the options do not state becomes that of the checkpoint.
     """

@@ -45,7 +45,7 @@ from vsr.utils.memory import empty_cache
 from vsr.utils.optional import summary_writer_class
 from vsr.utils.precision import set_tf32
 from vsr.utils.progress import duration_text
-from vsr.utils.trash import remove, remove_tree
+from vsr.utils.trash import remove_tree
 
 log = logging.getLogger(__name__)
 
@@ -55,7 +55,6 @@ MOST_FOR_VALIDATION = 0.1  # of the time of the steps; a short run validates les
 MOST_FOR_SAVES = 0.05
 NOTICEABLE = 0.1  # share of the hours from which a delay is worth a warning
 FEWEST_FOR_TRAINING = 0.5  # share of the hours that is kept for the run, however long its start has taken
-
 
 Item = TypeVar("Item")
 
@@ -455,15 +454,12 @@ def _time_validation(model: RestorationModel, val_set: LoadedSet, folder: Path, 
 
 
 def _time_save(model: RestorationModel, folder: Path) -> float:
-    path = folder / "state"
     began = time.perf_counter()
-    with contextlib.suppress(OSError, RuntimeError), path.open("wb") as file:  # a save reports it
+    with contextlib.suppress(OSError, RuntimeError), (folder / "state").open("wb") as file:  # a save reports it
         torch.save(model.state_dict(), file)
         file.flush()
         os.fsync(file.fileno())
     seconds = time.perf_counter() - began
-    with contextlib.suppress(OSError):
-        remove(path)
     return 2 * seconds  # a save also writes the weights, and reads the state for its digest
 
 

@@ -30,7 +30,6 @@ from vsr.utils.trash import put_back, remove, remove_tree
 
 log = logging.getLogger(__name__)
 
-
 LAST_STEP_OF_BASICSR = "last_step_of_basicsr"  # key in ``RunFolder.resumed_from``
 
 

@@ -43,7 +43,7 @@ log = logging.getLogger(__name__)
 
 
 def begin_record(run: BuiltRun, launch: Launch, state: State | None) -> None:
-    """Give the folder the record of this start, and the one up to its state. All processes call it.
+    """Set ``folder.record`` for the new steps, and ``folder.resumed`` for the earlier ones. All processes call it.
 
     Raises:
         SharedError: The state is that of another experiment, and ``launch.keep`` is not set.
@@ -124,7 +124,7 @@ def has_steps_left(trained: Record, asked: Options, last_step: int, *, keep: boo
 
 
 def _warn_of_no_training(trained: Record, asked: Options) -> None:
-    """Warn of what the caller may expect to be trained, although the run counts as the one that is asked for."""
+    """Warn that a finished run trains nothing, if train.total_iter was raised or the user's code reads variables."""
     root = run_root(asked)
     status = status_of(root, asked)
     stated_steps = (trained.options.get("train") or {}).get("total_iter", asked.training.total_iter)
@@ -231,7 +231,7 @@ def expire_validations(before: Record, now: Record, root: Path) -> None:
 
 
 def take_measuring(folder: RunFolder) -> None:
-    """Note that the steps before this start are measured as this start does it."""
+    """Record that the earlier steps are validated with the sets and the metrics of this start from now on."""
     if folder.resumed is not None and folder.record is not None:
         step, before = folder.resumed
         folder.resumed = (step, before.measured_like(folder.record))

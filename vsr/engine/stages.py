@@ -69,8 +69,9 @@ def starting_weights(options: Options, earlier_stage: Options | None = None) -> 
                 f"path.pretrain_network_g={weights}"
             )
         log.info("path.pretrain_network_g.stage: %s. Using its weights so far", shortfall)
-    if options.train is None and before.train:  # a training is refused by ``check_stage``
-        _log_changes(named, before, options)
+    is_test_of_stage = options.train is None and before.train  # a training is refused by ``check_stage``
+    if is_test_of_stage and (changes := _changes_of_stage(before, options, ())):
+        log.info("%s was not trained as %s says: %s", run_root(before), named.stage, described(changes))
     log.info("path.pretrain_network_g: using %s of the stage %s", weights, named.stage)
     return str(weights)
 
@@ -101,13 +102,11 @@ def check_stage(options: Options, overrides: Sequence[str] | None) -> None:
         )
 
 
-def _log_changes(named: StageOptions, before: Options, options: Options) -> None:
-    if changes := _changes_of_stage(before, options, ()):
-        log.info("%s was not trained as %s says: %s", run_root(before), named.stage, described(changes))
-
-
 def _changes_of_stage(before: Options, options: Options, overrides: Sequence[str] | None) -> list[Difference]:
-    """Return how the run of a stage differs from its file ``before``, in what the later run does not ask for, too."""
+    """Return how the run of a stage differs from its option file ``before``.
+
+    A value that the later run has overridden in the same way is no difference, such as a data folder from --set.
+    """
     trained = read_record(run_root(before))
     before = with_kept(before, kept_values(before, trained.options))
     files = files_of_run(before)

@@ -126,7 +126,10 @@ def plan_run(stated: Options, folder: RunFolder, state: State | None, launch: La
     check_stated_batch(stated, stored_options(state) if state is not None and start else None)
     stated = with_chosen_precision(stated, launch.device)
     report_batch(stated)
-    budget = _choose_budget(stated, folder.root, state, launch)
+    if stated.training.hours is None:
+        budget = budget_by_fraction(stated)
+    else:
+        budget = budget_by_hours(stated, folder.root, state, launch)
     budget = _end_on_request(stated, budget, folder.root, start)
 
     begun_with = budget_from(state.get("budget")) if start and state else None
@@ -143,13 +146,6 @@ def plan_run(stated: Options, folder: RunFolder, state: State | None, launch: La
 def _only_warnings_in_trial(folder: RunFolder) -> AbstractContextManager[None]:
     """Drop notices in this block that matter only for a run whose weights are used."""
     return logs.muted(logging.INFO if folder.trial else logging.NOTSET)
-
-
-def _choose_budget(stated: Options, root: Path, state: State | None, launch: Launch) -> Budget:
-    """Return the budget of train.fraction or train.hours."""
-    if stated.training.hours is None:
-        return budget_by_fraction(stated)
-    return budget_by_hours(stated, root, state, launch)
 
 
 def _end_on_request(stated: Options, budget: Budget, root: Path, start: int) -> Budget:

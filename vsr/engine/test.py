@@ -122,7 +122,7 @@ def run_test(
 
 
 def _name_of_test(options: Options, weights: Path) -> str:
-    """Return the name of a test. If a run has that name, it stays for the weights that this run stands for.
+    """Return the name of a test. If a run has the name of the options, only its default checkpoint keeps that name.
 
     Another checkpoint of the run gives NAME_step_5000. Any other is named by its run, or else by its file.
     """

@@ -127,7 +127,7 @@ def _train(run: BuiltRun, launch: Launch, watch_of: Callable[[BuiltRun, TrainLog
             if validation.due(step) and not stop.asked():  # the next start repeats a validation that was left out
                 validation.run(step)
             if saves or validation.stopped_at:
-                validation.with_state(step)
+                validation.write_more("last", step)  # the model class's own files, if it has any
             watch.after(step, terms)
 
         steps.close()  # the workers free their memory

@@ -125,33 +125,27 @@ def load_to_restore(
     """
     with code_of_weights(path, options, keep=keep):
         options = options or options_to_restore(path, bare=bare)
-        return _restoring(path, options, device, param_key=param_key, keep=keep, bare=bare)
-
-
-def _restoring(
-    path: Path, options: Options | None, device: str | torch.device, *, param_key: str | None, keep: bool, bare: bool
-) -> nn.Module:
-    if bare or options is None or not restores_in_own_way(options.model_type):
-        network = load_network(path, options, device, param_key=param_key, keep=keep)
-        if not bare and options is not None and replaces(class_named(options.model_type), "forward"):
-            _check_forward(path, _loaded_model(path, options, device, param_key))
+        if bare or options is None or not restores_in_own_way(options.model_type):
+            network = load_network(path, options, device, param_key=param_key, keep=keep)
+            if not bare and options is not None and replaces(class_named(options.model_type), "forward"):
+                _check_forward(path, _loaded_model(path, options, device, param_key))
+            return network
+        model = _loaded_model(path, options, device, param_key)
+        add_facts(model.network_g, path, options.network_g.as_option(), options, keep=keep)
+        wrapper = PortedAsNetwork if is_ported(model) else ModelAsNetwork
+        network = wrapper(_with_plain_base(model)).eval()
+        if obstacle := _obstacle(model) or _failure(network):
+            raise ValueError(
+                f"{path}: expected a model class that restores from frames alone, but {options.model_type} {obstacle}. "
+                "Move that work into the network's forward, or restore by `vsr test`.\n"
+                f"{_BARE}{with_flag('--bare')}"
+            )
+        if is_ported(model) and _only_calls_network(network):  # as most do; the network alone has the fast paths
+            with logs.muted(logging.INFO):
+                return load_network(path, options, device, param_key=param_key, keep=keep)
+        log.info("%s: restoring by the model class %s; --bare runs the network alone", path, options.model_type)
+        remember_checkpoint(network, path)
         return network
-    model = _loaded_model(path, options, device, param_key)
-    add_facts(model.network_g, path, options.network_g.as_option(), options, keep=keep)
-    wrapper = PortedAsNetwork if is_ported(model) else ModelAsNetwork
-    network = wrapper(_with_plain_base(model)).eval()
-    if obstacle := _obstacle(model) or _failure(network):
-        raise ValueError(
-            f"{path}: expected a model class that restores from frames alone, but {options.model_type} {obstacle}. "
-            "Move that work into the network's forward, or restore by `vsr test`.\n"
-            f"{_BARE}{with_flag('--bare')}"
-        )
-    if is_ported(model) and _only_calls_network(network):  # as most do; the network alone has the fast paths
-        with logs.muted(logging.INFO):
-            return load_network(path, options, device, param_key=param_key, keep=keep)
-    log.info("%s: restoring by the model class %s; --bare runs the network alone", path, options.model_type)
-    remember_checkpoint(network, path)
-    return network
 
 
 def _loaded_model(path: Path, options: Options, device: str | torch.device, param_key: str | None) -> RestorationModel:

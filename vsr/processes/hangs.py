@@ -53,7 +53,6 @@ _watch: "_Watch | None" = None
 _overdue = ""  # see ``within_timeout``
 _has_watched_command = False
 
-
 FIRST_ENTRIES = 8  # of a tuple, list or dict: enough for the fields of a sample
 DEBUGGERS = ("bdb", "pdb")  # modules on which ipdb, pudb and the debuggers of IPython build
 EXCHANGES = ("torch.distributed", "torch.nn.parallel", "torch.autograd", "vsr.processes.transfer")  # DDP: in backward

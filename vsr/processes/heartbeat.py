@@ -25,7 +25,6 @@ from vsr.processes import hangs
 
 LONGEST_PAUSE = 1.0  # seconds between two exchanges
 
-
 _DESCRIPTORS = "/dev/fd"  # lists the open files of a process, on Linux and macOS
 
 

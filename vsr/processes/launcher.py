@@ -80,7 +80,7 @@ def adopt_srun() -> bool:
 
 
 def srun_variables(environment: Mapping[str, str]) -> dict[str, str]:
-    """Return the variables that ``adopt`` sets; existing values of MASTER_ADDR and MASTER_PORT are kept."""
+    """Return the variables that ``adopt_srun`` sets; existing values of MASTER_ADDR and MASTER_PORT are kept."""
     if "SLURM_PROCID" not in environment or "RANK" in environment or "WORLD_SIZE" in environment:
         return {}
     # Prefer the number of the step: in a shell opened by salloc, SLURM_NTASKS is that of the job.

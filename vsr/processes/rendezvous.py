@@ -26,7 +26,6 @@ from vsr.processes.errors import SharedError
 
 log = logging.getLogger(__name__)
 
-
 _POLL = 0.02  # seconds
 
 INTERFACE_VARIABLE = "GLOO_SOCKET_IFNAME"  # read by gloo; a value set by the user is kept

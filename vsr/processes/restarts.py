@@ -1,4 +1,7 @@
-"""Give what starts by itself the user's files as they were at the command: runs of a sweep, and repeated commands."""
+"""Keep a snapshot of the user's code and option files, so that later edits do not change a job that is under way.
+
+The runs of a sweep read that snapshot, and so does a command that torchrun or SLURM starts again.
+"""
 
 import contextlib
 import json

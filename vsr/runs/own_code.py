@@ -141,7 +141,7 @@ def _note_of(listing: bytes) -> Path:
 
 
 def run_of(named: object) -> Path | None:
-    """Return the run with a copy that a folder, its options.yml or one of its checkpoints stands for."""
+    """Return the run folder, given itself, its options.yml or a checkpoint; None if it has no copy of the code."""
     if not isinstance(named, str | os.PathLike):
         return None
     path = Path(os.path.expanduser(named))

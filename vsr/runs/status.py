@@ -10,7 +10,7 @@ from vsr.config import Options
 from vsr.config.dump import to_data
 from vsr.runs.budget import read_budget
 from vsr.runs.folder import by_step, numbered_weights, read_log, read_options
-from vsr.runs.validations import ValidationState, read_state
+from vsr.runs.validations import ValidationState, read_state_or_empty
 from vsr.utils import names
 from vsr.utils.files import read_json
 
@@ -63,7 +63,7 @@ def status_of(root: Path, options: Options | None = None, *, last_step: int | No
     """
     started = read_options(root)
     asked = to_data(options) if options else started
-    validation = _validation_state(root)
+    validation = read_state_or_empty(root)
 
     states = by_step(root / names.STATES)
     if states and (root / names.BUDGET).exists():
@@ -92,7 +92,7 @@ def missing_files(root: Path) -> list[str]:
 
     States are not among them: a result needs none, and users delete them.
     """
-    validation = _validation_state(root)
+    validation = read_state_or_empty(root)
     entries = list(read_log(root / names.LOG))
     validated = [entry["step"] for entry in entries if "val" in entry]
     models = root / names.MODELS
@@ -113,13 +113,6 @@ def missing_files(root: Path) -> list[str]:
     if validated and not (root / names.VALIDATION_STATE).is_file():
         missing.append(names.VALIDATION_STATE)
     return missing
-
-
-def _validation_state(root: Path) -> ValidationState:
-    try:
-        return read_state(root)
-    except (ValueError, OSError):  # training reports it, and validates again
-        return ValidationState()
 
 
 def _progress_without_records(root: Path, validation: ValidationState) -> tuple[int | None, int | None]:

@@ -149,6 +149,14 @@ def read_state(root: Path) -> ValidationState:
     return ValidationState.from_json(json.loads((root / names.VALIDATION_STATE).read_text(encoding="utf-8")))
 
 
+def read_state_or_empty(root: Path) -> ValidationState:
+    """Like ``read_state``, but a damaged file counts as empty: the training reports it, and validates again."""
+    try:
+        return read_state(root)
+    except (ValueError, OSError):
+        return ValidationState()
+
+
 def write_state(root: Path, state: ValidationState) -> None:
     """Write what ``read_state`` returns."""
     with atomic_write(root / names.VALIDATION_STATE, "w") as file:

@@ -165,26 +165,20 @@ def pictures_of(
         Three pictures from ``to_show``; the last is None without ground truth.
     """
     with on_set(model, eval_set.rules(model)):
-        return _pictures_of(eval_set, model, key, restored)
+        samples = _samples_of(eval_set, model, key, with_neighbours=restored is None)
+        batches = (default_collate([sample]) for sample in samples)
+        if restored is None:
+            model.inference_network.eval()
+            batch, frames = next(pair for pair in model.restored(batches) if _frame_index(pair[0], key) is not None)
+            restored = _picture(frames, _frame_index(batch, key) or 0)
+        else:
+            batch = next(batches)
 
-
-def _pictures_of(
-    eval_set: LoadedSet, model: RestorationModel, key: str, restored: np.ndarray | None
-) -> tuple[np.ndarray, np.ndarray, np.ndarray | None]:
-    samples = _samples_of(eval_set, model, key, with_neighbours=restored is None)
-    batches = (default_collate([sample]) for sample in samples)
-    if restored is None:
-        model.inference_network.eval()
-        batch, frames = next(pair for pair in model.restored(batches) if _frame_index(pair[0], key) is not None)
-        restored = _picture(frames, _frame_index(batch, key) or 0)
-    else:
-        batch = next(batches)
-
-    index = _frame_index(batch, key) or 0
-    prepared = model.prepare(batch)
-    target = to_show(_picture(prepared["gt"], index), eval_set.options) if "gt" in prepared else None
-    if "frames" in prepared and "interval" not in prepared:  # upsample only the displayed frame of a clip
-        prepared["lq"] = prepared["lq"][:, index : index + 1]
+        index = _frame_index(batch, key) or 0
+        prepared = model.prepare(batch)
+        target = to_show(_picture(prepared["gt"], index), eval_set.options) if "gt" in prepared else None
+        if "frames" in prepared and "interval" not in prepared:  # upsample only the displayed frame of a clip
+            prepared["lq"] = prepared["lq"][:, index : index + 1]
     enlarged = enlarged_input(prepared, model, baseline_frame=eval_set.facts.baseline_frame)
     return to_show(_picture(enlarged, 0), eval_set.options), to_show(restored, eval_set.options), target
 

@@ -4,7 +4,6 @@ The functions after the methods try a set before the first step, so that an erro
 validation.
 """
 
-import functools
 import itertools
 import logging
 import math
@@ -51,7 +50,6 @@ from vsr.utils.seeds import seeded
 log = logging.getLogger(__name__)
 
 NETWORK, INPUT, ALONE = "network", "input", "alone"  # names of methods
-
 
 # The samples that are checked before the first step:
 READING_SECONDS = 3.0  # to read samples in their order; then as long again for samples from all over the rest
@@ -116,12 +114,25 @@ class NetworkMethod(Method):
         eval_set.check_memory(self.model)
 
     def check_samples(self, eval_set: LoadedSet) -> None:
-        """Raise an error, with its name, for a sample that cannot be read or does not fit."""
-        check_samples(eval_set, self.model)
+        """Raise an error, with its name, for a sample of this process's share that cannot be read or does not fit."""
+        where = f"datasets.{eval_set.key}"
+        progress = Progress(f"{where}: checking", None, unit="samples")
+        samples = samples_to_check(eval_set.dataset, rank=dist.rank(), world_size=dist.world_size())
+        while True:
+            with prefixed(where):
+                sample = next(samples, None)
+            if sample is None:
+                return
+            with prefixed(f"sample {sample['key']}"):
+                self.model.check_sample(sample, where, train=False)
+            progress.step()
 
     def try_out(self, eval_set: LoadedSet) -> None:
-        """Restore and measure the first samples, so that errors show before the first step."""
-        try_first_samples(eval_set, self.model)
+        """Restore and measure as few samples as run the network, every metric and every option of val."""
+        model = self.model
+        with on_set(model, SetRules(key=eval_set.key)):  # no frame is left out: these may be the only ones
+            try_memory_pictures(eval_set, model)
+            _try_batches(eval_set, model, [default_collate([sample]) for sample in _trial_samples(eval_set, model)])
 
     def check_replaceable(self) -> None:
         """Raise ValueError unless the frames of another program can be measured in place of the network's."""
@@ -221,21 +232,6 @@ def check_alone_on(eval_set: LoadedSet, model: RestorationModel) -> None:
         raise ValueError("val.compare_alone: expected a metric in val.metrics to compare by, got none. Add one.")
 
 
-def check_samples(eval_set: LoadedSet, model: RestorationModel) -> None:
-    """Raise an error, with its name, for a sample of this process's share that cannot be read or does not fit."""
-    where = f"datasets.{eval_set.key}"
-    progress = Progress(f"{where}: checking", None, unit="samples")
-    samples = samples_to_check(eval_set.dataset, rank=dist.rank(), world_size=dist.world_size())
-    while True:
-        with prefixed(where):
-            sample = next(samples, None)
-        if sample is None:
-            return
-        with prefixed(f"sample {sample['key']}"):
-            model.check_sample(sample, where, train=False)
-        progress.step()
-
-
 def samples_to_check(dataset: Any, *, rank: int = 0, world_size: int = 1) -> Iterator[Mapping[str, Any]]:
     """Yield every sample of a small set; of a large or slow one as many from all over it as take some seconds."""
     items = items_of(dataset, rank, world_size)
@@ -254,13 +250,6 @@ def samples_to_check(dataset: Any, *, rank: int = 0, world_size: int = 1) -> Ite
             return
 
 
-def try_first_samples(eval_set: LoadedSet, model: RestorationModel) -> None:
-    """Restore and measure as few samples as run the network, every metric and every option of val."""
-    with on_set(model, SetRules(key=eval_set.key)):  # no frame is left out: these may be the only ones
-        try_memory_pictures(eval_set, model)
-        _try_batches(eval_set, model, [default_collate([sample]) for sample in _trial_samples(eval_set, model)])
-
-
 def try_memory_pictures(eval_set: LoadedSet, model: RestorationModel) -> None:
     """Draw the first picture of val.draw_memory, if that is set."""
     if model.options.val.draw_memory:
@@ -274,7 +263,7 @@ def _try_batches(eval_set: LoadedSet, model: RestorationModel, batches: Sequence
     try:
         restore_and_measure(model, batches, meter=meter)
         if model.options.val.compare_alone:
-            restore_and_measure(model, batches[:1], restore=functools.partial(restore_alone, model), meter=meter)
+            restore_and_measure(model, batches[:1], restore=partial(restore_alone, model), meter=meter)
         for name in model.options.val.save_outputs:
             list(output_pictures(model, batches, name))
     except (RuntimeError, MemoryError) as error:

@@ -40,7 +40,6 @@ log = logging.getLogger(__name__)
 
 VIEWS = ("_L", "_R")  # as vsr saves a stereo pair
 
-
 # For ``ShiftWatch``:
 MOST_FRAMES = 5  # the largest shift that is tried, in both directions
 SIDE = 96  # pixels; the short side of frames is reduced to about this, which removes most noise but keeps the motion

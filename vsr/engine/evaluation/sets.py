@@ -51,7 +51,6 @@ from vsr.weights.model_class import replaces
 
 log = logging.getLogger(__name__)
 
-
 # Bytes for each value of a result, a little below the peaks of a validation in tiles with PSNR, which were 13.4 without
 # GT, 16.6 with GT of 8 bits, and 34.3 with GT of 16 bits.
 BYTES_PER_VALUE = 13

@@ -10,7 +10,7 @@ import functools
 import json
 import logging
 import math
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -29,6 +29,7 @@ from vsr.utils import torch_private
 from vsr.utils.files import atomic_write
 from vsr.utils.names import BAD_STEPS, DIVERGED, bad_step_name, description_of, state_name
 from vsr.utils.precision import half_precision
+from vsr.utils.text import and_more
 from vsr.weights.model_class import steps_itself
 
 log = logging.getLogger(__name__)
@@ -37,7 +38,6 @@ MOST_FILES = 20  # reports that a run writes about skipped steps
 MOST_NOTED = 100  # steps between two checks: their small tensors keep the memory around them from being reused
 MOST_NAMED = 20  # skipped steps that one warning lists
 LAST_IDLE_STEPS = 20  # in float16, a run fails if so many last steps learn nothing; finding the loss scale takes fewer
-
 
 Finding = dict[str, Any]  # {"pass": "input" | "weights" | "forward" | "loss" | "backward", "where": ..., "what": ...}
 
@@ -70,7 +70,7 @@ class FaultWatch:
         self.options = model.options.training
         self.has_rolled_back = False
         self._noted: list[tuple[int, list[str], dict[str, Tensor]]] = []
-        self._bad_before = False  # whether the steps before were bad, too
+        self._bad_before = False  # whether the last check has ended within a row of bad steps
         self._unreported: list[int] = []  # skipped steps that the next warning names
         self._last_cause = ""
         self._idle_steps = 0  # in float16: the last steps in a row that were skipped, or whose gradient vanished
@@ -186,7 +186,7 @@ class FaultWatch:
             )
 
     def check_weights(self, step: int) -> bool:
-        """Like ``judge``, for weights that are about to be saved: a state with NaN could not be continued."""
+        """Before a save, stop or roll back the run if its weights are not finite; return whether it was rolled back."""
         if not dist.any_process(not self.model.finite()):
             return False
         return self._end(step, step, "weights, or their average, are not finite")
@@ -226,7 +226,10 @@ class FaultWatch:
             self._unreported = []
 
     def _report(self, step: int, bad: list[Any], batches: list[Batch], *, stops: bool) -> str:
-        """Examine the last of these bad steps, and write a report if it adds something. Return its summary."""
+        """Examine the last of these bad steps, write a report, and return its summary; '' if there is no report.
+
+        Unless the run stops, a row of bad steps gets only one report, and a run at most MOST_FILES.
+        """
         steps = [number for number, _, _ in bad]
         scale = self.model.gradients.scale
         broken = not self._drops or any(not math.isfinite(float(terms["grad_norm"])) for _, _, terms in bad)
@@ -377,10 +380,7 @@ def _steps(steps: list[int]) -> str:
         return f"steps {steps[0]} to {steps[-1]}"
     if len(steps) == 1:
         return f"step {steps[0]}"
-    shown = ", ".join(map(str, steps[:MOST_NAMED]))
-    if len(steps) > MOST_NAMED:
-        shown += f" and {len(steps) - MOST_NAMED} more"
-    return f"steps {shown}"
+    return f"steps {and_more(steps, MOST_NAMED)}"
 
 
 def _plain_numbers(terms: dict[str, Tensor]) -> dict[str, float | str]:
@@ -462,12 +462,11 @@ class _LayerWatch:
         for prefix, network in self.networks.items():
             for name, module in network.named_modules():
                 layer = ".".join(filter(None, (prefix, name)))
-                hook = module.register_forward_hook(functools.partial(self._done, layer))
-                self._handles.callback(hook.remove)
+                self._handles.enter_context(module.register_forward_hook(functools.partial(self._done, layer)))
             for name, parameter in network.named_parameters():
                 if parameter.requires_grad:
                     handle = parameter.register_hook(functools.partial(self._came_back, f"{prefix}.{name}", "gradient"))
-                    self._handles.callback(handle.remove)
+                    self._handles.enter_context(handle)
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -504,15 +503,8 @@ def _bad_weights(networks: Mapping[str, nn.Module]) -> list[str]:
     return [f"{p}.{name}" for p, state in states.items() for name, value in state.items() if not _finite(value)]
 
 
-def _tensors(value: Any) -> Iterator[Tensor]:
-    if isinstance(value, Tensor):
-        yield value
-    elif isinstance(value, Mapping):
-        for part in value.values():
-            yield from _tensors(part)
-    elif isinstance(value, list | tuple):
-        for part in value:
-            yield from _tensors(part)
+def _tensors(tree: Any) -> list[Tensor]:
+    return [leaf for leaf in torch_private.tree_leaves(tree) if isinstance(leaf, Tensor)]
 
 
 def _finite(value: Tensor | None) -> bool:

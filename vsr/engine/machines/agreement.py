@@ -41,7 +41,6 @@ MOST_LINES = 12  # differences that an error lists for one machine
 MOST_MACHINES = 4  # groups of machines with the same differences
 _started: set[Path] = set()  # the markers that this process has written; a program may ask for a fresh run again
 
-
 SHOWN = 100  # characters of a value in a message
 
 _ONLY_FOR_TRAINING = ("train", "datasets.train", "network_d", "logger")

@@ -53,7 +53,7 @@ def batch_factor(options: Options) -> float:
 
 
 def check_stated_batch(options: Options, stored: Mapping[str, Any] | None = None) -> None:
-    """Refuse a batch that is above the total even in one process, if fitting would reduce it unasked.
+    """Refuse a batch size above train.reference_batch, which would be reduced although train.fit_batch is not set.
 
     Args:
         stored: The options of the state that the run continues from.
@@ -86,7 +86,10 @@ def _as_product(options: Options, processes: int = 1) -> str:
 
 
 def report_batch(options: Options) -> None:
-    """Log it if a step takes other samples than are stated, or than the recipe's; refuse the latter unless asked."""
+    """Log it if the samples per step differ from the stated batch size, or from train.reference_batch.
+
+    The latter is refused, unless train.fit_batch: false or train.scale_iterations asks for it.
+    """
     train = options.training
     reference = train.reference_batch
     samples = samples_a_step(options)

@@ -82,7 +82,7 @@ def describe_scaling(stated: Options, options: Options, budget: Budget) -> None:
     if budget.note():
         log.info("this run is %s", budget.note())
         if budget.option:
-            _describe_budget(stated, options)
+            _describe_budget(options)
 
     if options.training.ema_decay != stated.training.ema_decay:
         accepted = replace(budget, limits_average=False).ema_decay(stated.training.ema_decay)
@@ -105,7 +105,7 @@ def describe_scaling(stated: Options, options: Options, budget: Budget) -> None:
         )  # fmt: skip
 
 
-def _describe_budget(stated: Options, options: Options) -> None:
+def _describe_budget(options: Options) -> None:
     intervals = f"it saves every {options.logger.save_checkpoint_freq} steps"
     if options.val.val_freq is not None:
         intervals += f", and validates every {options.val.val_freq}"

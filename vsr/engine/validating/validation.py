@@ -351,10 +351,6 @@ class Validation:
 
     # ---------------------------------------------------------------- further results of the model class
 
-    def with_state(self, step: int) -> None:
-        """Write the model's results that belong to a training state."""
-        self.write_more("last", step)
-
     def write_more(self, name: str, step: int) -> None:
         """Let the model class write additional files beside the state or the weights of this step."""
         if self.sets and dist.is_main():

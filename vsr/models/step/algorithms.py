@@ -30,7 +30,6 @@ from vsr.weights.model_class import steps_itself
 
 log = logging.getLogger(__name__)
 
-
 AUTO = "auto"
 
 MOST_SIZES = 16  # of batches in a run with fixed sizes: progressive schedules have a few

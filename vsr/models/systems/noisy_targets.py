@@ -27,7 +27,6 @@ UNCHANGED = (0.5 / 255) ** 2  # a squared difference below this is no noise: bla
 CLEARLY = 3  # times the error that a search for motion leaves; by fitting noise, a search may halve the error
 REPEATED = 0.1  # of the usual squared difference between frames: a frame that differs less repeats another one
 
-
 # The planted flashes:
 WIDTHS = (4, 16)  # the least and the largest distance of the hills whose tops become flashes, in pixels
 HEIGHTS = (0.7, 6)  # the least and the largest, in standard deviations of the noise

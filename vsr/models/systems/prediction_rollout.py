@@ -23,7 +23,6 @@ from vsr.weights.trained_with import PredictionSettings
 
 log = logging.getLogger(__name__)
 
-
 Feed = Callable[[int, Tensor], Tensor]  # (index of a predicted frame, that frame) -> the frame that the network reads
 Weights = Mapping[str, list[Tensor]]
 

@@ -1,4 +1,4 @@
-"""Choose the checkpoint that a run folder stands for, in every command."""
+"""Choose the default checkpoint of a run folder, which every command takes if it gets that folder."""
 
 import json
 import logging
@@ -10,7 +10,7 @@ from typing import Any
 import yaml
 
 from vsr.runs.folder import best_weights, is_of_run, newest_weights, numbered_weights, root_of
-from vsr.runs.validations import ValidationState, read_state
+from vsr.runs.validations import ValidationState, read_state_or_empty
 from vsr.utils import names
 
 log = logging.getLogger(__name__)
@@ -93,10 +93,7 @@ def check_gain(weights: Path) -> None:
 
 def _fall_from_start(root: Path, options: Mapping[str, Any]) -> str:
     """Return the values of the starting and of the best weights in words, if these are far worse; else ''."""
-    try:
-        state = read_state(root)
-    except (OSError, ValueError):
-        return ""
+    state = read_state_or_empty(root)
     start = state.start
     if start is None or start.definition != definition_of_start(state) or not (state.history and state.history_of):
         return ""
