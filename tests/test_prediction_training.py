@@ -10,6 +10,7 @@ from kit import assert_same_run, validations
 from prediction_sets import write_humaneva
 
 from vsr.config import load_options
+from vsr.engine.debugging import OVERFIT, Trial, try_out
 from vsr.engine.evaluation.frame_pictures import pictures_of
 from vsr.engine.evaluation.methods import input_of
 from vsr.engine.evaluation.sets import LoadedSet
@@ -67,6 +68,13 @@ def test_a_run_stopped_and_continued_equals_one_that_was_not(
     assert [row[0] for row in rows] == ["S2_Box_1_(C1)/0013", "S2_Box_1_(C1)/0016", "S2_Box_1_(C1)/0018"]
     psnr = validations(whole)[2, "val"]["psnr"]  # of the same weights
     assert np.mean([float(row[3]) for row in rows]) == pytest.approx(psnr, abs=1e-9)
+
+
+@pytest.mark.slow
+def test_overfit_compares_a_predictor_with_its_last_frame(option: Path, caplog: pytest.LogCaptureFixture) -> None:
+    caplog.set_level("INFO")
+    try_out([load_options(option, ["train.total_iter=4"])], Trial(OVERFIT, keeps_length=True))
+    assert "(last frame: " in caplog.text
 
 
 def test_the_baseline_of_a_prediction_is_that_nothing_moves(option: Path) -> None:
