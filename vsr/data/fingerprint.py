@@ -4,16 +4,22 @@ The fingerprint has the number and the sizes of the images, and a hash of the pi
 
     v1-400-720x1280-180x320-3f7a90c1d2e4b586
 
-Version of this definition, number of images, height x width of GT and of LQ, hash. The images are all those that the
-data set uses (after clips, frames, lists), in natural order of their keys. If there are more than SAMPLED, those at the
-positions round(i * (n - 1) / (SAMPLED - 1)) are decoded, otherwise all. A size is 'mixed' if it differs within the
-sample, 'none' if the set has no such files: LQ made from GT on the fly does not count. The hash is the first 16 digits
-of the SHA-256 of, for each image of the sample, first of GT and then of LQ: the text 'HxW' in ASCII, a line
-feed, and H * W * 3 bytes of RGB, row by row; for 16-bit images two bytes per value, the lower one first.
-With another number of bands than three a size is 'HxWxC'. Floats are hashed as float32, after the mapping to [0, 1].
+Its five fields are:
 
-So it is the same for files and LMDBs of any encoding, and on other machines. Names only matter for the order of the
-images. JPEG files are an exception: decoders may differ in the last bit.
+- the version of this definition;
+- the number of images that the data set uses, after clips, frames and lists have selected them;
+- height x width of GT, and that of LQ; 'HxWxC' unless there are three bands. A size is 'mixed' if it differs within the
+  sample. It is 'none' if the set has no such files: LQ that is made from GT on the fly does not count;
+- the first 16 digits of a SHA-256 of the sample.
+
+The sample has all n images, in natural order of their keys. If there are more than SAMPLED, it has those at the
+positions round(i * (n - 1) / (SAMPLED - 1)).
+
+For each image of the sample, the hash gets GT and then LQ. Each is its size in ASCII, a line feed, and its pixels row
+by row, in RGB. A value of 16 bits has its lower byte first. Floats are float32, after the mapping to [0, 1].
+
+So the fingerprint is the same for files and LMDBs of any encoding, and on other machines. Names only matter for the
+order of the images. JPEG files are an exception: decoders may differ in the last bit.
 """
 
 import hashlib
@@ -49,7 +55,10 @@ def images_of(dataset: Any, *, with_sizes: bool = True) -> list[Row]:
     """
     found: list[Row] = []
     for name, part in parts_of(dataset).items():
-        found += (row._replace(key=f"{name}/{row.key}") if name else row for row in _rows_of(part, with_sizes))
+        rows = _rows_of(part, with_sizes)
+        if name:  # a part of a MixedDataset
+            rows = (row._replace(key=f"{name}/{row.key}") for row in rows)
+        found += rows
     return found
 
 
@@ -57,22 +66,24 @@ def _rows_of(part: Any, with_sizes: bool) -> Iterator[Row]:
     if getattr(part, "named_pairs", None) and getattr(part, "reader", None):  # a user's set; see docs/extending.md
         in_clip = bool(with_defaults(part, DataSet).clip_names)
         return (Row(key, gt, lq, part.reader, size, in_clip) for key, (gt, lq, size) in part.named_pairs())
-    if index := index_of(part):
-        if not with_sizes:
-            return index.rows()
-        return (row._replace(size=pair.size) for row, pair in zip(index.rows(), index.all_pairs(), strict=True))
-    name = type(part.dataset if isinstance(part, Wrapper) else part).__name__
-    raise TypeError(f"{name}: expected a data set with named_pairs() and reader, got another.")
+    index = index_of(part)
+    if not index:  # that of Moving MNIST is empty
+        own_set = part.dataset if isinstance(part, Wrapper) else part
+        raise TypeError(f"{type(own_set).__name__}: expected a data set with named_pairs() and reader, got another.")
+    if not with_sizes:
+        return index.rows()
+    return (row._replace(size=pair.size) for row, pair in zip(index.rows(), index.all_pairs(), strict=True))
 
 
 def some_images(dataset: Any, count: int) -> list[Row]:
     """Return about ``count`` images from all over each part of a data set.
 
-    Unlike ``images_of``, whose errors it has, it does no work for the other images.
+    It raises the errors of ``images_of``, but reads only the headers of the images that it returns.
     """
     found: list[Row] = []
     for part in parts_of(dataset).values():
-        if index := index_of(part):
+        index = index_of(part)
+        if index:
             found += (Row(pair.name, pair.gt, pair.lq, index.reader, pair.size) for pair in _some_pairs(index, count))
         else:
             found += spread(images_of(part), count)
@@ -93,8 +104,9 @@ def _some_pairs(index: Index, count: int) -> Iterator[Pair]:
         yield from (view for item in spread(range(len(index)), count) for view in index.pairs(item))
     clips = list(spread(index.clips, count))
     for clip in clips:
-        each = count // len(clips)
-        centres = dict.fromkeys((2 * number + 1) * len(clip) // (2 * each) for number in range(each))
+        # Divide the clip into equal parts, and take the middle frame of each.
+        parts = count // len(clips)
+        centres = dict.fromkeys((2 * part + 1) * len(clip) // (2 * parts) for part in range(parts))
         yield from map(clip.pair, centres)
 
 
@@ -113,11 +125,12 @@ def sources_of(dataset: Any) -> dict[str, Sources]:
         return {}
     found = {}
     for image in images:
-        gt, lq = image.gt, image.lq
-        found[image.key] = Sources(
-            lq=image.reader.lq_storage.source(lq) if lq is not None and lq != gt else None,
-            gt=image.reader.storage.source(gt) if gt is not None else None,
-        )
+        lq = gt = None
+        if image.lq is not None and image.lq != image.gt:  # with degradations at scale 1, LQ has the path of GT
+            lq = image.reader.lq_storage.source(image.lq)
+        if image.gt is not None:
+            gt = image.reader.storage.source(image.gt)
+        found[image.key] = Sources(lq, gt)
     return found
 
 
@@ -128,14 +141,22 @@ def fingerprint(dataset: Any) -> str | None:
     except TypeError as error:
         log.debug("no fingerprint: %s", error)
         return None
-    digest, sizes = hashlib.sha256(), (set[str](), set[str]())
+    digest = hashlib.sha256()
+    gt_sizes: set[str] = set()
+    lq_sizes: set[str] = set()
     in_order = sorted(images, key=lambda image: natural_key(image.key))  # in whatever order the set lists them
     for image in spread(in_order, SAMPLED):
-        for path, found in zip((image.gt, image.lq), sizes, strict=True):
-            if path is not None:
-                found.add(_add_pixels(digest, image.storage_of(path), path))
-    gt, lq = (("mixed" if len(found) > 1 else next(iter(found), "none")) for found in sizes)
-    return f"{VERSION}-{len(images)}-{gt}-{lq}-{digest.hexdigest()[:16]}"
+        if image.gt is not None:
+            gt_sizes.add(_add_pixels(digest, image.storage_of(image.gt), image.gt))
+        if image.lq is not None:
+            lq_sizes.add(_add_pixels(digest, image.storage_of(image.lq), image.lq))
+    return f"{VERSION}-{len(images)}-{_size_field(gt_sizes)}-{_size_field(lq_sizes)}-{digest.hexdigest()[:16]}"
+
+
+def _size_field(sizes: set[str]) -> str:
+    if len(sizes) > 1:
+        return "mixed"
+    return next(iter(sizes), "none")
 
 
 def _add_pixels(digest: Any, storage: Storage, path: str) -> str:
@@ -148,7 +169,9 @@ def _add_pixels(digest: Any, storage: Storage, path: str) -> str:
     for number, part in enumerate(parts):
         pixels = storage.read(path, part)
         if number == 0:
-            size += f"x{pixels.shape[2]}" if pixels.shape[2] != 3 else ""
+            bands = pixels.shape[2]
+            if bands != 3:
+                size += f"x{bands}"
             digest.update(f"{size}\n".encode())
         digest.update(np.ascontiguousarray(pixels, pixels.dtype.newbyteorder("<")).data)
     return size
@@ -156,7 +179,8 @@ def _add_pixels(digest: Any, storage: Storage, path: str) -> str:
 
 def check_fingerprint(found: str | None, expected: str | None, key: str) -> None:
     """Refuse a set whose section, ``datasets.<key>``, expects another fingerprint."""
-    if text := differs(found, expected):
+    text = differs(found, expected)
+    if text:
         findings.found("other_fingerprint", f"datasets.{key}: {text}")
 
 
@@ -166,13 +190,19 @@ def differs(found: str | None, expected: str | None) -> str:
         return ""
     if found is None:
         return f"fingerprint: expected {expected}, but this type of data set has none. Remove the option."
-    parts, wanted = found.split("-"), expected.split("-")
-    if len(wanted) != 5 or wanted[0] != VERSION:
-        reason = f"this version of vsr expects the form {VERSION}-IMAGES-GT-LQ-HASH"
-    elif parts[1] != wanted[1]:
-        reason = f"{parts[1]} images, not {wanted[1]}"
-    elif parts[2:4] != wanted[2:4]:
-        reason = f"sizes {parts[2]} and {parts[3]} of GT and LQ, not {wanted[2]} and {wanted[3]}"
-    else:
-        reason = "the same number and sizes, but other pixels"
+    reason = _difference(found, expected)
     return f"fingerprint: expected {expected}, got {found}: {reason}. Results are not comparable with that set's."
+
+
+def _difference(found: str, expected: str) -> str:
+    """Return the first field in which two fingerprints differ, in words."""
+    expected_version, *expected_fields = expected.split("-")
+    if expected_version != VERSION or len(expected_fields) != 4:
+        return f"this version of vsr expects the form {VERSION}-IMAGES-GT-LQ-HASH"
+    _, count, gt_size, lq_size, _ = found.split("-")
+    expected_count, expected_gt_size, expected_lq_size, _ = expected_fields
+    if count != expected_count:
+        return f"{count} images, not {expected_count}"
+    if (gt_size, lq_size) != (expected_gt_size, expected_lq_size):
+        return f"sizes {gt_size} and {lq_size} of GT and LQ, not {expected_gt_size} and {expected_lq_size}"
+    return "the same number and sizes, but other pixels"

@@ -8,7 +8,7 @@ from typing import IO, Any
 
 import numpy as np
 
-from vsr.media.array_files import ARRAY_SUFFIXES, Array
+from vsr.media.array_files import ARRAY_SUFFIXES, NPY, Array
 from vsr.media.arrays import ArrayHeader, ArrayRules, missing_values
 from vsr.media.tiff_marks import TiffMarks
 from vsr.utils.files import atomic_write
@@ -24,25 +24,37 @@ def result_type(dtype: np.dtype[Any], of_input: ArrayRules, of_result: ArrayRule
         return np.dtype(np.float32)
     if of_input.range == of_result.range:
         return dtype
-    low, high = of_result.range_of(dtype)
-    if dtype.kind == "f":
-        holds_range = max(-low, high) <= float(np.finfo(dtype).max)
-    else:
-        is_within = dtype.kind != "b" and np.iinfo(dtype).min <= low and high <= np.iinfo(dtype).max
-        holds_range = is_within and high - low >= _FEWEST_LEVELS
-    return dtype if holds_range else np.dtype(np.float32)
+    if _holds_range(dtype, *of_result.range_of(dtype)):
+        return dtype
+    return np.dtype(np.float32)
+
+
+def _holds_range(dtype: np.dtype[Any], low: float, high: float) -> bool:
+    if dtype.kind == "b":
+        return False
+    lowest, highest = _limits(dtype)
+    has_enough_levels = dtype.kind == "f" or high - low >= _FEWEST_LEVELS
+    return lowest <= low and high <= highest and has_enough_levels
+
+
+def _limits(dtype: np.dtype[Any]) -> tuple[float, float]:
+    """Return the lowest and the highest value of a type of floats or integers."""
+    limits = np.finfo(dtype) if dtype.kind == "f" else np.iinfo(dtype)
+    return float(limits.min), float(limits.max)
 
 
 def result_form(like: ArrayHeader, of_input: ArrayRules, of_result: ArrayRules) -> tuple[ArrayHeader, ArrayRules]:
     """Return the header and the rules with which the result of an input is written.
 
-    ImageJ applies its calibration only to integers. So floats hold the values that it shows for the input; if its
-    function is no rising line, the result keeps the integers and the function.
+    A TIFF of ImageJ may have a calibration function, which turns its stored integers into physical values, such as
+    Hounsfield units. ImageJ ignores that function for floats. So a result of floats stores the physical values. That
+    needs a linear, rising function: with any other, the result keeps the integer type and the function.
     """
     dtype = result_type(like.dtype, of_input, of_result)
     like = dataclasses.replace(like, marks=dataclasses.replace(like.marks, display_range=None))
     is_same_unit = like.dtype.kind != "f" and of_input.range == of_result.range
-    if not (like.marks.value_function and dtype.kind == "f" and is_same_unit):
+    loses_function = bool(like.marks.value_function) and dtype.kind == "f" and is_same_unit
+    if not loses_function:
         return dataclasses.replace(like, dtype=dtype), of_result
     shown = like.marks.shown_range(of_result.range_of(like.dtype), like.dtype)
     if shown is None:
@@ -61,13 +73,15 @@ def from_unit_range(picture: Array, dtype: np.dtype[Any], rules: ArrayRules) -> 
     values *= high - low
     values += low
     if rules.unbounded and dtype.kind != "b":
-        low, high = -np.inf, np.inf
+        low, high = _limits(dtype)
     if dtype.kind != "f":
         values.round(out=values)
-        low, high = np.ceil(low), np.floor(high)
+        low = np.ceil(low)
+        high = np.floor(high)
     if dtype.kind != "b":  # the range may be wider than the type
-        limits = np.finfo(dtype) if dtype.kind == "f" else np.iinfo(dtype)
-        low, high = max(low, float(limits.min)), min(high, float(limits.max))
+        lowest, highest = _limits(dtype)
+        low = max(low, lowest)
+        high = min(high, highest)
     return values.clip(low, high, out=values).astype(dtype)
 
 
@@ -79,20 +93,36 @@ def with_no_data(values: Array, missing: Array | None, no_data: float | None) ->
     """
     if no_data is None:
         return values
-    limits = np.finfo(values.dtype) if values.dtype.kind == "f" else np.iinfo(values.dtype)
-    if (by_chance := missing_values(values, no_data)) is not None:  # such as a shadow, if the mark is 0
-        inwards = 1 if no_data < float(limits.max) else -1
-        mark = values[by_chance][0]
-        beside = np.nextafter(mark, mark + inwards) if values.dtype.kind == "f" else int(mark) + inwards
-        values = np.where(by_chance, beside, values)
+    values = _without_mark(values, no_data)
     if missing is None:
         return values
-    if missing.shape[2] != values.shape[2]:
-        missing = np.asarray(missing.any(2, keepdims=True))
+    mark = np.clip(no_data, *_limits(values.dtype)).astype(values.dtype)
+    return np.where(_resized_mask(missing, values.shape), mark, values)
+
+
+def _without_mark(values: Array, no_data: float) -> Array:
+    """Move each value that happens to equal the mark by one step. If the mark is 0, a black shadow becomes 1."""
+    is_mark = missing_values(values, no_data)
+    if is_mark is None:
+        return values
+    _, highest = _limits(values.dtype)
+    direction = 1 if no_data < highest else -1
+    mark = values[is_mark][0]
+    if values.dtype.kind == "f":
+        return np.where(is_mark, np.nextafter(mark, mark + direction), values)
+    return np.where(is_mark, int(mark) + direction, values)
+
+
+def _resized_mask(mask: Array, shape: tuple[int, ...]) -> Array:
+    """Resize a mask (h, w, c) by nearest neighbours. For another number of bands it becomes one mask for all."""
+    if mask.shape[2] != shape[2]:
+        mask = np.asarray(mask.any(2, keepdims=True))
     for axis in (0, 1):
-        old, new = missing.shape[axis], values.shape[axis]
-        missing = missing.take((2 * np.arange(new) + 1) * old // (2 * new), axis)  # the pixel below each centre
-    return np.where(missing, np.clip(no_data, float(limits.min), float(limits.max)).astype(values.dtype), values)
+        old_length = mask.shape[axis]
+        new_length = shape[axis]
+        nearest = (2 * np.arange(new_length) + 1) * old_length // (2 * new_length)  # to the centre of each new pixel
+        mask = mask.take(nearest, axis)
+    return mask
 
 
 def write_array(
@@ -132,11 +162,12 @@ def write_into(
         raise ValueError(f"{name}: expected a suffix among {', '.join(ARRAY_SUFFIXES)}, got '{suffix}'")
     frames = iter(frames)
     first = next(frames)
-    is_npy = suffix.lower() == ".npy"
+    is_npy = suffix.lower() == NPY
     layout = _layout(like, first.shape[2], is_clip=count is not None, is_npy=is_npy)
     marks = like.marks if same_area else TiffMarks()
     axes = _tiff_axes(like, layout)
-    if marks.dialect == "imagej" and "S" in axes and first.dtype != np.uint8 and not is_npy:  # its RGB has 8 bits
+    is_imagej = marks.dialect == "imagej" and not is_npy
+    if is_imagej and "S" in axes and first.dtype != np.uint8:  # ImageJ's RGB has 8 bits, so each band gets a page
         layout = layout.replace("hwc", "chw")
         axes = axes.replace("S", "").replace("YX", "CYX")
     lengths = dict(zip("thwc", (count or 1, *first.shape), strict=True))
@@ -154,20 +185,26 @@ def write_into(
             for channel, plane in enumerate(frame.transpose(2, 0, 1)):
                 file.seek(start + (channel * lengths["t"] + time) * plane.nbytes)
                 file.write(plane.tobytes())
-            continue
-        file.write(np.ascontiguousarray(frame.transpose(2, 0, 1) if "chw" in layout else frame).data)
+        elif "chw" in layout:
+            file.write(np.ascontiguousarray(frame.transpose(2, 0, 1)).data)
+        else:
+            file.write(np.ascontiguousarray(frame).data)
 
 
 def _layout(like: ArrayHeader, bands: int, *, is_clip: bool, is_npy: bool) -> str:
-    if like.layout == "cthw" and is_clip and not is_npy and like.marks.dialect != "imagej":  # ImageJ has one order
+    """Return the axes of the new file, such as 'thwc': those of ``like``, as far as they suit the frames."""
+    may_begin_with_bands = is_clip and not is_npy and like.marks.dialect != "imagej"  # ImageJ has only one order
+    if like.layout == "cthw" and may_begin_with_bands:
         return like.layout
+
     picture = like.layout.replace("t", "")
-    is_npy_stack = like.layout == "thw" and not like.tiff_axes
-    if picture == "hw" and (bands > 1 or (is_clip and is_npy and not is_npy_stack)):
+    was_npy_stack = like.layout == "thw" and not like.tiff_axes
+    would_look_like_a_picture = is_clip and is_npy and not was_npy_stack  # (t, h, w) could be read as (h, w, c)
+    if picture == "hw" and (bands > 1 or would_look_like_a_picture):
         picture = "hwc"
     if bands == 1 and not is_npy and "S" in _tiff_axes(like, picture):  # TIFF has no axis of one sample
         picture = "hw"
-    return "t" * is_clip + picture
+    return f"t{picture}" if is_clip else picture
 
 
 def _tiff_axes(like: ArrayHeader, layout: str) -> str:
@@ -175,8 +212,10 @@ def _tiff_axes(like: ArrayHeader, layout: str) -> str:
     letters = "".join(_TIFF_LETTERS[axis] for axis in layout)
     if "Z" in like.tiff_axes:  # frames that Fiji has saved as slices
         letters = letters.replace("T", "Z")
-    had_pages = like.tiff_axes and "S" not in like.tiff_axes and "chw" in like.layout.replace("t", "")
-    return letters.replace("S", "C") if had_pages else letters
+    had_bands_first = "chw" in like.layout.replace("t", "")
+    if had_bands_first and like.tiff_axes and "S" not in like.tiff_axes:
+        letters = letters.replace("S", "C")
+    return letters
 
 
 def _start_tiff(file: IO[bytes], shape: tuple[int, ...], dtype: np.dtype[Any], axes: str, marks: TiffMarks) -> None:
@@ -184,18 +223,25 @@ def _start_tiff(file: IO[bytes], shape: tuple[int, ...], dtype: np.dtype[Any], a
     import tifffile  # takes 0.1 s
 
     is_rgb = "S" in axes and shape[axes.index("S")] == 3 and dtype in (np.uint8, np.uint16)
-    planes = None if "S" not in axes else "contig" if axes.endswith("S") else "separate"
+    arguments: dict[str, Any] = {"photometric": "rgb" if is_rgb else "minisblack"}
+    if "S" in axes:
+        arguments["planarconfig"] = "contig" if axes.endswith("S") else "separate"
+    arguments |= marks.arguments_for(shape, dtype, axes)
+
     is_large = bool(np.prod(shape) * dtype.itemsize > _MOST_TIFF_BYTES)
-    arguments = {"photometric": "rgb" if is_rgb else "minisblack"} | marks.arguments_for(shape, dtype, axes)
-    # ImageJ has no BigTIFF. Of a large stack it stores the header of the first page, and then all values.
-    arguments["truncate" if arguments.get("imagej") else "bigtiff"] = is_large
+    if arguments.get("imagej"):
+        # ImageJ has no BigTIFF. Of a large stack it stores the header of the first page, and then all values.
+        arguments["truncate"] = is_large
+    else:
+        arguments["bigtiff"] = is_large
+
     place = tifffile.imwrite(
         tifffile.FileHandle(file, "wb", name="result.tif"),  # the file has no name of its own
         shape=shape,
         dtype=dtype,
-        planarconfig=planes,
         returnoffset=True,
         **arguments,
     )
     assert place is not None, "the values of an uncompressed file are contiguous"
-    file.seek(place[0])
+    offset, _ = place
+    file.seek(offset)

@@ -400,9 +400,9 @@ def _with_tags(tiff: bytes, photo: Photo, exif: Image.Exif) -> bytes:
     if resolution:
         tags[ExifTags.Base.XResolution], tags[ExifTags.Base.YResolution] = resolution
         tags[ExifTags.Base.ResolutionUnit] = unit
-    for code, letter, _, value, _ in marks.geo_tags_for(*photo.pixels.shape[:2]):
-        tags.tagtype[code] = _TAG_TYPES[letter]
-        tags[code] = value if isinstance(value, bytes) else tuple(value)
+    for extra in marks.geo_tags_for(*photo.pixels.shape[:2]):
+        tags.tagtype[extra.code] = _TAG_TYPES[extra.letter]
+        tags[extra.code] = extra.value if isinstance(extra.value, bytes) else tuple(extra.value)
     if photo.has_alpha:
         tags[338] = 2  # ExtraSamples: alpha that is not premultiplied
     order = "<" if tiff.startswith(b"II") else ">"

@@ -12,14 +12,16 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, Literal
+from typing import Any, Literal, NamedTuple
 
 import numpy as np
 
 TIFF_SUFFIXES = (".tif", ".tiff")
 TIME_STEPS = ("finterval", "TimeIncrement")  # the time between frames, as ImageJ and OME name it
 _NO_DATA = 42113  # GDAL's tag for the value of missing pixels
-INCH, _CENTIMETRE = 2, 3  # values of the tag ResolutionUnit
+# Values of the tag ResolutionUnit
+INCH = 2
+_CENTIMETRE = 3
 
 # ImageJ
 _OF_IMAGEJ = ("unit", "yunit", "zunit", "tunit", "spacing", "finterval", "fps", "mode", "vunit")
@@ -38,11 +40,26 @@ _CHANNEL_OF_OME = re.compile(r"<(?:\w+:)?Channel\s[^>]*?\bName=\"([^\"]*)\"")
 _TYPES_OF_OME = (*_TYPES_OF_IMAGEJ, np.int8, np.int32, np.uint32, np.float64)
 
 # GeoTIFF: the codes of its tags, and their types as letters of the module struct
-PIXEL_SCALE, TIE_POINTS, TRANSFORMATION, KEYS = 33550, 33922, 34264, 34735
+PIXEL_SCALE = 33550
+TIE_POINTS = 33922
+TRANSFORMATION = 34264
+KEYS = 34735
 CAMERA_MODEL = 50844  # the rational polynomial coefficients (RPC) of a satellite's scene
 _TYPES = {PIXEL_SCALE: "d", TIE_POINTS: "d", TRANSFORMATION: "d", KEYS: "H", 34736: "d", 34737: "s", CAMERA_MODEL: "d"}
-_OFFSETS, _SCALES = [3, 2], [8, 7]  # the entries of the camera model for columns and rows
-_RASTER_TYPE, _PIXEL_IS_POINT = 1025, 2  # a key, and its value if coordinates name the centres of pixels
+_OFFSETS = [3, 2]  # the entries of the camera model with the offsets of columns and rows
+_SCALES = [8, 7]  # and those with their scales
+_RASTER_TYPE = 1025  # a key in the tag KEYS
+_PIXEL_IS_POINT = 2  # its value if coordinates name the centres of pixels, and not their corners
+
+
+class ExtraTag(NamedTuple):
+    """An entry of ``extratags`` of ``tifffile.imwrite``."""
+
+    code: int
+    letter: str  # of its type in the module struct
+    length: int  # 0 for a text, which tifffile measures itself
+    value: Any
+    first_page_only: bool = True
 
 
 @dataclass(frozen=True)
@@ -89,11 +106,14 @@ class TiffMarks:
         return bool(self.geo or self.calibration)
 
     def shown_range(self, ends: tuple[float, float], dtype: np.dtype[Any]) -> tuple[float, float] | None:
-        """Return a range of stored values as ImageJ shows it; None unless ``value_function`` is a rising line."""
+        """Return the values that ImageJ shows for two stored ones; None unless its function is linear and rising."""
         function = self.value_function
-        if function.get("cf") != _STRAIGHT_LINE or function.get("c1", 0) <= 0 or function.get("zeroclip"):
+        intercept = function.get("c0", 0)
+        slope = function.get("c1", 0)
+        if function.get("cf") != _STRAIGHT_LINE or slope <= 0 or function.get("zeroclip"):
             return None
-        low, high = (function.get("c0", 0) + function["c1"] * (end + _SIGNED * (dtype == np.int16)) for end in ends)
+        offset = _SIGNED if dtype == np.int16 else 0
+        low, high = (intercept + slope * (end + offset) for end in ends)
         return low, high
 
     def cropped(self, height: int, width: int) -> "TiffMarks":
@@ -104,23 +124,31 @@ class TiffMarks:
         """Return the resolution after the picture is resized to this size."""
         if self.resolution is None:
             return None
-        return self.resolution[0] * width / self.size[1], self.resolution[1] * height / self.size[0]
+        across, down = self.resolution
+        old_height, old_width = self.size
+        return across * width / old_width, down * height / old_height
 
-    def geo_tags_for(self, height: int, width: int) -> list[tuple[Any, ...]]:
-        """Return tifffile's ``extratags`` for the picture after it is resized to this size."""
-        tags = _resized_geo_tags(self.geo, width / self.size[1], height / self.size[0])
-        return tags if self.no_data is None else [*tags, (_NO_DATA, "s", 0, f"{self.no_data:.17g}".encode(), True)]
+    def geo_tags_for(self, height: int, width: int) -> list[ExtraTag]:
+        """Return the georeferencing and the mark for missing data, after the picture is resized to this size."""
+        old_height, old_width = self.size
+        tags = _resized_geo_tags(self.geo, width / old_width, height / old_height)
+        if self.no_data is not None:
+            tags.append(ExtraTag(_NO_DATA, "s", 0, f"{self.no_data:.17g}".encode()))
+        return tags
 
     def arguments_for(self, shape: tuple[int, ...], dtype: np.dtype[Any], axes: str) -> dict[str, Any]:
         """Return the arguments of ``tifffile.imwrite`` that write the marks, rescaled to an array of this shape."""
-        height, width = shape[axes.index("Y")], shape[axes.index("X")]
-        is_rgb24 = axes.endswith("S") and shape[-1] == 3 and dtype == np.uint8
+        lengths = dict(zip(axes, shape, strict=True))
+        height = lengths["Y"]
+        width = lengths["X"]
+        channels = lengths.get("C", 1)
         metadata: dict[str, Any] = {"axes": axes}
         arguments: dict[str, Any] = {"metadata": metadata, "extratags": self.geo_tags_for(height, width)}
         if self.resolution:
             arguments["resolution"] = self.resolution_for(height, width)
             arguments["resolutionunit"] = self.resolution_unit
-        channels = shape[axes.index("C")] if "C" in axes else 1
+
+        is_rgb24 = axes.endswith("S") and lengths["S"] == 3 and dtype == np.uint8
         is_imagej = self.dialect == "imagej" and dtype in _TYPES_OF_IMAGEJ and ("S" not in axes or is_rgb24)
         if "S" not in axes:
             arguments |= self._colour_arguments(dtype, is_imagej=is_imagej)
@@ -129,7 +157,7 @@ class TiffMarks:
             metadata |= self._imagej_metadata(dtype, axes, channels)
         elif self.dialect == "ome" and dtype in _TYPES_OF_OME:
             arguments["ome"] = True
-            metadata |= self._ome_metadata(shape, axes, channels)
+            metadata |= self._ome_metadata(lengths, axes, channels)
         return arguments
 
     def _imagej_metadata(self, dtype: np.dtype[Any], axes: str, channels: int) -> dict[str, Any]:
@@ -142,25 +170,33 @@ class TiffMarks:
             metadata["min"], metadata["max"] = self.display_range
         return metadata
 
-    def _ome_metadata(self, shape: tuple[int, ...], axes: str, channels: int) -> dict[str, Any]:
+    def _ome_metadata(self, lengths: Mapping[str, int], axes: str, channels: int) -> dict[str, Any]:
         metadata = dict(self.calibration)
-        across, down = shape[axes.index("X")] / self.size[1], shape[axes.index("Y")] / self.size[0]
-        for key, factor in (("PhysicalSizeX", across), ("PhysicalSizeY", down)):
-            if key in metadata:
-                metadata[key] /= factor
+        old_height, old_width = self.size
+        if "PhysicalSizeX" in metadata:
+            metadata["PhysicalSizeX"] /= lengths["X"] / old_width
+        if "PhysicalSizeY" in metadata:
+            metadata["PhysicalSizeY"] /= lengths["Y"] / old_height
         if "Channel" in metadata and len(metadata["Channel"]["Name"]) != channels:  # the network has made others
             del metadata["Channel"]
-        if "T" in axes and np.shape(self.times) == (shape[axes.index("T")], channels):
-            of_planes = np.ravel(self.times, order="F" if axes.startswith("C") else "C")
-            metadata["Plane"] = {"DeltaT": of_planes.tolist()}
+        if "T" in axes and np.shape(self.times) == (lengths["T"], channels):
+            times = np.array(self.times)
+            if axes.startswith("C"):  # the pages of one channel follow each other
+                times = times.T
+            metadata["Plane"] = {"DeltaT": times.ravel().tolist()}
         return metadata
 
     def _colour_arguments(self, dtype: np.dtype[Any], *, is_imagej: bool) -> dict[str, Any]:
         """Return the arguments with which a viewer shows grey values in the same colours."""
-        if self.colour_table and (dtype == np.uint8 or (is_imagej and dtype != np.int16)):
+        if self.colour_table:
             table = np.frombuffer(self.colour_table, np.uint16).reshape(3, -1)
-            return {"colormap": table, "photometric": "palette" if dtype == np.uint8 else "minisblack"}
-        return {"photometric": "miniswhite"} if self.is_inverted else {}
+            if dtype == np.uint8:
+                return {"colormap": table, "photometric": "palette"}
+            if is_imagej and dtype != np.int16:
+                return {"colormap": table, "photometric": "minisblack"}
+        if self.is_inverted:
+            return {"photometric": "miniswhite"}
+        return {}
 
 
 def marks_of(file: Any, page: Any) -> TiffMarks:
@@ -173,42 +209,71 @@ def marks_of(file: Any, page: Any) -> TiffMarks:
         no_data=_number(page.tags.valueof(_NO_DATA, "")),
         is_turned=page.tags.valueof("Orientation", 1) != 1,
     )
-    times = _times_of_frames(file.ome_metadata) if file.is_ome else ()
-    of_ome = _ome_calibration(file.ome_metadata, times) if file.is_ome else {}
-    # Micro-Manager writes both descriptions. Fiji opens the file by that of ImageJ, which lacks the time.
-    if file.is_ome and not (file.is_imagej and file.is_micromanager):
-        names = _channel_names(file.ome_metadata)
-        return dataclasses.replace(marks, dialect="ome", calibration=of_ome | names, times=times)
-    settings = scanimage_settings(file)
-    if not file.is_imagej and not settings:
+    of_ome: dict[str, Any] = {}
+    if file.is_ome:
+        times = _times_of_frames(file.ome_metadata)
+        of_ome = _ome_calibration(file.ome_metadata, times)
+        # Micro-Manager writes both descriptions. Fiji opens the file by that of ImageJ, which lacks the time.
+        if not (file.is_imagej and file.is_micromanager):
+            names = _channel_names(file.ome_metadata)
+            return dataclasses.replace(marks, dialect="ome", calibration=of_ome | names, times=times)
+
+    of_scanimage = scanimage_settings(file)
+    if not file.is_imagej and not of_scanimage:
         return marks
 
     # The results of ScanImage and Micro-Manager are written in ImageJ's format, too.
-    interval = _frame_interval(of_ome, settings)
-    calibration: dict[str, Any] = {"finterval": interval} if interval else {}
-    if settings and marks.resolution_unit == _CENTIMETRE:  # in its own format, ImageJ ignores the tag ResolutionUnit
+    calibration: dict[str, Any] = {}
+    interval = _frame_interval(of_ome, of_scanimage)
+    if interval:
+        calibration["finterval"] = interval
+    if of_scanimage and marks.resolution_unit == _CENTIMETRE:  # in its own format, ImageJ ignores ResolutionUnit
         calibration["unit"] = "cm"
+
     of_imagej = file.imagej_metadata or {}
     calibration |= {key: value for key, value in of_imagej.items() if key in _OF_IMAGEJ}
-    # As in ImageJ, the function needs a unit, and applies neither to floats nor to RGB.
-    has_function = "cf" in of_imagej and "vunit" in of_imagej and page.bitspersample <= 16 and page.samplesperpixel == 1
-    tables = of_imagej.get("LUTs", [])  # tifffile puts a single one in no list
     return dataclasses.replace(
         marks,
         dialect="imagej",
-        channel_tables=tuple(table.tobytes() for table in (tables if isinstance(tables, list) else [tables])),
         calibration=calibration,
-        value_function={key: of_imagej[key] for key in _OF_VALUES if has_function and key in of_imagej},
-        display_range=(of_imagej["min"], of_imagej["max"]) if {"min", "max"} <= of_imagej.keys() else None,
+        channel_tables=_channel_tables(of_imagej),
+        value_function=_value_function(of_imagej, page),
+        display_range=_display_range(of_imagej),
     )
+
+
+def _channel_tables(of_imagej: Mapping[str, Any]) -> tuple[bytes, ...]:
+    tables = of_imagej.get("LUTs", [])
+    if not isinstance(tables, list):  # tifffile returns a single table without a list
+        tables = [tables]
+    return tuple(table.tobytes() for table in tables)
+
+
+def _value_function(of_imagej: Mapping[str, Any], page: Any) -> dict[str, Any]:
+    """Return ImageJ's calibration function. As in ImageJ, it needs a unit, and applies neither to floats nor to RGB."""
+    is_stated = "cf" in of_imagej and "vunit" in of_imagej
+    has_grey_integers = page.bitspersample <= 16 and page.samplesperpixel == 1
+    if not (is_stated and has_grey_integers):
+        return {}
+    return {key: of_imagej[key] for key in _OF_VALUES if key in of_imagej}
+
+
+def _display_range(of_imagej: Mapping[str, Any]) -> tuple[float, float] | None:
+    if "min" in of_imagej and "max" in of_imagej:
+        return of_imagej["min"], of_imagej["max"]
+    return None
 
 
 def _ome_calibration(xml: str, times: tuple[tuple[float, ...], ...]) -> dict[str, Any]:
     """Return the pixel size and the frame interval in OME's XML. A missing interval is inferred from the ``times``."""
-    texts = dict(_OF_OME.findall(xml))
-    stated = {key: html.unescape(text) if key.endswith("Unit") else _number(text) for key, text in texts.items()}
-    calibration = {key: value for key, value in stated.items() if value}
-    if "TimeIncrement" not in calibration and (step := _regular_step(times)):
+    calibration = {}
+    for key, text in dict(_OF_OME.findall(xml)).items():
+        value = html.unescape(text) if key.endswith("Unit") else _number(text)
+        if value:
+            calibration[key] = value
+
+    step = _regular_step(times)
+    if step and "TimeIncrement" not in calibration:
         calibration |= {"TimeIncrement": step, "TimeIncrementUnit": "s"}
     return calibration
 
@@ -224,20 +289,27 @@ def _times_of_frames(xml: str) -> tuple[tuple[float, ...], ...]:
         times = tuple(tuple(frames[time][channel] for channel in sorted(frames[0])) for time in range(len(frames)))
     except (KeyError, ValueError):
         return ()
-    return times if np.size(times) == len(planes) else ()  # else it has several images or slices
+    if np.size(times) != len(planes):  # the file has several images or slices
+        return ()
+    return times
 
 
 def _regular_step(times: tuple[tuple[float, ...], ...]) -> float:
     """Return the seconds between two frames; 0 if they vary widely."""
     steps = np.diff([of_channels[0] for of_channels in times])
     is_regular = steps.size and np.all(np.abs(steps - steps.mean()) < _JITTER * steps.mean())
-    return float(f"{steps.mean():.9g}") if is_regular else 0
+    if not is_regular:
+        return 0
+    return float(f"{steps.mean():.9g}")  # without the rounding errors of the differences
 
 
 def _channel_names(xml: str) -> dict[str, Any]:
     """Return the names of the channels of OME's first image as tifffile's metadata; empty if they have none."""
-    names = _CHANNEL_OF_OME.findall(xml.partition("Pixels>")[0])
-    return {"Channel": {"Name": [html.unescape(name) for name in names]}} if names else {}
+    first_image, _, _ = xml.partition("Pixels>")
+    names = [html.unescape(name) for name in _CHANNEL_OF_OME.findall(first_image)]
+    if not names:
+        return {}
+    return {"Channel": {"Name": names}}
 
 
 def scanimage_settings(file: Any) -> dict[str, Any]:
@@ -254,14 +326,19 @@ def scanimage_settings(file: Any) -> dict[str, Any]:
 
 def _frame_interval(of_ome: Mapping[str, Any], of_scanimage: Mapping[str, Any]) -> float:
     """Return the seconds between two frames; 0 if they are not stated."""
-    if rate := of_scanimage.get("SI.hRoiManager.scanFrameRate"):
-        return float(of_scanimage.get("SI.hScan2D.logAverageFactor", 1) / rate)  # it saves the mean of so many frames
-    return float(of_ome.get("TimeIncrement", 0) * _SECONDS.get(of_ome.get("TimeIncrementUnit", "s"), 0))
+    scans_per_second = of_scanimage.get("SI.hRoiManager.scanFrameRate")
+    if scans_per_second:
+        scans_per_frame = of_scanimage.get("SI.hScan2D.logAverageFactor", 1)  # it saves their mean
+        return float(scans_per_frame / scans_per_second)
+    unit = of_ome.get("TimeIncrementUnit", "s")
+    return float(of_ome.get("TimeIncrement", 0) * _SECONDS.get(unit, 0))
 
 
 def upright_marks(marks: TiffMarks) -> TiffMarks:
     """Return the marks that remain after a picture is rotated upright: none, if its pixels have moved."""
-    return TiffMarks(has_lost_place=bool(marks.geo)) if marks.is_turned else marks
+    if marks.is_turned:
+        return TiffMarks(has_lost_place=bool(marks.geo))
+    return marks
 
 
 def marks_of_picture(path: str | Path) -> TiffMarks | None:
@@ -272,8 +349,8 @@ def marks_of_picture(path: str | Path) -> TiffMarks | None:
 
     with contextlib.suppress(Exception), tifffile.TiffFile(path) as file:  # the reader of pictures reports damage
         marks = upright_marks(marks_of(file, file.pages.first))
-        has_any = marks.is_stated or marks.resolution or marks.has_lost_place or marks.no_data is not None
-        return marks if has_any else None
+        if marks.is_stated or marks.resolution or marks.has_lost_place or marks.no_data is not None:
+            return marks
     return None
 
 
@@ -281,8 +358,10 @@ def _resolution(page: Any) -> tuple[float, float] | None:
     if "XResolution" not in page.tags:
         return None
     across, down = page.resolution
-    is_stated = across > 0 and down > 0 and ((across, down) != (1, 1) or page.is_imagej)
-    return (across, down) if is_stated else None
+    is_placeholder = (across, down) == (1, 1) and not page.is_imagej  # for ImageJ it means one pixel per unit
+    if across > 0 and down > 0 and not is_placeholder:
+        return across, down
+    return None
 
 
 def _escaped(value: Any) -> Any:
@@ -306,15 +385,19 @@ def _number(text: str) -> float | None:
 
 def _geo_tags(page: Any) -> dict[int, Any]:
     """Return the georeferencing tags of a page, by their codes."""
-    values = {code: page.tags.valueof(code) for code in _TYPES if code in page.tags}
-    return {code: tuple(value) if isinstance(value, np.ndarray) else value for code, value in values.items()}
+    tags = {}
+    for code in _TYPES:
+        if code in page.tags:
+            value = page.tags.valueof(code)
+            tags[code] = tuple(value) if isinstance(value, np.ndarray) else value
+    return tags
 
 
-def _resized_geo_tags(tags: Mapping[int, Any], factor_x: float, factor_y: float) -> list[tuple[Any, ...]]:
-    """Return tifffile's ``extratags`` that place the picture on the same ground after resizing by these factors."""
+def _resized_geo_tags(tags: Mapping[int, Any], factor_x: float, factor_y: float) -> list[ExtraTag]:
+    """Return the tags that place the picture on the same ground after resizing by these factors."""
     values = dict(tags)
-    keys = np.reshape(values.get(KEYS, ()), (-1, 4))[1:]
-    names_centres = any(key[0] == _RASTER_TYPE and key[3] == _PIXEL_IS_POINT for key in keys)
+    keys = np.reshape(values.get(KEYS, ()), (-1, 4))[1:]  # the first row is a header
+    names_centres = any(key == _RASTER_TYPE and value == _PIXEL_IS_POINT for key, _, _, value in keys)
     factors = np.array([factor_x, factor_y])
     shift = (factors - 1) / 2 * names_centres  # new position = factors * old position + shift
 
@@ -336,8 +419,10 @@ def _resized_geo_tags(tags: Mapping[int, Any], factor_x: float, factor_y: float)
     return [_extra_tag(code, value) for code, value in values.items()]
 
 
-def _extra_tag(code: int, value: Any) -> tuple[Any, ...]:
-    if _TYPES[code] == "s":
-        return code, "s", 0, value.encode() if isinstance(value, str) else value, True
+def _extra_tag(code: int, value: Any) -> ExtraTag:
+    letter = _TYPES[code]
+    if letter == "s":
+        text = value.encode() if isinstance(value, str) else value
+        return ExtraTag(code, letter, 0, text)
     numbers = np.ravel(value).tolist()
-    return code, _TYPES[code], len(numbers), numbers, True
+    return ExtraTag(code, letter, len(numbers), numbers)

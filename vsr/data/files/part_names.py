@@ -1,4 +1,6 @@
-"""Find the picture or clip that a sub-image or a reduced copy was made of, by the names that preparation scripts give.
+"""Find the original picture or clip of a sub-image or a downscaled copy, from its name.
+
+Preparation scripts add these marks to the name of the original:
 
     0001_s001        a sub-image: vsr, BasicSR, EDVR, KAIR, NAFNet, Real-ESRGAN, OpenMMLab
     000_s001/00000   a clip of sub-images: OpenMMLab
@@ -10,18 +12,20 @@ The stereo patches of vsr and iPASSR are numbered through all pairs, so their na
 
 import re
 
-# A mark such as _s001 counts only at the end of a folder's or a picture's name, and only if something precedes it.
+# The look-arounds accept a mark only at the end of a file's or a folder's name: 0001_s001/a has one, _s001/a has none.
 _MARKS = re.compile(r"(?<=[^/])(?:_s\d{3,}|T[0-3]|x[2348])+(?=/|$)")
-_PART = re.compile(r"(?<=[^/])(?:_s\d{3,})+(?=/|$)")
+_PART = re.compile(r"(?<=[^/])(?:_s\d{3,})+(?=/|$)")  # only the mark of a sub-image
+
 # The LMDB keys of the first EDVR and of OpenMMLab, and NAFNet's files, join clip and frame in one name: 000_00000042.
-_OF_REDS = re.compile(r"(\d{3}(?:_s\d{3,})?)_(\d{8}(?:_s\d{3,})?)")
-_OF_VIMEO = re.compile(r"(\d{5})_(\d{4}(?:_s\d{3,})?)_([1-7])")
+_OF_REDS = re.compile(r"(?P<clip>\d{3}(?:_s\d{3,})?)_(?P<frame>\d{8}(?:_s\d{3,})?)")
+_OF_VIMEO = re.compile(r"(?P<video>\d{5})_(?P<clip>\d{4}(?:_s\d{3,})?)_(?P<frame>[1-7])")
 
 
 def source_name(name: str) -> str:
     """Return the name that a picture or clip shares with all its parts and sizes: a/0001 for a/0001T2_s013.
 
-    Compare the result with other results, not with names: a photo that is called SHOT1 gives SHO, as its parts do.
+    An original may lose a part of its own name: both SHOT1 and its sub-image SHOT1_s001 give SHO. So apply this
+    function to both of the names that you compare.
 
     Args:
         name: A path or an LMDB key, with / between folders and without the file's suffix.
@@ -31,13 +35,18 @@ def source_name(name: str) -> str:
 
 def whole_name(name: str) -> str:
     """Return the name of the picture or clip that a sub-image was cut from; any other name is returned as it is."""
-    return _PART.sub("", name) if "_s" in name else name
+    if "_s" not in name:  # faster than the pattern, and a set may have a million names
+        return name
+    return _PART.sub("", name)
 
 
 def part_number(name: str) -> int:
     """Return the number of a sub-image, 3 for 0001_s003; 0 for any other name."""
     mark = _PART.search(name)
-    return int(mark[0].rpartition("_s")[2]) if mark else 0
+    if mark is None:
+        return 0
+    *_, digits = mark.group().split("_s")  # a sub-image of a sub-image has two marks
+    return int(digits)
 
 
 def nested_name(name: str) -> str:
@@ -45,8 +54,10 @@ def nested_name(name: str) -> str:
 
     Any other name is returned as it is.
     """
-    if match := _OF_REDS.fullmatch(name):
-        return f"{match[1]}/{match[2]}"
-    if match := _OF_VIMEO.fullmatch(name):
-        return f"{match[1]}/{match[2]}/im{match[3]}"
+    reds = _OF_REDS.fullmatch(name)
+    if reds:
+        return f"{reds['clip']}/{reds['frame']}"
+    vimeo = _OF_VIMEO.fullmatch(name)
+    if vimeo:
+        return f"{vimeo['video']}/{vimeo['clip']}/im{vimeo['frame']}"
     return name
