@@ -9,7 +9,7 @@ import numpy as np
 import pytest
 from videos import counting, numbers, write_video
 
-from vsr.data.loading.worker_start import context_of
+from vsr.data.loading.workers import context_of
 from vsr.media import reader
 from vsr.media.reader import count_frames, estimated_frames, promised_frames, read_pictures
 

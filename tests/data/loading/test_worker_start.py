@@ -17,10 +17,10 @@ from mnist_files import write_mnist
 from torch.utils.data import Dataset
 
 from vsr.config.schema import Component, DatasetOptions
-from vsr.data.loading import forked_worker, worker_start
+from vsr.data.loading import forked_worker
 from vsr.data.loading.bad_samples import ReplacingDataset
 from vsr.data.loading.loader import build_val_loader
-from vsr.data.loading.workers import WatchedLoader
+from vsr.data.loading.workers import WatchedLoader, start_method
 from vsr.registry import DATASETS
 from vsr.tools.prepare.lmdb_writer import Recipe, make_lmdb
 
@@ -123,13 +123,13 @@ def test_every_data_set_gives_the_same_samples_however_its_workers_start(
 
 
 def test_beside_nccl_workers_are_not_forked(monkeypatch: pytest.MonkeyPatch) -> None:
-    assert worker_start.start_method(None) == "fork"
-    assert worker_start.start_method("spawn") == "spawn"
+    assert start_method(None) == "fork"
+    assert start_method("spawn") == "spawn"
     monkeypatch.setattr("torch.distributed.is_initialized", lambda: True)
     for backend, method in {"gloo": "fork", "nccl": "forkserver", "cpu:gloo,cuda:nccl": "forkserver"}.items():
         monkeypatch.setattr("torch.distributed.get_backend", lambda backend=backend: backend)
-        assert worker_start.start_method(None) == method
-        assert worker_start.start_method("fork") == "fork"
+        assert start_method(None) == method
+        assert start_method("fork") == "fork"
 
 
 def test_frames_in_memory_are_not_copied_to_workers(
@@ -164,7 +164,7 @@ def test_what_cannot_be_sent_is_forked_or_refused_where_the_method_was_asked_for
 ) -> None:
     with pytest.raises(ValueError, match=r"datasets\.train: .* spawn .*worker_start_method: fork"):
         loaded(Unsendable(), "spawn")
-    monkeypatch.setattr(worker_start, "start_method", lambda asked: asked or "spawn")
+    monkeypatch.setattr("vsr.data.loading.workers.start_method", lambda asked: asked or "spawn")
     caplog.set_level("INFO")
     assert loaded(Unsendable(), None) == [0, 1]  # type: ignore[arg-type]
     assert "using fork" in caplog.text

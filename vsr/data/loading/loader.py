@@ -16,8 +16,7 @@ from vsr.data.files.clips import clips_of
 from vsr.data.files.index import index_of
 from vsr.data.loading.sampler import TrainSampler
 from vsr.data.loading.worker_count import worker_count
-from vsr.data.loading.worker_start import start_method
-from vsr.data.loading.workers import SHARE, WatchedLoader
+from vsr.data.loading.workers import SHARE, WatchedLoader, start_method
 from vsr.data.sample import collated
 from vsr.data.worker_status import prefixed
 from vsr.interfaces import DataSet, with_defaults

@@ -7,7 +7,7 @@ from typing import NamedTuple
 import torch
 
 from vsr.config.schema import DatasetOptions
-from vsr.data.loading.worker_start import start_method
+from vsr.data.loading.workers import start_method
 from vsr.utils.memory import free_memory
 from vsr.utils.progress import size_text
 from vsr.utils.resources import own_cores, processes_here

@@ -1,31 +1,40 @@
-"""A DataLoader that reports which sample a worker died, hung or failed at, and leaves no worker behind."""
+"""A DataLoader that reports which sample a worker died, hung or failed at, and leaves no worker behind.
+
+The second half of the file starts the workers, by fork, forkserver or spawn.
+"""
 
 import bdb
 import contextlib
 import functools
 import itertools
 import logging
-import multiprocessing
+import multiprocessing.connection
+import os
 import signal
 import sys
 import threading
 import time
 from collections.abc import Iterator
-from typing import Any, NoReturn
+from multiprocessing.context import BaseContext
+from pathlib import Path
+from typing import Any, NamedTuple, NoReturn
 
+import cv2
 import torch
+from torch import distributed as torch_dist
 from torch.utils.data import DataLoader, Dataset, get_worker_info
 
 from vsr.data import worker_status as activity
-from vsr.data.loading import worker_start
+from vsr.data.files.video_cache import use_videos, videos_in_use
 from vsr.data.worker_status import prefixed
-from vsr.processes import orphans
+from vsr.processes import logs, orphans
 from vsr.processes.errors import IN_A_WORKER, users_error
 from vsr.utils import torch_private
 from vsr.utils.allocator import keep_freed_memory
 from vsr.utils.breakpoints import on_breakpoint
 from vsr.utils.progress import note_progress
 from vsr.utils.run_snapshot import ForWorker
+from vsr.utils.signals import blocked, start_fork_server, start_resource_tracker, unblock
 
 log = logging.getLogger(__name__)
 
@@ -34,6 +43,9 @@ FEWEST_POLLS = 10  # within a timeout
 GRACE = 1.0  # seconds for workers to exit by themselves when the loader is closed
 LAST_SECONDS = 20  # how long a worker continues after a signal to stop
 SHARE = 0.7  # of dist.timeout: a loader times out before other processes, because it can name the sample
+# Schedulers and terminals send these to all processes of a job. The workers survive them, because the main process
+# still needs batches.
+_SIGNALS = [number for number in signal.Signals if number.name in ("SIGINT", "SIGTERM", "SIGUSR1", "SIGHUP")]
 
 
 class WorkerError(RuntimeError):
@@ -47,7 +59,7 @@ class WatchedLoader(DataLoader[Any]):
         dataset: Data set to load from.
         key: Key of its section, such as 'train' in datasets.train, for error messages.
         num_workers: Worker processes; 0: none.
-        method: Start method, see ``worker_start``; None: the fastest one that is safe.
+        method: Start method, see ``start_method``; None: the fastest one that is safe.
         timeout: Seconds to wait for a batch from the workers.
         prefetch_factor: Number of prefetched batches per worker.
         arguments: Further arguments of DataLoader.
@@ -62,16 +74,15 @@ class WatchedLoader(DataLoader[Any]):
         self._asked = method
         self._running: Any = None
         if num_workers:
-            context = worker_start.context_of(worker_start.start_method(method))
+            context = context_of(start_method(method))
             self._activity = activity.Activity(num_workers, context)
             in_main = threading.current_thread() is threading.main_thread()
+            inherited = _Inherited(logs.file_in_use(), videos_in_use())
             arguments |= {
                 "num_workers": num_workers,
                 "prefetch_factor": prefetch_factor,
                 "timeout": min(POLL, timeout / FEWEST_POLLS),
-                "worker_init_fn": functools.partial(
-                    _start, self._activity, worker_start.Inherited.of_here(), die_with_parent=in_main
-                ),
+                "worker_init_fn": functools.partial(_start, self._activity, inherited, die_with_parent=in_main),
                 "multiprocessing_context": context,
             }
         super().__init__(_Named(dataset, self._key), **arguments)
@@ -119,7 +130,7 @@ class WatchedLoader(DataLoader[Any]):
     def _started(self) -> Any:
         """Start the workers, or the next epoch of persistent ones."""
         try:
-            with worker_start.shielded():
+            with blocked(_SIGNALS):  # a worker unblocks them in ``_begin``, when it has its handlers
                 return super().__iter__()
         except Exception as error:  # objects that cannot be pickled raise many kinds
             method = self.multiprocessing_context.get_start_method()
@@ -133,8 +144,8 @@ class WatchedLoader(DataLoader[Any]):
                     f"{'worker_start_method: fork' if forks else 'num_worker_per_gpu: 0'}."
                 ) from error
             log.info("%s; using fork, which may hang with NCCL", fault)
-        self.multiprocessing_context = worker_start.context_of("fork")
-        with worker_start.shielded():
+        self.multiprocessing_context = context_of("fork")
+        with blocked(_SIGNALS):
             return super().__iter__()
 
     def close(self) -> None:
@@ -241,38 +252,6 @@ class _Named(Dataset[Any]):
             activity.end()
 
 
-def _start(notes: activity.Activity, inherited: worker_start.Inherited, worker: int, *, die_with_parent: bool) -> None:
-    """Initialise a worker: restrict it to one core, and ignore signals that the main process handles."""
-    try:
-        _prepare(notes, worker, die_with_parent=die_with_parent)
-    finally:
-        worker_start.begin(inherited)
-
-
-def _prepare(notes: activity.Activity, worker: int, *, die_with_parent: bool) -> None:
-    import cv2  # slow, and only needed for reading images
-
-    notes.note_as(worker)
-    if die_with_parent:
-        orphans.die_with_parent()
-    cv2.setNumThreads(0)
-    torch.set_num_threads(1)
-    keep_freed_memory()
-    on_breakpoint(_leave_to_main_process)
-    # Ctrl-C reaches all processes of a terminal, but the main one still needs batches.
-    for number in signal.Signals:
-        if number.name in ("SIGINT", "SIGUSR1", "SIGHUP", "SIGBREAK"):
-            signal.signal(number, signal.SIG_IGN)
-    # A scheduler may signal all processes of a job at once; the main one needs batches to complete its step.
-    if sys.platform != "win32":  # Windows terminates processes without a signal
-        signal.signal(signal.SIGTERM, lambda *_: signal.alarm(LAST_SECONDS))
-
-
-def _leave_to_main_process() -> NoReturn:
-    """Raise what a debugger raises that has no keyboard, as in a worker. The loader then loads the sample itself."""
-    raise bdb.BdbQuit
-
-
 def _stop_raising_in_the_middle_of_anything(batches: Any) -> None:
     """Keep PyTorch from raising an error at an arbitrary moment when a worker dies: ``_next`` detects it soon."""
     if torch_private.knows_workers(batches) and batches._worker_pids_set:
@@ -318,3 +297,100 @@ def _death(code: int) -> tuple[str, str]:
         advice = "The run's step took longer than that: request the stop earlier, before the system's own limit."
         return f"had been asked to stop {LAST_SECONDS} s before", advice
     return f"was killed ({name})", "A damaged file may cause this: check it, or exclude it."
+
+
+# --- starting a worker --------------------------------------------------------------------------------
+
+
+def start_method(asked: str | None) -> str:
+    """Return the start method for workers: ``asked``, or the fastest one that is safe here.
+
+    fork shares all memory and takes milliseconds, but also copies locks that threads of NCCL may hold. So with NCCL,
+    workers are forked from a server process without such threads (forkserver). Windows cannot fork, and on macOS
+    libraries may crash after a fork: there workers are spawned.
+    """
+    known = multiprocessing.get_all_start_methods()
+    if asked is not None and asked not in known:
+        raise ValueError(f"worker_start_method: expected {' or '.join(known)} on this system, got {asked}.")
+    if asked is not None:
+        return asked
+    on_gpus = torch_dist.is_initialized() and "nccl" in torch_dist.get_backend()
+    wanted = "forkserver" if on_gpus else "fork"
+    return wanted if wanted in known and sys.platform != "darwin" else "spawn"
+
+
+def context_of(method: str) -> BaseContext:
+    """Return the multiprocessing context for a start method."""
+    if sys.platform != "win32" and method == "fork":
+        from vsr.data.loading.forked_worker import WatchedForkContext
+
+        return WatchedForkContext()
+    if method == "forkserver":
+        start_fork_server(["vsr.data.loading.workers"], _SIGNALS)
+    else:
+        start_resource_tracker(_SIGNALS)
+    return multiprocessing.get_context(method)
+
+
+class _Inherited(NamedTuple):
+    """State that a forked worker shares with its parent, and that other workers must be given.
+
+    Args:
+        log_file: Log file of the parent; None: it only logs to the screen.
+        videos: Videos opened by the parent.
+    """
+
+    log_file: Path | None
+    videos: dict[str, Any]
+
+
+def _start(notes: activity.Activity, inherited: _Inherited, worker: int, *, die_with_parent: bool) -> None:
+    """Initialise a worker: restrict it to one core, and ignore signals that the main process handles."""
+    try:
+        _prepare(notes, worker, die_with_parent=die_with_parent)
+    finally:
+        _begin(inherited)
+
+
+def _prepare(notes: activity.Activity, worker: int, *, die_with_parent: bool) -> None:
+    notes.note_as(worker)
+    if die_with_parent:
+        orphans.die_with_parent()
+    cv2.setNumThreads(0)
+    torch.set_num_threads(1)
+    keep_freed_memory()
+    on_breakpoint(_leave_to_main_process)
+    # Ctrl-C reaches all processes of a terminal, but the main one still needs batches.
+    for number in signal.Signals:
+        if number.name in ("SIGINT", "SIGUSR1", "SIGHUP", "SIGBREAK"):
+            signal.signal(number, signal.SIG_IGN)
+    # A scheduler may signal all processes of a job at once; the main one needs batches to complete its step.
+    if sys.platform != "win32":  # Windows terminates processes without a signal
+        signal.signal(signal.SIGTERM, lambda *_: signal.alarm(LAST_SECONDS))
+
+
+def _leave_to_main_process() -> NoReturn:
+    """Raise what a debugger raises that has no keyboard, as in a worker. The loader then loads the sample itself."""
+    raise bdb.BdbQuit
+
+
+def _begin(inherited: _Inherited) -> None:
+    """Let a worker log, exit and handle signals like a forked one, whatever its start method."""
+    unblock(_SIGNALS)
+    # The system does not end this worker with the run if the fork server is its parent, or if the run is already dead.
+    parent = multiprocessing.parent_process()
+    if parent is not None and parent.pid != os.getppid():
+        threading.Thread(target=_end_after, args=(parent.sentinel,), daemon=True).start()
+    worker: Any = multiprocessing.current_process()
+    if hasattr(worker, "answer"):
+        worker.answer()
+        return
+    use_videos(inherited.videos)
+    logs.setup()
+    if inherited.log_file:
+        logs.to_file(inherited.log_file)
+
+
+def _end_after(sentinel: int) -> None:
+    multiprocessing.connection.wait([sentinel])
+    os._exit(1)
