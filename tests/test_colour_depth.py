@@ -164,16 +164,10 @@ def test_lq_made_from_16_bits_keeps_them_until_a_codec_rounds(tmp_path: Path) ->
     assert (compressed % 257 == 0).all()
 
 
-def test_opaque_alpha_is_dropped_with_one_line_and_real_alpha_refused(
-    tmp_path: Path, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr("vsr.media.images._opaque", set())
+def test_opaque_alpha_is_dropped_and_real_alpha_refused(tmp_path: Path) -> None:
     opaque = np.dstack([deep(), np.full((32, 32), 65535, np.uint16)])
     cv2.imwrite(str(tmp_path / "a.png"), opaque)
-    caplog.set_level("INFO")
-    for _ in range(2):
-        np.testing.assert_array_equal(read_image(tmp_path / "a.png", most_bits=16), deep()[..., ::-1])
-    assert ["dropping the alpha channel" in record.message for record in caplog.records] == [True]
+    np.testing.assert_array_equal(read_image(tmp_path / "a.png", most_bits=16), deep()[..., ::-1])
     opaque[0, 0, 3] = 65534
     cv2.imwrite(str(tmp_path / "a.png"), opaque)
     with pytest.raises(

@@ -4,7 +4,6 @@ In memory an image is RGB (h, w, 3), uint8 or, if a caller asks for 16 bits, uin
 called.
 """
 
-import logging
 import os
 import stat
 from collections.abc import Callable, Mapping, Sequence
@@ -36,7 +35,6 @@ from vsr.utils.levels import to_levels
 if TYPE_CHECKING:
     from torch import Tensor
 
-log = logging.getLogger(__name__)
 
 IMAGE_SUFFIXES = (".png", ".jpg", ".jpeg", ".bmp", ".tif", ".tiff", ".webp", ".ppm")  # read and written
 MORE_IMAGE_SUFFIXES = (".jpe", ".jfif", ".jif", ".dib", ".pgm", ".pbm", ".pnm", ".jp2", ".j2k", ".j2c")  # read
@@ -66,7 +64,6 @@ _NO_ALPHA = (
     "`vsr restore` keeps transparency. To train on the picture, put it on a background: "
     "magick FILE -background white -alpha remove -alpha off NEW.png"
 )
-_opaque = set[str]()  # the first image whose opaque alpha channel was dropped, which is logged once
 
 Array = npt.NDArray[Any]
 Frame = npt.NDArray[np.unsignedinteger[Any]]  # (h, w, 3) RGB, uint8 or uint16
@@ -100,7 +97,6 @@ def decode_image(data: bytes, name: str | Path, *, most_bits: int = 8) -> Frame:
     if image.shape[2] % 2 == 0:
         if image[..., -1].min() < 2**header.bits - 1:
             raise _would_be_lost(name, "an alpha channel", most_bits, _NO_ALPHA)
-        _note_opaque(name)
         image = np.ascontiguousarray(image[..., :-1])
     return cv2.cvtColor(image, cv2.COLOR_GRAY2RGB) if image.shape[2] == 1 else image  # type: ignore[return-value]
 
@@ -318,12 +314,6 @@ def check_header(path: str | Path, header: Header, most_bits: int = 8, *, any_si
 def _would_be_lost(path: str | Path, what: str, most_bits: int = 8, advice: str = "Convert it first") -> ValueError:
     bits = "8" if most_bits == 8 else "8 or 16"
     return ValueError(f"{path}: expected {bits} bits per channel in grey or RGB, got {what}. {advice}")
-
-
-def _note_opaque(name: str | Path) -> None:
-    if not _opaque:
-        _opaque.add(str(name))
-        log.info("%s: dropping the alpha channel, which is opaque everywhere; the same for all such images", name)
 
 
 # --- colour --------------------------------------------------------------------------------------
