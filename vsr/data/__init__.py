@@ -1,5 +1,8 @@
-"""Data: ``sets/`` has the data sets, ``files/`` finds their images, ``degradations/`` makes LQ, ``loading/`` makes
-batches, and ``inspect/`` refuses data that would give a wrong result.
+"""The data sets, and all that makes batches of their files.
+
+- ``sets/`` has the data sets, ``files/`` finds and reads their images, and ``degradations/`` makes LQ from GT.
+- ``loading/`` makes batches.
+- ``inspect/`` refuses data that would give a wrong result. Add a check of the data in ``inspect/refusals.py``.
 
 Read ``sample_arrays`` in ``sets/train_clips.py`` first: it makes a sample of REDS and of all other sets of clips. Then
 read ``files/index.py``: all that concerns the files of a set reads its index. The package may import ``config``,

@@ -1,4 +1,4 @@
-"""Argument checks shared by data sets, degradations and augmentations."""
+"""Check the arguments of data sets, degradations and augmentations. The checks of the data are in ``inspect/``."""
 
 from collections.abc import Sequence
 

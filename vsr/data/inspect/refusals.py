@@ -1,4 +1,12 @@
-"""The checks of the data, which a training, a test and `vsr data check` run for each set. Each raises or logs."""
+"""The checks of the data, which a training, a test and `vsr data check` run for each set. Each raises or logs.
+
+To add a check:
+
+1. Write a function ``(options, key, sets)`` like ``_only_truth``. It examines ``sets[key]``, and calls ``found`` with
+   the name of its finding and a message. ``some_images`` of ``data/fingerprint.py`` gives it a sample of the files.
+2. Add it to ``OF_ONE_SET`` if it looks only at the pictures of that set, and else to ``OF_THE_DATA``.
+3. Add the name of the finding to ``Finding`` in ``config/findings.py``, and to docs/refusals.md.
+"""
 
 import logging
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -14,8 +22,9 @@ from vsr.data.build import dataset_of
 from vsr.data.files.index import index_of, indexes_of, parts_of
 from vsr.data.files.storage import glimpse
 from vsr.data.fingerprint import has_deep_gt
+from vsr.data.inspect.copies import copied_photo
 from vsr.data.inspect.overlap import shared_frames
-from vsr.data.inspect.pairing.bad_truth import is_at, lq_among
+from vsr.data.inspect.pairing.bad_truth import OWN_LQ, has_own_lq, is_at, lq_among, noisy_truth
 from vsr.data.inspect.pairing.report import check_pairs
 from vsr.interfaces import EvaluationSet, with_defaults
 from vsr.media.images import Frame
@@ -61,8 +70,6 @@ def _untrained(options: Options, key: str, sets: Sets) -> None:
         return
     if not any(index.pictures for index in indexes_of(sets[key]).values()):
         return
-    from vsr.data.inspect.copies import copied_photo
-
     if copied := on_rank_0(lambda: copied_photo(sets["train"], sets[key])):
         found(
             "copied_photos",
@@ -87,7 +94,7 @@ def _unvalidated(options: Options, key: str, sets: Sets) -> None:
 
 
 def _held_out(options: Options, key: str, sets: Sets) -> None:
-    """Check the sets with test_only, which a training does not read: now, not after it. They may be missing yet."""
+    """Check the sets with test_only for overlap before the training, which does not read them. They may be missing."""
     unread = [name for name, section in options.datasets.items() if section.test_only and name not in sets]
     for test_key in unread if key == "train" else ():
         try:
@@ -104,8 +111,6 @@ def _own_lq(options: Options, key: str, sets: Sets) -> None:
     is_ours = options.network_g.type in NETWORKS.table and options.model_type in MODELS.table
     if options.scale != 1 or not is_ours:
         return
-    from vsr.data.inspect.pairing.bad_truth import OWN_LQ, has_own_lq
-
     if has_own_lq(options, key, sets[key]):
         advice = "Let dataroot_lq name the degraded files, or replace it by degradations"
         found("identical_pairs", f"datasets.{key}: {OWN_LQ}. {advice}")
@@ -116,26 +121,26 @@ def _pairs(options: Options, key: str, sets: Sets) -> None:
 
 
 def _clean_truth(options: Options, key: str, sets: Sets) -> None:
-    if key == "train" and options.scale == 1:
-        from vsr.data.inspect.pairing.bad_truth import noisy_truth
-
-        if text := on_rank_0(lambda: noisy_truth(options, key, sets[key])):
-            found("noisy_gt", f"datasets.train: {text}")
+    """Refuse noisy GT in the training of a denoiser."""
+    if key != "train" or options.scale != 1:
+        return
+    if text := on_rank_0(lambda: noisy_truth(options, key, sets[key])):
+        found("noisy_gt", f"datasets.train: {text}")
 
 
 def _only_truth(options: Options, key: str, sets: Sets) -> None:
+    """Refuse a training set whose dataroot_gt also holds the LQ files."""
     for part in parts_of(sets[key]).values() if key == "train" else ():
         if text := _lq_among_truth(part):
             advice = "Name the two in dataroot_gt and dataroot_lq, or let `vsr recipes new` find the pairs"
             found("lq_as_gt", f"datasets.train: expected only GT in dataroot_gt, but {text}. {advice}")
 
 
-OF_ONE_SET: tuple[Check, ...] = (_own_lq, _pairs, _clean_truth, _only_truth)  # of its pictures, whatever others hold
+OF_ONE_SET: tuple[Check, ...] = (_own_lq, _pairs, _clean_truth, _only_truth)  # look only at the pictures of one set
 OF_THE_DATA: tuple[Check, ...] = (_units, _ldl, _untrained, _unvalidated, _held_out, *OF_ONE_SET)
 
 
 def check_sets(options: Options, sets: Sets, checks: Sequence[Check] = OF_THE_DATA) -> None:
-    """Run the checks of the data."""
     for check in checks:
         for key in sets:
             check(options, key, sets)
