@@ -1,4 +1,4 @@
-"""List the files of a data set clip by clip, so that nothing has to be done for each of its millions of frames."""
+"""List the files of a data set. They are grouped by clip, because a loop over millions of frames would be slow."""
 
 import bisect
 import contextlib

@@ -107,7 +107,8 @@ def compare_inventories(before: Inventory, now: Inventory) -> str:
     if before == now:
         return ""
     old, new = content_of(before), content_of(now)
-    resized = [name for name, size in old.files.items() if UNKNOWN != size != new.files.get(name, UNKNOWN) != UNKNOWN]
+    sizes = {name: size for name, size in new.files.items() if size != UNKNOWN}
+    resized = [name for name, size in old.files.items() if size != UNKNOWN and sizes.get(name, size) != size]
     parts = [f"{new.samples} samples now, {old.samples} before"] if old.samples != new.samples else []
     remade = [name for name, mark in old.sampled.items() if new.sampled.get(name, mark) != mark and name not in resized]
     parts += _other_names(old, new)

@@ -1,4 +1,4 @@
-"""What data sets make their samples of: NumPy's arrays, so that a command can read a set without importing PyTorch.
+"""Build samples from NumPy arrays, so that a command can read a data set without importing PyTorch.
 
 An ``item`` is what a data set takes in brackets: an ``index``, in training with a ``draw``, which counts the samples of
 the run. A ``sample`` is what the data set returns for it.

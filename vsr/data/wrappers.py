@@ -15,7 +15,7 @@ from vsr.processes.errors import progress_of
 from vsr.utils.breakpoints import skipping_breakpoints
 from vsr.utils.seeds import derive_seed, seeded
 
-# A set that indexes an array would take (0, 0) for the first channel of its first sample. It refuses this number.
+# The draw with which a set is probed. A set that returns array[item] would accept (0, 0), but fails with this number.
 _LARGE_DRAW = 1_000_003
 
 
@@ -56,7 +56,8 @@ def _is_double(sample: Mapping[str, Any]) -> bool:
 def _first_sample(dataset: Any, *, train: bool) -> tuple[Any, bool]:
     """Return a sample, or the error of reading it, and whether the set expects (index, draw).
 
-    A set with a fault fails with both kinds of item. It expects the kind with which its code came further.
+    If the set has a bug, both an index and (index, draw) raise an error. Then it is assumed to expect the kind of item
+    with which its code ran further.
     """
     with_draw = _sample_or_error(dataset, (0, _LARGE_DRAW)) if train else None
     if train and not isinstance(with_draw, Exception):

@@ -194,7 +194,7 @@ _kept: dict[tuple[Any, ...], "TiffIndex"] = {}
 def open_tiff(file: str | Path | IO[bytes]) -> Any:
     """Return a ``TiffFile`` of this file alone: OME and Micro-Manager describe the pages of other files, too."""
     opened: Any = tifffile.TiffFile(file, _multifile=False, is_mmstack=False, is_scanimage=False)
-    # Only now: else tifffile computes where the pages of an older ScanImage lie, and misses the last one.
+    # Set after opening: else tifffile computes the offsets of the pages of an older ScanImage, and misses the last.
     opened.is_scanimage = bool(opened.pages) and opened.pages.first.is_scanimage
     return opened
 
@@ -215,8 +215,9 @@ def is_picture(series: Any) -> bool:
 def holds_one_picture(file: Any, *, as_stored: bool) -> bool:
     """Return whether a ``TiffFile`` is read as an ordinary picture, and not as an array.
 
-    With ``as_stored``, a file with one page counts as an array. True then means several pages that cannot be
-    intensities, which the reader of pictures refuses.
+    Args:
+        as_stored: The options state a range, bands or axes, so a single picture is read as an array, too. The result
+            is then True only for several pages of colours, such as CMYK, which the reader of pictures refuses.
     """
     if file.pages.is_multipage:  # spare the search for all pages of a long stack
         first = file.pages.first

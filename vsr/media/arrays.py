@@ -118,7 +118,7 @@ class ArrayHeader:
 
     @property
     def shape(self) -> tuple[int, ...]:
-        """As it is stored."""
+        """The lengths of the axes, in the order of the file."""
         lengths = {"t": self.frames or 1, "h": self.height, "w": self.width, "c": self.bands}
         return tuple(lengths[axis] for axis in self.layout)
 
@@ -128,7 +128,7 @@ class ArrayHeader:
 
     @property
     def alpha(self) -> bool:
-        """As in the header of a picture: no band is alpha."""
+        """Always False. It lets callers treat this like the ``Header`` of a picture."""
         return False
 
     @property

@@ -45,9 +45,10 @@ def other_kind(path: Path) -> str | None:
     if head[0x8001:] in (b"CD001", b"BEA01"):
         return "a disc image. Mount it, and name a video in it"
     start = head.lstrip().lower()
-    return next(
-        (kind for marks, kind in _OTHER_FILES.items() if start.startswith(tuple(map(bytes.lower, marks)))), None
-    )
+    for marks, kind in _OTHER_FILES.items():
+        if any(start.startswith(mark.lower()) for mark in marks):
+            return kind
+    return None
 
 
 def lacks_index(path: Path) -> bool:
@@ -215,7 +216,7 @@ def written_bytes(file: IO[bytes]) -> int:
 
 
 def lacks_part(file: IO[bytes], part_of: Callable[[bytes], Part | None], start: int, end: int, written: int) -> bool:
-    """Return whether the parts that have to fill a range of bytes give way to zeros.
+    """Return whether zeros stand where the header of another part must follow, between ``start`` and ``end``.
 
     Zeros within the last part do not count: they may be silence, black or padding.
 

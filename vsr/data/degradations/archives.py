@@ -129,8 +129,8 @@ class Tape(NamedTuple):
 class AnalogTape(Stage):
     """Analogue video tape (VHS): colour bleeding and shift, noise along lines, jitter and dropouts.
 
-    The ranges are those of VHS at 720 x 576 or 720 x 480. How bad it is stays the same in a clip, noise, jitter and
-    dropouts are new in each frame.
+    The ranges are those of VHS at 720 x 576 or 720 x 480. The strengths are constant in a clip. The noise, the jitter
+    and the dropouts are new in each frame.
 
     Args:
         luma_blur: [min, max] standard deviation of the horizontal blur of brightness (luma), in pixels.

@@ -64,7 +64,7 @@ class GaussianBlur(Stage):
 class BlurDown(Stage):
     """BD degradation: Gaussian blur, centred on each block of scale x scale pixels, then subsampling.
 
-    Beyond the borders stands the last pixel. Source: the MATLAB scripts for Vimeo-90K, UDM10 and Vid4 of KAIR and
+    The last pixel is repeated at the borders. Source: the MATLAB scripts for Vimeo-90K, UDM10 and Vid4 of KAIR and
     TTVSR, whose data the published BD weights expect; x4 with sigma 1.6 and 12 taps.
 
     Args:
@@ -193,9 +193,8 @@ class RandomBlur(DriftingStage):
 
     def drifted(self, drawn: filters.Shape, rng: Rng) -> filters.Shape:
         if drawn.kind == "sinc":
-            return drawn._replace(
-                cutoff=self.drift(drawn.cutoff, 0.0628, rng, (filters.least_cutoff(drawn.size), np.pi))
-            )
+            cutoffs = filters.least_cutoff(drawn.size), np.pi
+            return drawn._replace(cutoff=self.drift(drawn.cutoff, 0.0628, rng, cutoffs))
         first, second = (self.drift(sigma, 0.02, rng, self.shapes["blur_sigma"]) for sigma in drawn.sigma)
         theta, beta = self.drift(drawn.theta, 0.314, rng, (-np.pi, np.pi)), drawn.beta
         if drawn.kind.startswith("generalized"):
@@ -244,7 +243,7 @@ class SincFilter(DriftingStage):
 class FrameAverage(Stage):
     """Motion blur as in REDS and GoPro: the mean of neighbouring frames. Only USM may come before it in the list.
 
-    Beyond the ends of a clip stands its first or last frame.
+    At the ends of a clip, its first or last frame is repeated.
 
     Args:
         num_frame: Number of frames that are averaged; it must be odd. The middle frame is the sharp GT.

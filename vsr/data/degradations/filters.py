@@ -136,10 +136,10 @@ def jpeg(image: Image, quality: int) -> Image:
     return cv2.cvtColor(decoded, cv2.COLOR_BGR2RGB, dst=decoded).astype(image.dtype, copy=False)
 
 
-KERNELS = ("iso", "aniso", "generalized_iso", "generalized_aniso", "plateau_iso", "plateau_aniso")
-
-
 # --- blur kernels -------------------------------------------------------------------------------------
+
+
+KERNELS = ("iso", "aniso", "generalized_iso", "generalized_aniso", "plateau_iso", "plateau_aniso")
 
 
 class Shape(NamedTuple):
@@ -239,7 +239,6 @@ def least_cutoff(size: int) -> float:
 
 
 def draw_sinc(rng: np.random.Generator, size: int) -> Shape:
-    """Draw a sinc filter."""
     return Shape("sinc", size, cutoff=rng.uniform(least_cutoff(size), np.pi))
 
 

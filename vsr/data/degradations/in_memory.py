@@ -8,6 +8,7 @@ import torch
 from torch import Tensor
 
 from vsr.data.augment import Planes, Region
+from vsr.data.checks import check_at_least
 from vsr.data.degradations.base import check_stages
 from vsr.data.degradations.pipeline import Degradations
 from vsr.data.files.reading import reading_as
@@ -69,8 +70,7 @@ def degrade(
 
 def _as_frames(images: Any, scale: int, *, keeps_bands: bool) -> Tensor:
     """Return images as a tensor (t, c, h, w) on the CPU, after checking them."""
-    if scale < 1:
-        raise ValueError(f"scale: expected 1 or more, got {scale}.")
+    check_at_least(1, scale=scale)
     expected = "images: expected an array (h, w, c) or (t, h, w, c), or a tensor (c, h, w) or (t, c, h, w), c 1 or 3"
     frames = as_tensor(images)
     if not isinstance(frames, Tensor):

@@ -91,7 +91,8 @@ class Degrade(BatchAugment):
         """Return the batch with a new LQ, and with the maps of degradations that have ``extra``."""
         lq, gt = batch["lq"], batch["gt"]
         _check_layouts(lq, gt)
-        loaded, self._loaded_gt = gt if self._loaded_gt is None else self._loaded_gt, None
+        loaded = gt if self._loaded_gt is None else self._loaded_gt
+        self._loaded_gt = None
         from_integers = _is_on_grid(loaded, 255 if self._keeps_bands else 65535)  # 8 bits lie on the grid of 16
         channels = gt.shape[-3]
         is_grey = not self._keeps_bands and channels % 3 != 0  # 1, or 2 for a stereo pair

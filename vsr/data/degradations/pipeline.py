@@ -101,18 +101,18 @@ class Degradations:
 
     def _surroundings(self) -> tuple[int, int, bool]:
         """Return the margin in LQ pixels to read around a crop, the grid for its corners, and ``exact``."""
-        place, margin, align = "", 0, 1
-        for stage in [*self.stages, None]:
-            if place == "free" or (stage is not None and not stage.local):
+        margin = 0  # in GT pixels, like align
+        align = 1
+        is_at_lq_size = False
+        for stage in self.stages:
+            if stage.resizes == "free" or not stage.local:
                 return math.ceil(_MARGIN / self.scale), 1, False
-            unit = self.scale if place == "lq" else 1
-            if stage is None:
-                margin += 3 * self.scale if place == "" and self.scale > 1 else 0  # for the final bicubic resizing
-                break
-            if unit * stage.align() > 1:
-                align = math.lcm(align, unit * stage.align())
+            unit = self.scale if is_at_lq_size else 1  # GT pixels per pixel of this degradation's input
+            align = math.lcm(align, unit * stage.align())
             margin += unit * stage.reach(self.scale)
-            place = stage.resizes or place
+            is_at_lq_size = is_at_lq_size or stage.resizes == "lq"
+        if not is_at_lq_size and self.scale > 1:
+            margin += 3 * self.scale  # for the final bicubic resizing
         return math.ceil(margin / self.scale), math.lcm(align, self.scale) // self.scale, True
 
     def around(self, region: Region, size: Size) -> Region:

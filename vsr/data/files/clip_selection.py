@@ -227,9 +227,8 @@ class FoundClips:
             return None
         if not self._roots[0].label:
             return list(names)
-        return list(
-            dict.fromkeys(full for name in spelled_as(names, known) for full in self._in_each_root(name, known))
-        )
+        full_names = (full for name in spelled_as(names, known) for full in self._in_each_root(name, known))
+        return list(dict.fromkeys(full_names))
 
     def _by_full_names(self, values: Mapping[str, Value]) -> dict[str, Value]:
         spelled = keyed_as(values, self.names)
@@ -400,8 +399,7 @@ def require_used(
 def note_early_ends(names: Collection[str], frames: Sequence[int] | None) -> None:
     """Log the clips that end before the last of ``frames``."""
     if names:
-        text = f"frames {frames}: these clips are shorter, and are used to their end: {and_more(names)}"
-        note_change(text)
+        note_change(f"frames {frames}: these clips are shorter, and are used to their end: {and_more(names)}")
 
 
 def listed(names: Collection[str], most: int = NAMED) -> str:

@@ -117,12 +117,11 @@ class Skipped:
             found.clear()
 
     def lines(self) -> list[str]:
-        """Return messages about skipped files that may be missed, with advice."""
+        """Return a message, with advice, for each kind of skipped file that the user may have meant as data."""
         lines = []
         if self.folders:
-            named = [f"{folder} ({reason})" for folder, reason in list(self.folders.items())[:_NAMED]]
-            more = ", ..." if len(self.folders) > _NAMED else ""
-            lines.append(f"skipped {amount(len(self.folders), 'unreadable folder')}: {', '.join(named)}{more}")
+            named = [f"{folder} ({reason})" for folder, reason in self.folders.items()]
+            lines.append(f"skipped {amount(len(named), 'unreadable folder')}: {some(named, _NAMED)}")
         if unread := {suffix: count for suffix, count in self.kinds.items() if UNREAD.get(suffix)}:
             ways = dict.fromkeys(UNREAD[suffix] for suffix in unread)
             lines.append(f"skipped {_of_kinds(unread)}, which vsr does not read. {' '.join(ways)}")
@@ -146,7 +145,7 @@ class Skipped:
         return lines
 
     def facts(self) -> list[str]:
-        """Return messages about skipped files that nobody misses."""
+        """Return the messages about skipped files that are no data: system folders, and results of vsr."""
         facts = [f"skipped the system folders {', '.join(self.system)}"] if self.system else []
         if self.own:
             names = [os.path.relpath(path, self.root) for path in self.own[:_NAMED]]
@@ -270,7 +269,9 @@ class _Search:
         self._listed = 0
 
     def folders(self, descend_below_images: bool) -> Iterator[Folder]:
-        waiting = []  # only the whole root shows whether results of other sources are its data
+        # Results that vsr has made from files outside the root count as data only if they are most of the root. That
+        # is known at the end, so the folders wait from the first such result on.
+        waiting = []
         for folder in self._folders(descend_below_images):
             if self._own.imported:
                 waiting.append(folder)
@@ -390,7 +391,10 @@ class _Search:
         return _Files(in_order(images), tuple(videos), tuple(arrays), others, unknown)
 
     def _with_clips(self, folder: Path, files: _Files) -> _Files:
-        """Count clip arrays as videos. A folder may have a million frames: if the ends have no clip, none is one."""
+        """Move the arrays that hold a whole clip from the images of a folder to its videos.
+
+        A folder may have a million frames. So the other arrays are opened only if the first or the last one is a clip.
+        """
         assert self._arrays is not None
         is_clip = self._arrays.is_clip
         if not any(is_clip(folder / name) for name in {files.arrays[0], files.arrays[-1]}):
@@ -418,13 +422,13 @@ def noted() -> AbstractContextManager[list[str]]:
     return setting(_notes, [])
 
 
-def note_change(text: str, *, is_warning: bool = False) -> None:
+def note_change(text: str) -> None:
     """Log how a data set changes the data, or add it to the notes of ``noted``."""
     notes = _notes.get()
     if notes is None:
-        log.log(logging.WARNING if is_warning else logging.INFO, "%s", text)
+        log.info("%s", text)
     else:
-        notes.append(f"warning: {text}" if is_warning else text)
+        notes.append(text)
 
 
 def is_litter(name: str) -> bool:

@@ -1,4 +1,4 @@
-"""Ask the drive as little as possible: on a network drive each call takes a millisecond, and sets have a million files.
+"""Cache the listings of folders and the sizes of files. On a network drive, each look-up takes a millisecond.
 
 The start of a run builds several data sets of one root, and checks them against each other. In ``quick_start`` they
 share what they have found, and large sets check only a sample of their files.
@@ -57,9 +57,10 @@ def takes_own_files() -> bool:
 
 
 def even_if_own(select: Callable[[], Found], *, by_name: bool) -> Found:
-    """Return ``select()``, which searches roots. What the user selects ``by_name`` is found even if vsr has written it.
+    """Return ``select()``, which searches roots. If that fails, search again, now with the files that vsr has written.
 
-    Those files are searched only if the selection fails without them: a run has many pictures, and with any names.
+    Searches usually skip vsr's own results, because a run writes many pictures that are no data. But a user may name
+    such a file in meta_info_file or in clips. Only then, ``by_name``, is there a second search.
     """
     try:
         return select()

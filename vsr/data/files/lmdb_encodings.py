@@ -182,9 +182,9 @@ class Picture:
     def _touched(self, region: Region) -> tuple[range, range]:
         """Return the rows and the columns of the tiles that a region touches."""
         tall, wide = self._tile
-        return range(region.top // tall, -(-region.bottom // tall)), range(
-            region.left // wide, -(-region.right // wide)
-        )
+        rows = range(region.top // tall, -(-region.bottom // tall))
+        columns = range(region.left // wide, -(-region.right // wide))
+        return rows, columns
 
     def _stored(self, rows: range, columns: range) -> list[memoryview]:
         """Return the bytes of tiles, row by row. Those of a row are neighbours, and are read as one slice."""

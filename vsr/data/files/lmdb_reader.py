@@ -213,9 +213,9 @@ class Database:
 
     def get(self, key: str) -> memoryview | None:
         """Return the value of a key, in any Unicode form; None if it is missing."""
-        forms = (
-            [key] if key.isascii() else dict.fromkeys([key, *(unicodedata.normalize(f, key) for f in ("NFC", "NFD"))])
-        )
+        forms = [key]
+        if not key.isascii():
+            forms += [unicodedata.normalize("NFC", key), unicodedata.normalize("NFD", key)]
         for form in forms:
             encoded = form.encode(errors="surrogateescape")
             with self._lock:

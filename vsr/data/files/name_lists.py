@@ -94,9 +94,8 @@ def read_pair_list(
     """
     text = _list_text(path, "meta_info_file")
     lines = _numbered(text)
-    first_lines = [
-        (number, line) for number, line in lines[:LOOKED_AT] if len(_readings(line, IMAGES)) == 1
-    ]  # no shape
+    # Only a line that ends in a shape has a second reading, and the commas of (h,w,c) separate no pair.
+    first_lines = [(number, line) for number, line in lines[:LOOKED_AT] if len(_readings(line, IMAGES)) == 1]
     if not any(mark in line for _, line in first_lines for mark in DELIMITERS):
         return []
     find = functools.partial(_pairs, gt=set(gt), lq=set(lq), roots=roots)

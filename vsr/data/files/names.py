@@ -69,8 +69,11 @@ def same_names(
     missing, extra = [n for n in wanted if n not in known], sorted(known - asked)
     if not missing and not extra:
         return True
-    parts = [f"{len(names)} {text} ({some(names)})" for names, text in
-             ((missing, "of GT are missing in LQ"), (extra, "of LQ are missing in GT")) if names]  # fmt: skip
+    parts = []
+    if missing:
+        parts.append(f"{len(missing)} of GT are missing in LQ ({some(missing)})")
+    if extra:
+        parts.append(f"{len(extra)} of LQ are missing in GT ({some(extra)})")
     error = ValueError(
         f"dataroot_lq: expected the same {what} as in dataroot_gt ({len(asked)}), got {len(known)}: "
         f"{'; '.join(parts)}. {hint or 'Complete the folders, or use clips or meta_info_file to select.'}"
@@ -163,7 +166,10 @@ def _lost_numbers(names: Sequence[str]) -> Lost | None:
 
 
 def _lost_in_time(names: Sequence[str], as_numbers: Lost | None) -> Lost | None:
-    """Like ``_lost_numbers`` for dates and times. A counter may look like a time, which then has to explain more."""
+    """Like ``_lost_numbers``, for names that are dates and times: 1100 follows 1059 without a gap.
+
+    A counter may look like a time. So short names count as times only if that leaves fewer gaps than ``as_numbers``.
+    """
     found = []
     is_long = sum(map(str.isdecimal, names[0])) >= len("yymmddhhmm")
     for times in times_of(names):

@@ -8,7 +8,6 @@ import contextlib
 import logging
 import os
 from collections.abc import Collection, Iterable
-from functools import cached_property
 from pathlib import Path
 from typing import NamedTuple
 
@@ -97,19 +96,14 @@ class PicturesAndArrays:
         self._copies = copies or TileCopies()
         self.reads_arrays = reading is not None
         self._reading = reading or Reading()
-        self._of_lq = of_lq
+        self._values = StoredValues(self._reading, of_lq=of_lq)
         self.keeps_bands = self._reading.keeps_bands
         self._expects_ordinary_tiffs = False  # then TIFFs are not opened twice, to find out what they are
-
-    @cached_property
-    def _values(self) -> "StoredValues":
-        """The reader of all but ordinary RGB pictures, which most data sets never need."""
-        return StoredValues(self._reading, of_lq=self._of_lq)
 
     @property
     def pixel_bytes(self) -> int:
         """The size of the largest pixel that was seen, in memory."""
-        return self._values.pixel_bytes if "_values" in vars(self) or self._reading.arrays.unbounded else RGB_BYTES
+        return self._values.pixel_bytes
 
     def read(self, path: str, region: Region | None) -> Frame:
         """Read an image, or a region of it, as (h, w, c)."""
@@ -144,7 +138,11 @@ class PicturesAndArrays:
         return Source(file, frame, self._values.header(file))
 
     def is_array(self, path: str) -> bool:
-        """Return whether a file is read as an array. After ordinary TIFFs a TIFF counts as one, until it fails."""
+        """Return whether a file is read as an array.
+
+        If the last TIFF was an ordinary picture, the next one is assumed to be one too, without opening it. If reading
+        it then fails, ``_raise_unless_array`` corrects the guess.
+        """
         if self._expects_ordinary_tiffs and not path.lower().endswith(NPY):
             return False
         return self._opens_as_array(path)
@@ -157,7 +155,7 @@ class PicturesAndArrays:
         return None
 
     def check_clips(self, clips: Collection[Clip]) -> None:
-        """Raise ValueError if what was found of a root are arrays whose shape the options do not explain."""
+        """Raise ValueError if all clips of a root are arrays whose shape the options do not explain."""
         # A stack that is not understood counts as one frame, and later errors would only speak of a short clip.
         errors = []
         for clip in clips:
@@ -169,7 +167,7 @@ class PicturesAndArrays:
         raise errors[0]
 
     def check_range_applies(self, files: Iterable[str], argument: str) -> None:
-        """Refuse a stated range that could be meant for the ordinary pictures of a root, which do not get it."""
+        """Refuse an arrays.range that seems meant for the ordinary pictures of a root: it applies only to arrays."""
         options = self._reading.arrays
         if not self._reading.scales_pictures and (options.range or options.lq_range):
             self._values.check_range_applies(files, argument)

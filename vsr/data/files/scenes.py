@@ -121,7 +121,7 @@ def _may_be_times(files: Sequence[str], scenes: Sequence[range]) -> bool:
 
 
 class Times(NamedTuple):
-    """One way to read names: in seconds, and whether it has a year of four digits, which few counters have."""
+    """The times of some names, in seconds. They are certain if the year has four digits, which few counters mimic."""
 
     seconds: list[float]
     is_certain: bool

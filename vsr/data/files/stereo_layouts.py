@@ -211,9 +211,9 @@ def _by_name(files: Sequence[str], side: int) -> dict[str, str]:
     """Return the files of one view by their names without suffix, and without a mark that all of them share."""
     stems = [stem(file) for file in files]
     mark = next((marks[side] for marks in MARKS if all(name.endswith(marks[side]) for name in stems)), "")
-    return {
-        name.removesuffix(mark).rstrip("_-") or name if mark else name: f for name, f in zip(stems, files, strict=True)
-    }
+    if mark:
+        stems = [name.removesuffix(mark).rstrip("_-") or name for name in stems]
+    return dict(zip(stems, files, strict=True))
 
 
 def _side_by_side(folders: Mapping[str, Sequence[str]], place: str) -> dict[str, Files]:

@@ -168,10 +168,10 @@ def open_video(path: Path, *, deep: bool = False) -> Iterator[tuple[Iterator[Fra
     """
     media.reader.check_whole(path)
     expected = media.reader.promised_frames(path)
-    if expected is None:
-        expected = (
-            media.reader.count_frames(path) if path.suffix.lower() in COUNTED else media.reader.estimated_frames(path)
-        )
+    if expected is None and path.suffix.lower() in COUNTED:
+        expected = media.reader.count_frames(path)
+    elif expected is None:
+        expected = media.reader.estimated_frames(path)
     with contextlib.closing(media.reader.read_pictures(path, deep=deep)) as frames:
         yield frames, expected
 

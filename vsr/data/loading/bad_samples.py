@@ -27,7 +27,7 @@ _CHECK = "`vsr data check -opt FILE --full` finds all bad files"
 
 
 def with_advice_on_bad_samples(on_bad_sample: str) -> AbstractContextManager[None]:
-    """Add to the error of a training sample how to find the other bad files, and how to train in spite of them."""
+    """Extend the error of a bad training sample by advice: how to find all bad files, and how to skip them."""
     if on_bad_sample == "skip":
         return contextlib.nullcontext()
     return _with_advice(_OF_A_SAMPLE, "datasets.train.on_bad_sample: skip draws other samples in their place")
@@ -129,7 +129,7 @@ class BadSamples:
             yield batch
 
     def close(self) -> None:
-        """Sum up."""
+        """Log how many samples were replaced."""
         if self._met:
             log.warning(
                 "datasets.train: %d samples were replaced, for %s in the data (%s)",

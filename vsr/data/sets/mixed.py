@@ -26,11 +26,10 @@ class MixedDataset(Dataset[Sample]):
     """Mix of several training sets, whose samples must have the same shape. Each set's share of an epoch is
     proportional to the weight of that set.
 
-    An item is ``dataset[index, draw]``, as in every training set. The numbers of the set are dealt out to the parts in
-    proportion to their weights, so many that an epoch takes every sample of every part at least once. A part that has
-    more numbers than samples repeats them: as often as the numbers go into its length evenly in turn, and for those
-    that are left samples drawn at random from (seed, draw, index). Without weights the parts are put one after the
-    other, and an epoch takes each sample once.
+    An item is ``dataset[index, draw]``, as in every training set. Each part gets a range of indices in proportion to
+    its weight. The ranges are so long that an epoch takes every sample of every part at least once. For example, a part
+    with 100 samples and 250 indices gives each sample twice, and 50 more that are drawn from (seed, draw, index).
+    Without weights the parts follow each other, and an epoch takes each sample once.
 
     Args:
         datasets: The data sets to mix. Each entry has a ``type`` and the arguments of that type, and may have

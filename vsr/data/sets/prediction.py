@@ -30,13 +30,7 @@ from vsr.data.files.roots import Clip
 from vsr.data.files.storage import open_storage
 from vsr.data.sample_arrays import FLOW_BYTES, Item, SampleArrays, index_and_draw, stacked, without_single_time
 from vsr.data.sets.base import IndexedSet
-from vsr.data.sets.prediction_clips import (
-    PARTITIONS,
-    Choice,
-    Layout,
-    charades_name,
-    humaneva_name,
-)
+from vsr.data.sets.prediction_clips import PARTITIONS, Choice, Layout, charades_name, humaneva_name
 from vsr.data.worker_status import naming
 from vsr.media.images import Frame, as_rgb8, in_groups
 from vsr.media.optical_flow import dis_flow
@@ -64,10 +58,10 @@ class _NextFrames(IndexedSet):
         interval            d, or what was drawn for it; says that gt follows lq
         flow (2, H, W)      with_flow: from t to t+d, (dx, dy) in pixels, float32, by DIS (``vsr.data.files.flow``)
 
-    all of one size, so the scale is 1. Every frame t for which all of them exist has a sample; a clip needs S*d + 1
-    frames, and shorter ones are left out. A network that maps a window to one frame predicts gt from lq. What a
-    memory that shall hold the target, too, has to be given is ``torch.cat([lq, gt[None]])``, the whole sequence in
-    order; the difference to learn instead of the frame is ``gt - lq[-1]``, and the flow is that from ``lq[-1]``.
+    All have one size, so the scale is 1. Every frame t for which all of them exist has a sample. A clip needs S*d + 1
+    frames, and shorter ones are skipped. A network that maps a window to one frame predicts gt from lq.
+    ``torch.cat([lq, gt[None]])`` is the whole sequence in order, for a memory that also holds the target. To learn the
+    change instead of the frame, use ``gt - lq[-1]``. The flow starts at ``lq[-1]``, too.
 
     With frames_ahead = N above 1, gt is (N, 3, H, W), the frames t+d, ..., t+Nd; flow is (N, 2, H, W), to each from the
     frame before; the key names the first of them, and ``frames`` is ahead_01, ahead_02 ... A clip needs (S+N-1)*d + 1
@@ -314,18 +308,15 @@ class _NextFrames(IndexedSet):
         other_sizes = sorted(stored_sizes - {self.size})
         if other_sizes:
             before = and_more([f"{width}x{height}" for width, height in other_sizes], 3)
-            text = (
-                f"{self.partition}: frames of {before} are resized to {self.size[0]}x{self.size[1]}; W and H set this"
-            )
-            note_change(text)
+            width, height = self.size
+            note_change(f"{self.partition}: frames of {before} are resized to {width}x{height}; W and H set this")
         interval = self.frame_interval
         if interval > 1:
             distance = f"up to {interval}" if self.random_interval else str(interval)
-            text = (
+            note_change(
                 f"{self.partition}: the frames of a sample are {distance} frames apart, so it skips {interval - 1} of "
                 f"{interval}; frame_interval: 1 takes each frame"
             )
-            note_change(text)
 
     def _pixel_bytes(self) -> int:
         """Return the size of a pixel in memory, and compare the bands of the clips."""

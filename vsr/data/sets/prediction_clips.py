@@ -186,13 +186,6 @@ def _as_written(root: str) -> str:
     return str(alike[0]) if len(alike) == 1 else root
 
 
-# --- the split into train, val and test ---------------------------------------------------------------
-
-
-def list_name(partition: str) -> str:
-    return f"{partition}_list.csv"
-
-
 # --- names ---------------------------------------------------------------------------------------
 
 
@@ -273,6 +266,10 @@ def _hash_fraction(name: str) -> float:
 # --- lists ---------------------------------------------------------------------------------------
 
 
+def list_name(partition: str) -> str:
+    return f"{partition}_list.csv"
+
+
 def read_list(file: Path, known: Collection[str], naming: Naming, *, root: str | Path) -> list[str]:
     """Read the names of clips from the first column of a csv file, with or without a header and video suffixes.
 
@@ -302,10 +299,9 @@ def settle_lists(folder: Path, known: Collection[str], naming: Naming, split: Sp
         folder.mkdir(parents=True, exist_ok=True)
         for partition, file in files.items():
             if parts.get(partition) != made[partition]:
+                rows = [[to_cell(name)] for name in ["clip", *made[partition]]]
                 with atomic_write(file, "w") as target:
-                    csv.writer(target, lineterminator="\n").writerows(
-                        [["clip"], *([to_cell(n)] for n in made[partition])]
-                    )
+                    csv.writer(target, lineterminator="\n").writerows(rows)
     shown = made if own else parts
     left = len(known) - sum(map(len, shown.values()))
     return [

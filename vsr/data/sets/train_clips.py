@@ -30,7 +30,7 @@ class TrainClips(IndexedSet):
 
     A sample is ``dataset[index, draw]``: index is the number of a frame within the set, the centre or
     the first one of the sequence, and all that is random depends on (seed, draw, index) alone. ``dataset[index]``
-    is draw 0.
+    takes a new draw from PyTorch's generator.
 
     Args:
         dataroot_gt: Root of the ground truth (GT) clips. A root is a folder of clip folders, a folder of video files, a

@@ -153,9 +153,9 @@ def _beyond_level(width: int, height: int, rate: Fraction) -> bool:
     """Return whether frames exceed H.264 level 5.2 (table A-1 of the standard), counted in blocks of 16x16 pixels."""
     across = math.ceil(width / 16)
     down = math.ceil(height / 16)
-    return (
-        across * down > _MOST_BLOCKS or max(across, down) ** 2 > 8 * _MOST_BLOCKS or across * down * rate > _BLOCK_RATE
-    )
+    blocks = across * down
+    is_too_long = max(across, down) ** 2 > 8 * _MOST_BLOCKS
+    return blocks > _MOST_BLOCKS or is_too_long or blocks * rate > _BLOCK_RATE
 
 
 def _colour(source: VideoSource, size: tuple[int, int], encoding: Encoding) -> Colour:
