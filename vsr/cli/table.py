@@ -105,7 +105,7 @@ def run(given: argparse.Namespace) -> int:
         for doubt in table.doubts:
             log.info("%s", doubt)
     print(table.text(given.format))
-    if table.unranked and not (given.methods or variants) and any("total_iter" in doubt for doubt in table.doubts):
+    if table.unranked and table.has_other_lengths and not (given.methods or variants):
         log.info("if these are different methods, each with a schedule of its own, add --methods")
     return 0
 

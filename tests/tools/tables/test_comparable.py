@@ -149,6 +149,18 @@ def test_sizes_of_one_network_are_ranked_despite_their_schedules_if_they_are_cal
         assert ("**31.00**" in capsys.readouterr().out) == bool(flags)
 
 
+@pytest.mark.parametrize("is_shorter", [True, False])
+def test_the_hint_to_methods_follows_from_the_lengths_and_not_from_a_name(tmp_path, capsys, caplog, is_shorter):
+    shorter = {"options": {**WIDE, "train.total_iter": 20}, "budget": Budget(recipe_steps=20, steps=20)}
+    edited = {"source": {"lab.Net": "2"}}
+    other = write(tmp_path / "total_iter_b", 31.0, **(shorter if is_shorter else edited))
+    with caplog.at_level("INFO", logger="vsr"):
+        assert main(["table", str(write(tmp_path / "a", 30.0)), str(other), "--columns", "psnr"]) == 0
+    printed = capsys.readouterr()
+    assert "not comparable" in printed.out
+    assert ("add --methods" in caplog.text + printed.err + printed.out) == is_shorter
+
+
 def test_a_comparison_prints_at_most_a_screen_of_the_options_that_change_results(tmp_path):
     changes = {f"network_g.argument_{number}": "long" * 50 for number in range(40)} | {"logger.print_freq": 7}
     text = compare_text(read_runs([write(tmp_path / "a", 30.0), write(tmp_path / "b", 31.0, options=changes)]))

@@ -19,7 +19,7 @@ from vsr.runs.differences import differences as record_differences
 from vsr.runs.folder import best_weights, newest_weights
 from vsr.runs.record import NO_WEIGHTS, TRAINING, Record
 from vsr.runs.weights.of_run import trades_metric_for_texture
-from vsr.tools.comparing.comparable import of_measurement, of_training, telling_pairs
+from vsr.tools.comparing.comparable import of_measurement, of_training, state_other_lengths, telling_pairs
 from vsr.tools.comparing.notes import Note, accepted_in_words, aspects, column_title
 from vsr.tools.comparing.runs import Run, bests_of, higher_is_better, read_compared, test_folder
 from vsr.utils.names import BEST_WEIGHTS, MODELS
@@ -72,7 +72,8 @@ def caveats(runs: Sequence[Run], metrics: Iterable[tuple[str, str]], *, compare:
     pairs = telling_pairs(runs) if compare else []
     if found := of_training(pairs):
         printed = f"the runs are not directly comparable, as they differ in their {aspects(found)}"
-        notes.append(Note(f"not comparable, the runs differ in {', '.join(found)}", printed))
+        text = f"not comparable, the runs differ in {', '.join(found)}"
+        notes.append(Note(text, printed, kind="other_length" if state_other_lengths(pairs) else None))
     for set_name, metric in metrics:
         if found := of_measurement(pairs, set_name, metric):
             text = f"{metric} on {set_name}: not comparable, the runs differ in {', '.join(found)}"

@@ -17,7 +17,7 @@ from vsr.runs.differences import differences
 from vsr.runs.origin import Origin
 from vsr.runs.record import Record
 from vsr.tools.comparing.runs import Run, metrics_of
-from vsr.tools.comparing.same_training import Obstacle, training_obstacles
+from vsr.tools.comparing.same_training import LENGTH, Obstacle, training_obstacles
 from vsr.utils.names import BEST_WEIGHTS
 from vsr.utils.text import and_more, natural_key
 
@@ -31,6 +31,12 @@ SOURCE = "the measured weights"
 def of_training(pairs: Pairs, *, same_row: bool = False) -> list[str]:
     """Return in what the training of these pairs differs; with ``same_row`` the user has varied only the seed."""
     return _described(pairs, partial(training_obstacles, same_row=same_row))
+
+
+def state_other_lengths(pairs: Pairs) -> bool:
+    """Return whether ``of_training`` names an option of the length, such as train.total_iter."""
+    obstacles = (obstacle for one, other in pairs for obstacle in training_obstacles(one, other, same_row=False))
+    return any(obstacle.key.startswith(LENGTH) for obstacle in obstacles)
 
 
 def of_task(pairs: Pairs, set_name: str, metric: str) -> list[str]:

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
+from typing import Literal
 
 from vsr.config.findings import Finding
 
@@ -70,11 +71,14 @@ class Note:
         text: The line for the author. It may name options, commands and files.
         printed: A clause for a paper, which names none of these; '': the remark does not concern its readers.
         about: The runs or variants of which the clause is true; empty: the whole table.
+        kind: Marks a remark to which a command reacts. 'other_length': the runs state different numbers of iterations,
+            fractions or hours.
     """
 
     text: str
     printed: str = ""
     about: tuple[str, ...] = ()
+    kind: Literal["other_length"] | None = None
 
     def __str__(self) -> str:
         return self.text

@@ -118,6 +118,7 @@ def make_table(
         details=details,
         doubts=list(dict.fromkeys(map(str, doubts))),
         unranked={column for column, sets in columns.sources.items() if any(each in unranked for each in sets)},
+        has_other_lengths=any(doubt.kind == "other_length" for doubt in doubts),
         methods_in="columns" if transpose else None if choice == Choice() else "rows",
     )
 

@@ -72,6 +72,7 @@ class Table:
         details: Lines for the author of the runs: the exact definitions, and the weights that were measured.
         doubts: The limits of the caption, and further remarks, in the author's terms.
         unranked: The columns that do not compare.
+        has_other_lengths: One reason for that is the stated length of the trainings.
         methods_in: The layout that the user has chosen; None: rows, or in LaTeX whichever fits the page.
     """
 
@@ -82,6 +83,7 @@ class Table:
     details: Sequence[str] = ()
     doubts: Sequence[str] = ()
     unranked: Collection[Column] = ()
+    has_other_lengths: bool = False
     methods_in: Literal["rows", "columns"] | None = None
 
     @property
