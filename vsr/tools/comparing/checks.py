@@ -5,6 +5,7 @@ make sure that a value was measured with the checkpoint for which it is shown.
 """
 
 import logging
+import math
 import re
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
@@ -13,15 +14,16 @@ from statistics import fmean
 
 from vsr.config.traits import trait_at
 from vsr.reports.measured import Measured
+from vsr.reports.results import decimals_of
 from vsr.runs.conflicts import described, edits_before_test
 from vsr.runs.differences import STARTING_WEIGHTS
 from vsr.runs.differences import differences as record_differences
 from vsr.runs.folder import best_weights, newest_weights
 from vsr.runs.record import NO_WEIGHTS, TRAINING, Record
 from vsr.runs.weights.of_run import trades_metric_for_texture
-from vsr.tools.comparing.comparable import of_measurement, of_training, state_other_lengths, telling_pairs
+from vsr.tools.comparing.comparable import Pairs, of_measurement, of_training, state_other_lengths, telling_pairs
 from vsr.tools.comparing.notes import Note, accepted_in_words, aspects, column_title
-from vsr.tools.comparing.runs import Run, bests_of, higher_is_better, read_compared, test_folder
+from vsr.tools.comparing.runs import Run, higher_is_better, read_compared, test_folder
 from vsr.utils.names import BEST_WEIGHTS, MODELS
 from vsr.utils.provenance import content_mark
 from vsr.utils.text import and_more
@@ -48,18 +50,28 @@ def unranked_columns(runs: Sequence[Run], columns: Iterable[tuple[str, str]]) ->
     found = []
     for numbers, shared in by_runs.items():
         pairs = telling_pairs([runs[number] for number in numbers])
-        found += shared if of_training(pairs) else [column for column in shared if of_measurement(pairs, *column)]
+        if of_training(pairs):
+            found += shared
+        else:
+            found += [column for column in shared if of_measurement(pairs, *column)]
     return found
 
 
 def ranked(
     runs: Sequence[Run], set_name: str, metric: str
-) -> tuple[list[tuple[float, int | None] | None], object, int]:
-    """Return the result of ``bests_of``, with None as the overall best value if the runs cannot be compared."""
-    found, best, places = bests_of(runs, set_name, metric)
-    if differences(runs, set_name, metric):
-        best = None
-    return found, best, places
+) -> tuple[list[tuple[float, int | None] | None], float | None, int]:
+    """Return each run's best value and step (see ``Run.best``), the best of all runs, and the decimals to print.
+
+    The best of all is None if the metric has no direction, or if the runs cannot be compared.
+    """
+    found = [run.best(set_name, metric) for run in runs]
+    values = [value for value, _ in filter(None, found)]
+    higher = higher_is_better(runs, metric)
+    best = None
+    if higher is not None and not differences(runs, set_name, metric):
+        choose = max if higher else min
+        best = choose(filter(math.isfinite, values), default=None)
+    return found, best, decimals_of(values)
 
 
 def caveats(runs: Sequence[Run], metrics: Iterable[tuple[str, str]], *, compare: bool = True) -> list[Note]:
@@ -68,38 +80,70 @@ def caveats(runs: Sequence[Run], metrics: Iterable[tuple[str, str]], *, compare:
     Args:
         compare: Also name in what the runs differ. ``compare_variants`` does that for each of its rows.
     """
-    notes = []
     pairs = telling_pairs(runs) if compare else []
-    if found := of_training(pairs):
-        printed = f"the runs are not directly comparable, as they differ in their {aspects(found)}"
-        text = f"not comparable, the runs differ in {', '.join(found)}"
-        notes.append(Note(text, printed, kind="other_length" if state_other_lengths(pairs) else None))
+    notes = _other_training(pairs)
     for set_name, metric in metrics:
-        if found := of_measurement(pairs, set_name, metric):
-            text = f"{metric} on {set_name}: not comparable, the runs differ in {', '.join(found)}"
-            printed = f"{column_title(set_name, metric)} was measured in different ways, and is not comparable"
-            notes.append(Note(text, printed))
-        for run in runs:
-            part = run.latest(set_name, metric)
-            if part and part.origin is None:
-                notes.append(Note(f"{run.name}: unchecked, as its values have no record of the weights that made them"))
-            if since := run.redefined_at(set_name, metric):
-                notes.append(
-                    Note(f"{run.name}: {metric} on {set_name} was measured in another way before step {since}")
-                )
+        notes += _of_column(runs, pairs, set_name, metric)
+    notes += _outdated_tests(runs)
+    notes += _early_stops(runs)
+    notes += _head_start(runs)
+    notes += _budgets(runs)
+    notes += _of_code(runs)
+    return list(dict.fromkeys(notes))
+
+
+def _other_training(pairs: Pairs) -> list[Note]:
+    found = of_training(pairs)
+    if not found:
+        return []
+    text = f"not comparable, the runs differ in {', '.join(found)}"
+    printed = f"the runs are not directly comparable, as they differ in their {aspects(found)}"
+    if state_other_lengths(pairs):
+        return [Note(text, printed, kind="other_length")]
+    return [Note(text, printed)]
+
+
+def _of_column(runs: Sequence[Run], pairs: Pairs, set_name: str, metric: str) -> Iterator[Note]:
+    """Yield a note if the pairs measured a metric in different ways, and one for each run whose values are in doubt."""
+    found = of_measurement(pairs, set_name, metric)
+    if found:
+        text = f"{metric} on {set_name}: not comparable, the runs differ in {', '.join(found)}"
+        yield Note(text, f"{column_title(set_name, metric)} was measured in different ways, and is not comparable")
     for run in runs:
-        if text := _outdated(run):
-            notes.append(Note(f"{run.name}: {text}", "the tested weights are not the final best ones", (run.name,)))
-    if stopped := [run for run in runs if run.trained.stopped_at]:
-        stops = ", ".join(f"{run.name} at step {run.trained.stopped_at:,}" for run in stopped)
-        names = tuple(run.name for run in stopped)
-        notes.append(Note(f"val.early_stop has ended {stops}", "training was stopped early", names))
-    return list(dict.fromkeys([*notes, *_head_start(runs), *_budgets(runs), *_of_code(runs)]))
+        part = run.latest(set_name, metric)
+        if part and part.origin is None:
+            yield Note(f"{run.name}: unchecked, as its values have no record of the weights that made them")
+        since = run.redefined_at(set_name, metric)
+        if since:
+            yield Note(f"{run.name}: {metric} on {set_name} was measured in another way before step {since}")
+
+
+def _outdated_tests(runs: Sequence[Run]) -> Iterator[Note]:
+    """Yield a note for each test of a best checkpoint that the training has replaced since."""
+    for test in runs:
+        tested = Path(test.option("path.pretrain_network_g") or "")
+        measured = _measured_digests(part for part in test.measured.values() if part.checkpoint)
+        if not measured or tested.name != BEST_WEIGHTS:
+            continue
+        present = _digests([tested], test)
+        if present and measured.isdisjoint(present):
+            text = f"{test.name}: outdated, as {tested.name} has changed since this test"
+            yield Note(text, "the tested weights are not the final best ones", (test.name,))
+
+
+def _early_stops(runs: Sequence[Run]) -> list[Note]:
+    stopped = [run for run in runs if run.trained.stopped_at]
+    if not stopped:
+        return []
+    stops = ", ".join(f"{run.name} at step {run.trained.stopped_at:,}" for run in stopped)
+    names = tuple(run.name for run in stopped)
+    return [Note(f"val.early_stop has ended {stops}", "training was stopped early", names)]
 
 
 def _head_start(runs: Sequence[Run]) -> list[Note]:
     """Return a note if some runs have started from trained weights, and others from random ones."""
-    digests = {run.name: start.digest for run in runs if (start := run.trained.record.start)}
+    starts = {run.name: run.trained.record.start for run in runs}
+    digests = {name: start.digest for name, start in starts.items() if start}
     pretrained = tuple(name for name, digest in digests.items() if digest != NO_WEIGHTS)
     if len(pretrained) in (0, len(digests)):
         return []
@@ -114,10 +158,13 @@ def below_baseline(runs: Sequence[Run]) -> list[str]:
         variant = run.membership.variant if run.membership else run.name
         for set_name, part in run.measured.items():
             directed = (name for name in part.totals if higher_is_better(runs, name) is not None)
-            if metric := next((name for name in directed if name in part.baseline), None):
-                sign = 1 if higher_is_better(runs, metric) else -1
-                gain = sign * (part.totals[metric] - part.baseline[metric])
-                gains.setdefault((variant, part.beside, metric, set_name), []).append(gain)
+            metric = next((name for name in directed if name in part.baseline), None)
+            if metric is None:
+                continue
+            gain = part.totals[metric] - part.baseline[metric]
+            if not higher_is_better(runs, metric):
+                gain = -gain
+            gains.setdefault((variant, part.beside, metric, set_name), []).append(gain)
     return [
         f"{variant}: worse than {beside} by {-fmean(of_seeds):.4g} in {metric} on {set_name}"
         for (variant, beside, metric, set_name), of_seeds in gains.items()
@@ -134,32 +181,47 @@ def _of_code(runs: Sequence[Run]) -> list[Note]:
         for remark in _remarks(run, among_own_code=has_own_code):
             names.setdefault(remark, []).append(run.name)
     notes = [Note(f"{and_more(each, 3)}: {remark}", remark.printed, tuple(each)) for remark, each in names.items()]
-    if len(versions := {run.trained.record.version for run in runs if run.trained.record.options}) > 1:
+    versions = {run.trained.record.version for run in runs if run.trained.record.options}
+    if len(versions) > 1:
         text = f"trained with several versions of vsr: {', '.join(sorted(v or 'unknown' for v in versions))}"
         notes.append(Note(text, "the runs used different versions of the training software"))
     return notes
 
 
 def _remarks(run: Run, *, among_own_code: bool) -> Iterator[Note]:
+    """Yield the notes of ``_of_code`` for one run, without its name."""
     trained = run.trained.record
-    if run.is_of_edited_network:
-        text = "edited: not the results of the run, as its network computed something else. Tested by --keep"
-        yield Note(text, "the tested network differs from the trained one")
-    elif run.is_test and (edits := edits_before_test(run.record, trained)):
-        text = f"{and_more(edits, 3)} between the training and the test"
-        yield Note(text, "the implementation changed between training and testing")
-    if run.is_test and (tried := _other_arguments(run)):
-        yield Note(f"since the training, {tried}", "the network had other settings in the test than in training")
-    if accepted := dict.fromkeys([*trained.accepted, *(() if run.is_of_edited_network else run.record.overruled)]):
+    if run.is_test:
+        yield from _changes_since_training(run)
+
+    accepted = dict.fromkeys(trained.accepted)
+    if not run.is_of_edited_network:  # that has a note of its own
+        accepted |= dict.fromkeys(run.record.overruled)
+    if accepted:
         text = f"counted by --keep, although {and_more(accepted, 3)}"
         yield Note(text, "the results were obtained with another version of the code or the settings")
     elif trained.source is None and among_own_code and not run.restored_by:
         yield Note("code unchecked, as the run has no record of the code that trained it")
-    if findings := dict.fromkeys([*trained.options.get("accept", ()), *run.options.get("accept", ())]):
+
+    findings = dict.fromkeys([*trained.options.get("accept", ()), *run.options.get("accept", ())])
+    if findings:
         yield Note(f"accepts {', '.join(findings)}", accepted_in_words(findings))
     if trained.retrained:
         text = "trained again by --retrain, in place of an earlier run"
         yield Note(text, "training was repeated, and the earlier result discarded")
+
+
+def _changes_since_training(test: Run) -> Iterator[Note]:
+    """Yield a note if a test has run other code than the training of its weights, and one for other arguments."""
+    if test.is_of_edited_network:
+        text = "edited: not the results of the run, as its network computed something else. Tested by --keep"
+        yield Note(text, "the tested network differs from the trained one")
+    elif edits := edits_before_test(test.record, test.trained.record):
+        text = f"{and_more(edits, 3)} between the training and the test"
+        yield Note(text, "the implementation changed between training and testing")
+    arguments = _other_arguments(test)
+    if arguments:
+        yield Note(f"since the training, {arguments}", "the network had other settings in the test than in training")
 
 
 def _budgets(runs: Sequence[Run]) -> list[Note]:
@@ -200,10 +262,11 @@ def own_test(run: Run) -> Run | None:
     files = [path for path in (best, newest_weights(models)) if path]
     digests = _digests(files, test)
     if not files:  # only the logs were copied
-        digests = {part.origin.weights for _, part in run.validations if part.origin}
+        digests = _measured_digests(part for _, part in run.validations)
     if _tests(test, run, digests, [path.name for path in files] or None):
-        test = replace(test, trained_by=run, membership=run.membership, budget_note=run.budget_note)
-        return replace(test, is_method=run.is_method)
+        return replace(
+            test, trained_by=run, membership=run.membership, budget_note=run.budget_note, is_method=run.is_method
+        )
     log.info("%s: ignored, as it measured other weights than those that %s hands out", test.root, run.root)
     return None
 
@@ -215,8 +278,12 @@ def results_of(run: Run, weights: Path, digest: str, step: int | None) -> Run:
         digest: The digest of the weights that are taken from the checkpoint.
         step: The step at which this run saved the checkpoint; None if the checkpoint is not from this run.
     """
-    for test in filter(None, (_stored_test(run, each) for each in dict.fromkeys([step, None]))):
-        if _tests(test, run, {digest}, [] if step is None else [weights.name]):
+    names = [] if step is None else [weights.name]
+    for tested_step in dict.fromkeys([step, None]):  # the test of this step, then the run's regular test
+        test = _stored_test(run, tested_step)
+        if test is None:
+            continue
+        if _tests(test, run, {digest}, names):
             return test
         log.info("%s: ignored, as it measured other weights than %s", test.root, weights)
     found = [*run.validations, *run.measured.items()]  # the newest validation has the values of the baseline, too
@@ -227,7 +294,10 @@ def results_of(run: Run, weights: Path, digest: str, step: int | None) -> Run:
 def _stored_test(run: Run, step: int | None = None) -> Run | None:
     """Return the test of a run, or of one step of it, if it has results of the network that was trained."""
     folder = test_folder(run, step)
-    if folder is None or not (test := read_compared(folder, run.name)).measured:
+    if folder is None:
+        return None
+    test = read_compared(folder, run.name)
+    if not test.measured:
         return None
     if test.is_of_edited_network:
         log.info("%s: ignored, as the code of the network was edited between the training and this test", test.root)
@@ -242,7 +312,9 @@ def _stored_test(run: Run, step: int | None = None) -> Run | None:
 def _other_arguments(test: Run) -> str:
     """Describe the arguments of network_g that differ between a test and its training; '' if none does."""
     trained = replace(test.trained.record, kept=())
-    changes = record_differences(trained, Record(options=test.options), TRAINING) if trained.options else []
+    if not trained.options:
+        return ""
+    changes = record_differences(trained, Record(options=test.options), TRAINING)
     of_network = [each for each in changes if each.key.startswith("network_g.") and each.key != "network_g.type"]
     stated = [each for each in of_network if None not in (each.before, each.now)]
     return described([each for each in stated if not trait_at(each.key, test.options).locates])
@@ -260,7 +332,8 @@ def _tests(test: Run, run: Run, digests: Collection[str], names: Collection[str]
     ``digests`` decide. If the test has stored no digest, its checkpoint must lie in the run's folder and have one of
     the ``names``; None allows any name.
     """
-    if measured := {part.origin.weights for part in test.measured.values() if part.origin}:
+    measured = _measured_digests(test.measured.values())
+    if measured:
         return measured.issubset(digests)
     tested = PureWindowsPath(test.option("path.pretrain_network_g") or "")  # which also splits at slashes
     if not tested.name:
@@ -268,16 +341,9 @@ def _tests(test: Run, run: Run, digests: Collection[str], names: Collection[str]
     return tested.parts[-3:-1] == (run.root.resolve().name, MODELS) and (names is None or tested.name in names)
 
 
-def _outdated(test: Run) -> str:
-    """Return a remark if a run has replaced the best weights that a test measured."""
-    tested = Path(test.option("path.pretrain_network_g") or "")
-    measured = {part.origin.weights for part in test.measured.values() if part.origin and part.checkpoint}
-    if not measured or tested.name != BEST_WEIGHTS:
-        return ""
-    digests = _digests([tested], test)
-    if digests and measured.isdisjoint(digests):
-        return f"outdated, as {tested.name} has changed since this test"
-    return ""
+def _measured_digests(parts: Iterable[Measured]) -> set[str]:
+    """Return the digests of the weights with which these sets were measured, as far as they are recorded."""
+    return {part.origin.weights for part in parts if part.origin}
 
 
 def _digests(checkpoints: Sequence[Path], test: Run) -> set[str]:
@@ -287,7 +353,7 @@ def _digests(checkpoints: Sequence[Path], test: Run) -> set[str]:
     """
     files = [path for path in checkpoints if path.is_file()]
     if test.record.paths.get(STARTING_WEIGHTS, "") in map(content_mark, files):
-        return {part.origin.weights for part in test.measured.values() if part.origin}
+        return _measured_digests(test.measured.values())
     if not files:
         return set()
     from vsr.runs.checkpoints import checkpoint_digests  # it imports PyTorch

@@ -1,20 +1,17 @@
 """Read several runs or tests with the training of their weights, and find what they share and which is best."""
 
 import logging
-import math
 from collections import Counter
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 from pathlib import Path
-from typing import Any
 
 from vsr.config.dump import flatten, to_data
 from vsr.config.fields import EFFECTS, Effect
 from vsr.config.own_folder import results_root_of
 from vsr.reports.file_names import FRAME_SUFFIXES, is_archived
 from vsr.reports.measured import Measured, finite
-from vsr.reports.results import decimals_of
 from vsr.reports.runs import StoredRun, read_run
 from vsr.runs.budget import read_budget
 from vsr.runs.differences import EDITED_OUTPUT, differences
@@ -260,16 +257,6 @@ def metrics_of(runs: Sequence[Run]) -> list[tuple[str, str]]:
     known = {metric for run in runs for metric in (*run.definitions, *run.described)}
     known |= {name for run in runs for _, part in run.validations if part.origin for name in part.origin.definitions}
     return [pair for pair in found if pair[1] in known or not known]
-
-
-def bests_of(runs: Sequence[Run], set_name: str, metric: str) -> tuple[list[tuple[float, int | None] | None], Any, int]:
-    """Return each run's best value and step (see ``Run.best``), the best of all runs, and the decimals to print."""
-    found = [run.best(set_name, metric) for run in runs]
-    known = [value for value, _ in filter(None, found)]
-    higher = higher_is_better(runs, metric)
-    choose = max if higher else min
-    best = None if higher is None else choose(filter(math.isfinite, known), default=None)
-    return found, best, decimals_of(known)
 
 
 def higher_is_better(runs: Sequence[Run], metric: str) -> bool | None:
