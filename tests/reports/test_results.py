@@ -5,12 +5,11 @@ from dataclasses import replace
 import pytest
 
 from vsr.reports.results import (
+    Results,
     decimals_of,
     format_sets,
-    format_table,
     how,
     rows,
-    set_row,
     totals,
     write_csv,
     write_sets_csv,
@@ -29,6 +28,14 @@ BICUBIC = [
     Record("b/0", {"psnr": 20.5, "ssim": 0.5}),
 ]
 DEFINITIONS = {"psnr": "PSNR, RGB, crop 0", "ssim": "SSIM, Y, 2-D window, crop 0"}
+
+
+def format_table(name, records, definitions, baseline=None, beside="bicubic") -> str:
+    return Results(name=name, records=records, definitions=definitions, baseline=baseline, beside=beside).table()
+
+
+def set_row(name, records, baseline=None):
+    return Results(name=name, records=records, baseline=baseline).row
 
 
 def test_the_total_of_clips_is_the_mean_of_their_means() -> None:

@@ -9,7 +9,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any
 
-from vsr.reports.results import BESIDE, Results, write_csv
+from vsr.reports.results import BESIDE, Results, metric_names, write_csv
 from vsr.runs.budget import read_budget
 from vsr.runs.origin import Origin, read_origin
 from vsr.runs.record import read_record
@@ -77,8 +77,7 @@ class Measured:
     @cached_property
     def totals(self) -> dict[str, float]:
         """The network's total of each metric."""
-        names = dict.fromkeys(name for record in self.records for name in record.metrics)
-        return {**self.logged, **totals(self.records, names)}
+        return {**self.logged, **totals(self.records, metric_names(self.records))}
 
 
 def budget_note(root: Path) -> str:
@@ -185,7 +184,7 @@ def read_measured(folder: Path, *, pooled: bool = False) -> dict[str, Measured]:
                 origin = None
         found[path.stem] = Measured(
             records=records,
-            baseline=totals(baseline, dict.fromkeys(name for record in baseline for name in record.metrics)),
+            baseline=totals(baseline, metric_names(baseline)),
             baseline_records=baseline,
             beside=beside,
             seconds=seconds.get(path.stem) if isinstance(seconds, dict) else None,

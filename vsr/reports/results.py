@@ -155,7 +155,28 @@ class Results:
     @cached_property
     def row(self) -> Row:
         """The totals as a row of a table of several sets."""
-        return set_row(self.name, self.records, self.baseline, self.reference, self.lower)
+        total = rows(self.records, metric_names(self.records), self.baseline, self.lower)[-1]
+        return replace(total, label=self.name, reference=self.reference)
+
+    @cached_property
+    def metrics(self) -> list[str]:
+        """The names of the metrics that have values, in the order of the columns."""
+        return metric_names(self.records, self.definitions)
+
+    @property
+    def compared_with(self) -> str | None:
+        """The kind of the baseline; None if it was not measured."""
+        return None if self.baseline is None else self.beside
+
+    @property
+    def caption(self) -> str:
+        """How the totals are formed, and where the network or the baseline has no value."""
+        columns = dict.fromkeys([*self.metrics, *self.definitions])
+        text = how(self.records, columns)
+        for name in columns:
+            if keys := _lacking(self.baseline or (), name):
+                text += f"; {self.beside} has no {name} in {_named(keys)}"
+        return text
 
     def line(self) -> str:
         """Return the totals in one line: 'REDS4: 400 frames  psnr 30.530 (bicubic 26.140)  ssim 0.8699'."""
@@ -169,19 +190,29 @@ class Results:
         return f"{self.name}: {count}  {'  '.join(parts) or 'nothing was measured'}"
 
     def table(self, *, explained: bool = True) -> str:
-        """Return the table for the screen, and below it the other baselines and the comparison with ``alone``."""
-        tables = [
-            format_table(
-                self.name, self.records, self.definitions, self.baseline, self.beside, self.lower, explained=explained
-            )
-        ]
-        if others := {name: self.baselines[name] for name in self.others if self.baselines[name]}:
-            tables.append(format_others(others, self.definitions))
+        """Return the table for the screen, and below it the other baselines and the comparison with ``alone``.
+
+        The table has the means of each clip or step ahead, and the total. With a baseline it also has the means of
+        that, and the gain over them. Metrics that do not fit into WIDTH columns continue in further blocks below.
+
+        Args:
+            explained: Whether the definitions of the metrics stand below the table.
+        """
+        shown = _on_screen(rows(self.records, self.metrics, self.baseline, self.lower))
+        if steps := rows_ahead(self.records, self.metrics, self.baseline, self.lower):  # instead of the sequences
+            shown = [*steps, shown[-1]]
+        lines = [f"{self.name}: {self.caption}", *_blocks(shown, self.metrics, self.compared_with)]
+        if explained:
+            lines += _legend(self.metrics, self.definitions, self.compared_with, self.lower)
+
+        others = [Row(name, self.baselines[name], {}) for name in self.others if self.baselines[name]]
+        if others:
+            lines += ["", "totals of other baselines", *_blocks(others, measured_in(others, self.definitions), None)]
         if self.alone is not None:
-            tables.append(
-                format_alone(self.name, self.records, self.definitions, self.alone, self.alone_means, self.lower)
-            )
-        return "\n\n".join(tables)
+            beside_alone = _on_screen(rows(self.records, self.metrics, self.alone, self.lower))
+            lines += ["", f"{self.name}, beside the network alone", *_blocks(beside_alone, self.metrics, "alone")]
+            lines.append(f"alone: {self.alone_means}; {gain_text('alone', self.metrics, self.lower)}")
+        return "\n".join(lines)
 
 
 def is_video(records: Iterable[Record]) -> bool:
@@ -226,12 +257,6 @@ def _remarks(records: Sequence[Record], metric: str) -> list[str]:
     if undefined := sum(map(math.isnan, values)):
         remarks.append(f"{metric} is NaN in {undefined} of {len(values)}")
     return remarks
-
-
-def how_beside(baseline: Sequence[Record] | None, names: Iterable[str], beside: str) -> str:
-    """Describe where the baseline has no value; '' if it is complete."""
-    found = {name: _lacking(baseline or (), name) for name in names}
-    return "".join(f"; {beside} has no {name} in {_named(keys)}" for name, keys in found.items() if keys)
 
 
 def _lacking(records: Sequence[Record], name: str) -> list[str]:
@@ -291,61 +316,6 @@ def decimals_of(values: Iterable[float]) -> int:
     return 4 if all(abs(v) <= 1.5 for v in values if math.isfinite(v)) else 3
 
 
-def format_table(
-    name: str,
-    records: Sequence[Record],
-    definitions: Mapping[str, str],
-    baseline: Sequence[Record] | None = None,
-    beside: str = "bicubic",
-    lower: Collection[str] = (),
-    *,
-    explained: bool = True,
-) -> str:
-    """Return a table of the means of each clip or step ahead, and the total, with each metric's definition.
-
-    Args:
-        definitions: Each metric's exact definition, by its name, in the order of the columns.
-        baseline: The same frames without the network; adds their means, and the gain over them.
-        beside: Kind of the baseline, a key of BESIDE.
-        lower: The metrics whose gain is a lower value.
-        explained: Whether the definitions stand below the table.
-
-    Returns:
-        Lines of at most 100 columns, except for the heading and the definitions. Metrics that do not fit
-        are placed in further blocks below.
-    """
-    names = metric_names(records, definitions)
-    shown = _on_screen(rows(records, names, baseline, lower))
-    if steps := rows_ahead(records, names, baseline, lower):  # instead of the sequences
-        shown = [*steps, shown[-1]]
-    columns = dict.fromkeys([*names, *definitions])
-    heading = f"{name}: {how(records, columns)}{how_beside(baseline, columns, beside)}"
-    compared = beside if baseline is not None else None
-    lines = _explained(shown, names, definitions, compared) if explained else _blocks(shown, names, compared)
-    return "\n".join([heading, *lines])
-
-
-def format_alone(
-    name: str,
-    records: Sequence[Record],
-    first: Iterable[str],
-    alone: Sequence[Record],
-    means: str,
-    lower: Collection[str] = (),
-) -> str:
-    """Return a table of the network beside the same network without neighbours; ``means`` says what that got."""
-    names = metric_names(records, first)
-    table = _blocks(_on_screen(rows(records, names, alone, lower)), names, "alone")
-    legend = f"alone: {means}; {gain_text('alone', names, lower)}"
-    return "\n".join([f"{name}, beside the network alone", *table, legend])
-
-
-def format_others(means: Mapping[str, Mapping[str, float]], first: Iterable[str]) -> str:
-    """Return a table of the totals of further baselines, given by their names."""
-    shown = [Row(label, values, {}) for label, values in means.items()]
-    return "\n".join(["totals of other baselines", *_blocks(shown, measured_in(shown, first), None)])
-
-
 def gain_text(beside: str, names: Iterable[str], lower: Collection[str]) -> str:
     """Explain the column 'gain', in which a positive value is always better."""
     turned = ", ".join(name for name in names if name in lower)
@@ -356,26 +326,16 @@ def _on_screen(every_row: list[Row]) -> list[Row]:
     return every_row[-1:] if len(every_row) - 1 > MOST_ROWS else every_row
 
 
-def set_row(
-    name: str,
-    records: Sequence[Record],
-    baseline: Sequence[Record] | None = None,
-    reference: str | None = None,
-    lower: Collection[str] = (),
-) -> Row:
-    """Return the totals of a set as a row of a table of several sets; for ``reference`` see Row."""
-    return replace(rows(records, metric_names(records), baseline, lower)[-1], label=name, reference=reference)
-
-
 def format_sets(sets: Sequence[Row], definitions: Mapping[str, str], beside: str | None = None) -> str:
-    """Return one table of several sets, a row per set, in the layout of ``format_table``.
+    """Return one table of several sets, a row per set, in the layout of ``Results.table``.
 
     Args:
-        sets: Rows from ``set_row``.
+        sets: The ``Results.row`` of each set.
         beside: Kind of their baseline, a key of BESIDE; None: no comparison.
     """
     names = measured_in(sets, definitions)
-    return "\n".join([f"totals of {len(sets)} sets", *_explained(sets, names, definitions, beside)])
+    legend = _legend(names, definitions, beside, sets[0].lower)
+    return "\n".join([f"totals of {len(sets)} sets", *_blocks(sets, names, beside), *legend])
 
 
 def measured_in(sets: Sequence[Row], first: Iterable[str] = ()) -> list[str]:
@@ -465,14 +425,13 @@ def _shorten(label: str) -> str:
     return label if len(label) <= LONGEST_LABEL else f"{label[: half - 1]}...{label[-(half - 2) :]}"
 
 
-def _explained(
-    shown: Sequence[Row], names: Sequence[str], definitions: Mapping[str, str], beside: str | None
+def _legend(
+    names: Sequence[str], definitions: Mapping[str, str], beside: str | None, lower: Collection[str]
 ) -> list[str]:
-    """Return the lines of a table, followed by an explanation of its columns; without a baseline ``beside`` is None."""
-    lines = _blocks(shown, names, beside)
-    lines += [f"{metric}: {definitions[metric]}" for metric in names if metric in definitions]
+    """Return the lines that explain the columns of a table; without a baseline ``beside`` is None."""
+    lines = [f"{metric}: {definitions[metric]}" for metric in names if metric in definitions]
     if names and beside is not None:
-        lines.append(f"{beside}: {BESIDE[beside]}; {gain_text(beside, names, shown[0].lower)}")
+        lines.append(f"{beside}: {BESIDE[beside]}; {gain_text(beside, names, lower)}")
     return lines
 
 

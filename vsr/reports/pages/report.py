@@ -12,11 +12,8 @@ from vsr.reports.results import (
     Row,
     decimals_of,
     gain_text,
-    how,
-    how_beside,
     is_video,
     measured_in,
-    metric_names,
     rows,
     rows_ahead,
 )
@@ -53,7 +50,7 @@ def write_report(path: str | Path, *, title: str, facts: Mapping[str, str], sets
         "results.html",
         title=title,
         facts=facts,
-        all_sets=_all_sets(sets) if len(sets) > 1 else None,
+        all_sets=_all_sets(sets),
         sections=map(_section, sets),
         most_open_rows=MOST_OPEN_ROWS,
         number=_number,
@@ -62,12 +59,14 @@ def write_report(path: str | Path, *, title: str, facts: Mapping[str, str], sets
 
 def common_baseline(sets: Sequence[Results]) -> str | None:
     """Return the baseline of all sets, a key of ``results.BESIDE``; None if they differ."""
-    kinds = {part.beside if part.baseline is not None else None for part in sets}
+    kinds = {part.compared_with for part in sets}
     return kinds.pop() if len(kinds) == 1 else None
 
 
 def _all_sets(sets: Sequence[Results]) -> _Table | None:
-    """Return one table with a row per set."""
+    """Return one table with a row per set; None for a single set, or if nothing was measured."""
+    if len(sets) < 2:
+        return None
     lines = [part.row for part in sets]
     names = measured_in(lines, sets[0].definitions)
     if not names:
@@ -77,24 +76,31 @@ def _all_sets(sets: Sequence[Results]) -> _Table | None:
 
 
 def _section(part: Results) -> _Section:
-    names = metric_names(part.records, part.definitions)
-    columns = dict.fromkeys([*names, *part.definitions])
-    caption = how(part.records, columns) + how_beside(part.baseline, columns, part.beside)
-    table = _table(part, names) if names else None
-    drawn = names if is_video(part.records) else names[:1]
-    beside = {record.key: record.metrics for record in part.baseline or ()}
-    examples = [_example(example, part.beside, beside.get(example.key, {})) for example in part.examples]
-    return _Section(part.name, caption, table, [_curve(part, name) for name in drawn], examples)
+    drawn = part.metrics
+    if not is_video(part.records):  # the order of images means nothing, so one curve is enough
+        drawn = drawn[:1]
+    charts = [_curve(part, name) for name in drawn]
+    baseline = {record.key: record.metrics for record in part.baseline or ()}
+    examples = [_example(example, part.beside, baseline.get(example.key, {})) for example in part.examples]
+    return _Section(part.name, part.caption, _table(part), charts, examples)
 
 
-def _table(part: Results, names: Sequence[str]) -> _Table:
+def _table(part: Results) -> _Table | None:
+    """Return a row for each clip, image or predicted step, and the total; None if nothing was measured."""
+    names = part.metrics
+    if not names:
+        return None
     shown = rows(part.records, names, part.baseline, part.lower)
-    kind = "clip" if is_video(part.records) else "image"
-    if steps := rows_ahead(part.records, names, part.baseline, part.lower):  # instead of the sequences
-        shown, kind = [*steps, shown[-1]], "step"
+    steps = rows_ahead(part.records, names, part.baseline, part.lower)
+    if steps:
+        kind = "step"
+        shown = [*steps, shown[-1]]
+    elif is_video(part.records):
+        kind = "clip"
+    else:
+        kind = "image"
     decimals = {name: _decimals(shown, name) for name in names}
-    compared = part.beside if part.baseline is not None else None
-    return _Table(kind, shown, decimals, compared, _definitions(part, names))
+    return _Table(kind, shown, decimals, part.compared_with, _definitions(part, names))
 
 
 def _decimals(shown: Sequence[Row], metric: str) -> int:
@@ -109,14 +115,16 @@ def _definitions(part: Results, names: Sequence[str]) -> list[str]:
         texts.append(f"{part.beside}: {BESIDE[part.beside]}; {gain_text(part.beside, names, part.lower)}")
     for baseline in part.others:
         means = part.baselines[baseline]
-        if values := ", ".join(f"{name} {value:.{decimals_of([value])}f}" for name, value in means.items()):
-            texts.append(f"baseline {baseline}: {values}")
+        values = [f"{name} {value:.{decimals_of([value])}f}" for name, value in means.items()]
+        if values:
+            texts.append(f"baseline {baseline}: {', '.join(values)}")
     return texts
 
 
 def _curve(part: Results, name: str) -> Chart:
     """Return a metric over the frames: restored, and the baseline if it was measured."""
-    if steps := rows_ahead(part.records, [name], part.baseline):
+    steps = rows_ahead(part.records, [name], part.baseline)
+    if steps:
         return _curve_ahead(steps, name, part.beside)
     keys = [record.key for record in part.records]
     frames = range(len(keys))
@@ -140,11 +148,14 @@ def _curve_ahead(steps: Sequence[Row], name: str, beside: str) -> Chart:
 
 
 def _example(example: Example, beside: str, baseline: Mapping[str, float]) -> Figure:
+    """Return the pictures of a frame, with a caption such as 'psnr 30.530 (bicubic 26.140)'."""
     values = []
     for name, value in example.metrics.items():
         places = decimals_of([value, baseline.get(name, value)])
-        compared = f" ({beside} {_number(baseline[name], places)})" if name in baseline else ""
-        values.append(f"{name} {_number(value, places)}{compared}")
+        text = f"{name} {_number(value, places)}"
+        if name in baseline:
+            text += f" ({beside} {_number(baseline[name], places)})"
+        values.append(text)
     layers = [Layer("restored", "restored", example.after)]
     if example.target is not None:
         layers.append(Layer("truth", "ground truth", example.target))
