@@ -151,8 +151,7 @@ def _sweep(given: argparse.Namespace, flags: "Flags") -> int:
 def _train_here(chosen: "SweepRun") -> int:
     """Do what is left for one run in this process, which a scheduler's signals reach; return the exit status."""
     from vsr.cli.main import run_command
-    from vsr.tools.sweep.equal_time import share_steps
-    from vsr.tools.sweep.sweep import jobs_of
+    from vsr.tools.sweep.sweep import jobs_of, share_steps
 
     chosen.store_membership()
     jobs = jobs_of(chosen)

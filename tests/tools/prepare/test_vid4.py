@@ -12,7 +12,7 @@ from servers import serving, without_proxy
 from vsr.cli.main import run_command
 from vsr.data import build_dataset, degrade
 from vsr.media.images import read_image, write_image
-from vsr.tools.prepare import vid4, vid4_copy
+from vsr.tools.prepare import vid4
 from vsr.tools.prepare.vid4 import Clip, prepare_vid4
 from vsr.utils.files import sha256
 
@@ -50,7 +50,7 @@ def assert_complete(root="Vid4"):
 
 
 def test_the_download_has_a_checksum_for_each_frame():
-    assert {name: len(set(digests)) for name, digests in vid4_copy.DIGESTS.items()} == {
+    assert {name: len(set(digests)) for name, digests in vid4.DIGESTS.items()} == {
         name: clip.frames for name, clip in REAL.items()
     }
     assert sum(clip.frames for clip in REAL.values()) == 171
@@ -120,8 +120,8 @@ def test_a_copy_that_is_incomplete_or_ambiguous_is_refused_before_anything_is_wr
 def test_the_download_verifies_each_frame_and_continues(monkeypatch):
     write("server/{clip}/Frame {n:03d}.png")
     digests = {clip: [sha256(file)[:16] for file in sorted(Path("server", clip).iterdir())] for clip in SMALL}
-    monkeypatch.setattr(vid4_copy, "DIGESTS", digests)
-    monkeypatch.setattr(vid4_copy, "DIGITS", dict.fromkeys(SMALL, 3))
+    monkeypatch.setattr(vid4, "DIGESTS", digests)
+    monkeypatch.setattr(vid4, "DIGITS", dict.fromkeys(SMALL, 3))
     without_proxy(monkeypatch)
     asked = []
 
@@ -131,7 +131,7 @@ def test_the_download_verifies_each_frame_and_continues(monkeypatch):
 
     server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), functools.partial(Handler, directory="server"))
     with serving(server) as address:
-        monkeypatch.setattr(vid4_copy, "ADDRESS", address)
+        monkeypatch.setattr(vid4, "ADDRESS", address)
         write_image("server/walk/Frame 002.png", frame("walk", 1, seed=1))
         with pytest.raises(ValueError, match="SHA-256"):
             prepare_vid4(None, "Vid4", fetch=True, workers=0)

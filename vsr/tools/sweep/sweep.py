@@ -17,18 +17,20 @@ import torch
 from vsr.config import OptionError, Options, StageOptions, load_options
 from vsr.config.base import read_chain
 from vsr.config.dump import is_within, key_in, override
-from vsr.config.effects import differences
+from vsr.config.effects import chosen_values, differences
 from vsr.config.fields import Effect
 from vsr.config.merging import last_with
 from vsr.config.packaged import option_file
 from vsr.config.reader import read_file
 from vsr.config.schema import PathOptions
 from vsr.engine.all_stages import RecipeStage, read_stages
+from vsr.engine.hours_to_steps import speed_digest
 from vsr.engine.planning.scaling import recipe_steps
 from vsr.engine.present import Present
 from vsr.engine.records import record_of
 from vsr.processes import logs
 from vsr.processes.restarts import handing_over
+from vsr.runs.budget import Budget, read_budget, write_budget
 from vsr.runs.conflicts import conflicts
 from vsr.runs.differences import Difference
 from vsr.runs.folder import has_started, read_options
@@ -37,12 +39,11 @@ from vsr.runs.record import TRAINING, read_record
 from vsr.runs.source import read_copy
 from vsr.tools.comparing.notes import Note
 from vsr.tools.sweep.checking import WAYS_OUT
-from vsr.tools.sweep.equal_time import share_steps, with_seeds
 from vsr.tools.sweep.flags import NO_FLAGS, Flags, stored_flags
 from vsr.tools.sweep.folders import in_their_folders
 from vsr.tools.sweep.processes import Ended, RunProcesses, gpu_names, run_on_gpus
 from vsr.tools.sweep.sweep_file import PlannedRun, read_sweep_file
-from vsr.tools.sweep.sweep_run import SweepRun, numbered, trained_record
+from vsr.tools.sweep.sweep_run import STAGE_FILE, SweepRun, numbered, trained_record
 from vsr.tools.tables.ablation import not_counted
 from vsr.utils import names
 from vsr.utils.text import and_more
@@ -400,3 +401,48 @@ def _is_same_stage(one: SweepRun, other: SweepRun, following: Options) -> bool:
         effects.append("measurement")
     is_as_precise = one.options.training.precision == other.options.training.precision  # 'auto' differs from none
     return one.earlier is other.earlier and is_as_precise and not differences(one.options, other.options, effects)
+
+
+# --- train.hours: the speed of a variant is measured once, and all its seeds get the same steps --------
+
+
+def with_seeds(runs: Sequence[SweepRun]) -> list[SweepRun]:
+    """Return the runs, and their stages, with the folders of their seeds; only those with train.hours need them."""
+    roots: dict[str, dict[Path, None]] = {}
+    timed = [stage for run in runs for stage in run.stages if stage.options.training.hours is not None]
+    groups = {stage.root: _group(stage) for stage in timed}
+    for root, group in groups.items():
+        roots.setdefault(group, {})[root] = None
+
+    def completed(run: SweepRun) -> SweepRun:
+        seeds = tuple(roots[groups[run.root]]) if run.root in groups else ()
+        return replace(run, seeds=seeds, earlier=completed(run.earlier) if run.earlier else None)
+
+    return [completed(run) for run in runs]
+
+
+def _group(run: SweepRun) -> str:
+    """Return a text that only the seeds of one variant and stage share."""
+    values = chosen_values(run.options, ("rates", "result", "length"))
+    values.pop(STAGE_FILE, None)
+    return repr([run.membership.variant if run.membership else None, values])
+
+
+def share_steps(run: SweepRun) -> bool:
+    """Give a new run the steps of another seed of its variant; return False if it would have to measure its speed."""
+    if not run.seeds or trained_record(run.root):
+        return True
+    budget = _measured_budget(run)
+    if budget is not None:
+        run.root.mkdir(parents=True, exist_ok=True)
+        write_budget(run.root, replace(budget, ended_at=None, measured_for=speed_digest(run.options)))
+    return budget is not None
+
+
+def _measured_budget(run: SweepRun) -> Budget | None:
+    for root in run.seeds:
+        budget = read_budget(root)
+        # Without a state it may be left from a start with other options.
+        if budget is not None and budget.hours == run.options.training.hours and trained_record(root):
+            return budget
+    return None
