@@ -1,7 +1,6 @@
 """Find the clips or photos of a folder that a data set can use, and record why it cannot use the others."""
 
 import contextlib
-import dataclasses
 import os
 import re
 from collections import Counter, defaultdict
@@ -16,7 +15,7 @@ from vsr.data.augment import Region
 from vsr.data.files.clip_selection import FoundClips
 from vsr.data.files.folders import ArraySearch, noted, walk
 from vsr.data.files.name_lists import check_list_names, list_lines
-from vsr.data.files.names import first_duplicate, gaps
+from vsr.data.files.names import each_once, first_duplicate, gaps
 from vsr.data.files.picture_files import holds_array
 from vsr.data.files.reading import Reading
 from vsr.data.files.roots import Clip, Roots, absolute, existing, holds_lmdb, pair_roots
@@ -206,8 +205,7 @@ def _photo_sizes(
     names = [start + name for start, root in starts for name in storage.images(str(root), argument)]
     names = [name for name in names if not part.skips(path / name)]
     check_list_names(names, _shown(roots))
-    if twice := first_duplicate(names):
-        raise ValueError(f"{_shown(roots)}: expected one image for each name, got {twice}. Remove one of them.")
+    each_once(names, _shown(roots))
 
     def size_or_error(name: str) -> Size | ValueError:
         try:
@@ -466,7 +464,7 @@ def _ask_if_unmarked(file: Path, rules: ArrayRules) -> None:
         if is_marked or is_picture:
             return
     try:
-        frames = array_header(file, dataclasses.replace(rules, axes="thw")).frames
+        frames = array_header(file, replace(rules, axes="thw")).frames
     except ValueError:  # reported with the user's own rules
         return
     if frames:

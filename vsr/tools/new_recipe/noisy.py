@@ -36,6 +36,7 @@ from vsr.tools.new_recipe.parts import fixed_folder
 from vsr.tools.new_recipe.sections import Types, array_lines, dataset_lines, optimisation_lines, top_lines
 from vsr.tools.new_recipe.split import Aside, Split, divided, whole_test_set
 from vsr.tools.new_recipe.taken import neighbour_sheet, sheet_file, taken_lines, unused_lists
+from vsr.tools.prepare.jobs import middle_of
 from vsr.utils.frame_indices import spread
 from vsr.utils.levels import three_bands
 from vsr.utils.text import amount
@@ -455,8 +456,7 @@ def _changes(frames: Sequence[Frame]) -> list[_Change]:
 
 
 def _grey_middle(frame: Frame) -> np.ndarray:
-    top, left = (max(0, side - MOST_SIDE) // 2 for side in frame.shape[:2])
-    return np.asarray(frame[top : top + MOST_SIDE, left : left + MOST_SIDE].mean(2, dtype=np.float64))
+    return np.asarray(middle_of(frame, MOST_SIDE, MOST_SIDE).mean(2, dtype=np.float64))
 
 
 def _change(one: np.ndarray, other: np.ndarray) -> _Change:

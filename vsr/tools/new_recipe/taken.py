@@ -25,6 +25,7 @@ from vsr.tools.new_recipe.items import Item, LeftOut, Material
 from vsr.tools.new_recipe.parts import shared_length
 from vsr.tools.new_recipe.split import Split
 from vsr.tools.prepare.contact_sheet import title_bar
+from vsr.tools.prepare.jobs import middle_of
 from vsr.utils.frame_indices import spread
 from vsr.utils.levels import three_bands
 from vsr.utils.own_files import is_own_folder
@@ -342,18 +343,12 @@ def _degraded(gt: _Shown, stages: Sequence[str], scale: int, gt_downscale: int) 
     """Return GT as the data set reduces it, and an LQ that the degradations make from it."""
     picture = reduced(gt.picture, gt_downscale)
     height, width = (min(side, DEGRADED) // scale for side in picture.shape[:2])
-    picture = _middle(picture, height * scale, width * scale)
+    picture = middle_of(picture, height * scale, width * scale)
     planes = np.ascontiguousarray(picture.transpose(2, 0, 1))
     degradations = Degradations([yaml.safe_load(stage) for stage in stages], scale=scale)
     name = os.path.basename(gt.path)
     [made] = degradations.degrade_whole(lambda *_: planes, [[name]], (height, width), name, [name])
     return _Shown(gt.path, picture), _Shown("made from GT", made.lq.transpose(1, 2, 0))
-
-
-def _middle(picture: Frame, height: int, width: int) -> Frame:
-    top = max(0, (picture.shape[0] - height) // 2)
-    left = max(0, (picture.shape[1] - width) // 2)
-    return picture[top : top + height, left : left + width]
 
 
 def _half(label: str, shown: _Shown, detail: int) -> Frame:
@@ -365,7 +360,7 @@ def _half(label: str, shown: _Shown, detail: int) -> Frame:
     canvas[:height, :width] = cv2.resize(picture, (width, height), interpolation=cv2.INTER_AREA)
     side = min(detail, *picture.shape[:2])
     canvas[:, WIDTH : WIDTH + HEIGHT] = cv2.resize(
-        _middle(picture, side, side), (HEIGHT, HEIGHT), interpolation=cv2.INTER_NEAREST
+        middle_of(picture, side, side), (HEIGHT, HEIGHT), interpolation=cv2.INTER_NEAREST
     )
     path = shown.path.removeprefix(os.getcwd() + os.sep)
     room = CHARACTERS - len(label)

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 
 from vsr.data.augment import Flow
 from vsr.data.files.flow import default_flow_root, flow_name, flow_pairs, read_flow, write_flow
-from vsr.data.files.names import first_duplicate
+from vsr.data.files.names import each_once
 from vsr.data.files.reading import reading_as
 from vsr.data.files.roots import Clip, existing, holds_lmdb, stem
 from vsr.data.files.storage import Storage, open_storage
@@ -165,8 +165,7 @@ def _windows(storage: Storage, clip: Clip, target: Path, distance: int, ends: bo
     if clip.is_video:
         decoded, files = frames_of_video(clip.folder)
         clip = Clip(clip.name, decoded, files, numbered=True)
-    if twice := first_duplicate(clip.files):
-        raise ValueError(f"{clip.folder}: expected one image for each name, got {twice}. Remove one of them.")
+    each_once(clip.files, clip.folder)
     pairs = flow_pairs(len(clip.files), distance, ends=ends)
     if not pairs:
         log.info("clip '%s' has %d frames, too few for a flow", clip.name, len(clip.files))

@@ -26,7 +26,7 @@ import cv2
 
 from vsr.data.files.folders import is_litter
 from vsr.data.files.roots import absolute, in_order
-from vsr.media.images import IMAGE_SUFFIXES, read_image
+from vsr.media.images import IMAGE_SUFFIXES, Frame, read_image
 from vsr.media.png_pixels import encode_png
 from vsr.utils.disk_space import BLOCK, announce_need, lack_of_files, spread
 from vsr.utils.files import DISK_FULL, way_to
@@ -317,12 +317,17 @@ def no_room(folder: Path, needed: int, free: int, advice: str, what: str = "") -
     return OSError(errno.ENOSPC, text)
 
 
+def middle_of(picture: Frame, height: int, width: int) -> Frame:
+    """Return the middle of a picture (h, w, c), of at most this size."""
+    top = max(0, picture.shape[0] - height) // 2
+    left = max(0, picture.shape[1] - width) // 2
+    return picture[top : top + height, left : left + width]
+
+
 def _png_bytes_per_pixel(sources: Sequence[Path]) -> float:
     ratios = []
     for source in spread(sources, SAMPLES):
         with contextlib.suppress(ValueError, OSError):  # the job reports a damaged image, after it has done the others
-            image = read_image(source, most_bits=16)
-            top, left = (max(0, side - SIDE) // 2 for side in image.shape[:2])
-            middle = image[top : top + SIDE, left : left + SIDE]
+            middle = middle_of(read_image(source, most_bits=16), SIDE, SIDE)
             ratios.append(len(encode_png(middle)) / (middle.shape[0] * middle.shape[1]))
     return statistics.fmean(ratios or [RAW_BYTES])

@@ -17,7 +17,7 @@ from vsr.data.files.folders import Skipped, unpack_hint, walk
 from vsr.data.files.listing import even_if_own
 from vsr.data.files.lmdb_encodings import TILE, encode
 from vsr.data.files.name_lists import read_any_list
-from vsr.data.files.names import check_template, first_duplicate, keyed_as, pick, same_names
+from vsr.data.files.names import check_template, each_once, keyed_as, pick, same_names
 from vsr.data.files.roots import existing, holds_lmdb, in_order, stem
 from vsr.data.files.video_decoding import check_count, open_video
 from vsr.media.images import VIDEO_SUFFIXES, Frame, image_size, read_image
@@ -232,8 +232,8 @@ def _chosen(found: Sources, only: str) -> Sources:
 
 
 def _check_keys(found: Sources) -> None:
-    if twice := first_duplicate(found.images) or first_duplicate(found.videos):
-        raise ValueError(f"{found.root}: expected one image for each name, got {twice}. Remove one of them.")
+    each_once(found.images, found.root)
+    each_once(found.videos, found.root)
     folders = {Path(image).parent.as_posix() for image in found.images}
     for video in found.videos:
         if stem(video) in folders:

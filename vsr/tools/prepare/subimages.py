@@ -20,7 +20,7 @@ import numpy as np
 from PIL import Image
 
 from vsr.data.augment import Region
-from vsr.data.files.names import check_template, first_duplicate
+from vsr.data.files.names import check_template, each_once
 from vsr.data.files.roots import existing, stem
 from vsr.data.files.storage import DiskStorage
 from vsr.data.inspect.pairing.bad_truth import check_before_cutting
@@ -260,9 +260,7 @@ def _images(root: Path, targets: Sequence[Path]) -> dict[str, Path]:
     """Return the images in a folder, by their relative paths without suffix; not the parts in a target inside it."""
     inside = tuple(f"{way_to(target, root)}/" for target in targets if (target / FOLDER_RECORD).is_file())
     names = [name for name in DiskStorage().images(str(root), "root") if not name.startswith(inside)]
-    if twice := first_duplicate(names):
-        raise ValueError(f"{root}: expected one image for each name, got {twice}. Remove one of them.")
-    return {stem(name): root / name for name in names}
+    return {stem(name): root / name for name in each_once(names, root)}
 
 
 def _template(images: Mapping[str, Sequence[Path]], others: Mapping[str, Path]) -> str:

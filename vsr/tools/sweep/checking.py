@@ -91,7 +91,7 @@ def check_names(runs: Sequence[SweepRun], flag: str, named: Collection[str] | No
     """Raise ValueError unless each name is that of a variant or of a run."""
     for name in named or ():
         if not any(run.is_named([name]) for run in runs):
-            known = dict.fromkeys(run.membership.variant if run.membership else run.root.name for run in runs)
+            known = dict.fromkeys(run.variant for run in runs)
             raise ValueError(f"{flag}: expected one of the variants {and_more(known, 8)}, or a run, got {name}.")
 
 
@@ -162,7 +162,6 @@ def _check_start(run: SweepRun) -> None:
     options = run.options
     if not isinstance(weights, str) or inherited.train is None:
         return
-    variant = run.membership.variant if run.membership else options.name
 
     # The user may have put an own network into the option file itself.
     is_other_network = bool(options.imports) or options.network_g != inherited.network_g
@@ -171,7 +170,7 @@ def _check_start(run: SweepRun) -> None:
     if mismatch and mismatch.exists and (options.path.strict_load_g or not mismatch.fitting):
         in_part = "\nTo load the parts that fit, add path.strict_load_g: false." if mismatch.fitting else ""
         raise ValueError(
-            f"{variant}: expected a network that fits {weights}, the starting weights of the option file, got "
+            f"{run.variant}: expected a network that fits {weights}, the starting weights of the option file, got "
             f"{options.network_g.type} with other tensors. To train it from scratch, give the variant "
             f"{{{_FROM_SCRATCH}}}; for a fair comparison, give that to all{_flag_for_all(run)}{in_part}"
         )
@@ -181,7 +180,7 @@ def _check_start(run: SweepRun) -> None:
         with refusing(options.accept):
             found(
                 "fine_tuning_rate",
-                f"{variant}: would train from random weights at {rate:g}, the rate at which the option file "
+                f"{run.variant}: would train from random weights at {rate:g}, the rate at which the option file "
                 f"fine-tunes {weights}. Give the variant {{{_FROM_SCRATCH}}}",
             )
 

@@ -192,9 +192,8 @@ def split_counted(runs: Sequence[SweepRun]) -> tuple[list[SweepRun], list[Note]]
     notes = []
     for run in runs:
         if reason := _why_not_counted(run):
-            variant = run.membership.variant if run.membership else run.options.name
             diverged = has_started(run.root) and run.status().diverged
-            notes.append(not_counted(run.options.name, reason, variant, diverged=diverged))
+            notes.append(not_counted(run.options.name, reason, run.variant, diverged=diverged))
         else:
             counted.append(run)
     return counted, notes

@@ -57,6 +57,11 @@ class SweepRun:
         return run_root(self.options)
 
     @property
+    def variant(self) -> str:
+        """The name of its variant, or its own name if it belongs to none."""
+        return self.membership.variant if self.membership else self.options.name
+
+    @property
     def results(self) -> Path:
         """The folder of its test."""
         return Path(self.options.path.results_root) / self.options.name
@@ -87,7 +92,7 @@ class SweepRun:
 
     def is_named(self, named: Collection[str]) -> bool:
         """Return whether one of these names is that of the run or of its variant."""
-        return self.root.name in named or bool(self.membership and self.membership.variant in named)
+        return self.root.name in named or self.variant in named
 
     def store_membership(self) -> None:
         """Write the variant into the run folder, where tables and pages find it."""

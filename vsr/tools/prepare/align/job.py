@@ -13,7 +13,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
-from vsr.data.files.names import first_duplicate
+from vsr.data.files.names import each_once
 from vsr.data.files.roots import Clip, absolute
 from vsr.data.files.storage import DiskStorage
 from vsr.data.files.video_cache import BYTES_A_PIXEL
@@ -85,8 +85,7 @@ def _paired_clips(lq_root: str, gt_root: str) -> list[tuple[Clip, Clip]]:
             "Rename them, or align two files at a time."
         )
     for clip in lq.values():
-        if clip.files and (twice := first_duplicate(clip.files)):
-            raise ValueError(f"{clip.folder}: expected one image for each name, got {twice}. Remove one of them.")
+        each_once(clip.files, clip.folder)
     return [(clip, gt[name]) for name, clip in lq.items()]
 
 

@@ -109,8 +109,7 @@ class Registration:
     def _avoid_logos(self, lq: Sequence[Array], warped_gt: Sequence[Array], tolerance: float) -> None:
         size = within(self._size, _COMPARE_SIDE)
         within_region = np.zeros(self._size, np.float32)
-        top, left, height, width = self.region
-        within_region[top : top + height, left : left + width] = 1
+        self.region.of(within_region)[...] = 1
         is_compared = (resized(within_region, size) > 0.999)[..., None]  # edges that are already dropped are no logo
         differences = []
         for one, other in zip(lq, warped_gt, strict=True):
@@ -250,14 +249,14 @@ def _enlarged(start: int, length: int, factor: float, offset: int) -> range:
 
 def _beside(region: Region, rows: range, columns: range) -> Region:
     """Return the largest part of a region that lies above, below, left or right of a box."""
-    bottom = region.top + region.height
-    right = region.left + region.width
-    if rows.stop <= region.top or rows.start >= bottom or columns.stop <= region.left or columns.start >= right:
+    misses_rows = rows.stop <= region.top or rows.start >= region.bottom
+    misses_columns = columns.stop <= region.left or columns.start >= region.right
+    if misses_rows or misses_columns:
         return region
     above = region._replace(height=rows.start - region.top)
-    below = region._replace(top=rows.stop, height=bottom - rows.stop)
+    below = region._replace(top=rows.stop, height=region.bottom - rows.stop)
     to_the_left = region._replace(width=columns.start - region.left)
-    to_the_right = region._replace(left=columns.stop, width=right - columns.stop)
+    to_the_right = region._replace(left=columns.stop, width=region.right - columns.stop)
     return max((above, below, to_the_left, to_the_right), key=_area)
 
 
