@@ -30,13 +30,7 @@ from vsr.utils.text import require_known
 log = logging.getLogger(__name__)
 
 METHODS = ("dis", "raft")
-
-
-class Raft(NamedTuple):
-    """``raft_flows`` with its network and its settings, and ``pairs_at_a_time``."""
-
-    flows_of: Callable[[Sequence[Frame], Sequence[Frame]], Flow]
-    pairs_at_a_time: Callable[[tuple[int, int]], int]
+Raft = Callable[[Sequence[Frame], Sequence[Frame]], Flow]  # ``raft_flows`` with its network and its settings
 
 
 class Window(NamedTuple):
@@ -146,7 +140,7 @@ def _check_arguments(method: str, preset: str, iterations: int) -> None:
 
 
 def _raft(weights: str | Path | None, iterations: int, bgr: bool) -> Raft:
-    from vsr.tools.prepare.raft import load_raft, pairs_at_a_time, raft_flows  # DIS needs no PyTorch
+    from vsr.tools.prepare.raft import load_raft, raft_flows  # DIS needs no PyTorch
     from vsr.utils.devices import choose_device
 
     if weights is None:
@@ -157,7 +151,7 @@ def _raft(weights: str | Path | None, iterations: int, bgr: bool) -> Raft:
     device = choose_device()
     network = load_raft(weights, device)
     log.info("RAFT of %s, on %s", weights, device)
-    return Raft(partial(raft_flows, network, iterations=iterations, bgr=bgr), pairs_at_a_time)
+    return partial(raft_flows, network, iterations=iterations, bgr=bgr)
 
 
 def _windows(storage: Storage, clip: Clip, target: Path, distance: int, ends: bool) -> list[Window]:
@@ -226,19 +220,21 @@ def _by_dis(storage: Storage, preset: str, window: Window) -> int:
 
 def _by_raft(storage: Storage, raft: Raft, windows: Sequence[Window], what: str) -> list[int]:
     """Do the same as ``_by_dis`` for all windows with RAFT, in batches."""
+    from vsr.tools.prepare.raft import pairs_at_a_time
+
     progress = Progress(what, len(windows), unit="frames")
     made = []
-    for batch in _batches(windows, raft):
+    for batch in _batches(windows, pairs_at_a_time):
         size = batch[0].size
         pairs = [(window.centre, name, output) for window in batch for name, output in _missing(window)]
         made.append(len(pairs))
         with naming(f"{batch[0].key} to {batch[-1].key.rpartition('/')[2]}"):
             names = {name for pair in pairs for name in pair[:2]}
             frames = {name: _read(storage, name, size) for name in sorted(names)}
-            at_a_time = raft.pairs_at_a_time(size)
+            at_a_time = pairs_at_a_time(size)
             for start in range(0, len(pairs), at_a_time):
                 centres, neighbours, outputs = zip(*pairs[start : start + at_a_time], strict=True)
-                flows = raft.flows_of([frames[name] for name in centres], [frames[name] for name in neighbours])
+                flows = raft([frames[name] for name in centres], [frames[name] for name in neighbours])
                 for output, flow in zip(outputs, flows, strict=True):
                     write_flow(output, flow)
         progress.step(len(batch))
@@ -246,11 +242,11 @@ def _by_raft(storage: Storage, raft: Raft, windows: Sequence[Window], what: str)
     return made
 
 
-def _batches(windows: Sequence[Window], raft: Raft) -> Iterator[list[Window]]:
+def _batches(windows: Sequence[Window], pairs_at_a_time: Callable[[tuple[int, int]], int]) -> Iterator[list[Window]]:
     """Yield consecutive windows of equal size, about as many as fit into one batch."""
     for size, of_size in groupby(windows, attrgetter("size")):
         for first in of_size:
-            count = max(1, raft.pairs_at_a_time(size) // len(first.neighbours))
+            count = max(1, pairs_at_a_time(size) // len(first.neighbours))
             yield [first, *islice(of_size, count - 1)]  # noqa: B031
 
 
