@@ -32,7 +32,7 @@ def tiny_case(monkeypatch: pytest.MonkeyPatch) -> Iterator[torch.library.Library
     monkeypatch.setattr(doctor, "SECONDS", 0.0)
     monkeypatch.setattr(doctor, "devices", lambda: [torch.device("cpu")])
     case = doctor.Case("doubled", "5", (torch.arange(5.0),), double)
-    monkeypatch.setattr(doctor, "cases", lambda device: [case])
+    monkeypatch.setattr(doctor, "cases", lambda: [case])
     with torch.library._scoped_library("vsr", "FRAGMENT") as ours:
         ours.define("doubled(Tensor x) -> Tensor")
         yield ours
@@ -48,13 +48,13 @@ def run(capsys: pytest.CaptureFixture[str]) -> tuple[int, dict[str, Any], dict[s
 def test_every_op_with_a_compiled_kernel_has_a_case() -> None:
     compiled = re.findall(r'm\.impl\("(\w+)"', "".join(path.read_text() for path in (ROOT / "csrc").glob("*.c*")))
     in_the_trial = {"deform_gather", "deform_scatter"}  # the parts of the column kernel, which only GPUs have
-    with_a_case = {case.op for case in doctor.cases(torch.device("cpu"))}
+    with_a_case = {case.op for case in doctor.cases()}
     assert with_a_case | in_the_trial == {op.removesuffix("_cuda") for op in compiled}
 
 
-@pytest.mark.parametrize("number", range(len(doctor.cases(torch.device("cpu")))))
+@pytest.mark.parametrize("number", range(len(doctor.cases())))
 def test_the_real_cases_fit_their_ops_and_definitions(number: int) -> None:
-    case = doctor.cases(torch.device("cpu"))[number]
+    case = doctor.cases()[number]
     with FakeTensorMode() as mode:
         arguments = [mode.from_tensor(a) if isinstance(a, Tensor) else a for a in case.arguments]
         got, expected = getattr(torch.ops.vsr, case.op)(*arguments), case.definition(*arguments)
@@ -149,7 +149,7 @@ def test_a_gpu_kernel_with_a_fallback_is_only_a_warning(monkeypatch, capsys, fai
     verdict = {"definition": right, "kernel": right, failed: {"float32": "illegal instruction"}}
     monkeypatch.setenv("VSR_OPS", ops)
     monkeypatch.setattr(doctor, "devices", lambda: [torch.device("cpu"), torch.device("cuda")])
-    monkeypatch.setattr(doctor, "cases", lambda device: [])
+    monkeypatch.setattr(doctor, "cases", list)
     monkeypatch.setattr(doctor, "installed", dict)
     monkeypatch.setattr(doctor, "gpu_problem", lambda device: "")
     monkeypatch.setattr(doctor.deform_choice, "verdict", lambda device, again: verdict)

@@ -20,16 +20,7 @@ import torch
 from torch import Tensor
 
 import vsr
-from vsr.ops import (
-    build,
-    deform_choice,
-    deform_conv,
-    gate,
-    library,
-    naf_block,
-    window_attention,
-    winograd,
-)
+from vsr.ops import build, deform_choice, deform_conv, gate, library, naf_block, window_attention, winograd
 from vsr.ops.build import BuildError
 from vsr.ops.deform_trial import PRECISIONS, Result
 from vsr.processes import rendezvous
@@ -57,23 +48,25 @@ class Case(NamedTuple):
     definition: Callable[..., Tensor | Sequence[Tensor]]
 
 
-def cases(device: torch.device) -> list[Case]:
-    """Return a case for every operator that has compiled kernels, in float32: 64 channels of 64x64 crops.
-
-    One image on a CPU, 20 elsewhere.
-    """
+def cases() -> list[Case]:
+    """Return a case for every operator that has compiled kernels for the CPU: one float32 crop of 64x64x64."""
     rng = torch.Generator().manual_seed(0)
-    b, c, side = 1 if device.type == "cpu" else 20, 64, 64
-    shape = f"{b}x{c}x{side}x{side}"
+    c = 64  # channels
+    side = 64
+    groups = 8
+    shape = f"1x{c}x{side}x{side}"
 
     def image(channels: int) -> Tensor:
-        return torch.randn(b, channels, side, side, generator=rng).to(device)
+        return torch.randn(1, channels, side, side, generator=rng)
 
     def layer(*size: int) -> Tensor:
-        return (torch.randn(size, generator=rng) / max(1, math.prod(size[1:])) ** 0.5).to(device)
+        return torch.randn(size, generator=rng) / math.sqrt(math.prod(size[1:]))
 
-    x, grad, groups = image(c), image(c), 8
-    offset, mask, weight = 2 * image(18 * groups), image(9 * groups).sigmoid(), layer(c, c, 3, 3)
+    x = image(c)
+    grad = image(c)
+    offset = 2 * image(18 * groups)
+    mask = image(9 * groups).sigmoid()
+    weight = layer(c, c, 3, 3)
     settings = ([1, 1], [1, 1], [1, 1], 1, groups)
     found = [
         Case("modulated_deform_conv2d", shape, (x, offset, mask, weight, layer(c), *settings), deform_conv.definition),
@@ -82,8 +75,11 @@ def cases(device: torch.device) -> list[Case]:
             deform_conv.definition_backward,
         ),
     ]  # fmt: skip
-    norm, residual, between = (layer(c), layer(c), 1e-6), layer(1, c, 1, 1), image(2 * c)
-    wide, kernel = (layer(2 * c, c, 1, 1), layer(2 * c)), (layer(2 * c, 1, 3, 3), layer(2 * c))
+    norm = (layer(c), layer(c), 1e-6)
+    residual = layer(1, c, 1, 1)
+    between = image(2 * c)
+    wide = (layer(2 * c, c, 1, 1), layer(2 * c))
+    kernel = (layer(2 * c, 1, 3, 3), layer(2 * c))
     narrow = (layer(c, c, 1, 1), layer(c))
     last = [picture.permute(0, 2, 3, 1).contiguous() for picture in (x, grad)]
     tokens = [picture.unsqueeze(3) for picture in last]
@@ -98,8 +94,8 @@ def cases(device: torch.device) -> list[Case]:
         (gate.gradients_op, (last[1], *gated)),
         (naf_block.mix_op, (x, *norm, *wide, *kernel, False)),
         (naf_block.feed_op, (x, grad, None, *narrow, residual, *norm, *wide, *narrow, residual, False)),
-        (naf_block.up_op, (x, layer(2 * c, c, 1, 1), layer(b, c // 2, 2 * side, 2 * side))),
-        (naf_block.up_backward_op, (layer(b, c // 2, 2 * side, 2 * side), x, layer(2 * c, c, 1, 1))),
+        (naf_block.up_op, (x, layer(2 * c, c, 1, 1), layer(1, c // 2, 2 * side, 2 * side))),
+        (naf_block.up_backward_op, (layer(1, c // 2, 2 * side, 2 * side), x, layer(2 * c, c, 1, 1))),
         (naf_block.mix_backward_op, (grad, None, x, between, *norm, wide[0], *kernel)),
         (
             naf_block.feed_backward_op,
@@ -118,72 +114,70 @@ def devices() -> list[torch.device]:
     return [torch.device("cpu"), *([found] if found else [])]
 
 
-def examine(device: torch.device, case: Case) -> dict[str, Any]:
-    """Return which code an operator runs on a device and why, both running times, and the difference of the results."""
-    row: dict[str, Any] = {"op": case.op, "device": device.type, "shape": case.shape, "problem": ""}
+def examine(case: Case) -> dict[str, Any]:
+    """Return which code an operator runs on the CPU and why, both running times, and the difference of the results."""
+    row: dict[str, Any] = {"op": case.op, "device": "cpu", "shape": case.shape, "problem": ""}
     try:
-        live = library.load(device.type, case.op)
+        is_compiled = library.load("cpu", case.op)
     except library.LibraryError as error:
-        live, row["problem"] = False, str(error)
+        is_compiled = False
+        row["problem"] = str(error)
     with torch.no_grad():
-        if live:
-            state = library.find(device.type)
+        if is_compiled:
+            state = library.find("cpu")
             row |= {"path": "compiled", "why": f"{state.origin}: {state.library}"}
-            row |= compare(device, case)
+            row |= compare(case)
         else:
-            (row["definition_ms"],) = measure(device, case.arguments, case.definition)
-            off = os.environ.get("VSR_OPS") == "off"
-            row |= {"path": "definition", "why": "VSR_OPS=off" if off else why_not(device, case.op)}
+            (row["definition_ms"],) = measure(case.arguments, case.definition)
+            row |= {"path": "definition", "why": why_not_compiled(case.op)}
     return row
 
 
-def why_not(device: torch.device, op: str) -> str:
-    state = library.find(device.type)
+def why_not_compiled(op: str) -> str:
+    if os.environ.get("VSR_OPS") == "off":
+        return "VSR_OPS=off"
+    state = library.find("cpu")
     return f"{state.library} has no kernel of {op}" if state.library else state.cause
 
 
-def compare(device: torch.device, case: Case) -> dict[str, Any]:
+def compare(case: Case) -> dict[str, Any]:
     """Return the compiled kernel's time and its difference from the definition, or the problem with it."""
     compiled = getattr(torch.ops.vsr, case.op)
     try:
         got = compiled(*case.arguments)
-    except RuntimeError as error:  # for example, a GPU that the kernel is not compiled for
-        (slow,) = measure(device, case.arguments, case.definition)
-        return {"definition_ms": slow, "problem": f"{case.op} on {device.type}: {str(error).splitlines()[0]}"}
-    fast, slow = measure(device, case.arguments, compiled, case.definition)
+    except RuntimeError as error:
+        (slow,) = measure(case.arguments, case.definition)
+        return {"definition_ms": slow, "problem": f"{case.op} on cpu: {str(error).splitlines()[0]}"}
+    fast, slow = measure(case.arguments, compiled, case.definition)
     expected = case.definition(*case.arguments)
     pairs = [(got, expected)] if isinstance(expected, Tensor) else list(zip(got, expected, strict=True))
-    largest, problem = 0.0, ""
+    largest = 0.0
+    problem = ""
     for ours, right in pairs:
         if not right.numel():  # a result that was not requested
             continue
-        difference, bound = (ours - right).abs().max().item(), TOLERANCE * right.abs().max().item()
+        difference = (ours - right).abs().max().item()
+        bound = TOLERANCE * right.abs().max().item()
         largest = max(largest, difference)
         if not difference <= bound:  # also if it is NaN
             largest = difference
-            problem = f"{case.op} on {device.type}: differs by {difference:.1e}, {bound:.1e} would be accepted"
+            problem = f"{case.op} on cpu: differs by {difference:.1e}, {bound:.1e} would be accepted"
             break
     return {"ms": fast, "definition_ms": slow, "difference": largest, "problem": problem}
 
 
-def measure(device: torch.device, arguments: tuple[Any, ...], *functions: Callable[..., Any]) -> list[float]:
-    """Return each function's shortest time in milliseconds. They alternate, so that a busy machine slows all
-    equally."""
-    best, rounds, end = [math.inf] * len(functions), 0, time.perf_counter() + SECONDS
+def measure(arguments: tuple[Any, ...], *functions: Callable[..., Any]) -> list[float]:
+    """Return each function's shortest time in milliseconds. They take turns, so a busy machine slows all alike."""
+    best = [math.inf] * len(functions)
+    rounds = 0
+    end = time.perf_counter() + SECONDS
     while rounds < 4 or time.perf_counter() < end:
         for i, function in enumerate(functions):
-            wait_for(device)
             start = time.perf_counter()
             function(*arguments)
-            wait_for(device)
             best[i] = min(best[i], time.perf_counter() - start)
         rounds += 1
     return [round(seconds * 1e3, 3) for seconds in best]
-
-
-def wait_for(device: torch.device) -> None:
-    if device.type != "cpu":
-        torch.accelerator.synchronize(device)
 
 
 def installed() -> dict[str, str]:
@@ -303,9 +297,11 @@ def gloo_interface() -> str:
     if named := os.environ.get(rendezvous.INTERFACE_VARIABLE):
         return f"{named}, set by {rendezvous.INTERFACE_VARIABLE}" + ("" if named in here else ", which does not exist")
     if master := os.environ.get("MASTER_ADDR"):
-        own, towards = rendezvous.address_towards(master), f"on the route to MASTER_ADDR, {master}"
+        own = rendezvous.address_towards(master)
+        towards = f"on the route to MASTER_ADDR, {master}"
     else:
-        own, towards = rendezvous.address_towards(socket.gethostname()), "the address of this machine's host name"
+        own = rendezvous.address_towards(socket.gethostname())
+        towards = "the address of this machine's host name"
     name = next((name for name, address in rendezvous.addresses_here() if address == own), "no interface")
     if rendezvous.leaves_the_machine(own):
         return f"{name} ({own}), {towards}"
@@ -328,18 +324,18 @@ def text(report: dict[str, Any]) -> str:
     lines += ["", *aligned(table)]
     lines += ["", *dict.fromkeys(f"{row['device']}: {row['path']}, {row['why']}" for row in report["ops"])]
     lines += [line for device, verdict in report["trials"].items() for line in trial_table(device, verdict)]
-    lines += [f"WARNING: {warning}" for warning in report.get("warnings", ())]
+    lines += [f"WARNING: {warning}" for warning in report["warnings"]]
     lines += [f"PROBLEM: {problem}" for problem in report["problems"]]
     return "\n".join(lines)
 
 
 def examination() -> dict[str, Any]:
     """Return what is installed, what each operator runs, the problems, and warnings of faults that have a fallback."""
-    cpu, *gpus = devices()
+    _cpu, *gpus = devices()
     # First, while this process does not hold the GPU: some admit only one.
     trials = {str(gpu): deform_choice.verdict(gpu, again=True) for gpu in gpus if library.mode() != "off"}
     with full_float32():
-        rows = [examine(cpu, case) for case in cases(cpu)]
+        rows = [examine(case) for case in cases()]
     problems = [row["problem"] for row in rows if row["problem"]] + [gpu_problem(gpu) for gpu in gpus]
     warnings = []
     for gpu_name, verdict in trials.items():
