@@ -164,15 +164,12 @@ def as_trial(options: Options, flag: str) -> Options:
 
 def _explain(given: argparse.Namespace) -> None:
     """Log in one line which of the launch arguments have no effect."""
-    ignored = [
-        name
-        for name, present in {
-            "--launcher": given.launcher is not None,
-            "--local_rank": given.local_rank is not None,
-            "--auto_resume": given.auto_resume,
-        }.items()
-        if present
-    ]
+    is_given = {
+        "--launcher": given.launcher is not None,
+        "--local_rank": given.local_rank is not None,
+        "--auto_resume": given.auto_resume,
+    }
+    ignored = [flag for flag in is_given if is_given[flag]]
     if ignored:
         log.info("ignored: %s (the environment sets the processes, and runs always resume)", ", ".join(ignored))
     one_task = given.launcher == "slurm" and "SLURM_PROCID" in os.environ  # srun has started a single process

@@ -93,17 +93,19 @@ def main(arguments: Sequence[str] | None = None) -> int:
     words = list(sys.argv[1:] if arguments is None else arguments)
     name = ""
     while below := _below(name):
-        command, word = f"vsr {name}".strip(), words.pop(0) if words else None
-        if word in (None, "-h", "--help"):
-            (sys.stdout if word else sys.stderr).write(_overview(name))
-            return DONE if word else USAGE
+        if not words:
+            sys.stderr.write(_overview(name))
+            return USAGE
+        word = words.pop(0)
+        if word in ("-h", "--help"):
+            sys.stdout.write(_overview(name))
+            return DONE
         if word == "--version" and not name:
             sys.stdout.write(f"vsr {vsr.__version__}\n")
             return DONE
         if word not in below:
-            sys.stderr.write(
-                f"{command}: unknown command '{word}'.{pasted_hint(str(word)) or suggest(str(word), below)}\n"
-            )
+            command = f"vsr {name}".strip()
+            sys.stderr.write(f"{command}: unknown command '{word}'.{pasted_hint(word) or suggest(word, below)}\n")
             return USAGE
         name = f"{name} {word}".strip()
     return run_command(name, words, prog=f"vsr {name}")
@@ -283,7 +285,8 @@ def _below(name: str) -> dict[str, str]:
 
 def _overview(name: str) -> str:
     """Return the help of ``vsr`` or of a group of its commands."""
-    command, below = f"vsr {name}".strip(), _below(name)
+    command = f"vsr {name}".strip()
+    below = _below(name)
     width = max(map(len, below)) + 2
     title = f"{COMMANDS[name][0].upper()}{COMMANDS[name][1:]}." if name else f"{vsr.__doc__}".partition("\n")[0]
     lines = [f"usage: {command} COMMAND ...", "", title, ""]

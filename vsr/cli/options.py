@@ -37,7 +37,8 @@ def overview() -> Iterator[str]:
     from vsr.config.manual import TABLES
 
     for path, (row, _) in sections().items():
-        yield from described(path, row) if "." not in path else []
+        if "." not in path:
+            yield from described(path, row)
     for table in TABLES:
         yield from ["", f"{table_named(table).kind}: `type`" if table != "MODELS" else "`model_type`"]
         yield from wrapped(", ".join(sorted(table_named(table).table)))
@@ -52,7 +53,8 @@ def explain(name: str) -> list[str]:
     from vsr.config.check import table_named
     from vsr.config.reader import one
 
-    keys, found = sections(), []
+    keys = sections()
+    found = []
     for path, (row, is_section) in keys.items():
         if fits(name, path):
             below = {key: row for key, (row, _) in keys.items() if key.rpartition(".")[0] in (path, f"{path}.NAME")}
@@ -126,8 +128,12 @@ def fits(name: str, path: str) -> bool:
 def described(name: str, row: Sequence[str]) -> list[str]:
     """Return a key with type and default on one line, and its description below; ``row`` is from docs/options.md."""
     _, value, default, meaning = map(plain, row)
-    shown = f", default {default}" if default not in ("", "required") else f", {default}" if default else ""
-    return [f"{name}: {value}{shown}", *wrapped(meaning)]
+    line = f"{name}: {value}"
+    if default == "required":
+        line += ", required"
+    elif default:
+        line += f", default {default}"
+    return [line, *wrapped(meaning)]
 
 
 def wrapped(text: str) -> list[str]:

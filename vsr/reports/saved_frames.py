@@ -74,13 +74,14 @@ def save_frame(path: Path, frame: Array, like: Source | None, reading: Reading, 
 
 def _as_picture(frame: Array, like: Source | None, reading: Reading) -> Array | None:
     """Return the pixels of a PNG for a frame; None if it needs an array."""
+    unchanged = None if frame.dtype.kind == "f" else frame  # a PNG holds no floats
     if not reading.scales_pictures:
-        return None if frame.dtype.kind == "f" else frame
+        return unchanged
     if like is None or frame.shape[2] not in _BANDS_OF_PNG or reading.arrays.floats:
         return None
     rules = reading.rules()
     if rules.range is None:
-        return None if frame.dtype.kind == "f" else frame
+        return unchanged
     if not os.path.isfile(like.path):  # in an LMDB or a video
         return None
     bits = checked_header(read_bytes(like.path), like.path, most_bits=16).bits

@@ -181,7 +181,11 @@ def _photo_folders(
 
 
 def _are_counted(names: Sequence[str], *, evenly: bool) -> bool:
-    """Return whether most names differ from the next one only in their numbers; ``evenly``: by the same amount."""
+    """Return whether most names differ from the next one only in their numbers, as f_01.png and f_02.png do.
+
+    Args:
+        evenly: The numbers must also rise by the same amount each time.
+    """
     steps: Counter[tuple[int, ...]] = Counter()
     for one, other in itertools.pairwise(names):
         if NUMBER.split(one) == NUMBER.split(other):

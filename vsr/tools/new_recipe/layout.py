@@ -208,7 +208,10 @@ def _unwrapped(folder: _Folder, above: Role) -> list[_Root]:
 
 
 def _partners(gt: _Root, candidates: Sequence[_Root]) -> list[_Root]:
-    """Return the roots of LQ whose names say the same as that of GT; without such, those that say more: blur_gamma."""
+    """Return the roots of LQ that fit a root of GT: they have its split, and the same other words in their names.
+
+    If there is none, roots with further words fit as well, such as blur_gamma for sharp.
+    """
     of_split = [lq for lq in candidates if lq.role.split == gt.role.split]
     equal = [lq for lq in of_split if lq.role.others == gt.role.others]
     return equal or [lq for lq in of_split if lq.role.others > gt.role.others]

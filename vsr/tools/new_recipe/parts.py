@@ -64,7 +64,7 @@ def with_validation(parts: Sequence[Part], left_out: LeftOut) -> list[Part]:
 
 
 def named_by_clips(parts: Sequence[Part]) -> list[Part]:
-    """Return the parts such that clips have the names of their own folders: a for a/sharp, not sharp or a number."""
+    """Return the parts with ``name_level`` set, so that the roots a/sharp and b/sharp give clips named a and b."""
     if any(len(part.lq) > 1 for part in parts):
         parts = [_without_wrapper(part) for part in parts]
     all_roots = [root for part in parts for root in part.gt]
@@ -145,7 +145,10 @@ def parts_by_patterns(data: str, lq: str | None, left_out: LeftOut) -> list[Part
 
 
 def _by_key_of_gt(lq: _Matches, wildcards: int) -> dict[tuple[str, ...], list[Path]]:
-    """Return the LQ by the text for the ``wildcards`` of the pattern of GT. Only photos can share their GT."""
+    """Group the LQ by the text that their first ``wildcards`` stand for, which is the key of their GT.
+
+    With gt/*.png and lq/*_*.png, a_1.png and a_2.png both belong to a.png. Only photos can share their GT.
+    """
     found = defaultdict(list)
     for key, path in lq.items():
         is_photo = kind_of(path) == "image"
@@ -154,7 +157,11 @@ def _by_key_of_gt(lq: _Matches, wildcards: int) -> dict[tuple[str, ...], list[Pa
 
 
 def _as_pattern(given: str, like: str) -> str:
-    """Return a pattern for the entries of a folder; also for those of matched folders, if ``like`` matches files."""
+    """Return --data or --lq as a pattern that can be paired with the other one, ``like``.
+
+    The folder gt becomes gt/*. If ``like`` matches files, as lq/*.png does, gt becomes gt/*.png, and the pattern
+    clips/* becomes clips/*/*.png.
+    """
     pattern = patterns.with_names_escaped(given) if is_pattern(given) else glob.escape(given)
     entries = os.path.join(pattern, "*")
     kind = kind_of(like)
@@ -180,7 +187,10 @@ def _matches(pattern: str, argument: str) -> _Matches:
 
 
 def _as_photos(found: _Matches) -> _Matches:
-    """Return images that match beside folders together with the images in those; unless they are a few covers."""
+    """If a pattern matches both images and folders of images, return these images and all images in the folders.
+
+    The matches stay as they are if the loose images are few, such as a cover beside each clip.
+    """
     images = {key: path for key, path in found.items() if kind_of(path) == "image"}
     folders = {key: path for key, path in found.items() if key not in images}
     if not images or not folders or not all(path.is_dir() for path in folders.values()):

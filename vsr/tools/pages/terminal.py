@@ -58,7 +58,9 @@ def _variants(variants: Sequence[Variant]) -> list[str]:
 
 
 def _progress(run: Run) -> str:
-    return NONE if run.step is None else f"{run.step}/{run.total}" if run.total else str(run.step)
+    if run.step is None:
+        return NONE
+    return f"{run.step}/{run.total}" if run.total else str(run.step)
 
 
 def _options(runs: Sequence[Run], *, with_seed: bool) -> list[str]:

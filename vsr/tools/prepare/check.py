@@ -145,7 +145,7 @@ def _check_set(key: str, section: DatasetOptions, options: Options, *, full: boo
 
 
 def _faulty_images(section: DatasetOptions, result: SetCheck, options: Options) -> list[Row]:
-    """Build a set again that has failed: add all problems of its index, and return the rows that it has left."""
+    """Build a failed data set again to collect all its problems; return the rows of its index that have files."""
     images = []
     for name, part in _parts(section).items():
         # An error that stops it even now is the known one, or one of any kind that follows from the lost files.
@@ -187,7 +187,7 @@ def _check_extras(dataset: Any, result: SetCheck, *, full: bool) -> None:
 
 
 def _note_pairs(dataset: Any, result: SetCheck, *, full: bool) -> None:
-    """Note what is measured in single pairs, or in all. Whether a run is refused for it, ``OF_THE_DATA`` decide."""
+    """Compare LQ with GT in some pairs, or in all, and add notes. Only the checks of ``OF_THE_DATA`` add problems."""
     count = None if full else DECODED // 2
     for pairs, verdict in (
         (compare_pairs(dataset, count, reach=REACH), "LQ matches GT"),

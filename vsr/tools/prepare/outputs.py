@@ -89,5 +89,5 @@ def first_faults(faults: Sequence[str], most: int = 5) -> str:
 
 
 def quoted(path: Path) -> str:
-    """Return a path in YAML syntax, quoted if necessary."""
+    """Return a path in double quotes, as a YAML string."""
     return json.dumps(str(path), ensure_ascii=False)

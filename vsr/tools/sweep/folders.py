@@ -25,7 +25,7 @@ log = logging.getLogger(__name__)
 
 @dataclass(frozen=True)
 class _Stored:
-    """A folder with a trained run; ``variant`` is the one that it was last part of, or else its name."""
+    """A folder with a trained run. ``variant`` is from the last sweep that used it; without one, the folder's name."""
 
     root: Path
     record: Record

@@ -26,7 +26,7 @@ from vsr.tools.tables.columns import Column, Columns
 from vsr.utils.text import and_more
 
 OF_A_VARIANT: tuple[Effect, ...] = ("rates", "result", "length", "measurement")
-# What a user chooses makes another variant. What befalls a run, such as its steps within train.hours, does not.
+# A difference in these parts of a record makes another variant. Other steps within the same train.hours do not.
 CHOSEN: tuple[Part, ...] = ("options", "source", "output", "start")
 
 
@@ -69,7 +69,10 @@ def variants_of(runs: Sequence[Run], baseline: str | None = None) -> list[Varian
 
 
 def _group_by_variant(runs: Sequence[Run]) -> list[list[Run]]:
-    """Put each run into the first group with all of whose runs it agrees: what is unknown of one proves nothing."""
+    """Put each run into the first group with all of whose runs it agrees.
+
+    Agreeing with one run is not enough: a run without a record of its code agrees with runs of any code.
+    """
     candidates = [_Candidate(run, _without_own_name(run)) for run in runs]
     has_versions = any(candidate.record.kept for candidate in candidates)  # which may have other numbers
     groups: list[_Group] = []
@@ -91,7 +94,7 @@ def _group_by_variant(runs: Sequence[Run]) -> list[list[Run]]:
 
 
 class _Group(NamedTuple):
-    """The runs of a variant. Among those of which the same facts are known, the first one speaks for all."""
+    """The runs of a variant. Of those that record the same facts, only the first is kept in ``speakers``."""
 
     runs: list[Run]
     speakers: dict[frozenset[str], "_Candidate"]
