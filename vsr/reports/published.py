@@ -28,7 +28,6 @@ OF_THE_PROTOCOL = ("totals", "crop_frames", "self_ensemble", "flip_seq", "center
 OF_TRAINING = ("_path", "_pretrained", "drop_path_rate", "drop_path_per_sample")  # ends of a network's arguments
 PATHS = ("dataroot_", "meta_info_file")  # starts of a data set's arguments
 
-
 # Programs agree on the PSNR of bicubic upsampling within this many dB, if the data and the protocol are the same.
 SAME_BICUBIC = 0.05
 OTHER_DATA = 0.3  # dB; copies of a set differ by less

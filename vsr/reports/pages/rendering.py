@@ -24,10 +24,8 @@ if TYPE_CHECKING:
 
 FOLDER = Path(__file__).parent
 
-
 MOST_POINTS = 1000  # per line; neighbours are averaged above that
 MOST_CLIPS = 48  # the borders of more clips would hide the lines
-
 
 LARGEST_PNG = 1_000_000  # pixels; larger images are embedded as JPEG, a fifth of the size
 

@@ -44,11 +44,9 @@ BLUE = (31, 119, 180)
 WAITING = 1000  # queued entries per tracker; more are dropped
 PATIENCE = 60.0  # seconds that the end of a run waits for queued entries
 
-
 SECONDS = 60  # time limit for wandb to start a run, and to finish it
 PARAMETERS = 100  # MLflow's limit for one request
 LONGEST = 6000  # characters; MLflow's limit for a parameter
-
 
 # its setup.py needs pkg_resources, which newer setuptools lack
 INSTALL = 'pip install "setuptools<81" wheel && pip install --no-build-isolation visdom'

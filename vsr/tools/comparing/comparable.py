@@ -24,7 +24,6 @@ from vsr.utils.text import and_more, natural_key
 Pairs = Sequence[tuple[Run, Run]]
 MOST_VALUES = 6  # that are named for one difference
 
-
 SOURCE = "the measured weights"
 
 

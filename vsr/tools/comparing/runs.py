@@ -26,7 +26,6 @@ from vsr.utils.text import and_more, natural_key
 
 log = logging.getLogger(__name__)
 
-
 BY_FINISH = "ended by --finish"
 UNFINISHED = "unfinished"
 DIVERGED = "diverged"

@@ -49,7 +49,6 @@ ERROR_PERCENTILE = 99.5  # of all errors in the crops has the brightest colour, 
 INPUT = "input"
 TRUTH = "ground truth"
 
-
 CREATOR = "vsr compare"  # in the metadata of both files; only such files are replaced
 METADATA = {"png": {"Software": CREATOR}, "pdf": {"Creator": CREATOR, "CreationDate": None}}
 DPI = 300

@@ -54,7 +54,6 @@ RECIPE_SIZE = 64  # the recipes for prediction reduce the frames to 64x64
 OFFICIAL_LISTS = ("Charades_v1_train.csv", "Charades_v1_test.csv")  # in Charades.zip; they name the people
 SettleLists = Callable[..., list[str]]  # ``settle_lists`` with the folder and the rules of a data set
 
-
 UNPACKED = ".unpacked"  # in the output folder: unpacked files that are not converted yet
 
 

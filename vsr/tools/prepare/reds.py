@@ -52,7 +52,6 @@ log = logging.getLogger(__name__)
 OFFICIAL4 = ("240", "241", "246", "257")  # from val, by the new numbers; BasicSR's smaller validation set
 REGROUP = ("links", "copy", "none")
 
-
 OF_RECIPES = "datasets/REDS/prepared"
 
 

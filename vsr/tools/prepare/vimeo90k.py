@@ -48,7 +48,6 @@ GT_LMDB = ("im4", "all")
 FRAMES = 7  # of a septuplet
 _FILES = [f"im{i}.png" for i in range(1, FRAMES + 1)]
 
-
 LR = {"bicubic": "matlabLR", "bd": "BDLR", "duf": "DUFLR"}  # common names of the folders
 
 

@@ -36,7 +36,6 @@ WAYS_OUT = (
     "and trains them again."
 )
 
-
 LEAST_RATE = 1e-4  # with which recipes train from random weights
 _FROM_SCRATCH = "path.pretrain_network_g: null, train.optim_g.lr: 2e-4"
 

@@ -30,7 +30,6 @@ _FAULT_OF_GPU = re.compile(
     r"CUDA error: (out of memory|unknown error|initialization error)|busy or unavailable|uncorrectable (ECC|NVLink)"
 )
 
-
 VISIBLE = "CUDA_VISIBLE_DEVICES"
 IDLE_BYTES = 1.5 * 2**30  # a desktop and the context of the query take about this much
 FULL_BELOW = 0.25  # share of a GPU's memory that is free

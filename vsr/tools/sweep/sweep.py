@@ -54,7 +54,6 @@ TRAIN = (sys.executable, "-m", "vsr", "train")
 TEST = (sys.executable, "-m", "vsr", "test")
 _NAMES_WEIGHTS = re.compile(r"^[^=]*(pretrain_(network|model)_g|param_key_g|strict_load_g)", re.IGNORECASE)
 
-
 BUDGET = ("fraction", "hours", "fit_batch")  # options of train that all stages take from the last one
 
 

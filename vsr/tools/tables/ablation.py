@@ -29,9 +29,7 @@ OF_A_VARIANT: tuple[Effect, ...] = ("rates", "result", "length", "measurement")
 # A difference in these parts of a record makes another variant. Other steps within the same train.hours do not.
 CHOSEN: tuple[Part, ...] = ("options", "source", "output", "start")
 
-
 CONFIDENCE = 0.95
-
 
 INTERVAL = f"{CONFIDENCE * 100:.0f} % interval"
 

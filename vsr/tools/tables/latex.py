@@ -33,7 +33,6 @@ MOST_ROW_LINES = 30  # of a block
 MARKS = ("{}", r"\textbf{{{}}}", r"\underline{{{}}}")  # by rank
 SHRINK = r"\resizebox{\ifdim\width>\linewidth\linewidth\else\width\fi}{!}{"  # and never enlarge
 
-
 EM = 8.7  # points; a little more than that of \footnotesize, as the widths are estimates
 
 _SPECIAL = {  # pylatexenc passes most of these on, or prints another sign

@@ -36,7 +36,6 @@ if TYPE_CHECKING:
 
 log = logging.getLogger(__name__)
 
-
 EXAMPLE = "EDVR: {source: 'Wang et al. 2019, table 1', REDS4: {psnr: 31.09, ssim: 0.88}}"
 QUOTED_COSTS = {"params_m": PARAMETERS, "macs_g": MACS}
 

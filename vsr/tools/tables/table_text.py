@@ -25,7 +25,6 @@ NONE = "-"
 UNDERLINED = "<ins>{}</ins>"  # in Markdown; GitHub drops <u>
 STATISTICS = ("spread", "difference", "low", "high", "verdict")  # further columns of each metric in CSV
 
-
 # An underscore between letters or digits means nothing in Markdown.
 _MARKDOWN = re.compile(r"[\\`*\[\]<>|~$&#]|(?<![^\W_])_|_(?![^\W_])|^[-+=]")
 

@@ -41,7 +41,6 @@ from vsr.utils.trash import remove_tree
 
 LARGEST_SCALE = 4  # that is chosen by default: most networks, and `vsr recipes new`, have no larger one
 
-
 LONGEST = 250  # frames that are fitted together; longer shots are divided
 SEARCHED = 1 << 14  # frames of GT that are searched for a shot, at most
 THUMBNAIL = (96, 128)  # height and width, at most

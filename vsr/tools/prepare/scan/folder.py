@@ -31,7 +31,6 @@ LIST, SHEET = "shots.txt", "sheet.html"
 LONG = 20_000_000  # bytes from which a video is long
 DEINTERLACE = "# deinterlace: "  # begins a line of the list if data sets need this option to count the same frames
 
-
 KINDS = ("shot", "blurred", "repeated", "fade", "flat", "black")  # of a frame; a later one takes precedence
 SHOT, BLURRED, REPEATED, FADE, FLAT, BLACK = range(len(KINDS))
 
