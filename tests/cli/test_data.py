@@ -1,39 +1,46 @@
 """The commands that prepare data offer what the library has."""
 
-from vsr.cli.data import flow, lists, lmdb, shared
+import pytest
+
+from vsr.cli.data import flow, shared
 from vsr.cli.data.prepare import flickr1024, reds, stereo, vimeo90k
 from vsr.cli.export import AXES
 from vsr.cli.main import make_parser
 from vsr.data.files import lmdb_encodings
 from vsr.inference import complexity, export_forms
 from vsr.media.optical_flow import PRESETS, RAFT_ITERATIONS
-from vsr.tools.prepare import (
-    generate_flow,
-    lmdb_writer,
-    meta_info,
-    reds_files,
-    stereo_sets,
-)
-from vsr.tools.prepare import reds as reds_preparation
-from vsr.tools.prepare import vimeo90k as vimeo90k_preparation
+from vsr.tools.prepare import reds_files, stereo_sets
 from vsr.tools.prepare.vimeo90k import LR
 from vsr.weights import zoo
 
 
 def test_choices_are_those_of_the_library() -> None:
     assert shared.ENCODINGS == lmdb_encodings.ENCODINGS
-    assert shared.FLOW_METHODS == generate_flow.METHODS
     assert shared.PATCH_SCALES == stereo_sets.SCALES
     assert tuple(PRESETS) == flow.PRESETS
-    assert lists.KINDS == meta_info.KINDS
-    assert lmdb.VERIFY == lmdb_writer.VERIFY
     assert tuple(stereo_sets.FLICKR) == flickr1024.PARTS
     assert (*stereo_sets.TEST_NAMES, "pairs") == stereo.KINDS
     assert tuple(LR) == vimeo90k.LR
-    assert vimeo90k.GT_LMDB == vimeo90k_preparation.GT_LMDB
-    assert (reds.REGROUP, reds.SERVERS) == (reds_preparation.REGROUP, reds_files.SERVERS)
+    assert reds.SERVERS == reds_files.SERVERS
     assert reds.SUBSETS == reds_files.SUBSETS
     assert export_forms.AXES == AXES
+
+
+@pytest.mark.parametrize(
+    ("command", "flags"),
+    [
+        ("data flow", ["--method", "--preset"]),
+        ("data lists", ["--kind"]),
+        ("data lmdb", ["--verify"]),
+        ("data prepare reds", ["--subsets", "--server", "--regroup", "--flow"]),
+        ("data prepare vimeo90k", ["--lr", "--lmdb_gt"]),
+    ],
+)
+def test_unknown_choices_never_reach_the_library(command: str, flags: list[str], capsys) -> None:
+    for flag in flags:
+        with pytest.raises(SystemExit):
+            make_parser(command).parse_args([flag, "other"])
+        assert f"{flag}: invalid choice: 'other'" in capsys.readouterr().err
 
 
 def test_defaults_are_those_of_the_library() -> None:

@@ -163,9 +163,6 @@ def test_several_processes_give_the_same(reds: Path, tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
-        ({"method": "farneback"}, "method: expected dis or raft, got 'farneback'"),
-        ({"method": "rafd"}, "Did you mean 'raft'"),
-        ({"preset": "slow"}, "preset: expected ultrafast"),
         ({"method": "raft"}, "weights: expected the path of raft-sintel"),
         ({"method": "raft", "weights": "x", "iterations": 0}, "iterations: expected 1 or more"),
         ({"distance": 0}, "distance: expected 1 or more"),

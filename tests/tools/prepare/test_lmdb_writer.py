@@ -352,8 +352,6 @@ def test_arguments_out_of_range_are_refused(arguments: dict[str, Any], message: 
 def test_calls_out_of_range_are_refused(clips: Path) -> None:
     with pytest.raises(ValueError, match="workers: expected 1 or more, got 0"):
         make_lmdb(recipe(clips), workers=0)
-    with pytest.raises(ValueError, match="verify: expected sample, all, none, got 'some'"):
-        make_lmdb(recipe(clips), verify="some")
     with pytest.raises(FileNotFoundError, match="target: expected an existing parent folder"):
         make_lmdb(recipe(clips, target=str(clips / "no" / "x.lmdb")))
 

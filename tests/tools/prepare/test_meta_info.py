@@ -95,8 +95,6 @@ def test_what_cannot_be_listed_is_refused(write_clip: Any, tmp_path: Path) -> No
     write_image(root / "000" / "00000001.png", np.zeros((32, 47, 3), np.uint8))
     with pytest.raises(ValueError, match=r"00000001.png: expected 32x48 like the first frame of its clip, got 32x47"):
         meta_info(str(root))
-    with pytest.raises(ValueError, match="kind: expected auto, images, clips, got 'clip'"):
-        meta_info(str(root), kind="clip")
     (tmp_path / "empty").mkdir()
     with pytest.raises(ValueError, match="root: expected folders of images"):
         meta_info(str(tmp_path / "empty"))

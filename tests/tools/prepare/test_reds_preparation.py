@@ -262,19 +262,6 @@ def test_missing_data_are_reported_with_the_download_address(tmp_path: Path) -> 
         prepare_reds(RedsOptions(root=str(tmp_path / "none")), workers=0)
 
 
-@pytest.mark.parametrize(
-    ("argument", "message"),
-    [
-        ({"subsets": ["train_sharpp"]}, r"subsets: expected .* got 'train_sharpp'\. Did you mean 'train_sharp'\?"),
-        ({"server": "sun"}, "server: expected huggingface, snu, got 'sun'"),
-        ({"regroup": "move"}, "regroup: expected links, copy, none, got 'move'"),
-    ],
-)
-def test_wrong_options_are_refused(argument: dict[str, list[str]], message: str) -> None:
-    with pytest.raises(ValueError, match=message):
-        RedsOptions(root=".", **argument)  # type: ignore[arg-type]
-
-
 def test_every_archive_has_a_name_and_an_address_at_every_server() -> None:
     assert len(SUBSETS) == 16
     assert "test_sharp" not in ARCHIVES

@@ -206,14 +206,6 @@ def test_an_lmdb_of_other_septuplets_is_reported(root: Path) -> None:
     prepare_vimeo90k(VimeoOptions(root=str(root), lmdb="raw"), workers=0)
 
 
-@pytest.mark.parametrize(
-    ("argument", "message"),
-    [
-        ({"lr": ["bicubik"]}, r"lr: expected bicubic, bd, duf, got 'bicubik'\. Did you mean 'bicubic'\?"),
-        ({"lmdb_gt": "4th"}, "lmdb_gt: expected im4, all, got '4th'"),
-        ({"scale": 1}, "scale: expected 2 or more, got 1"),
-    ],
-)
-def test_options_out_of_range_are_refused(argument: dict[str, list[str]], message: str) -> None:
-    with pytest.raises(ValueError, match=message):
-        VimeoOptions(root=".", **argument)  # type: ignore[arg-type]
+def test_a_scale_below_two_is_refused() -> None:
+    with pytest.raises(ValueError, match="scale: expected 2 or more, got 1"):
+        VimeoOptions(root=".", scale=1)

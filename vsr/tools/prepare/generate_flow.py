@@ -19,17 +19,14 @@ from vsr.data.files.storage import Storage, open_storage
 from vsr.data.files.video_cache import frames_of_video
 from vsr.data.worker_status import naming
 from vsr.media.images import Frame, as_rgb8
-from vsr.media.optical_flow import PRESETS, RAFT_ITERATIONS, dis_flow
-from vsr.registry import suggest
+from vsr.media.optical_flow import RAFT_ITERATIONS, dis_flow
 from vsr.tools.prepare.jobs import no_room, run_jobs, target_folder
 from vsr.utils.disk_space import announce_need
 from vsr.utils.files import sha256, way_to
 from vsr.utils.progress import Progress
-from vsr.utils.text import require_known
 
 log = logging.getLogger(__name__)
 
-METHODS = ("dis", "raft")
 Raft = Callable[[Sequence[Frame], Sequence[Frame]], Flow]  # ``raft_flows`` with its network and its settings
 
 
@@ -84,7 +81,6 @@ def generate_flow(
         ImportError: For RAFT: torchvision is missing or does not match torch.
         OSError: The disk is full.
     """
-    _check_arguments(method, preset, iterations)
     path = existing(root, "root")
     storage = open_storage({"type": "lmdb" if holds_lmdb(path) else "disk"})
     goal = Path(default_flow_root(root) if folder is None else folder)
@@ -130,19 +126,12 @@ def _files_of(clip: Clip) -> list[Path]:
     return [clip.folder] if clip.folder.is_file() else [clip.folder / file for file in clip.files]
 
 
-def _check_arguments(method: str, preset: str, iterations: int) -> None:
-    if method not in METHODS:
-        raise ValueError(f"method: expected {' or '.join(METHODS)}, got {method!r}.{suggest(method, list(METHODS))}")
-    if method == "dis":
-        require_known("preset", PRESETS, preset)
-    if method == "raft" and iterations < 1:
-        raise ValueError(f"iterations: expected 1 or more, got {iterations}.")
-
-
 def _raft(weights: str | Path | None, iterations: int, bgr: bool) -> Raft:
     from vsr.tools.prepare.raft import load_raft, raft_flows  # DIS needs no PyTorch
     from vsr.utils.devices import choose_device
 
+    if iterations < 1:
+        raise ValueError(f"iterations: expected 1 or more, got {iterations}.")
     if weights is None:
         raise ValueError(
             "weights: expected the path of raft-sintel.pth or raft-small.pth for method raft, got none. They come with "

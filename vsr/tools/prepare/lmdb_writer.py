@@ -45,7 +45,6 @@ from vsr.utils.trash import remove
 log = logging.getLogger(__name__)
 
 COMPARED = 100  # images whose pixels are compared with their files at the end
-VERIFY = ("sample", "all", "none")
 
 _OURS = {"data.mdb", "lock.mdb", "journal.jsonl", FOLDER_RECORD, "build.lock", "meta_info.txt"}
 HEADER_BYTES = 2 * mmap.PAGESIZE  # the two pages that LMDB writes when it creates data.mdb
@@ -139,7 +138,7 @@ def make_lmdb(
             so threads are as fast as processes.)
         resume: Continue an interrupted build, if there is one; a finished one is kept.
         fresh: Discard an interrupted build.
-        verify: Which images to compare with their files at the end: a sample, all, or none. That
+        verify: Which images to compare with their files at the end: 'sample', 'all' or 'none'. That
             every image exists and is complete is always checked.
 
     Raises:
@@ -148,8 +147,6 @@ def make_lmdb(
             another process works on it; or an image is damaged.
         OSError: The disk is full.
     """
-    if verify not in VERIFY:
-        raise ValueError(f"verify: expected {', '.join(VERIFY)}, got '{verify}'.")
     if workers is not None and workers < 1:
         raise ValueError(f"workers: expected 1 or more, got {workers}.")
     if resume and _settings(recipe.folder) == recipe.settings():

@@ -17,8 +17,6 @@ from vsr.data.files.video_decoding import COUNTED, check_count, open_video
 from vsr.utils.files import atomic_write
 from vsr.utils.parallel_map import map_files
 
-KINDS = ("auto", "images", "clips")
-
 
 def meta_info(root: str, *, kind: str = "auto", first: int = 0, every: int = 1) -> list[str]:
     """Return the lines of the list of a folder, a video, or an LMDB.
@@ -29,8 +27,6 @@ def meta_info(root: str, *, kind: str = "auto", first: int = 0, every: int = 1) 
         FileNotFoundError: The root does not exist.
         ValueError: It is empty, a header cannot be read, or the frames of a clip have different sizes.
     """
-    if kind not in KINDS:
-        raise ValueError(f"kind: expected {', '.join(KINDS)}, got '{kind}'.")
     if first < 0 or every < 1:
         raise ValueError(f"every: expected first 0 or more and every 1 or more, got {first} and {every}.")
     path = existing(root, "root")

@@ -45,13 +45,11 @@ from vsr.tools.prepare.reds_files import (
 )
 from vsr.utils.disk_space import announce_need
 from vsr.utils.files import way_to, write_once
-from vsr.utils.text import and_more, require_known
+from vsr.utils.text import and_more
 
 log = logging.getLogger(__name__)
 
 OFFICIAL4 = ("240", "241", "246", "257")  # from val, by the new numbers; BasicSR's smaller validation set
-REGROUP = ("links", "copy", "none")
-
 OF_RECIPES = "datasets/REDS/prepared"
 
 
@@ -69,11 +67,6 @@ class RedsOptions:
     lmdb: str | None = None
     allow_incomplete: bool = False
     needed: Sequence[str] = ()
-
-    def __post_init__(self) -> None:
-        require_known("subsets", SUBSETS, *self.subsets)
-        require_known("server", SERVERS, self.server)
-        require_known("regroup", REGROUP, self.regroup)
 
     @property
     def folder(self) -> Path:

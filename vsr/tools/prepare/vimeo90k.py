@@ -30,7 +30,6 @@ from vsr.tools.prepare.outputs import first_faults, lmdb_of, quoted, write_image
 from vsr.utils.archives import safe_unpack
 from vsr.utils.files import read_text, way_to
 from vsr.utils.resize import imresize
-from vsr.utils.text import require_known
 
 log = logging.getLogger(__name__)
 
@@ -44,7 +43,6 @@ LISTS = {  # in the archive, and lists by motion that others have made from its 
     "test_medium": ("medium_testset.txt", "sep_medium_testset.txt"),
     "test_slow": ("slow_testset.txt", "sep_slow_testset.txt"),
 }
-GT_LMDB = ("im4", "all")
 FRAMES = 7  # of a septuplet
 _FILES = [f"im{i}.png" for i in range(1, FRAMES + 1)]
 
@@ -65,8 +63,6 @@ class VimeoOptions:
     allow_incomplete: bool = False
 
     def __post_init__(self) -> None:
-        require_known("lr", LR, *self.lr)
-        require_known("lmdb_gt", GT_LMDB, self.lmdb_gt)
         if self.scale < 2:
             raise ValueError(f"scale: expected 2 or more, got {self.scale}.")
 
