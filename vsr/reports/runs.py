@@ -89,7 +89,6 @@ class StoredRun:
 
     @cached_property
     def status(self) -> Status:
-        """The progress of a training run."""
         return status_of(self.root)
 
     @property

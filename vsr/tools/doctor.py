@@ -181,7 +181,6 @@ def measure(arguments: tuple[Any, ...], *functions: Callable[..., Any]) -> list[
 
 
 def installed() -> dict[str, str]:
-    """Return what is installed, by name."""
     torch_private.warn_of_missing()
     cuda = f"CUDA {torch.version.cuda}" if torch.version.cuda else "no CUDA"
     if torch.version.hip:
@@ -312,7 +311,6 @@ def gloo_interface() -> str:
 
 
 def text(report: dict[str, Any]) -> str:
-    """Format a report as text."""
     lines = [f"{name:14} {value}" for name, value in report["installed"].items()]
     table = [("op", "device", "shape", "runs", "ms", "definition", "faster", "difference")]
     for row in report["ops"]:

@@ -177,7 +177,6 @@ def trends(process: int, uses: Sequence[Use]) -> list[Trend]:
 
 
 def table(found: Sequence[Trend], steps: int) -> Iterator[str]:
-    """Yield the lines of the printed table."""
     measured = steps * (1 - WARM_UP)
     yield f"| process | | first, least | last, least | grows by | a step | flat below | |\n{'|---' * 8}|"
     for trend in found:

@@ -68,7 +68,6 @@ def verdict(results: "Sequence[SetCheck]", *, full: bool) -> str:
 
 
 def table(results: "Sequence[SetCheck]") -> list[str]:
-    """Return the lines of a table of the sets."""
     rows = [
         (
             r.key, r.type, "-" if r.clips is None else str(r.clips), str(r.images), r.gt, r.lq, r.storage,

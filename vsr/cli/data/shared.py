@@ -21,7 +21,6 @@ Options = TypeVar("Options")
 
 
 def add_work(parser: argparse.ArgumentParser) -> None:
-    """Add --workers and --dry_run."""
     parser.add_argument(
         "--workers",
         type=_count,

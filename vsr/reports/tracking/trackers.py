@@ -84,7 +84,6 @@ class Sender:
         self._thread.start()
 
     def scalars(self, values: Mapping[str, float], step: int) -> None:
-        """Add a point to each curve."""
         self._put(lambda client: client.log(values, step))
 
     def image(self, tag: str, image: Frame, step: int) -> None:

@@ -63,7 +63,6 @@ class Training:
 
 
 def training_of_run(root: Path, record: Record, status: Status, membership: Membership | None) -> Training:
-    """Return the training of the run in a folder."""
     budget = read_budget(root)
     cut_by = ""
     if not status.finished:

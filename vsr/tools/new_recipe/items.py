@@ -85,7 +85,6 @@ class Material:
 
     @property
     def noun(self) -> str:
-        """The word for one of the items."""
         if self.kind == "photos":
             return "photo"
         return "shot" if self.has_shots else "clip"

@@ -57,7 +57,6 @@ class Curves:
         return len(self.groups) < len(self.runs)
 
     def colour(self, run: int) -> int:
-        """Return the colour of the run with this number."""
         return next(colour for colour, group in enumerate(self.groups) if run in group.runs)
 
     def lines(self, curves: Sequence[Curve | None]) -> list[Line]:

@@ -62,7 +62,6 @@ class SetOfPictures:
     urls: dict[Path, str] = field(default_factory=dict)
 
     def files(self) -> list[Path]:
-        """Return all pictures."""
         return [path for source in self.sources for files in source.files.values() for _, path in files]
 
     def data(self) -> dict[str, Any]:

@@ -33,7 +33,6 @@ class WatchedPage:
         self._pictures: list[SetOfPictures] = []
 
     def update(self) -> None:
-        """Rewrite the page if a run has changed."""
         with self._lock:
             logs = [root / name for root in self._roots for name in (LOG, Path(VALIDATION, MEASURED))]
             logged = [path.stat().st_mtime if path.exists() else 0.0 for path in logs]

@@ -367,8 +367,6 @@ class Values(NamedTuple):
 
 @dataclass
 class _Look:
-    """The properties of a decoded image."""
-
     digest: bytes = b""
     grey: bool = False
     flat: bool = False

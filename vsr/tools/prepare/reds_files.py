@@ -74,8 +74,6 @@ class Found:
 
 @dataclass(frozen=True)
 class Reds:
-    """Prepared REDS."""
-
     folder: Path
     sets: Mapping[str, Mapping[str, Found]]  # the clips of each of its subfolders, such as train_sharp_bicubic/X4
     lmdbs: Mapping[str, Path]  # the LMDB of each of these subfolders

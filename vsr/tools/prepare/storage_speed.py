@@ -51,8 +51,6 @@ class Speed:
 
 @dataclass(frozen=True)
 class Comparison:
-    """The result of a measurement."""
-
     speeds: list[Speed]  # for each storage; the first is files
     images: int  # number of images in the whole set; GT and LQ count as one
     measured: int  # number of images in the measured part

@@ -228,7 +228,6 @@ class Job:
 
     @property
     def command(self) -> list[str]:
-        """The command line of its process."""
         return [*(TEST if self.is_test else TRAIN), *self.arguments]
 
 

@@ -53,7 +53,6 @@ class SweepRun:
 
     @property
     def root(self) -> Path:
-        """The run folder."""
         return run_root(self.options)
 
     @property
@@ -77,7 +76,6 @@ class SweepRun:
         return Record(options=to_data(self.options))
 
     def arguments_with(self, override: str) -> list[str]:
-        """Return its arguments with one more override."""
         return [*self.arguments, override] if "--set" in self.arguments else [*self.arguments, "--set", override]
 
     def keeping(self, stored: Mapping[str, Any]) -> "SweepRun":

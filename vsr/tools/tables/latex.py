@@ -75,7 +75,6 @@ class LatexColumn:
     stacked: bool = False
 
     def lines(self, row: int) -> list[str]:
-        """Return the lines of a cell."""
         text = re.sub(r"(?<!\w)-(?=\d)", "\N{MINUS SIGN}", self.texts[row])
         return re.split(r"\n| (?=[(\[])" if self.stacked else r"\n", text)
 

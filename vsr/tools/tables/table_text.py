@@ -95,7 +95,6 @@ class Table:
         return [cost for cost in costs if any(cost in row.costs for row in self.rows)]
 
     def text(self, kind: Format) -> str:
-        """Return the table in one of three formats."""
         return {"latex": _latex, "markdown": _markdown, "csv": _csv}[kind](self)
 
 
@@ -108,7 +107,6 @@ class Cell:
 
     @property
     def rank(self) -> int:
-        """The rank of its first number."""
         return self.ranks[0]
 
 

@@ -205,7 +205,6 @@ def find_stretches(clips: Sequence[Frames], *, keep: Collection[str] = ()) -> It
 
 
 def _kinds(frames: Frames, least_sharpness: float, *, stills: bool) -> NDArray[Any]:
-    """Return the kind of each frame."""
     kinds = np.full(len(frames), SHOT)
     for part in _runs(kinds, np.flatnonzero(frames["cut"]).tolist()):
         blurred = np.pad(frames["sharpness"][part] < least_sharpness, SMOOTHED // 2, "reflect")
