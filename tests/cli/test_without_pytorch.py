@@ -25,12 +25,14 @@ COMMANDS = [
     "recipes list",
     "recipes copy train/FMANet/stage2_reds_x4",
     "weights list",
+    *(f"{name} --help" for name in ALL_COMMANDS),
+]
+DATA_COMMANDS = [
     "data lists train --output list.txt",
     "data lmdb train --output train.lmdb --workers 1",
     "data subimages train --output parts --crop_size 16 --step 16 --workers 0",
     "data flow train --output flow --workers 0",
     "data scan train --workers 0",
-    *(f"{name} --help" for name in ALL_COMMANDS),
 ]
 RUN_ALL = """
 import contextlib, importlib, json, sys
@@ -81,8 +83,10 @@ def test_commands_that_run_no_network_import_no_pytorch(tmp_path: Path, monkeypa
     train_and_test("narrow", 4, "JPEG", "L1Loss")
     train_and_test("wide", 6, "Noise", "MSELoss")
     train_and_test("grey", 4, "Noise", "L1Loss", "gray")
-    done = subprocess.run([sys.executable, "-c", RUN_ALL, json.dumps(COMMANDS)], capture_output=True, text=True)
-    assert done.returncode == 0, done.stderr[-2000:]
+    # `vsr compare` spares PyTorch for the rest of its process, which would hide an import by the commands for data.
+    for commands in (COMMANDS, DATA_COMMANDS):
+        done = subprocess.run([sys.executable, "-c", RUN_ALL, json.dumps(commands)], capture_output=True, text=True)
+        assert done.returncode == 0, done.stderr[-2000:]
     for page in ("tests.html", "grey.html"):
         assert '"ground truth"' in Path(page).read_text(encoding="utf-8")
 

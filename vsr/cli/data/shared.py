@@ -105,8 +105,10 @@ def printing(work: Callable[[argparse.Namespace], Iterable[str]]) -> Callable[[a
 
     def run(given: argparse.Namespace) -> int:
         from vsr.processes import logs
+        from vsr.utils.dataset_base import spare_pytorch
 
         logs.setup()
+        spare_pytorch()
         for line in work(given):
             sys.stdout.write(f"{line}\n")
         return 0
