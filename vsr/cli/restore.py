@@ -225,12 +225,11 @@ def _restore(given: argparse.Namespace) -> int:
         from vsr.jobs.preview import preview_jobs
         from vsr.jobs.run import run_job
         from vsr.processes import dist, logs
-        from vsr.utils.devices import device_name
 
     logs.setup()
     inputs = Inputs(*split_files(given.files, given.output))
     device = dist.init(600, given.device)  # always: processes started by torchrun share the work
-    log.info("computing on %s", "the CPU" if device.type == "cpu" else f"{device} ({device_name(device)})")
+    _log_device(device)
     jobs = _jobs(given, inputs, device)
     failed = False
     try:
@@ -258,6 +257,12 @@ def _restore(given: argparse.Namespace) -> int:
     dist.wait_for_all()  # torchrun kills the other processes as soon as one exits with status 1
     dist.shutdown()
     return int(failed)
+
+
+def _log_device(device: "torch.device") -> None:
+    from vsr.utils.devices import device_name
+
+    log.info("computing on %s", "the CPU" if device.type == "cpu" else f"{device} ({device_name(device)})")
 
 
 def _jobs(given: argparse.Namespace, inputs: "Inputs", device: "torch.device") -> dict[str, "RestoreJob"]:
@@ -316,9 +321,7 @@ def _load_networks(
     """Load the weights of ``names``, which the option file describes, and those of ``--then``."""
     from vsr.jobs.command_weights import set_pooling, training_crop
     from vsr.models.as_network import load_to_restore
-    from vsr.runs.own_code import run_of
     from vsr.runs.weights.find import weights_to_hand_out
-    from vsr.runs.weights.load import options_to_restore
     from vsr.runs.weights.tested import with_trained_network
 
     networks, crops = {}, {}
@@ -331,14 +334,9 @@ def _load_networks(
             raise RuntimeError(f"{error}\nSmaller weights for photos need no download: --weights builtin_x4") from error
         options = with_trained_network(option_file, file, given.overrides) if option_file and name in names else None
         param_key = options.path.param_key_g if options and not given.weights else None
+        networks[name] = load_to_restore(file, options, device, param_key=param_key, keep=given.keep, bare=given.bare)
         if given.pooling:
             crops[name] = training_crop(file, options)
-        # With a single --weights, the whole command runs in the code of that run (see main.py). The loader enters a
-        # run's code only if it gets no options.
-        is_entered = given.weights == [name] and run_of(file) is not None and run_of(file) == run_of(name)
-        if is_entered and options is None:
-            options = options_to_restore(file, bare=given.bare)
-        networks[name] = load_to_restore(file, options, device, param_key=param_key, keep=given.keep, bare=given.bare)
     if given.pooling:
         set_pooling(networks, given.pooling, crops)
     return networks
