@@ -13,11 +13,12 @@ from scenes import halved, moved, shot, to_bytes, write_folder
 from vsr.cli.main import main
 from vsr.config.findings import RefusalError, refusing
 from vsr.config.schema import Component, DatasetOptions, Options
+from vsr.data.files import picture_files
 from vsr.data.inspect.pairing import report
 from vsr.data.inspect.pairing.faults import Fault, find_faults
 from vsr.data.sets.paired_image import PairedImageDataset
 from vsr.data.sets.paired_stereo_image import PairedStereoImageDataset
-from vsr.media.images import write_image
+from vsr.media.images import read_image, write_image
 from vsr.tools.prepare.check import check_data
 
 Change = Callable[[np.ndarray], np.ndarray]
@@ -207,6 +208,18 @@ def test_exchanged_views_are_found(tmp_path: Path, lq: tuple[int, int], gt: tupl
     dataset = PairedStereoImageDataset(dataroot_gt=str(tmp_path), dataroot_lq=str(tmp_path), scale=2)
     (pair,) = report.compare_pairs(dataset, None)
     assert [fault.kind for fault in pair.faults] == kinds
+
+
+def test_comparing_all_pairs_decodes_each_file_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    gt = write_folder(tmp_path / "gt", shot(0, 14))
+    lq = write_folder(tmp_path / "lq", map(halved, shot(0, 14)))
+    dataset = PairedImageDataset(dataroot_gt=gt, dataroot_lq=lq, scale=2)
+    decoded = []
+    monkeypatch.setattr(
+        picture_files, "read_image", lambda path, **how: decoded.append(path) or read_image(path, **how)
+    )
+    assert [pair.faults for pair in report.compare_pairs(dataset, None, reach=4)] == 14 * [[]]
+    assert len(decoded) == len(set(decoded)) == 28
 
 
 def test_data_check_names_the_clip_that_is_late_and_what_to_do(tmp_path: Path) -> None:

@@ -5,7 +5,7 @@ import logging
 import math
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from functools import partial
+from functools import lru_cache, partial
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -110,15 +110,18 @@ def compare_pairs(dataset: Any, count: int | None, *, reach: int = 1, pixels: fl
         if not index.has_pairs:
             continue
 
+        # Each LQ frame is also compared as a neighbour of the pairs beside it, but decoded only once.
+        read_lq = lru_cache(2 * reach + 2)(index.reader.lq_storage.read)
+        faults_of = partial(pair_faults, index.reader, read_lq, reach=reach, pixels=pixels)
         for item in _scattered(len(index), count):
             try:
                 if index.clips:
                     clip, at = index.locate(item)
                     at = len(clip) // 2 if clip.main.files[0] == clip.main.files[-1] else at  # GT of the centre only
-                    faults = pair_faults(index.reader, lambda i: [clip.pair(i)], at, len(clip), reach, pixels)  # noqa: B023
+                    faults = faults_of(lambda i: [clip.pair(i)], at, len(clip))  # noqa: B023
                     key = clip.key(at)
                 else:
-                    faults = pair_faults(index.reader, index.pairs, item, len(index), reach, pixels)
+                    faults = faults_of(index.pairs, item, len(index))
                     key = str(index.pair(item).lq)
                 if faults is not None:
                     yield Compared(key, faults)
@@ -246,14 +249,21 @@ def _mostly_first_pixel(compared: Sequence[Compared]) -> bool:
 
 
 def pair_faults(
-    reader: PairReader, views: Callable[[int], Sequence[Pair]], index: int, length: int, reach: int, pixels: float
+    reader: PairReader,
+    read_lq: Callable[[str], Frame],
+    views: Callable[[int], Sequence[Pair]],
+    index: int,
+    length: int,
+    *,
+    reach: int,
+    pixels: float,
 ) -> list[Fault] | None:
     """Compare LQ with GT in the item ``index`` of ``length``, given the ``views`` of each; see ``find_faults``."""
     pair, *right = views(index)
     factor = reader.scale * reader.gt_downscale
     if pair.gt is None or pair.lq in (None, pair.gt):
         return None
-    pictures = PairPictures(reader, pair)
+    pictures = PairPictures(reader, pair, read_lq)
     if pictures.area * (factor**2 + 1 + 2 * reach) > pixels:
         return None
 
@@ -272,7 +282,7 @@ def pair_faults(
 
 def view_faults(reader: PairReader, left: Pair, right: Pair, pixels: float) -> list[Fault] | None:
     """Compare the views in LQ, which the network gets; in GT if LQ has no files, or too few details."""
-    pictures = PairPictures(reader, left)
+    pictures = PairPictures(reader, left, reader.lq_storage.read)
     for file, read, factor in ((left.lq, pictures.lq, 1), (left.gt, pictures.gt, reader.scale)):
         if file is None or 2 * pictures.area * factor**2 > pixels:
             continue
@@ -286,13 +296,17 @@ def view_faults(reader: PairReader, left: Pair, right: Pair, pixels: float) -> l
 class PairPictures:
     """Reads files of the size of those of ``pair``; of large arrays only the middle.
 
+    Args:
+        read_lq: Returns a whole picture of LQ, given its path.
+
     Attributes:
         area: LQ pixels that are compared.
         bands: The numbers of bands of the files that were read.
     """
 
-    def __init__(self, reader: PairReader, pair: Pair) -> None:
+    def __init__(self, reader: PairReader, pair: Pair, read_lq: Callable[[str], Frame]) -> None:
         self._reader = reader
+        self._read_lq = read_lq
         self._factor = reader.scale * reader.gt_downscale
         whole, _ = pair.in_whole()
         self._part = Region(0, 0, *whole.size)
@@ -304,18 +318,19 @@ class PairPictures:
         self.bands: set[int] = set()
 
     def lq(self, pair: Pair) -> Frame:
-        return self._read(self._reader.lq_storage, str(pair.lq), self._part)
+        return self._read(self._reader.lq_storage, self._read_lq, str(pair.lq), self._part)
 
     def gt(self, pair: Pair) -> Frame:
-        return self._read(self._reader.storage, str(pair.gt), self._part.scaled(self._factor))
+        storage = self._reader.storage
+        return self._read(storage, storage.read, str(pair.gt), self._part.scaled(self._factor))
 
-    def _read(self, storage: Storage, path: str, region: Region) -> Frame:
+    def _read(self, storage: Storage, read_whole: Callable[[str], Frame], path: str, region: Region) -> Frame:
         if self._has_arrays:
             height, width = storage.size(path)  # with gt_downscale a file may end within the last LQ pixel
             rows, columns = min(region.height, height - region.top), min(region.width, width - region.left)
             frame = storage.read(path, Region(region.top, region.left, rows, columns))
         else:
-            frame = storage.read(path)[: region.height, : region.width]  # GT of test sets may be a little larger
+            frame = read_whole(path)[: region.height, : region.width]  # GT of test sets may be a little larger
         self.bands.add(frame.shape[2])
         return _brightness(frame) if storage.keeps_bands else _in_integers(frame)
 
