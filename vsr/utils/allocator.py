@@ -1,8 +1,8 @@
 """Tune glibc's allocator for long videos and for the workers of loaders. This file does not import torch.
 
-PyTorch aligns its tensors, and glibc caches the few bytes that it cuts off for that. These pieces keep freed tensors
-from being merged and reused, so the heap grows for hundreds of frames. The cache can only be disabled at a program's
-start.
+PyTorch allocates aligned tensors, and glibc caches the few bytes that the alignment leaves over. These fragments keep
+freed blocks from being merged and reused, so the heap grows for hundreds of frames. The cache can only be disabled when
+a program starts.
 """
 
 import contextlib
@@ -14,12 +14,12 @@ from pathlib import Path
 
 VARIABLE = "GLIBC_TUNABLES"
 SETTINGS = {
-    "tcache_count": 0,  # the two caches of small pieces
+    "tcache_count": 0,  # this and mxfast disable glibc's two caches of small blocks
     "mxfast": 0,
     "mmap_threshold": 32 << 20,  # the maximum; smaller blocks are reused without page faults
     "trim_threshold": 1 << 30,
 }
-_M_TRIM_THRESHOLD, _M_MMAP_THRESHOLD = -1, -3  # of mallopt
+_M_TRIM_THRESHOLD, _M_MMAP_THRESHOLD = -1, -3  # parameter numbers for mallopt
 _KEPT_BY_WORKERS = 64 << 20  # bytes
 
 

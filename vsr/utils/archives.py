@@ -21,10 +21,10 @@ from vsr.utils.progress import Progress, size_text
 
 log = logging.getLogger(__name__)
 
-MAX_BYTES = 4 << 40  # of all files together
+MAX_BYTES = 4 << 40  # limit for the unpacked size of all files together
 MAX_MEMBERS = 4_000_000
 MAX_RATIO = 100  # unpacked bytes per byte of the archive; images hardly shrink at all
-SMALL = 64 << 20  # bytes that any archive may unpack to, whatever its ratio
+SMALL = 64 << 20  # an archive may always unpack to this many bytes, whatever its ratio
 MARKS = ".unpacked.json"  # file in the folder that lists the completely unpacked archives
 
 _BLOCK = 1 << 20
@@ -38,7 +38,7 @@ class _Member:
     size: int  # bytes when unpacked
     crc: int | None  # CRC-32 of the content, if the archive stores it
     folder: bool
-    handle: Any  # the entry in the archive's library
+    handle: Any  # its ZipInfo or TarInfo
 
 
 def safe_unpack(
@@ -63,8 +63,8 @@ def safe_unpack(
 
     Raises:
         FileNotFoundError: The archive does not exist.
-        ValueError: It is damaged or encrypted; it has links, devices, absolute paths, '..' or duplicate names; it is
-            too large; or a different file with the name of one of its files exists.
+        ValueError: The archive is damaged, encrypted or too large, or has links, devices, absolute paths, '..' or
+            duplicate names. Also raised if a target file exists with other content.
         OSError: The disk is full or read-only.
     """
     archive, folder = Path(archive), Path(folder)

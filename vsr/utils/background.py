@@ -70,7 +70,7 @@ class _LeftError(Exception):
 
 @contextlib.contextmanager
 def handing_over(take: Callable[[Iterator[T]], object], most: int, name: str) -> Generator[Callable[[T], None]]:
-    """Run ``take`` in a thread, on all items that the block passes to the function it gets.
+    """Run the consumer ``take`` in a thread, and yield a function that queues one item for it.
 
     The block ends when ``take`` has returned. An error in ``take`` is raised at the next item or at the end of the
     block. If the block itself fails, an error is raised in the iterator of ``take``, so that it does not complete its

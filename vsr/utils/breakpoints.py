@@ -1,4 +1,4 @@
-"""Decide what ``breakpoint()`` does where a debugger would be of no use."""
+"""Replace ``breakpoint()`` where a debugger would be of no use."""
 
 import contextlib
 import os
@@ -24,5 +24,5 @@ def replacing_breakpoints(action: Callable[[], object]) -> Iterator[None]:
 
 
 def skipping_breakpoints() -> contextlib.AbstractContextManager[None]:
-    """Do not stop in this block: it tries the user's code on made-up input, and an error in it does not count."""
+    """Ignore ``breakpoint()`` in this block. Use it for trial calls of the user's code with dummy input."""
     return replacing_breakpoints(lambda: None)

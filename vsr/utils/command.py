@@ -1,4 +1,4 @@
-"""The command that is running, so that a refusal can print it with the flag that lets it continue, such as --keep."""
+"""Remember the command line, so that an error message can repeat it with an extra flag, such as --keep."""
 
 import contextlib
 import os
@@ -10,7 +10,7 @@ _running: list[Sequence[str]] = []  # one command may call another
 
 @contextlib.contextmanager
 def running(words: Sequence[str]) -> Iterator[None]:
-    """Run the command of these words in this block."""
+    """Record ``words`` as the current command line during this block."""
     _running.append(words)
     try:
         yield
@@ -19,7 +19,7 @@ def running(words: Sequence[str]) -> Iterator[None]:
 
 
 def with_flag(flag: str) -> str:
-    """Return the running command with one more flag; only advice under a launcher, or in a call from Python."""
+    """Return the command line with ``flag`` appended. With several ranks, or from Python, return 'add FLAG' advice."""
     if not _running:
         return f"add {flag}, or {flag.removeprefix('--')}=True in Python"
     if os.environ.get("WORLD_SIZE", "1") != "1":

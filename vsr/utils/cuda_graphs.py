@@ -1,7 +1,7 @@
 """Replay a function of tensors as a CUDA graph: one launch instead of thousands, and no Python.
 
-A graph repeats the recorded operators, with the recorded numbers, on the recorded memory. So the function must take
-all that changes as a tensor or as part of the key, change its state in place, and never wait for the device.
+A graph repeats the recorded operators, with the recorded scalars, on the recorded memory. So every value that changes
+must be a tensor or part of the key. The function must update its state in place, and never synchronise with the GPU.
 """
 
 import contextlib
@@ -28,15 +28,15 @@ Inputs = TypeVar("Inputs")
 Outputs = TypeVar("Outputs")
 Constants = dict[Hashable, Any]
 
-MOST_KEYS = 64  # a function that is called in more ways would spend its time on captures
-MARGIN = 10  # a replay may differ from an eager call so many times as much as a second eager call does
-ROUNDING = 1e-5  # of a tensor's norm: two sums in any order may be equal by chance, and a third one not
+MOST_KEYS = 64  # with more distinct keys and input shapes, captures would take most of the time
+MARGIN = 10  # a replay's error may be this many times the difference between two eager calls
+ROUNDING = 1e-5  # extra tolerance, relative to a tensor's norm, because two eager calls may agree exactly by chance
 
 _constants: ContextVar[Constants | None] = ContextVar("constants", default=None)
 
 
 def cached_constants(size: int) -> Callable[[Callable[..., Outputs]], Callable[..., Outputs]]:
-    """Decorate a function of tensors like ``lru_cache``. A graph that reads them keeps them, also after eviction."""
+    """Like ``lru_cache``, for functions that build tensors. A graph keeps the tensors it reads, even after eviction."""
 
     def decorate(make: Callable[..., Outputs]) -> Callable[..., Outputs]:
         cached = functools.lru_cache(size)(make)
@@ -56,7 +56,7 @@ def cached_constants(size: int) -> Callable[[Callable[..., Outputs]], Callable[.
 
 
 def is_capturing() -> bool:
-    """Return whether operators are only recorded now."""
+    """Return whether a CUDA graph is being captured, so that operators are recorded but not run."""
     return torch.cuda.is_available() and torch.cuda.is_current_stream_capturing()
 
 
@@ -85,15 +85,15 @@ class _Way:
 
 
 class Graphs:
-    """Calls functions eagerly at first, and then by a graph for each way of calling them. All graphs share one pool.
+    """Runs functions eagerly at first, then as one CUDA graph per key and input shapes. All graphs share a memory pool.
 
-    The first call lets PyTorch choose its algorithms and make its state. The second one captures a graph, and compares
-    its replay with two eager calls. If anything fails, all further calls are eager, and one line says why.
+    The first call lets PyTorch choose its algorithms and create its state. The second captures a graph, and compares
+    its replay with two eager calls. If anything fails, all later calls are eager, and a warning gives the reason.
 
     Args:
-        option: The option that has asked for graphs, for that line.
-        is_alone: No other thread waits for the device. Only then a wait is found before it spoils a capture, because
-            that check holds for the whole process.
+        option: Name of the option that enabled graphs, for that warning.
+        is_alone: No other thread synchronises with the GPU. Only then can PyTorch's sync debug mode, which affects the
+            whole process, detect a synchronisation before it breaks a capture.
     """
 
     def __init__(self, device: torch.device, option: str, *, is_alone: bool = True) -> None:
@@ -116,8 +116,8 @@ class Graphs:
         """Return ``function(inputs)``.
 
         Args:
-            inputs: Tensors on the device and hashable values, in any lists, tuples and dicts; so are the outputs.
-            key: All else that decides which operators the function calls.
+            inputs: Tensors on the device and hashable values, nested in lists, tuples and dicts. Outputs likewise.
+            key: Any other value that decides which operators the function calls.
             state: Returns the tensors that the function changes in place.
         """
         if not self.is_on:
@@ -137,11 +137,11 @@ class Graphs:
 
     @property
     def holds_memory(self) -> bool:
-        """Whether there is a graph, whose pool eager work cannot use."""
+        """Whether a captured graph holds VRAM, which eager code cannot use."""
         return any(way.recording for way in self._ways.values())
 
     def free(self) -> None:
-        """Give the memory of the graphs to eager work. Each is captured again at its next call."""
+        """Release the VRAM of the graphs for eager code. Each graph is captured again at its next call."""
         if not self.holds_memory:
             return
         for way in self._ways.values():
@@ -150,7 +150,7 @@ class Graphs:
         torch.cuda.empty_cache()
 
     def forget(self) -> None:
-        """Begin anew, because the functions will use other tensors than before."""
+        """Discard all graphs and start over. Call this when the functions will use other tensors than before."""
         self.free()
         self._ways.clear()
 
@@ -182,7 +182,7 @@ class Graphs:
             before = _Snapshot(state, self._device)
             with replacing_breakpoints(_refuse_breakpoint):
                 return self._try(function, inputs, way, before)
-        except Exception as error:  # if it is the function's own, the eager call raises it again
+        except Exception as error:  # the eager call below raises the function's own errors again
             cause = _cause_of(error)
         self.give_up(cause)
         if before is not None:
@@ -237,7 +237,7 @@ class Graphs:
         return torch.cuda.graph(graph, pool=pool, stream=self._stream, capture_error_mode="thread_local")
 
     def _recover(self) -> None:
-        """After a failed capture, take the error that CUDA has kept, and let the generator draw eagerly again."""
+        """After a failed capture, clear CUDA's pending error and take the random generator out of capture mode."""
         with contextlib.suppress(RuntimeError):
             torch.zeros((), device=self._device)
         with contextlib.suppress(RuntimeError), self._capturing(torch.cuda.CUDAGraph(), None):
@@ -245,7 +245,7 @@ class Graphs:
 
     @contextlib.contextmanager
     def _aside(self, way: _Way) -> Iterator[None]:
-        """Compute on the stream of the captures, whose workspaces and autograd nodes they need."""
+        """Run the block on the capture stream. A capture needs workspaces and autograd nodes created on that stream."""
         usual = torch.cuda.current_stream(self._device)
         self._stream.wait_stream(usual)
         token = _constants.set(way.constants)
@@ -268,7 +268,7 @@ def _refuse_breakpoint() -> NoReturn:
 def _cause_of(error: BaseException) -> str:
     if isinstance(error, _UnfitError):
         return str(error)
-    while error.__context__ is not None:  # the end of a spoilt capture fails, too
+    while error.__context__ is not None:  # ending a broken capture raises a second error; find the first
         error = error.__context__
     if isinstance(error, torch.OutOfMemoryError):
         return "the memory does not suffice for one"
@@ -280,9 +280,9 @@ def _cause_of(error: BaseException) -> str:
 
 @contextlib.contextmanager
 def _without_waiting() -> Iterator[None]:
-    """Let PyTorch raise an error at a wait for the device, before CUDA does: that would spoil a capture."""
+    """Make PyTorch raise an error at any synchronisation with the GPU, before it can break a capture."""
     before = torch.cuda.get_sync_debug_mode()
-    with warnings.catch_warnings(action="ignore"):  # that this mode is a prototype
+    with warnings.catch_warnings(action="ignore"):  # PyTorch warns that this mode is a prototype
         torch.cuda.set_sync_debug_mode("error")
     try:
         yield
@@ -317,7 +317,7 @@ def _random_state_of_host() -> Hashable:
 
 
 def kinds_of(inputs: Any) -> Hashable:
-    """Return what must be equal for inputs to share a graph: all but the values of their tensors."""
+    """Return the signature that inputs must have in common to share a graph: everything but their tensors' values."""
     leaves, layout = tree_flatten(inputs)
     return repr(layout), *map(_kind_of, leaves)
 
@@ -325,7 +325,7 @@ def kinds_of(inputs: Any) -> Hashable:
 def _kind_of(leaf: Any) -> Hashable:
     if not isinstance(leaf, Tensor):
         return leaf
-    # The stride of a batch of one means nothing, and differs with the length of the clip that a frame is taken from.
+    # Ignore the strides of axes of size 1. They have no effect, but vary with the length of a frame's clip.
     strides = tuple(stride for size, stride in zip(leaf.shape, leaf.stride(), strict=True) if size > 1)
     return leaf.shape, strides, leaf.dtype
 
@@ -335,7 +335,7 @@ def _tensors_in(tree: Any) -> list[Tensor]:
 
 
 def _copy(tree: Any) -> Any:
-    """Return lists, tuples and dicts with copies of their tensors, which take one call."""
+    """Copy nested lists, tuples and dicts with their tensors. One ``foreach`` call copies all tensors."""
     leaves, layout = tree_flatten(tree)
     copies = [torch.empty_like(leaf) if isinstance(leaf, Tensor) else leaf for leaf in leaves]
     if tensors := _tensors_in(leaves):
@@ -344,7 +344,7 @@ def _copy(tree: Any) -> Any:
 
 
 def _are_finite(tensors: Sequence[Tensor]) -> bool:
-    """Return whether no value has overflowed; -inf is the constant of attention masks."""
+    """Return whether no value is NaN or +inf. -inf is allowed, because attention masks contain it."""
     largest = [tensor.max().float() for tensor in tensors if tensor.is_floating_point() and tensor.numel()]
     return not largest or bool(torch.stack(largest).max() < torch.inf)
 

@@ -1,4 +1,4 @@
-"""The base class of data sets, which is all that they need of PyTorch while they make arrays."""
+"""Choose the base class of the data sets, so that a command that only reads NumPy arrays need not import PyTorch."""
 
 import sys
 
@@ -6,13 +6,13 @@ _is_spared = False
 
 
 def spare_pytorch() -> None:
-    """Let the data sets that are imported from now on do without PyTorch, for a command that gives none to a loader."""
+    """Make data sets that are imported later derive from ``object``. Use only in a command without a DataLoader."""
     global _is_spared
     _is_spared = True
 
 
 def dataset_base() -> type:
-    """Return PyTorch's ``Dataset``, unless its import is to be spared."""
+    """Return PyTorch's ``Dataset``, or ``object`` if ``spare_pytorch`` was called and torch is not imported yet."""
     if _is_spared and "torch" not in sys.modules:
         return object
     from torch.utils.data import Dataset

@@ -16,9 +16,9 @@ VARIABLE = "VSR_DEVICE"  # environment variable with the default device
 def choose_device(asked: str | torch.device | None = None) -> torch.device:
     """Return the device to compute on: ``asked``, else $VSR_DEVICE, else the best GPU, else the CPU.
 
-    Also lets the CPU flush numbers below 1e-38 to zero. Features of untrained networks are often that small, and make
-    convolutions 100 times slower. Every training, test and job passes here, so it also warns of features that the
-    installed PyTorch does not allow.
+    Also lets the CPU flush denormals (below 1e-38) to zero. Features of untrained networks are often that small, and
+    make convolutions 100 times slower. Every training, test and job calls this function, so it also warns of features
+    that the installed PyTorch does not support.
 
     Args:
         asked: The name of a device, for example 'cpu', 'cuda', 'cuda:1', 'xpu' (Intel) or 'mps' (Apple).
@@ -47,7 +47,7 @@ def choose_device(asked: str | torch.device | None = None) -> torch.device:
 
 @contextlib.contextmanager
 def keeping_denormals() -> Iterator[None]:
-    """Undo, after this block, that ``choose_device`` lets the CPU flush tiny numbers to zero."""
+    """Restore the CPU's flush-denormal setting after this block. ``choose_device`` changes it."""
     flushed = sys.float_info.min / 2 == 0  # PyTorch has no function that reads the setting
     try:
         yield
@@ -56,7 +56,7 @@ def keeping_denormals() -> Iterator[None]:
 
 
 def uploaded(values: Any, like: torch.Tensor) -> torch.Tensor:
-    """Return numbers of the host as a tensor with the type and device of ``like``, without waiting for the device."""
+    """Copy CPU values to a tensor with the dtype and device of ``like``, without synchronising with the device."""
     return torch.as_tensor(values, dtype=like.dtype).to(like.device, non_blocking=True)
 
 

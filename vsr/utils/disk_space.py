@@ -16,7 +16,7 @@ log = logging.getLogger(__name__)
 Item = TypeVar("Item")
 
 BLOCK = 4096  # bytes; most file systems give each file whole blocks
-USUAL_QUOTA = 1_000_000  # files of one user on a cluster; the file system does not report it
+USUAL_QUOTA = 1_000_000  # typical limit of files per user on a cluster; the file system does not report it
 
 
 def free_bytes(folder: Path) -> int:
@@ -25,11 +25,11 @@ def free_bytes(folder: Path) -> int:
 
 
 def lack_of_files(folder: Path, files: float) -> str:
-    """Return why the disk of a folder cannot take this many new files; '' if it can, or does not say."""
+    """Return a message if a folder's disk has too few inodes for this many files; '' if enough or unknown."""
     if sys.platform == "win32":
         return ""
     disk = os.statvfs(_existing(folder))
-    # btrfs and many network drives report no inodes at all. CephFS reports -1 free ones, with or without the sign.
+    # btrfs and many network drives report no inodes at all. CephFS reports -1 free inodes, signed or unsigned.
     has_limit = disk.f_files > 0 and 0 <= disk.f_favail <= disk.f_files
     if not has_limit or files <= disk.f_favail:
         return ""

@@ -33,9 +33,9 @@ class InterruptedTransferError(OSError):
 def download(url: str, target: Path, *, digest: str = "", report: Callable[[int, int], None] | None = None) -> None:
     """Download ``url`` to ``target``, which only appears when it is complete and verified.
 
-    Partial data is kept beside it with the suffix '.part'. After an interruption the next call continues there if the
-    server supports it, and if either a digest can prove that the parts fit or the server confirms that its file is
-    unchanged (by its ETag or date, stored in '.part.tag'). Proxies come from the environment (``https_proxy``).
+    Partial data is kept in TARGET.part. After an interruption, the next call resumes if the server supports that.
+    Resuming also needs a digest, or the server's confirmation that its file is unchanged (by the ETag or date stored
+    in TARGET.part.tag). Proxies come from the environment (``https_proxy``).
     If several processes call this, one downloads and the others wait.
 
     Args:
@@ -126,7 +126,7 @@ def digest_in(file: str) -> str:
 
 
 def one_at_a_time(name: str) -> contextlib.AbstractContextManager[None]:
-    """Let one process of this machine at a time enter the block, in which a library downloads files."""
+    """Return a machine-wide lock. Hold it while a third-party library downloads files."""
     return locked(cache_root() / f"{name}-downloads")
 
 
@@ -193,7 +193,7 @@ def _transfer(url: str, part: Path, report: Callable[[int, int], None] | None) -
 
 
 def _request(url: str, headers: dict[str, str]) -> urllib.request.Request:
-    """Return the request for an address. urllib would take its login for a port, and quote it in an error."""
+    """Return a request with the URL's login in a header. urllib would misread the login as a port, and print it."""
     parts = urllib.parse.urlsplit(url)
     login, _, host = parts.netloc.rpartition("@")
     request = urllib.request.Request(parts._replace(netloc=host).geturl(), headers=headers)

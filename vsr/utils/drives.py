@@ -15,7 +15,7 @@ _TRIES = 3  # attempts to read a file whose folder is available
 
 Result = TypeVar("Result")
 
-_lost: set[str] = set()  # folders that did not come back: this process waits only once for each
+_lost: set[str] = set()  # folders that did not come back; this process waits only once for each
 
 
 def read_again(read: Callable[[], Result], path: str | Path) -> Result:
@@ -32,7 +32,7 @@ def read_again(read: Callable[[], Result], path: str | Path) -> Result:
     """
     began = time.monotonic()
     tries = 0
-    with_folder = 0  # tries after which the folder was there; it may have come back just after a try
+    with_folder = 0  # failed attempts after which the folder existed; it may have returned just after an attempt
     while True:
         try:
             result = read()

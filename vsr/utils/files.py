@@ -16,7 +16,7 @@ from typing import IO, Any, TypeVar
 from vsr.utils.progress import size_text
 from vsr.utils.trash import remove, vacated
 
-DISK_FULL = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)  # numbers of errors: no space, or a limit of the user
+DISK_FULL = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)  # errno values for a full disk, a quota or a file size limit
 _NOT_WRITABLE = (errno.ENOENT, errno.ENOTDIR, errno.EACCES, errno.EPERM, errno.EROFS)
 SECONDS_OPEN = 5.0  # how long to retry replacing a file that another program on Windows has open
 _NO_INODE = (0, 2**32 - 1, 2**64 - 1)  # what drives and FUSE report for 'unknown'
@@ -106,7 +106,7 @@ def take_place(new: Path, path: Path) -> None:
 
 
 def _write_fault(error: BaseException, temporary: Path) -> OSError | None:
-    """Return the error of the disk or folder that lies behind an exception while ``temporary`` was written, or None.
+    """Return the disk or folder error that caused an exception while ``temporary`` was written, or None.
 
     After a failed write, torch.save tries to close its archive, and raises another error about an 'unexpected pos'.
     """
@@ -140,7 +140,7 @@ def _explained(path: Path, fault: OSError, need: int) -> str:
 def temporary_beside(path: Path) -> Path:
     """Return the hidden temporary name under which a file is written before it is renamed to ``path``.
 
-    It keeps the suffix, and is the same at every call, so that the next run overwrites the leftover of a killed one.
+    The name keeps the suffix. It is the same at every call, so a new run overwrites the leftover of a killed run.
     """
     name = f".part.{path.name}"
     if len(os.fsencode(name)) > 255:
@@ -199,7 +199,7 @@ def same_file(one: str | Path, other: str | Path) -> bool:
 
 
 def has_inode(status: os.stat_result) -> bool:
-    """Return whether a file has a number of its own. Some drives, such as WebDAV's, give all files the same one."""
+    """Return whether a file has a real inode number. Some drives, such as WebDAV, give all files the same number."""
     return status.st_ino not in _NO_INODE
 
 
@@ -313,11 +313,11 @@ def file_version(path: str | Path) -> tuple[int, ...]:
     return status.st_ino, status.st_size, status.st_mtime_ns, status.st_ctime_ns
 
 
-# --- the format number of a stored record, whose reader upgrades a lower one in memory -------------
+# --- format versions of stored records; readers upgrade older formats in memory -------------------
 
 
 class UnknownFormatError(RuntimeError):
-    """A record has a higher format than its reader knows. It is no ValueError, as damaged records get replaced."""
+    """A record's format is too new. This is not a ValueError, because callers would replace the record as damaged."""
 
 
 def format_of(record: Mapping[str, Any], newest: int, source: object) -> int:

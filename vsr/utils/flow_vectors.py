@@ -1,4 +1,4 @@
-"""Turn the vectors of an optical flow with their frames, in arrays and in tensors."""
+"""Adjust the vectors of an optical flow when its frames are flipped or transposed, for arrays and tensors."""
 
 from typing import TYPE_CHECKING, Any, TypeVar
 
@@ -11,7 +11,10 @@ Flow = TypeVar("Flow", npt.NDArray[Any], "Tensor")
 
 
 def turn_vectors(flow: Flow, *, horizontal: bool, vertical: bool, transposed: bool) -> Flow:
-    """Return a copy of a flow (..., 2n, h, w) for frames that were flipped, then transposed. No pixel moves."""
+    """Return a copy of a flow (..., 2n, h, w) for frames that were flipped, then transposed.
+
+    Only the signs and the order of dx and dy change. The caller flips and transposes the pixel grid.
+    """
     dx, dy = (1, 0) if transposed else (0, 1)  # their new places in each pair of channels
     order = [first + place for first in range(0, flow.shape[-3], 2) for place in (dx, dy)]
     turned = flow[..., order, :, :]

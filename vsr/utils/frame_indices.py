@@ -1,4 +1,4 @@
-"""Choose frames: those of a window, which may extend beyond the clip, or a few from all over a clip or a set."""
+"""Choose frame indices: a padded window around a frame, or an evenly spaced sample of a clip or a set."""
 
 from collections.abc import Iterator, Sequence
 from typing import Any

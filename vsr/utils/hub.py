@@ -12,7 +12,7 @@ REPOSITORY = r"[\w.-]+/[\w.-]+"
 
 
 def fetch_from_hub(address: str) -> Path:
-    """Return the cached file of an hf:// address; without a file, the weights of `vsr publish`."""
+    """Download an hf:// address into the cache and return the path. The default file is model.safetensors."""
     hub = hub_library(address)
     try:
         uri = hub.parse_hf_uri(address)
@@ -27,7 +27,7 @@ def fetch_from_hub(address: str) -> Path:
             commit = path.parents[len(file.parts) - 1].name
             file = file.with_name(OPTIONS)
             _fetch_if_it_exists(hub, uri.id, str(file), repo_type=uri.type, revision=commit)
-    except Exception as error:  # its kinds depend on the versions of the package and of its HTTP client
+    except Exception as error:  # the exception types vary with the versions of huggingface_hub and its HTTP client
         raise RuntimeError(
             f"{address}: could not download {file}: {short_reason(error)}. Check the address and the "
             "connection; a private or gated repository needs `hf auth login`."
@@ -41,7 +41,8 @@ def _fetch_if_it_exists(hub: Any, repository: str, file: str, **where: str) -> N
         hub.hf_hub_download(repository, file, **where)
     except hub.errors.RemoteEntryNotFoundError:
         return
-    except hub.errors.LocalEntryNotFoundError:  # no answer; the cache may hold an earlier one
+    # the Hub did not answer; the cache may record that the file does not exist
+    except hub.errors.LocalEntryNotFoundError:
         if hub.try_to_load_from_cache(repository, file, **where) is None:
             raise
 

@@ -1,4 +1,4 @@
-"""Round float images to the levels of 8 or 16 bits, and to pictures that show three of their bands."""
+"""Quantise float images to 8 or 16 bits, and pick three bands of a frame for display."""
 
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
@@ -9,7 +9,7 @@ import numpy.typing as npt
 if TYPE_CHECKING:
     from torch import Tensor
 
-_FIRST_BANDS = {1: (0, 0, 0), 2: (0, 1, 1)}  # of frames with fewer than three; equal bands look grey
+_FIRST_BANDS = {1: (0, 0, 0), 2: (0, 1, 1)}  # the bands shown for frames with 1 or 2 bands; equal bands look grey
 
 
 def to_levels(image: "Tensor", bits: int) -> npt.NDArray[Any]:
@@ -18,7 +18,7 @@ def to_levels(image: "Tensor", bits: int) -> npt.NDArray[Any]:
 
 
 def packed_levels(image: "Tensor", bits: int) -> "Tensor":
-    """Return the bytes of ``to_levels`` on the device of the image; 16 bits as int16: uint16 has few operators."""
+    """Like ``to_levels``, but return a tensor on the image's device. 16 bits use int16, as uint16 has few operators."""
     levels = image.detach().float().clamp(0, 1).nan_to_num_(0).mul_(2**bits - 1).round_()
     levels = levels.byte() if bits == 8 else levels.int().short()
     return levels.permute(1, 2, 0).contiguous()
@@ -34,7 +34,7 @@ def three_bands(frame: npt.NDArray[Any], bands: Sequence[int] = ()) -> npt.NDArr
 
     Args:
         frame: uint8, uint16, or floats in [0, 1].
-        bands: Three, or one for grey. If there are none, or the frame lacks one, as LQ may, the first three are shown.
+        bands: Three indices, or one for grey. If empty or out of range, as it may be for LQ, the first three are shown.
     """
     count = frame.shape[2]
     if not bands or max(bands) >= count:
@@ -46,7 +46,7 @@ def three_bands(frame: npt.NDArray[Any], bands: Sequence[int] = ()) -> npt.NDArr
 
 
 def extremes_sum(image: "Tensor") -> "Tensor":
-    """Return a number that is finite if all of an image is: unlike ``isfinite``, this needs no second picture."""
+    """Return min + max, which is finite if the whole image is. Unlike ``isfinite``, this needs no full-size mask."""
     return image.amin() + image.amax()
 
 

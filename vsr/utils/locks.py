@@ -46,7 +46,7 @@ def lock_file(path: Path, *, wait: bool = False) -> contextlib.ExitStack:
         NoLocksError: The file system does not support locks.
         OSError: The file is not writable.
     """
-    # filelock's substitute for missing locks is a file that a killed process leaves behind.
+    # Without system locks, filelock would fall back to a marker file, which a killed process leaves behind.
     lock = FileLock(path, thread_local=False, fallback_to_soft=False, on_acquired=functools.partial(_sign, path))
     held = contextlib.ExitStack()
     try:
@@ -68,7 +68,8 @@ def lock_file(path: Path, *, wait: bool = False) -> contextlib.ExitStack:
 def holding(path: Path, *, wait: bool = False, what: str = "") -> Iterator[contextlib.ExitStack]:
     """Lock a file as ``lock_file`` does for the duration of the block, and remove it afterwards.
 
-    If the file system has no locks the block runs anyway, with a warning of a second ``what`` if that is given.
+    If the file system has no locks, the block runs anyway. If ``what`` is given, a warning then says that the folder is
+    not protected against a second ``what``.
     """
     try:
         lock = lock_file(path, wait=wait)
@@ -85,7 +86,7 @@ def holding(path: Path, *, wait: bool = False, what: str = "") -> Iterator[conte
 
 
 def _sign(path: Path, descriptor: int) -> None:
-    """Write the name of this process into the lock file, after the first byte: Windows hides that from others."""
+    """Write this process's PID and host into the lock file. Skip the first byte, which Windows hides while locked."""
     if not path.exists() or _was_replaced(os.fstat(descriptor), path.stat()):
         raise LockedError(path, "")
     with contextlib.suppress(OSError):  # the lock also holds on a full disk

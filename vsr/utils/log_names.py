@@ -1,4 +1,4 @@
-"""Names in logs and tables: keep a user's terms and metrics apart from vsr's entries, and escape formulas."""
+"""Keep a user's loss terms and metrics from clashing with vsr's names in logs and tables, and escape CSV formulas."""
 
 import re
 from collections.abc import Collection, Mapping
@@ -14,7 +14,7 @@ class Entries:
     """The names that vsr itself writes into one kind of file, as regular expressions."""
 
     def __init__(self, *names: str) -> None:
-        # A name that has the prefix already gets another one. So no two names meet, and ``stated`` is exact.
+        # 'own_lr' is stored as 'own_own_lr'. So stored names never collide, and ``stated`` can undo ``stored``.
         self._taken = re.compile(f"({PREFIX})*({'|'.join(names)})")
 
     def stored(self, name: str) -> str:
@@ -31,7 +31,7 @@ IN_TABLES = Entries("key", "clip", "frame", "set", "disparity reference", "finge
 
 
 def apart_from(taken: Collection[str], values: Mapping[str, Value]) -> dict[str, Value]:
-    """Return the values, with a prefix before each name that is taken."""
+    """Return the values, with 'own_' before each name that is in ``taken``."""
     return {PREFIX + name if name in taken else name: value for name, value in values.items()}
 
 

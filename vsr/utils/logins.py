@@ -13,7 +13,8 @@ _LOGIN = re.compile(
     re.VERBOSE,
 )
 _SECRET_NAME = r"[\w.-]*(?:token|key|secret|password|passwd|pwd|signature|credential)|sig|auth|jwt|pass"
-_SECRET = rf"(?i:{_SECRET_NAME})=[^\s&#'\"]*(?<![,.:;)\]}}])"  # the punctuation of a message stays
+# does not match the punctuation that follows a URL in a message
+_SECRET = rf"(?i:{_SECRET_NAME})=[^\s&#'\"]*(?<![,.:;)\]}}])"
 _IN_QUERY = re.compile(rf"(?<=[?&]){_SECRET}&|[?&]{_SECRET}")
 
 OUTSIDE = r"(?:[/\\]|~\w*[/\\]|(?:\.[/\\])?\.\.[/\\]|[A-Za-z]:[/\\]|\w+://)"  # start of a path outside the project
@@ -23,7 +24,7 @@ FILE_SUFFIX = re.compile(
 
 
 def is_path(text: str) -> bool:
-    """Return whether an option without a trait names a file; 'google/vit' names a model on a hub."""
+    """Guess whether the value of an option is a path. For example, 'google/vit' is a model on a hub, not a path."""
     return bool(re.match(OUTSIDE, text) or FILE_SUFFIX.search(text)) or ("/" in text and os.path.exists(text))
 
 

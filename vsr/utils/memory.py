@@ -1,4 +1,4 @@
-"""Recognise out-of-memory errors on any device, measure free memory, give it back, or build networks without any."""
+"""Recognise out-of-memory errors on any device, measure and release memory, and build networks on the meta device."""
 
 import contextlib
 import gc
@@ -93,30 +93,30 @@ def without_spilling(device: torch.device) -> Iterator[None]:
 
 @contextlib.contextmanager
 def leaving_no_memory() -> Iterator[None]:
-    """Free all that this block has left on the device, also if it raises an error that the caller keeps."""
+    """Free the VRAM that this block has used, even if it raises an error and the caller keeps the exception."""
     try:
         yield
     except BaseException as error:
         _clear_frames(error)
         raise
     finally:
-        empty_cache()  # PyTorch collects no garbage when a GPU is full, and a user's network may be in a cycle
+        empty_cache()  # PyTorch does not run the garbage collector on OOM, and a network may be in a reference cycle
 
 
 def _clear_frames(error: BaseException) -> None:
-    """Drop the variables of the ended calls in the tracebacks of an error; its text and its lines stay.
+    """Clear the local variables of the finished frames in an error's tracebacks. The traceback still prints as before.
 
-    The user's own calls keep theirs for a debugger, unless the memory has run out.
+    Frames of the user's code keep their variables for a debugger, unless the error is an out-of-memory error.
     """
     clears_all = out_of_memory(error)
     errors = [error]
     for each in errors:
         errors += [cause for cause in (each.__cause__, each.__context__) if cause and cause not in errors]
         for raising, _ in walk_tb(each.__traceback__):
-            for frame, _ in walk_stack(raising):  # the callers of one that has stored the error are in no traceback
+            for frame, _ in walk_stack(raising):  # a frame that caught the error has callers that are in no traceback
                 package = str(frame.f_globals.get("__name__")).partition(".")[0]
                 if clears_all or package in ("vsr", "torch", "contextlib"):
-                    with contextlib.suppress(RuntimeError):  # it still runs
+                    with contextlib.suppress(RuntimeError):  # the frame is still running
                         frame.clear()
 
 

@@ -1,4 +1,4 @@
-"""The name of each file in the folder of a run or a test. No other module spells them."""
+"""The names of the files in run folders and test folders. No other module hard-codes them."""
 
 from pathlib import Path
 
@@ -6,14 +6,14 @@ from pathlib import Path
 OPTIONS = "options.yml"  # all options, as the run was last started
 PICTURES = "visualization"  # restored frames, by set
 LOCK = ".lock"
-FOLDER_ID = ".id"  # by which a result in Python finds its folder again
-ARCHIVED = "_archived_"  # with a time, at the end of the name of a folder whose place a new one has taken
+FOLDER_ID = ".id"  # lets a result object in Python find its folder again
+ARCHIVED = "_archived_"  # appended, with a time, to the name of a folder that a new folder has replaced
 
 # In a run folder.
 RECORD = "identity.json"  # in a test folder, too
 CHECKS = "checks.json"  # up to vsr 0.4.0: the decisions of sweeps
-SOURCE = "source_code"  # a copy of the user's Python files, as the newest steps were trained with them
-EARLIER_SOURCE = "source_code_until_"  # with a step: the copy from before an edit with which the run was resumed
+SOURCE = "source_code"  # a copy of the user's Python files that trained the most recent steps
+EARLIER_SOURCE = "source_code_until_"  # followed by a step; the copy from before the run was resumed with edited code
 BUDGET = "budget.json"
 MEMBERSHIP = "variant.json"
 VALIDATION_STATE = "validation.json"
@@ -28,10 +28,10 @@ TRACKERS = "trackers.json"  # the ID of the run in each tracker
 BAD_SAMPLES = "bad_samples.txt"  # one error per line, from all processes
 BAD_STEPS = "bad_steps"
 FINISH_REQUEST = "FINISH"
-PREEMPTED = "PREEMPTED"  # there from a scheduler's signal until the run continues
-DIVERGED = "DIVERGED"  # there from the end by values that are not finite until the run continues
-ELSEWHERE = "RUN_IS_ELSEWHERE"  # on a machine that does not share the run folder: where that is
-TRIAL = "TRIAL"  # holds the flag, such as --debug, that has made the folder, and that empties it the next time
+PREEMPTED = "PREEMPTED"  # marker; written at a job scheduler's signal, removed when the run resumes
+DIVERGED = "DIVERGED"  # marker; written when NaN or infinite values stop the run, removed when it resumes
+ELSEWHERE = "RUN_IS_ELSEWHERE"  # says where the run folder is, on a machine that does not share it
+TRIAL = "TRIAL"  # holds the flag, such as --debug, that created the folder; the next run with that flag empties it
 BATCH_PICTURE = "batch.png"  # of --debug and --overfit
 OVERFIT_CURVES = "curves.png"
 TRACE = "trace.json"  # of --profile
@@ -39,12 +39,12 @@ STATES_OF_2019 = "training_state"  # in place of STATES, in a run of EDVR's code
 
 # In MODELS.
 BEST_WEIGHTS = "net_g_best.pth"  # by the metric in val.best
-LATEST = "latest"  # stands for the step in the name of a finished run's last weights
+LATEST = "latest"  # replaces the step number in the name of a finished run's last checkpoint
 
 # In STATES.
 STATE_SUFFIX = ".state"
 DESCRIPTION_SUFFIX = ".json"
-ABANDONED = "abandoned_"  # with a time: a folder of states that the run has gone back behind
+ABANDONED = "abandoned_"  # followed by a time; a folder for the later states when a run resumes from an earlier step
 
 # In a test folder, and in VALIDATION.
 MEASURED = "measured.json"
@@ -77,7 +77,7 @@ def state_name(step: int | str) -> str:
 
 
 def description_of(state: Path) -> Path:
-    """Return the file beside a training state that is written last, and so marks the state as complete."""
+    """Return the JSON file beside a training state. It is written last, and so marks the state as complete."""
     return state.with_suffix(DESCRIPTION_SUFFIX)
 
 

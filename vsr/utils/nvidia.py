@@ -9,7 +9,7 @@ from pathlib import Path
 import torch
 
 DRIVER = Path("/proc/driver/nvidia/version")  # only Linux has it, and WSL does not
-SECONDS = 10  # for nvidia-smi
+SECONDS = 10  # timeout for nvidia-smi
 
 
 def driver_version() -> str | None:

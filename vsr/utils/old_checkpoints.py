@@ -1,7 +1,7 @@
 """Load checkpoints in the format from before PyTorch 1.6, in which many weights were published.
 
-PyTorch 2.16 loads only archives without running code. So the parts of such a file are put into an archive. Its
-pickle is only parsed here, and ``torch.load`` still checks it.
+PyTorch 2.16 supports ``weights_only=True`` only for the zip format, so this module repacks an old file as a zip
+archive. It only parses the pickle and never runs it. ``torch.load`` still checks it.
 """
 
 import io
@@ -58,12 +58,12 @@ def _read_tensor_bytes(file: IO[bytes], size: int) -> bytes:
 
 
 def _content(file: IO[bytes]) -> tuple[bytes, dict[str, int]]:
-    """Read the next pickle; return it as an archive holds it, and the bytes of a value in each storage.
+    """Read the next pickle. Return its bytes converted for the zip format, and the element size of each storage.
 
-    A storage is named by ('storage', class, key, device, length, None). An archive has no None there.
+    The old format identifies a storage by ('storage', class, key, device, length, None). The zip format omits the None.
     """
     start = file.tell()
-    values: list[Any] = []  # of the operations so far
+    values: list[Any] = []  # the argument of each pickle opcode so far
     remembered = {}
     item_bytes = {}
     nones = []

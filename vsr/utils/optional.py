@@ -14,7 +14,7 @@ import torch
 
 # Raised by packages that were built for another torch, NumPy or protobuf
 _BROKEN = (ImportError, RuntimeError, AttributeError, OSError, TypeError, ValueError)
-_WITHOUT_TENSORFLOW = "tensorboard.compat.notf"  # TensorBoard takes its own file functions if this module exists
+_WITHOUT_TENSORFLOW = "tensorboard.compat.notf"  # if this module exists, TensorBoard does not import TensorFlow
 
 
 def require(module: str, wanted_by: str, install: str) -> ModuleType:
@@ -89,8 +89,8 @@ def _first_line(error: Exception) -> str:
 def summary_writer_class() -> Any:
     """Return PyTorch's ``SummaryWriter``; the first call takes seconds.
 
-    TensorBoard would load an installed TensorFlow, as on Colab. After TensorFlow 2.20, an import of Triton 3.7 crashes
-    the process, and PyTorch imports Triton with the first optimiser or compiled function.
+    This keeps TensorBoard from importing an installed TensorFlow, as on Colab. Once TensorFlow 2.20 is loaded,
+    importing Triton 3.7 crashes the process, and PyTorch imports Triton with the first optimiser or compiled function.
     """
     if "tensorflow" not in sys.modules:
         sys.modules.setdefault(_WITHOUT_TENSORFLOW, types.ModuleType(_WITHOUT_TENSORFLOW))

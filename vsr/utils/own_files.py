@@ -1,7 +1,7 @@
-"""Tell the files and folders that vsr has written from the user's data, by the records that vsr keeps.
+"""Distinguish vsr's own output files from the user's data, using the records that vsr keeps.
 
-A search for data skips them, unless the user names them: the root itself is never skipped, and neither are the results
-in a root that mainly holds results of sources elsewhere. A folder without a record costs no call to the drive.
+A search for data skips vsr's outputs, with two exceptions. The root of the search is never skipped. Results are kept if
+the root mainly holds results whose sources lie elsewhere. A folder without a record causes no extra disk access.
 """
 
 import contextlib
@@ -20,7 +20,7 @@ from vsr.utils.hub import WEIGHTS
 from vsr.utils.provenance import FOLDER_RECORD, FolderRecord, current_sha256
 
 RECORD = ".vsr-results.jsonl"  # a line for each file that vsr has written into the folder or below it
-FORMAT = 4  # of its lines
+FORMAT = 4  # format version of the lines in RECORD
 UNKNOWN_JOB = ""  # 'made_by' of a result that cannot be compared with any job
 PAGE_PICTURES = "_pictures"  # appended to the name of a page, for the folder of its pictures
 LARGE = 1 << 26  # bytes. A file this large counts as unchanged if it has the recorded size, and is not hashed
@@ -35,7 +35,7 @@ _OF_A_VIDEO = re.compile(r".*-[0-9a-f]{16}\b.*")
 _OF_MLFLOW = re.compile(r"[0-9a-f]{32}")  # a run in mlruns, which gets pictures of the validation
 _OF_A_PAGE = re.compile(r"[0-9a-f]{24}\.png")
 
-Line = dict[str, Any]  # of RECORD
+Line = dict[str, Any]  # one parsed line of RECORD
 
 
 def is_work_folder(folder: str | Path) -> bool:
@@ -76,7 +76,7 @@ def append_line(folder: Path, line: Line) -> None:
 
 def parse_line(text: bytes) -> Line:
     """Parse a line of RECORD; raise ValueError if it is damaged."""
-    start = max(0, text.rfind(b'{"file": '))  # a line that a power failure has cut is followed by the next record
+    start = max(0, text.rfind(b'{"file": '))  # after a power failure, the next record may follow a truncated line
     return _upgraded(json.loads(text[start:]))
 
 
@@ -93,7 +93,7 @@ def _upgraded(line: Line) -> Line:
 
 
 class OwnFiles:
-    """The records that one search meets below its root. Call ``enter`` for each folder before those below it.
+    """Finds vsr's outputs during one search of a folder tree. Call ``enter`` for each folder before its subfolders.
 
     Args:
         kind_of: Returns 'image' for the name of a picture.
@@ -106,10 +106,10 @@ class OwnFiles:
         self._is_footage = functools.cache(self._is_in_root)
         self._users_files = 0
         self._other_sources: set[str] = set()
-        self.imported: dict[str, list[str]] = {}  # names of the results of sources outside the root, by folder
+        self.imported: dict[str, list[str]] = {}  # by folder, the names of results whose sources lie outside the root
 
     def enter(self, folder: str, names: Collection[str]) -> bool:
-        """Read the record among the entries of a folder; return False if all of the folder is to be skipped."""
+        """Read a folder's record, if ``names`` includes one. Return False if the whole folder should be skipped."""
         if folder != self._root and (is_own_folder(folder, names) or self._is_cut_from_footage(folder, names)):
             return False
         if RECORD in names:
@@ -117,7 +117,7 @@ class OwnFiles:
         return True
 
     def made_here(self, folder: str, files: Sequence[str]) -> set[str]:
-        """Return the files that vsr has made from sources in the root, or drawn; note the others in ``imported``.
+        """Return the files that vsr drew, or made from sources in the root. Add its other results to ``imported``.
 
         A file that has replaced its source, or that the user has changed since, is the user's.
         """
@@ -139,7 +139,7 @@ class OwnFiles:
         return made
 
     def strays(self, folder: str) -> set[str]:
-        """Return the ``imported`` files of a folder that are to be skipped; call it when all folders are known."""
+        """Return the ``imported`` files of a folder that should be skipped. Call this after visiting all folders."""
         is_folder_of_results = len(self._other_sources) > self._users_files
         if is_folder_of_results:
             return set()
@@ -193,7 +193,7 @@ class OwnFiles:
 
 
 def without_own(paths: Sequence[Path], root: Path, kind_of: Callable[[str], str]) -> list[Path]:
-    """Return the matches of a pattern without those that vsr has written, unless the pattern matches nothing else.
+    """Remove vsr's own outputs from the matches of a glob pattern. If nothing would remain, return all matches.
 
     Args:
         root: The folder with which the pattern begins.
@@ -235,7 +235,7 @@ def without_own(paths: Sequence[Path], root: Path, kind_of: Callable[[str], str]
 
 
 def _lines_of(record: str) -> Iterator[Line]:
-    """Yield the lines of a record that describe a file; a damaged line or an unreadable record proves nothing."""
+    """Yield the lines of a record that describe a file. Skip damaged lines, and yield nothing if it is unreadable."""
     with contextlib.suppress(OSError), open(record, "rb") as file:
         for text in file:
             with contextlib.suppress(ValueError, KeyError, TypeError):

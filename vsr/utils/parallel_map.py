@@ -8,7 +8,7 @@ from typing import TypeVar
 Item = TypeVar("Item")
 Result = TypeVar("Result")
 
-FILE_THREADS = 8  # also with fewer cores: reading mostly waits for the disk
+FILE_THREADS = 8  # even with fewer cores, because reading mostly waits for the disk
 
 
 def map_ahead(function: Callable[[Item], Result], items: Iterable[Item], *, threads: int = 2) -> Generator[Result]:

@@ -1,4 +1,4 @@
-"""Patterns such as 'Holiday [2019]/*.png', in which brackets are more often part of a name than a set of characters."""
+"""Glob patterns such as 'Holiday [2019]/*.png', where brackets are usually part of a name, not a character class."""
 
 import glob
 import os
@@ -10,7 +10,7 @@ _TOKEN = re.compile(rf"{_ESCAPED}|((?:\*|\?|(?!{_ESCAPED})\[[^/]+?\])+)")
 
 
 def with_names_escaped(pattern: str) -> str:
-    """Return a pattern for ``glob``: in each name, brackets are ordinary characters if something matches that way."""
+    """Escape the brackets in each part of a glob pattern, if a file or folder matches them literally."""
     escaped = ""
     for name in Path(pattern).parts:
         literal = os.path.join(escaped, name.replace("[", "[[]"))

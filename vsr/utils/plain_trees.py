@@ -1,11 +1,11 @@
-"""Substitutes for PyTorch's private functions on trees: values that are nested in lists, tuples and dicts."""
+"""Substitutes for PyTorch's private pytree functions, which handle values nested in lists, tuples and dicts."""
 
 from collections.abc import Callable, Iterable
 from typing import Any
 
 
 def tree_map(function: Callable[..., Any], tree: Any, *others: Any) -> Any:
-    """Return a tree of the same layout with ``function`` of each leaf, and of the leaves of ``others`` at its place."""
+    """Apply ``function`` to each leaf, with the matching leaves of ``others`` as further arguments. Keep the layout."""
     if isinstance(tree, dict):
         mapped = tree.copy()  # keeps the class
         for key, value in tree.items():

@@ -30,7 +30,7 @@ def set_tf32(allowed: bool) -> None:
     Full precision also applies to CPUs if ``torch.backends.fp32_precision`` was set.
     """
     for flags in _LEGACY:
-        if _flag(flags) != allowed:  # otherwise 'medium', which allows it, would become 'high'
+        if _flag(flags) != allowed:  # setting the flag again would change the matmul precision 'medium' to 'high'
             flags.allow_tf32 = allowed
     for operation in (*_ON_GPU, *(() if allowed else _ON_CPU)):
         operation.fp32_precision = "tf32" if allowed else "ieee"  # 'none' would inherit the setting of all backends

@@ -58,7 +58,7 @@ class Progress:
             log.info("%s: %d%s %s, %s per second%s%s", self._what, done, of, self._unit, _rate(rate), more, left)
 
     def postpone(self) -> None:
-        """Start the interval before the next line anew."""
+        """Restart the timer for the next log line."""
         self._logged_at = time.monotonic()
 
     def others(self, all_done: int) -> None:

@@ -1,13 +1,13 @@
 """Record that vsr wrote a file, with which settings and from which sources.
 
-A command replaces or continues only what it wrote itself and nobody has edited. The evidence is stored in one of
-three places:
+A command overwrites or resumes only files that it wrote itself and that nobody has edited. The record is stored in one
+of three places:
 
 - inside the file, as a ``Seal``: exported networks, their VapourSynth scripts, the page of ``vsr compare``;
 - beside it, as a list of digests (``write_unless_edited``): the lists of prepared data sets;
 - in its folder: ``vsr.json`` of prepared sets and LMDBs (``FolderRecord``), the journal of ``vsr restore``.
 
-Users have these records on their disks, so every digest here must keep its value.
+Users have these records on their disks, so do not change how any digest here is computed.
 """
 
 import functools
@@ -47,7 +47,7 @@ def _sha256_of_version(path: Path, version: tuple[int, ...]) -> str:
 
 
 def content_hash(path: Path) -> str:
-    """Return a digest of a file's size and content: all of it up to 1 GB, of a larger file 1024 evenly spaced MB."""
+    """Hash a file's size and content. Above 1 GB, only 1024 evenly spaced blocks of 1 MB are read."""
     size = path.stat().st_size
     count = -(-size // _HASH_BLOCK)
     if count < _MOST_HASH_BLOCKS:
@@ -77,7 +77,7 @@ def _with_blocks(digest: Any, path: Path, starts: Iterable[int], length: int) ->
 
 @dataclass(frozen=True)
 class Seal:
-    """A digest of a file's content that is part of the file itself, so that it travels with it.
+    """A hash of a file's content that is embedded in the file, so that it survives copying.
 
     Args:
         template: The text of the seal, with {} for the digest.
@@ -105,9 +105,9 @@ class Seal:
 
 
 def write_unless_edited(path: Path, content: bytes) -> bool:
-    """Write a file and record its digest in a hidden file beside it; return False, and keep it, if it was edited.
+    """Write a file, and record its hash in a hidden file beside it. If the user edited it, keep it and return False.
 
-    Another file without such a record is kept, too: nothing shows that vsr has written it.
+    An existing file with other content and no such record is kept, too, because vsr may not have written it.
     """
     record = path.with_name(f".{path.name}.sha256")
     recorded = record.read_text(encoding="ascii").split() if record.is_file() else []

@@ -31,13 +31,13 @@ class Record:
 
     @property
     def ahead(self) -> int | None:
-        """Which of several predicted frames this is, from 1; None for other frames. See ``names_ahead``."""
+        """The position of this frame among the predicted frames, from 1; None for other frames. See ``names_ahead``."""
         found = _AHEAD.search(self.key)
         return int(found[1]) if found else None
 
 
 def names_ahead(count: int) -> list[str]:
-    """Return the names of the frames of a sample that predicts several: its entry ``frames``."""
+    """Return 'ahead_01', 'ahead_02', ..., the entry ``frames`` of a sample that predicts several frames."""
     return [f"ahead_{step:02d}" for step in range(1, count + 1)]
 
 
@@ -50,7 +50,7 @@ def by_clip(records: Iterable[Record]) -> dict[str, list[Record]]:
 
 
 def totals(records: Sequence[Record], names: Iterable[str]) -> dict[str, float]:
-    """Return each metric's total: the mean over the frames of each clip, then over the clips; or over all frames.
+    """Return each metric's mean over the frames of each clip, then over clips. ``pooled`` averages all frames at once.
 
     Images are one group: their total is the mean over images. A metric without any value is missing. Frames
     identical to their ground truth have an infinite PSNR: infinite values are not counted unless there are no others.

@@ -18,7 +18,7 @@ Array = npt.NDArray[Any]
 Image = TypeVar("Image", Array, "Tensor")
 Region = tuple[int, int, int, int]
 
-_BLOCK_BYTES = 1 << 22  # of output rows computed together, which limits the copy of the input in float64
+_BLOCK_BYTES = 1 << 22  # size of the output rows computed together; this limits the float64 copy of the input
 
 
 class Placement(NamedTuple):
@@ -47,13 +47,13 @@ def imresize(
         scale: Output size / input size; the output is (ceil(scale * h), ceil(scale * w)).
         antialiasing: Widen the kernel by 1 / scale when shrinking.
         region: (top, left, height, width) in output pixels: compute and return only this part.
-        part_of: Resize this larger image, of which ``image`` holds all that ``region`` depends on.
+        part_of: Treat ``image`` as a crop of this larger image. The crop must hold all pixels that ``region`` needs.
 
     Returns:
         Same kind and dtype as ``image``; integers are rounded half to even and clipped.
     """
     if not isinstance(image, np.ndarray):
-        import torch  # the caller has it; the commands that prepare data resize arrays, and do without
+        import torch  # imported here, so that the data commands, which resize only arrays, do not need it
 
         if image.dim() < 2:
             raise ValueError(f"image: expected a tensor (..., h, w), got {tuple(image.shape)}")
@@ -87,7 +87,7 @@ def imresize(
 
 
 def _turned(image: Array) -> Array:
-    """Return a contiguous copy with rows and columns exchanged. numpy copies whole pixels faster than their values."""
+    """Return a contiguous copy with rows and columns swapped. It copies whole pixels, which is faster in NumPy."""
     pixel = np.dtype((np.void, image.itemsize * math.prod(image.shape[2:])))
     pixels = image.reshape(len(image), -1).view(pixel)
     return np.ascontiguousarray(pixels.T).view(image.dtype).reshape(image.shape[1], len(image), *image.shape[2:])
@@ -148,7 +148,7 @@ def _resample_rows(image: Array, indices: Array, weights: Array) -> Array:
         starts = np.arange(0, sources.size + 1, sources.shape[1])
         matrix = csr_array((weights[block].flatten(), (sources - first).ravel(), starts), (len(sources), len(rows)))
         product = matrix @ rows
-        if len(sources) == len(indices):  # a crop, for which another copy would count
+        if len(sources) == len(indices):  # one block covers the output, as for a crop, so avoid another copy
             return product.reshape(shape)
         result[block] = product
     return result.reshape(shape)

@@ -34,7 +34,7 @@ class Cores(NamedTuple):
 
 
 def own_cores() -> Cores:
-    """Return the share of this process in the cores that its machine, container or batch job gives to all."""
+    """Return this process's share of the cores of its machine, container or batch job."""
     processes = processes_here()
     bound = _bound_cores(0)
     pools = [_pool(bound, processes)]
@@ -59,7 +59,7 @@ def processes_here() -> int:
 
 
 def _pool(bound: int, processes: int) -> Cores:
-    """Return the cores of all those processes together. Each may be bound to its own part of them."""
+    """Return the cores available to all ``processes`` together. Each process may be pinned to a subset of them."""
     of_slurm = _number("SLURM_CPUS_ON_NODE")
     if _are_tasks_of_srun():
         of_slurm = of_slurm or processes * _number("SLURM_CPUS_PER_TASK")
@@ -76,7 +76,7 @@ def _pool(bound: int, processes: int) -> Cores:
 
 
 def _are_tasks_of_srun() -> bool:
-    """Return whether srun has started each process of the run. Those of torchrun share the cores of one task."""
+    """Return whether srun started each process of the run. Processes started by torchrun share one task's cores."""
     tasks = _number("SLURM_STEP_NUM_TASKS") or _number("SLURM_NTASKS")
     return tasks > 1 and tasks == _number("WORLD_SIZE") and "TORCHELASTIC_RUN_ID" not in os.environ
 
@@ -105,7 +105,7 @@ def free_host_memory() -> int:
 
 
 def _left_of_addresses() -> Iterator[int]:
-    """Yield what `ulimit -v` has left to this process, as some batch systems set it; nothing without that limit."""
+    """Yield the bytes of address space left under `ulimit -v`, which some batch systems set; nothing if unlimited."""
     import psutil
 
     if hasattr(psutil, "RLIMIT_AS"):  # Linux and FreeBSD
@@ -116,7 +116,7 @@ def _left_of_addresses() -> Iterator[int]:
 
 
 def processor_quotas() -> Iterator[float]:
-    """Yield, for each group with a quota, the number of cores whose time its processes get together."""
+    """Yield the CPU quota, in cores, of each cgroup of this process that has one."""
     for group in _groups("cpu"):
         words = _words(group / "cpu.max") or _words(group / "cpu.cfs_quota_us") + _words(group / "cpu.cfs_period_us")
         if len(words) == 2 and all(word.isdecimal() for word in words):  # 'max' and -1 mean no quota
@@ -129,7 +129,8 @@ def memory_left() -> Iterator[int]:
     for group in _groups("memory"):
         yield from _left(group, "memory.limit_in_bytes", "memory.usage_in_bytes", _FREEABLE_V1)
         yield from _left(group, "memory.max", "memory.current", _FREEABLE_V2)
-        yield from _left(group, "memory.high", "memory.current", _FREEABLE_V2)  # above it, a group nearly stands still
+        # above this limit, the kernel throttles the group
+        yield from _left(group, "memory.high", "memory.current", _FREEABLE_V2)
 
 
 def _left(group: Path, limit_file: str, usage_file: str, freeable: tuple[str, ...]) -> Iterator[int]:

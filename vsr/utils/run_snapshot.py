@@ -1,4 +1,4 @@
-"""``RunSnapshot``: import stored modules beside the user's present ones, which may have the same names."""
+"""``RunSnapshot``: import a run's stored modules beside the user's current modules, which may have the same names."""
 
 import builtins
 import contextlib
@@ -14,7 +14,7 @@ from typing import Any, Self
 from vsr import registry
 from vsr.utils.snapshot import FolderFinder, Loader, Snapshot, current, on_disk, own_classes
 
-_of_runs: list["RunSnapshot"] = []  # whose modules may still be in use
+_of_runs: list["RunSnapshot"] = []  # all run snapshots so far; their modules may still be in use
 _late_import = threading.RLock()
 
 
@@ -32,7 +32,7 @@ class _Imported:
 class RunSnapshot(Snapshot):
     """A snapshot whose modules and classes replace those of the same names only while it is active.
 
-    What was built from them works afterwards, too: an import within one of their functions activates it again.
+    Objects built from these modules keep working afterwards. An import inside their functions reactivates the snapshot.
 
     Args:
         has_fork: It will load a fork of BasicSR, of which only one can be loaded at a time.
@@ -75,7 +75,7 @@ class RunSnapshot(Snapshot):
         return [(name, each) for name, each in modules if vars(each).get("__builtins__") is self._builtins]
 
     def _take(self) -> _Imported:
-        """Remove its packages from the process, and return them."""
+        """Remove the snapshot's packages from ``sys.modules`` and the registries, and return what was removed."""
         finders = [each for each in sys.meta_path if isinstance(each, FolderFinder)]
         taken = _Imported(finders=[each for each in finders if self.has_fork or each.packages & self._packages])
         packages = self._packages.union(*(finder.packages for finder in taken.finders))
@@ -102,7 +102,8 @@ class RunSnapshot(Snapshot):
 
     @contextlib.contextmanager
     def loading(self, loader: Loader, module: ModuleType) -> Iterator[None]:
-        if "." not in loader.name:  # one of today's that may import those of the run, and so must go with them
+        # a current top-level module may import the run's modules, so it is swapped with them
+        if "." not in loader.name:
             self._packages.add(loader.name)
         if loader.name.partition(".")[0] in self._packages:
             vars(module)["__builtins__"] = self._builtins
@@ -110,7 +111,7 @@ class RunSnapshot(Snapshot):
             yield
 
     def defines(self, entry: Any) -> bool:
-        """Return whether a class or a function is of one of its modules, while it is not active."""
+        """Return whether a class or function comes from this snapshot. Call this while the snapshot is inactive."""
         module = self._inside.modules.get(getattr(entry, "__module__", ""))
         members = vars(entry).values() if isinstance(entry, type) else [entry]
         is_named = module is not None and vars(module).get(getattr(entry, "__name__", "")) is entry
@@ -140,7 +141,7 @@ class RunSnapshot(Snapshot):
 
 
 def of_entries(entries: Iterable[Any]) -> contextlib.AbstractContextManager[object]:
-    """Activate the snapshot of a run in this block, if it has defined one of these classes or functions."""
+    """Return a context that activates the run snapshot that defined one of these classes or functions, if any."""
     waiting = [snapshot for snapshot in _of_runs if not snapshot.is_active]
     defining = (snapshot for entry in entries for snapshot in waiting if snapshot.defines(entry))
     return next(defining, contextlib.nullcontext())

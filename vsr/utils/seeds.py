@@ -15,7 +15,7 @@ def derive_seed(*numbers: int) -> int:
 
 
 def seed_torch(seed: int, device: torch.device) -> None:
-    """Seed the CPU and this kind of device. ``torch.manual_seed`` takes a millisecond for the kinds that are absent."""
+    """Seed the CPU and this kind of device. ``torch.manual_seed`` would waste a millisecond on absent backends."""
     torch.default_generator.manual_seed(seed)
     if device.type == "cuda":
         torch.cuda.manual_seed_all(seed)

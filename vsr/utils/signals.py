@@ -9,7 +9,7 @@ from multiprocessing import resource_tracker
 
 @contextlib.contextmanager
 def blocked(signals: Collection[signal.Signals]) -> Iterator[None]:
-    """Delay signals until the end of this block; processes started in it inherit the block permanently."""
+    """Delay signals until the end of this block. Processes started in it inherit the signal mask and keep it."""
     if sys.platform == "win32":
         yield
         return
@@ -21,10 +21,10 @@ def blocked(signals: Collection[signal.Signals]) -> Iterator[None]:
 
 
 def start_resource_tracker(signals: Collection[signal.Signals]) -> None:
-    """Start the helper process of ``multiprocessing``, unless it runs, with signals blocked.
+    """Start the resource tracker of ``multiprocessing`` with these signals blocked, unless it is already running.
 
-    Call this before a block of ``blocked`` that starts processes by forkserver or spawn. They would start the tracker
-    in the block, and that unblocks SIGINT and SIGTERM (python/cpython#127586).
+    Call this before you start processes by forkserver or spawn inside ``blocked``. Otherwise the first process starts
+    the tracker there, which unblocks SIGINT and SIGTERM (python/cpython#127586).
     """
     if sys.platform != "win32":
         with blocked(signals):
@@ -32,7 +32,7 @@ def start_resource_tracker(signals: Collection[signal.Signals]) -> None:
 
 
 def start_fork_server(preload: list[str], signals: Collection[signal.Signals]) -> None:
-    """Start the process that forks workers, unless it runs, with modules imported and signals blocked."""
+    """Start the fork server, unless it is running. It imports ``preload`` and has these signals blocked."""
     from multiprocessing import forkserver  # not available on every system
 
     forkserver.set_forkserver_preload(preload)

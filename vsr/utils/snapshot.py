@@ -1,4 +1,4 @@
-"""``Snapshot``: the user's Python and option files as they were first read, whatever happens to them afterwards.
+"""``Snapshot``: keep the user's Python and option files as they were first read, so that later edits have no effect.
 
 While a snapshot is active, Python imports the user's modules from it. Other processes get it by ``Snapshot.save``.
 """
@@ -38,7 +38,7 @@ _VSR = Path(__file__).parents[1]
 _STANDARD_LIBRARY = Path(os.__file__).parent
 _INIT = "__init__.py"
 
-_active: list["Snapshot"] = []  # the last one counts
+_active: list["Snapshot"] = []  # a stack; the last snapshot is the current one
 
 
 def current() -> "Snapshot | None":
@@ -69,7 +69,7 @@ def read(path: Path, from_disk: Callable[[Path], str] = read_python) -> str:
 
 
 def _is_written_by_vsr(path: Path) -> bool:
-    """Return whether a file has the options of a run or a test, which a command may replace while it works."""
+    """Return whether a file is the options.yml of a run or a test, which a running command may rewrite."""
     beside = (names.RECORD, names.LOG, names.STATES, names.MEASURED)
     return path.name == names.OPTIONS and any(os.path.exists(path.with_name(name)) for name in beside)
 
@@ -86,7 +86,8 @@ def exists(path: str | Path) -> bool:
     if snapshot is None:
         return os.path.exists(path)
     key = _key(path)
-    if not has(path) and not os.path.exists(path) and Path(path).name != names.OPTIONS:  # that of a stage to come
+    # a later stage may still write it
+    if not has(path) and not os.path.exists(path) and Path(path).name != names.OPTIONS:
         snapshot.missing.add(key)
     return has(path) or (key not in snapshot.missing and os.path.exists(path))
 
@@ -97,7 +98,7 @@ def is_file(path: str | Path) -> bool:
 
 
 def glob(folder: Path, pattern: str) -> list[Path]:
-    """Return the Python files that match a pattern, and let the active snapshot take them."""
+    """Return the Python files that match a pattern, and add them to the active snapshot."""
     snapshot = current()
     if snapshot is None:
         return sorted(filter(Path.is_file, folder.glob(pattern)))
@@ -113,7 +114,7 @@ def glob(folder: Path, pattern: str) -> list[Path]:
 
 
 def listing_packages(scandir: Callable[..., Iterator[str]]) -> Callable[..., Iterator[str]]:
-    """Let a function that lists a folder list a stored package as it was: BasicSR finds its modules by it."""
+    """Wrap BasicSR's ``scandir``, which finds its modules, so that it lists a stored package as it was when stored."""
 
     @functools.wraps(scandir)
     def listed(dir_path: str | Path, *args: Any, **kwargs: Any) -> Iterator[str]:
@@ -126,7 +127,7 @@ def listing_packages(scandir: Callable[..., Iterator[str]]) -> Callable[..., Ite
 
 
 def find(module: str, places: Sequence[str] | None) -> ModuleSpec | None:
-    """Return how a module would be imported from the folders of its package, or with None from Python's path."""
+    """Return the spec of a module. ``places`` are the folders of its package; None searches Python's path."""
     snapshot = current()
     if snapshot is not None and (spec := snapshot.held(module, places)):
         return spec
@@ -136,7 +137,7 @@ def find(module: str, places: Sequence[str] | None) -> ModuleSpec | None:
 
 
 def locate(module: str, top: ModuleSpec | None = None) -> ModuleSpec | None:
-    """Find a module without importing its packages; ``top`` is the spec of the first one, if that is known."""
+    """Find a module without importing its parent packages. ``top`` is the spec of its top-level package, if known."""
     name, *parts = module.split(".")
     snapshot = current()
     spec = top or (find(name, None) if name else None)
@@ -166,21 +167,21 @@ def without_passwords(text: str) -> str:
 
 
 def own_classes() -> Classes:
-    """Return all that is registered besides vsr's own tables."""
+    """Return the registered classes and functions that are not built into vsr."""
     tables = {key: table for key, table in vars(registry).items() if isinstance(table, registry.Registry)}
     own = [(key, name) for key, table in tables.items() for name in table if name not in table.table]
     return [[key, name, tables[key].get(name).__module__] for key, name in own]
 
 
 class FolderFinder(MetaPathFinder):
-    """Base of a finder that loads ``packages`` from a ``folder`` in its own way, as that of a fork of BasicSR does."""
+    """Base class for custom import finders that load ``packages`` from a ``folder``, such as a fork of BasicSR."""
 
     folder: Path
     packages: set[str]
 
 
 class Loader(SourceFileLoader):
-    """Loads a module from the snapshot that is active now, or from its file. Bytecode may be older, and is not used."""
+    """Loads a module from the active snapshot, or from its file. It ignores cached bytecode, which may be stale."""
 
     def __init__(self, module: str, path: str) -> None:
         super().__init__(module, path)
@@ -195,7 +196,7 @@ class Loader(SourceFileLoader):
 
     @property
     def file_name(self) -> str:
-        """The file that tracebacks name: one that has the text of the module."""
+        """The file name for tracebacks: the stored copy of the module if there is one, else the original path."""
         return self.snapshot.copies.get(_key(self.path), self.path) if self.snapshot else self.path
 
     def get_code(self, fullname: str) -> CodeType:
@@ -214,10 +215,10 @@ class Snapshot(MetaPathFinder):
         texts: The text of each file, by its absolute path.
         tops: The file of each top-level module, and the folder of each top-level package.
         missing: Option files that did not exist, and so must not replace a recipe later.
-        is_stored: Another process has made it.
-        trusted: The modules that the user has imported in that process.
-        classes: What that process had registered.
-        left_out: Files that it has read, and that are taken from the disk all the same.
+        is_stored: The snapshot was made by another process.
+        trusted: The modules that the user imported in that process.
+        classes: The classes and functions registered in that process.
+        left_out: Files that were read but could not be stored. They are read from the disk.
         copies: For a path of ``texts``, the file in a run folder that has this text.
         outer: The snapshot that supplies the files that this one lacks.
     """
@@ -233,7 +234,7 @@ class Snapshot(MetaPathFinder):
     outer: "Snapshot | None" = None
 
     def __post_init__(self) -> None:
-        self._searching: list[str | None] = []  # the packages being loaded that import by computed names
+        self._searching: list[str | None] = []  # the modules being loaded; None for those without computed imports
         self._earlier_lines: dict[str, Any] = {}
         self.other_threads: set[threading.Thread] = set()
         self.stored = [path for path in self.texts if path.endswith(".py")]  # the modules that it had from the start
@@ -261,7 +262,7 @@ class Snapshot(MetaPathFinder):
         self._earlier_lines = {}
 
     def _show(self, path: str) -> None:
-        """Let tracebacks, debuggers and ``inspect`` show the text that runs. Without a date, Python keeps the entry."""
+        """Put the snapshot's text into ``linecache`` for tracebacks, debuggers and ``inspect``. mtime None pins it."""
         if path.endswith(".py"):
             text = self.texts[path]
             lines = io.StringIO(text.removesuffix("\n") + "\n").readlines()
@@ -283,17 +284,17 @@ class Snapshot(MetaPathFinder):
             self._show(path)
 
     def has(self, path: str) -> bool:
-        """Return whether it has this file, or files in this folder."""
+        """Return whether the snapshot has this file, or files in this folder."""
         folder = path + os.sep
         is_here = path in self.texts or any(each.startswith(folder) for each in list(self.texts))
         return is_here or (self.outer is not None and self.outer.has(path))
 
     def trusts(self, module: str) -> bool:
-        """Return whether it has a module that the user has imported, or has asked for."""
+        """Return whether the user imported or requested this module in the process that made the snapshot."""
         return module in self.trusted or (self.outer is not None and self.outer.trusts(module))
 
     def add_module(self, module: str, path: Path, text: str) -> None:
-        """Take a module with this text, unless it is installed."""
+        """Add a module with this text to the snapshot, unless it belongs to an installed package."""
         if is_users_file(module, path):
             if self.texts.get(_key(path)) != text:
                 self._keep(_key(path), text)
@@ -312,7 +313,7 @@ class Snapshot(MetaPathFinder):
         return spec
 
     def held(self, module: str, places: Sequence[str] | None) -> ModuleSpec | None:
-        """Return the spec of a module that it has, whether or not its file still exists."""
+        """Return the spec of a module in the snapshot, even if its file no longer exists; None for other modules."""
         if module.partition(".")[0] not in self.tops:
             stems = []
         elif places is None:
@@ -332,11 +333,11 @@ class Snapshot(MetaPathFinder):
 
     @contextlib.contextmanager
     def loading(self, loader: Loader, module: ModuleType) -> Iterator[None]:
-        """Run the code of a module in this block."""
+        """Add a module to the snapshot. The loader runs the module's code inside this block."""
         path = _key(loader.path)
         is_new = self.is_stored and path not in self.texts and path not in self.left_out
         if is_new and loader.name.rpartition(".")[0] in self._searching:
-            loader.text = ""  # its package imports all files that it finds, and this one came later
+            loader.text = ""  # skip a file that was added after the snapshot; its package imports every file it finds
         text = loader.get_source(loader.name)
         self.add_module(loader.name, Path(path), text)
         self._searching.append(loader.name if not is_new and COMPUTED_IMPORT.search(text) else None)
@@ -346,7 +347,7 @@ class Snapshot(MetaPathFinder):
             self._searching.pop()
 
     def register(self, words: Collection[str]) -> None:
-        """Register the stored classes of these names that a script or a deleted file had registered."""
+        """Register the stored classes named in ``words`` that are missing, as when a script had registered them."""
         for key, name, module in self.classes:
             table = vars(registry).get(key)
             if name in words and table is not None and name not in table and module.partition(".")[0] in self.tops:
@@ -357,9 +358,9 @@ class Snapshot(MetaPathFinder):
     # ---------------------------------------------------------------- other processes
 
     def save(self, file: Path) -> str:
-        """Write it for ``load``, so that only its owner can read it; return the digest of the file.
+        """Write the snapshot to a file that only its owner can read, for ``load``. Return the file's SHA-256.
 
-        Of vsr's own files, and of those with a password, it writes only a digest.
+        For vsr's own source files, and for files that contain a password, only a hash is written.
         """
         compared = {path: _digest(path, text) for path, text in self.texts.items() if not _can_be_stored(path, text)}
         content = {
@@ -383,10 +384,10 @@ class Snapshot(MetaPathFinder):
         """Read what ``save`` has written.
 
         Args:
-            digest: That of the file. With it, the files that could not be stored must be unchanged, too.
+            digest: The SHA-256 that ``save`` returned. If given, the files that were only hashed are checked, too.
 
         Raises:
-            ValueError: One of them has changed.
+            ValueError: The snapshot file or one of the hashed files has changed.
         """
         data = file.read_bytes()
         if digest is not None and hashlib.sha256(data).hexdigest() != digest:

@@ -24,7 +24,7 @@ from vsr.utils import snapshot
 from vsr.utils.provenance import short_digest
 from vsr.utils.run_snapshot import RunSnapshot, of_entries
 
-Files = dict[str, str]  # the text of each file, by its path from where it is imported: 'my_lab/nets.py'
+Files = dict[str, str]  # the text of each file, by its path relative to the import root: 'my_lab/nets.py'
 Source = dict[str, str]  # the digest of each top-level definition, by 'MODULE.NAME': 'my_lab.nets.Gate'
 
 NO_FILE = "# vsr found no file for this module. These are the methods of its classes.\n"
@@ -32,10 +32,11 @@ NOT_LOADED = "# This file was edited after its import. The code that has run has
 
 _PACKAGE = Path(__file__).parents[1]
 _NOT_THE_USERS = frozenset({"vsr", "torch", *sys.stdlib_module_names}) - {"__main__"}
-_FOLLOWED = ("vsr.archs.", "vsr.losses.")  # their helpers lie in other files, which count, too
-_NOT_COMPUTING = ("vsr.interfaces", "vsr.archs.fast.")  # declarations, and paths that a guard compares with the code
-MOST_LEVELS = 4  # of a package in which a computed name may lead to any file
-OTHER_STATEMENTS = "other statements"  # stands for the name of those that define none
+_FOLLOWED = ("vsr.archs.", "vsr.losses.")  # these packages keep helpers in other files, so their imports are followed
+# declarations, and fast paths that a guard checks against the plain code
+_NOT_COMPUTING = ("vsr.interfaces", "vsr.archs.fast.")
+MOST_LEVELS = 4  # folder depth to which a package with computed imports is added to the snapshot
+OTHER_STATEMENTS = "other statements"  # the key for top-level statements that define no name
 
 _DEFINITIONS = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef)
 
@@ -54,7 +55,7 @@ def files_of(entries: Sequence[Any], modules: Sequence[str] = ()) -> Files:
 
 
 def hold_imports(modules: Sequence[str]) -> None:
-    """Let the active snapshot take the files that these modules may import later, within a function."""
+    """Add to the active snapshot all files that these modules may import later, such as inside a function."""
     if snapshot.current() is None:
         return
     files = _users_files(list(modules))
@@ -69,9 +70,9 @@ def hold_imports(modules: Sequence[str]) -> None:
 
 
 def loaded_with(files: Files) -> Files:
-    """Return the other loaded modules of the packages of these files, and those that they may import by computed names.
+    """Return the other loaded modules in the packages of these files, or beside a file with computed imports.
 
-    No option leads to them, but a package that imports all files in its folder may need them.
+    No option refers to them, but a package that imports all files in its folder may need them.
     """
     own = {name_of_file(file): text for file, text in files.items() if is_users(name_of_file(file))}
     packages = {name.partition(".")[0] for name in own}
@@ -105,7 +106,7 @@ def _users_files(waiting: list[str]) -> Files:
 
 
 def _files_of_vsr(waiting: list[str]) -> Files:
-    """Return the files of those modules that are vsr's. Many users edit them in their clone."""
+    """Return the source files of the vsr modules in ``waiting``. Many users edit these in their clone."""
     files: Files = {}
     while waiting:
         name = waiting.pop()
@@ -118,7 +119,7 @@ def _files_of_vsr(waiting: list[str]) -> Files:
 
 
 def source_of(entries: Sequence[Any], files: Files, words: Iterable[str] = ()) -> Source:
-    """Return the definitions in ``files`` that these classes, functions and words lead to.
+    """Return the hashes of the definitions in ``files`` that these classes, functions and words use, even indirectly.
 
     It follows names alone, so it finds too many definitions rather than too few.
     """
@@ -150,7 +151,7 @@ def _statements(file: str, text: str) -> Any:
 
 @functools.cache
 def vsr_digest() -> str:
-    """Return a digest of all of vsr's own code. Its version number does not tell two commits apart."""
+    """Return a hash of all of vsr's own code. Unlike the version number, it differs between commits."""
     digest = hashlib.sha256()
     for path in sorted(_PACKAGE.rglob("*.py")):
         with contextlib.suppress(OSError):
@@ -159,7 +160,7 @@ def vsr_digest() -> str:
 
 
 def module_of(file: str) -> str:
-    """Return the name of the module in one of ``Files``."""
+    """Convert a key of ``Files`` to a dotted name: 'my_lab.nets' for 'my_lab/nets.py'."""
     return file.removesuffix(".py").replace("/", ".")
 
 
@@ -202,12 +203,12 @@ def _without_files(entries: Sequence[Any], files: Files) -> Files:
 
 
 def _top_name(entry: Any) -> str:
-    """Return the name of an entry, or that of the function in which it was defined."""
+    """Return the name of an entry, or for a nested entry the name of the top-level definition around it."""
     return str(getattr(entry, "__qualname__", type(entry).__qualname__)).partition(".")[0]
 
 
 def _name_of(entry: Any) -> str:
-    return re.sub(r"\W", "_", getattr(entry, "__name__", type(entry).__name__))  # of '<lambda>'
+    return re.sub(r"\W", "_", getattr(entry, "__name__", type(entry).__name__))  # '<lambda>' is not an identifier
 
 
 def _functions_of(entry: Any) -> list[FunctionType]:
@@ -216,9 +217,9 @@ def _functions_of(entry: Any) -> list[FunctionType]:
 
 
 def _with_helpers(entries: list[Any]) -> list[Any]:
-    """Add the classes and functions of the same notebook that these name, also through others."""
+    """Return the entries plus the classes and functions of the same notebook that they use, even indirectly."""
     found = list(dict.fromkeys(entries))
-    for entry in found:  # which grow
+    for entry in found:  # the list grows during the loop
         named = list(getattr(entry, "__bases__", ()))
         for function in _functions_of(entry):
             named += map(function.__globals__.get, re.findall(r"\w+", text_of_function(function)))
@@ -233,13 +234,13 @@ def _with_helpers(entries: list[Any]) -> list[Any]:
 
 
 def _methods_of(entry: Any) -> str:
-    """Return the text of a class or function without a file: a notebook keeps the source of functions alone."""
+    """Rebuild the source of a class or function that has no file. A notebook keeps only the source of functions."""
     methods = "".join(map(text_of_function, _functions_of(entry)))
     return f"class {_name_of(entry)}:\n{textwrap.indent(methods, '    ')}    pass\n"
 
 
 def text_of_function(function: FunctionType) -> str:
-    """Return the source of a function; a digest and its names if Python has kept none, as for code from a pipe."""
+    """Return a function's source. If Python has none, as for piped code, return its bytecode's hash and its names."""
     try:
         return textwrap.dedent(inspect.getsource(function))
     except (OSError, SyntaxError):
@@ -259,7 +260,7 @@ def _compiled(value: Any) -> Any:
 
 @dataclass(frozen=True)
 class _Loaded:
-    """A text, and what its module was when the text was read.
+    """The source text of a module, with the state of the module at the time when the text was read.
 
     Args:
         spec: The ``__spec__`` of the module, which a reload replaces.
@@ -275,7 +276,7 @@ _loaded: dict[str, _Loaded] = {}  # by the name of the module
 
 
 def text_of(name: str, path: Path) -> str:
-    """Return the text of a module. It stays until Python loads other code: the user may edit it for the next run."""
+    """Return a module's source as Python loaded it. Edits to the file are ignored until Python loads the new code."""
     text = _loaded_text(name, path) if name in sys.modules else _read(path)
     if (active := snapshot.current()) and text is not None and NOT_LOADED not in text:
         active.add_module(name, path, text)
@@ -300,7 +301,7 @@ def _loaded_text(name: str, path: Path) -> str:
     text = _read(path) or ""
     if imported is not None and is_first and (text == imported or not is_plain or _defines(imported, own_codes)):
         text = imported
-    elif is_plain and not _defines(text, own_codes):  # as a statement, it keeps the records of the two versions apart
+    elif is_plain and not _defines(text, own_codes):  # append a statement, so that the two versions differ
         digest = short_digest(json.dumps(list(map(_compiled, own_codes))).encode())
         text += f"\n{NOT_LOADED}{digest!r}\n"
     _loaded[name] = _Loaded(spec, codes, text)
@@ -314,15 +315,15 @@ def _read(path: Path) -> str | None:
 
 
 def _codes_in(namespace: dict[str, Any], module: str) -> list[CodeType]:
-    """Return the code of the functions of a module, with the methods of its classes, and those that decorators wrap."""
+    """Return the code objects of a module's functions and methods, including those wrapped by decorators."""
     members = list(namespace.values())
     codes = []
     seen = set()
-    for member in members:  # which grow
+    for member in members:  # the list grows during the loop
         if id(member) in seen:
             continue
         seen.add(id(member))
-        kind = type(member)  # isinstance would wake up a lazy object
+        kind = type(member)  # isinstance could trigger the loading of a lazy object
         if kind is FunctionType:
             codes.append(member.__code__)
             members.append(vars(member).get("__wrapped__"))
@@ -341,10 +342,10 @@ def _defines(text: str, loaded: Sequence[CodeType]) -> bool:
         codes = [compile(text, "<text>", "exec", dont_inherit=True)]
     except (SyntaxError, ValueError, RecursionError):  # in the middle of an edit
         return not loaded
-    for code in codes:  # which grow
+    for code in codes:  # the list grows during the loop
         codes += filter(inspect.iscode, code.co_consts)
     names = {code.co_qualname for code in codes}
-    # A reload leaves the functions in the module that the text has lost or renamed.
+    # After a reload, the module still has the functions that were deleted or renamed in the text. Ignore them.
     differing = [code for code in loaded if code.co_qualname in names and code not in codes]
     return not differing or set(map(_outline, differing)) <= set(map(_outline, codes))
 
@@ -366,7 +367,7 @@ def _outline(code: CodeType) -> tuple[object, ...]:
 
 @functools.lru_cache(maxsize=1024)
 def statements_of(text: str, is_script: bool) -> Mapping[str, list[str]]:
-    """Return the statements that define each name, in one layout."""
+    """Return the top-level statements that define each name, with normalised formatting."""
     statements: dict[str, list[str]] = defaultdict(list)
     try:
         tree = _without_docstrings(text)
@@ -412,10 +413,10 @@ def _defined_by(statement: ast.stmt) -> str:
 
 
 def _read_by_classes(tree: ast.Module) -> list[str]:
-    """Return the classes and decorated functions of a file, and the names that they read, also through others."""
+    """Return the names of a file's classes and decorated functions, and all names that they use, even indirectly."""
     definitions = [each for each in tree.body if isinstance(each, _DEFINITIONS)]
     names = [each.name for each in definitions if isinstance(each, ast.ClassDef) or each.decorator_list]
-    for name in names:  # which grow
+    for name in names:  # the list grows during the loop
         nodes = (node for each in tree.body if _defined_by(each) == name for node in ast.walk(each))
         read = {node.id for node in nodes if isinstance(node, ast.Name)}
         names += sorted(read.difference(names))
@@ -424,7 +425,7 @@ def _read_by_classes(tree: ast.Module) -> list[str]:
 
 @functools.lru_cache(maxsize=1024)
 def imports_in(text: str, package: str) -> tuple[str, ...]:
-    """Return the names that may be modules which a file imports, inside functions too."""
+    """Return the candidate module names that a file imports, also inside functions. Some may be attributes."""
     names: list[str] = []
     with contextlib.suppress(SyntaxError, ValueError, ImportError, RecursionError):
         tree = ast.parse(text)
@@ -442,6 +443,6 @@ def imports_in(text: str, package: str) -> tuple[str, ...]:
 def _blocks_in(tree: ast.AST) -> list[ast.AST]:
     """Return the nodes of a tree without its expressions, which are most of them."""
     nodes = [tree]
-    for node in nodes:  # which grow
+    for node in nodes:  # the list grows during the loop
         nodes += [child for child in ast.iter_child_nodes(node) if not isinstance(child, ast.expr)]
     return nodes

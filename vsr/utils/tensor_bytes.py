@@ -1,4 +1,4 @@
-"""The bytes of weights, for every digest of them. Each digest keeps its own framing, since users have stored it."""
+"""Serialise weights for hashing. Each caller combines the parts in its own way, which stored hashes depend on."""
 
 from collections.abc import Iterator, Mapping
 from typing import Any
@@ -8,7 +8,7 @@ from torch import Tensor
 
 
 def tensor_bytes(weights: Mapping[str, Any]) -> Iterator[tuple[str, Tensor, memoryview]]:
-    """Yield 'NAME SHAPE DTYPE', the tensor and its bytes, for each tensor of a ``state_dict``. Meta ones have none."""
+    """Yield ('NAME SHAPE DTYPE', tensor, bytes) for each tensor of a ``state_dict``. Meta tensors give no bytes."""
     for name, tensor in weights.items():
         if not isinstance(tensor, Tensor):
             continue

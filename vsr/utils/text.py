@@ -60,7 +60,7 @@ def require_known(argument: str, known: Collection[str], *values: str) -> None:
 
 
 def hidden_in(text: str, *, ordinary: str = _ASCII) -> list[str]:
-    """Return the characters that cannot be seen, or told from a space, except the ordinary ones.
+    """Return the characters that are invisible or look like a space, except those in ``ordinary``.
 
     These are control characters, spaces, the soft hyphen, characters without width, marks of the writing direction.
     """
@@ -73,7 +73,7 @@ def described(character: str) -> str:
 
 
 def pasted_hint(text: str) -> str:
-    """Return a sentence for an error about ``text``, after a space, if the text has such a character; else ''."""
+    """Return a hint to append to an error if ``text`` has an invisible or look-alike character; else ''."""
     found = hidden_in(text) or _LOOK_ALIKE.findall(text)
     if not found:
         return ""

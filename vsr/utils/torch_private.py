@@ -21,12 +21,12 @@ from vsr.utils import plain_trees
 
 log = logging.getLogger(__name__)
 
-_missing: dict[str, list[str]] = {}  # the names, by what happens without them
+_missing: dict[str, list[str]] = {}  # missing private names, keyed by the consequence that the warning states
 _reported: set[str] = set()
 
 
 def warn_of_missing() -> None:
-    """Warn once of each feature that lacks a name. An import does not warn, because every worker would repeat that."""
+    """Warn once per feature that needs a missing name. Warning at import time would repeat in every worker."""
     for consequence, names in _missing.items():
         if consequence not in _reported:
             _reported.add(consequence)
@@ -65,7 +65,7 @@ def _has_attributes(thing: object, *names: str, otherwise: str) -> bool:
 
 
 def _foreach(method: str) -> Callable[..., Any]:
-    """Return ``torch._foreach_<method>``, or a loop over the method of a tensor that has this name."""
+    """Return ``torch._foreach_<method>``. If it is missing, return a loop over ``Tensor.<method>``."""
 
     def one_by_one(tensors: Sequence[Tensor], *arguments: Any) -> list[Tensor]:
         columns = [each if isinstance(each, Sequence) else [each] * len(tensors) for each in arguments]
@@ -104,7 +104,7 @@ amp_update_scale_ = _take(
     substitute=_update_scale,
 )
 
-# Nested lists, tuples and dicts. All functions come from one source, because they share the form of a layout.
+# Nested lists, tuples and dicts. All functions must come from one module, because they share its layout format.
 
 _TREE_FUNCTIONS = ("tree_flatten", "tree_unflatten", "tree_leaves", "tree_map", "tree_map_only")
 _HAS_TREES = _has(
@@ -118,7 +118,7 @@ tree_leaves = _trees.tree_leaves
 tree_map = _trees.tree_map
 tree_map_only = _trees.tree_map_only
 
-# What watches a call. If vsr cannot find that out, it assumes that something does, and runs the code as it is written.
+# Hooks, transforms and dispatch modes. If vsr cannot detect them, it assumes that one is active and uses no fast path.
 
 _NO_CPU_KERNELS = "the CPU kernels for plain convolutions, attention and NAFNet's blocks are off, which is slower"
 are_functorch_transforms_active = _take(
@@ -218,7 +218,7 @@ SEES_OPERATORS = _DispatchMode is not None
 
 
 class TorchDispatchMode(_DispatchMode or contextlib.nullcontext):  # type: ignore[misc]
-    """A mode that sees every operator. PyTorch would import its compiler only to keep that out of the mode."""
+    """A dispatch mode, which intercepts every operator. Unlike PyTorch's class, it does not import torch._dynamo."""
 
     @classmethod
     def _should_skip_dynamo(cls) -> bool:
@@ -250,7 +250,7 @@ def knows_definition(custom_op: object) -> bool:
 
 
 def import_compiler() -> None:
-    """Import now what the first optimiser would import."""
+    """Import torch._dynamo now. Otherwise the first optimiser would import it."""
     with contextlib.suppress(ImportError):  # then no optimiser imports it either
         pkgutil.resolve_name("torch._dynamo:")
 

@@ -1,4 +1,4 @@
-"""Delete and replace files so that they take no space in a trash: Google Drive keeps and counts them for 30 days.
+"""Delete and replace files without filling a trash folder. Google Drive counts deleted files for 30 days.
 
 A file is emptied before it is deleted, but only if nothing else can read it: no hard link, and no open descriptor.
 """
@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 DRIVE_FOLDERS = frozenset({"MyDrive", "My Drive", "Shareddrives", "Shared drives", ".shortcut-targets-by-id"})
-LARGE = 2**20  # bytes from which a replaced file is worth emptying
+LARGE = 2**20  # a replaced file is emptied only if it has at least this many bytes
 ASIDE = ".replaced"  # suffix of the hidden name of a file while another one takes its place
 
 
@@ -48,8 +48,8 @@ def remove_tree(folder: Path, *, ignore_errors: bool = False) -> None:
 def vacated(path: Path) -> Iterator[None]:
     """On Google Drive, move a large file aside while this block renames another one to ``path``, and then remove it.
 
-    After an error the file is back. After a kill between the two renames it is whole, and ``put_back`` finds it.
-    Elsewhere this does nothing: one rename replaces a file atomically, but leaves no moment to empty it.
+    After an error, the old file is moved back. If the process is killed between the renames, ``put_back`` restores it.
+    Outside Google Drive this does nothing. A single rename is atomic there, although the old file is not emptied.
     """
     aside = path.with_name(f".{path.name}{ASIDE}")
     if not is_on_drive(path.parent):

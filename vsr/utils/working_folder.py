@@ -1,4 +1,4 @@
-"""``python -m vsr`` puts the working folder on ``sys.path``, where a received file could stand in for any package.
+"""``python -m vsr`` puts the working folder on ``sys.path``, where an untrusted file could shadow any package.
 
 vsr takes the folder off that path, and puts it back only for a module in it that the user asks for.
 """
@@ -14,7 +14,8 @@ _set_aside: list[str] = []  # the working folder, while it is not on the path
 
 def set_aside() -> None:
     """Take the working folder off the path, if Python has put it first; call before vsr imports any package."""
-    has_vsr = os.path.join(sys.path[0], "vsr") == os.path.dirname(os.path.dirname(__file__))  # children need it, too
+    # child processes need this path to import vsr
+    has_vsr = os.path.join(sys.path[0], "vsr") == os.path.dirname(os.path.dirname(__file__))
     if not sys.flags.safe_path and not has_vsr and os.path.realpath(sys.path[0]) == os.path.realpath(os.curdir):
         folder = sys.path.pop(0)
         _set_aside[:] = [] if folder in sys.path else [folder]
