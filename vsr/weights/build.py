@@ -1,6 +1,6 @@
 """Build a network from its option.
 
-If a network of the user's does not state whether it takes images, windows or clips, trial runs find that out.
+If a user's network does not declare whether it takes images, windows or clips, trial forward passes detect that.
 """
 
 import logging
@@ -20,8 +20,8 @@ from vsr.weights.trained_with import PARTS_FROM
 
 log = logging.getLogger(__name__)
 
-_SIDE = 64  # of the frames to try, pixels; BasicVSR and others need as many
-_LENGTHS = (5, 7, 3, 4)  # of the windows to try; some networks of clips take frames in pairs
+_SIDE = 64  # side of the trial frames in pixels; BasicVSR and others need at least this
+_LENGTHS = (5, 7, 3, 4)  # window lengths to try; some clip networks take frames in pairs
 _UNDECIDED = "_failed_trials"  # marks a network that took neither images nor clips on the CPU
 _WANTS_IMAGES = "4D (batched)"  # in PyTorch's error for a 2-D convolution that gets clips
 
@@ -42,7 +42,7 @@ def build_network(option: Option) -> nn.Module:
 
 
 def _with_downloads(option: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the option with files instead of the published names and addresses of its pretrained parts."""
+    """Download the pretrained parts that the option gives by name or URL, and return the option with local paths."""
     named = {key: option[key] for key in PARTS_FROM if isinstance(option.get(key), str)}
     if not named or torch.get_default_device().type == "meta":  # nothing is loaded
         return dict(option)
@@ -59,7 +59,7 @@ def list_networks() -> list[str]:
 def for_inference(network: nn.Module) -> nn.Module:
     """Switch a network to eval mode and to its fastest memory format; return it.
 
-    ``channels_last`` was measured for inference on a CPU; training is slower with it.
+    ``channels_last`` is used only on a CPU, where it was measured to speed up inference. It slows down training.
     """
     if spec_of(network).channels_last and next(network.parameters()).device.type == "cpu":
         network.to(memory_format=torch.channels_last)  # type: ignore[call-overload]
@@ -67,9 +67,9 @@ def for_inference(network: nn.Module) -> nn.Module:
 
 
 def state_temporal(network: nn.Module, option: Mapping[str, Any]) -> None:
-    """Set ``temporal``, and ``num_frame`` of a window network, by what the network does with black frames.
+    """Detect and set ``temporal``, and ``num_frame`` for a window network, by running the network on black frames.
 
-    It was built from ``option``. Networks that state one of them, or that take images, stay as they are.
+    ``option`` is the network's option. Networks that declare either attribute, or that take images, are not changed.
     """
     spec = spec_of(network)
     first = next(network.parameters(), None)
@@ -90,10 +90,10 @@ def state_temporal(network: nn.Module, option: Mapping[str, Any]) -> None:
 
 
 def state_temporal_by_sample(network: nn.Module, frames: Tensor, *, is_window: bool, may_guess: bool = True) -> None:
-    """Try a network that has failed all trials of ``state_temporal`` with real frames (t, c, h, w), on its device.
+    """Retry a network that failed all trials of ``state_temporal``, with real frames (t, c, h, w) on its device.
 
-    A network with a bug fails again, both with a clip and with an image. vsr then assumes the input with which its code
-    came further, so that the traceback shows the bug, and not a correct line that fails for the wrong input.
+    A network with a bug fails again, with both a clip and an image. vsr then assumes the input that got further through
+    the code. The traceback then points to the bug, instead of a correct line that was given the wrong kind of input.
 
     Args:
         is_window: The frames have one GT frame.
@@ -111,7 +111,7 @@ def state_temporal_by_sample(network: nn.Module, frames: Tensor, *, is_window: b
 
 
 def _came_further(of_clip: Exception, of_image: Tensor | Exception) -> bool:
-    """Return whether a network that fails with a clip fails sooner with an image."""
+    """Return whether the network got further with a clip than with an image before it failed."""
     if isinstance(of_image, Tensor):
         return False
     if progress_of(of_clip) == progress_of(of_image):
@@ -126,8 +126,8 @@ def _state(network: nn.Module, length: int, *, is_window: bool) -> None:
 
 
 def state_size_multiple(network: nn.Module, option: Mapping[str, Any]) -> None:
-    """Set ``size_multiple`` of an image network that fails with other sizes: BasicSR's model classes pad for it."""
-    if vars(network).get(_UNDECIDED):  # loaded weights have no samples
+    """Detect and set ``size_multiple`` of an image network. In BasicSR, the model class pads the input instead."""
+    if vars(network).get(_UNDECIDED):  # there is no data set here, so use black frames
         frames = torch.zeros(option.get("num_frame") or _LENGTHS[0], spec_of(network).input_channels, _SIDE, _SIDE)
         state_temporal_by_sample(network, frames, is_window="num_frame" in option)
     spec = spec_of(network)
@@ -150,8 +150,8 @@ def _output(network: nn.Module, frames: Tensor) -> Tensor | Exception:
     try:
         with torch.no_grad(), skipping_breakpoints():
             return outputs_of(network.eval()(frames, **example_extras(network, frames)))["restored"]
-    except Exception as error:  # whatever code of the user's raises
-        traceback.clear_frames(error.__traceback__)  # they hold tensors
+    except Exception as error:  # the user's code may raise anything
+        traceback.clear_frames(error.__traceback__)  # the frames keep tensors alive
         return error
     finally:
         network.train(training)

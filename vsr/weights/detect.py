@@ -1,7 +1,7 @@
 """Detect the network of a checkpoint from the names and shapes of its tensors.
 
 Every family has one function, in ``detect_clips.py`` or ``detect_images.py``. It returns the network's arguments as far
-as they follow from the tensors, and reports the others, with their assumed values, through ``assume``.
+as the tensors determine them. It reports each remaining argument, with its assumed value, through ``assume``.
 """
 
 import importlib
@@ -29,7 +29,7 @@ class UnknownNetworkError(ValueError):
 
 
 def deduce(weights: Mapping[str, Tensor], *, source: str) -> dict[str, Any]:
-    """Return the option ``{"type": ..., **arguments}`` of the network that has ``weights``, by vsr's names.
+    """Return the option ``{"type": ..., **arguments}`` of the network for ``weights``, whose keys are vsr's names.
 
     Arguments that do not follow from the tensors are logged with their assumed values.
 
@@ -92,7 +92,7 @@ def deduce_option(shapes: Shapes) -> tuple[dict[str, Any], list[tuple[str, dict[
     )
 
 
-# Networks that would pass for one of the families below, by a name that only they have.
+# Networks that resemble a family below. Each pattern matches a tensor name that only this network has.
 _LOOKALIKES = {
     r"(de_net|am_list)\.": "MM-RealSR",
     r"upsample\d?\.(\d\.)?upsample_conv\.": "OpenMMLab, whose EDSR, RDN and MSRResNet compute differently",

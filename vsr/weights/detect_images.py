@@ -76,7 +76,7 @@ def rrdbnet(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
     option: dict[str, Any] = {"type": "RRDBNet", "num_in_ch": seen, "num_out_ch": wanted}
     doublings = max(count(shapes, r"conv_up(\d+)\.") - 1, 0)
     if doublings == 2:
-        # x2 and x1 first fold 2x2 and 4x4 pixels into channels, and then enlarge by 4 like all others
+        # the x2 and x1 networks first pixel-unshuffle by 2 and 4, and then upscale by 4 like the x4 network
         scale = {4 * wanted: 2, 16 * wanted: 1}.get(seen, 4)
         assume("input and output have the same number of channels where possible", scale=scale)
         option["num_in_ch"] = seen if scale == 4 else wanted
@@ -177,7 +177,7 @@ def swinir(shapes: Shapes, assume: Assumed) -> dict[str, Any]:
         option["img_size"] = root(shapes["absolute_pos_embed"][1], "absolute_pos_embed")
     elif masks:
         option["img_size"] = root(masks[0][0], "attn_mask: windows") * window_size
-    elif max(option["depths"]) > 1:  # windows are not shifted if the image has only one
+    elif max(option["depths"]) > 1:  # the checkpoint has no masks if a training image was a single window
         assume("windows are not shifted", img_size=window_size)
     else:
         assume("the size of training images does not affect this network", img_size=64)

@@ -21,8 +21,8 @@ from vsr.utils.files import atomic_write
 from vsr.utils.names import OPTIONS
 from vsr.utils.old_checkpoints import load_safely
 
-# Classes of the standard library that trainers save with tensors. All others are rejected, because some functions there
-# could do harm.
+# Classes of the standard library that trainers save beside tensors. The rest of that library is rejected, because some
+# of its functions could do harm.
 _HARMLESS = re.compile(
     r"(collections|datetime|pathlib|decimal|fractions|uuid|enum|copyreg)\..+|argparse\.Namespace|functools\.partial|"
     r"types\.SimpleNamespace|builtins\.(getattr|object|list|dict|tuple|set|frozenset|int|float|str|bool|slice|range)"
@@ -135,10 +135,10 @@ def read_file(path: Path, *, device: str = "cpu") -> Any:
         return _read(path, _program_without_code(path), device)
     except (MemoryError, _RefusedError):
         raise
-    except Exception as error:  # damaged or malicious files cause many kinds
+    except Exception as error:  # damaged or malicious files raise many exception types
         if isinstance(error, OSError) and error.filename is not None:  # for example missing permission
             raise
-        refused = type(error).__name__ == "UnpicklingError"  # whose message advises to load the file unsafely
+        refused = type(error).__name__ == "UnpicklingError"  # its message advises loading the file unsafely, so hide it
         reason = "" if refused else f" ({type(error).__name__}: {str(error).splitlines()[0] if str(error) else '-'})"
         raise ValueError(
             f"{path}: expected a checkpoint, could not read it{reason}. It is truncated, or something else, such as "
@@ -147,7 +147,7 @@ def read_file(path: Path, *, device: str = "cpu") -> Any:
 
 
 def read_entries(path: Path) -> Mapping[str, Any]:
-    """Return the texts and numbers of a checkpoint, without reading its tensors; {} if it is unreadable."""
+    """Return the strings and integers stored in a checkpoint, without reading its tensors; {} if it is unreadable."""
     try:
         if is_safetensors(path):
             with importlib.import_module("safetensors").safe_open(path, "pt") as file:
@@ -155,17 +155,17 @@ def read_entries(path: Path) -> Mapping[str, Any]:
         if not zipfile.is_zipfile(path):  # vsr writes only archives
             return {}
         content = read_file(path, device="meta")
-    except Exception:  # many kinds; reading the weights reports them
+    except Exception:  # the error is reported when the weights are read
         return {}
     entries = {**content, **getattr(content, "__dict__", {})} if isinstance(content, dict) else {}
     return {key: value for key, value in entries.items() if isinstance(value, str | int)}
 
 
 def with_entries(networks: Mapping[str, Any], entries: Mapping[str, str]) -> dict[str, Any]:
-    """Return the content of a .pth file with texts for ``read_entries``.
+    """Return the dict to save as a .pth file, with the strings ``entries`` attached for ``read_entries``.
 
-    Programs take every key of a checkpoint for a network. So the texts are attributes, like ``_metadata`` of a
-    state_dict.
+    Other programs treat every key of a checkpoint as a network. So the strings are attributes of the dict, like the
+    ``_metadata`` of a state_dict.
     """
     if not entries:
         return dict(networks)
@@ -189,7 +189,7 @@ def write_file(path: Path, weights: Mapping[str, Tensor], entries: Mapping[str, 
 
 
 def _with_sorted_header(content: bytes) -> bytes:
-    """Make equal weights equal files, which a push compares: safetensors writes its metadata in a random order."""
+    """Sort the safetensors header, whose order is random. A push compares files, so equal weights need equal bytes."""
     size = int.from_bytes(content[:8], "little")
     header = json.dumps(json.loads(content[8 : 8 + size]), sort_keys=True, separators=(",", ":"), ensure_ascii=False)
     return content[:8] + header.encode().ljust(size) + content[8 + size :]
@@ -198,9 +198,9 @@ def _with_sorted_header(content: bytes) -> bytes:
 def is_written_by_vsr(path: Path, content: Mapping[Any, Any]) -> bool:
     """Return whether vsr has written a checkpoint, whatever its name is now.
 
-    A .pth file has no mark, since other programs read all its entries as networks; its form shows it. vsr saves plain
-    dicts into an open file, which torch 2.1 and later store as archive/byteorder and so on. BasicSR, NAFNet and
-    FMA-Net save an OrderedDict to a path, after which torch names that folder.
+    A .pth file has no marker key, because other programs read every key as a network. Its structure identifies it
+    instead. vsr saves plain dicts to an open file, so the zip's inner folder is 'archive' (with 'byteorder' since torch
+    2.1). BasicSR, NAFNet and FMA-Net save an OrderedDict to a path, so torch names the inner folder after the file.
     """
     if {"step", "draw", "model"} <= content.keys():  # a training state
         return True
@@ -244,7 +244,7 @@ class _RefusedError(ValueError):
 
 
 def other_kind(path: Path) -> tuple[str, str] | None:
-    """Return what a file is that is not a PyTorch checkpoint, and advice; None if it may be one."""
+    """Identify a file that is not a PyTorch checkpoint. Return (description, advice), or None if it may be one."""
     start = _start(path)
     if not start:
         return "an empty file", "Download or copy it again."
@@ -314,7 +314,7 @@ def _program_without_code(path: Path) -> bytes | None:
 
 
 def _has_part(members: Collection[str], start: str | tuple[str, ...]) -> bool:
-    """Return whether a member of a torch archive has a name that begins so, within the archive's only folder."""
+    """Return whether any member's name starts with ``start``, ignoring the archive's top-level folder."""
     return any(member.partition("/")[2].startswith(start) for member in members)
 
 
@@ -348,12 +348,12 @@ def _stand_in(path: Path, program: bytes | None, error: str, stand_ins: dict[str
         try:
             with _opened(path, program) as file:
                 names = get_unsafe_globals_in_checkpoint(file)  # all of them at once
-        except Exception:  # many kinds: files from before torch 1.6, or unsupported content
+        except Exception:  # fails in many ways for files from before torch 1.6, or unsupported content
             name = found[1]
             names = [name if "." in name else f"builtins.{name}"]
         new = [name for name in names if name not in stand_ins]
         for name in new:
-            module = name.partition(".")[0]  # the name in Python 2, as in files of torch.save
+            module = name.partition(".")[0]  # torch.save may store a module under its Python 2 name
             if IMPORT_MAPPING.get(module, module) in sys.stdlib_module_names and not _HARMLESS.fullmatch(name):
                 raise _RefusedError(f"{path}: {_NOT_RUN.format(name, _SAVE)}")
             stand_ins[name] = type(name, (Unread,), {})

@@ -1,7 +1,7 @@
 """Copy tensors into a network, and explain any mismatch.
 
-``fill`` copies them. ``compare`` finds in what a checkpoint and a network differ. ``folded_to_grey`` fits the weights
-of an RGB network to the same network for grey images.
+``fill`` copies them. ``compare`` lists the differences between a checkpoint and a network. ``folded_to_grey`` converts
+the weights of an RGB network for the same network with grey images.
 """
 
 import difflib
@@ -27,7 +27,7 @@ log = logging.getLogger(__name__)
 
 _GUIDED = "pcd_align.flow_guided"  # the buffer that marks a flow-guided EDVR
 _ENLARGING = re.compile(r"upsampl|upconv|conv_up|subpixels|^up\.")  # layers that depend on the scale
-_LARGE_SHARE = 0.25  # of the values of a network
+_LARGE_SHARE = 0.25  # fraction of all tensor elements of a network
 
 
 UNSHUFFLED = (4, 16)  # channels that a grey image has after a pixel unshuffle
@@ -54,8 +54,8 @@ def fill(
         strict: Raise an error for any difference in names or shapes. Otherwise matching tensors are loaded, and
             the others are logged.
         fold_rgb: Let a grey network start from the weights of its RGB form, see ``folded_to_grey``.
-        is_stage: The weights are from an earlier stage, so further parts and another scale cause no warning.
-        must_fit: Refuse any other difference that leaves parameters random, although ``strict`` is not set.
+        is_stage: The weights come from an earlier training stage, so new parts and another scale cause no warning.
+        must_fit: Even without ``strict``, refuse any other mismatch that leaves parameters randomly initialised.
         option: 'network_g' or 'network_d', for messages.
         only_check: Copy nothing.
 
@@ -83,7 +83,7 @@ def fill(
             log.info("%s. %s", loaded, mismatch.describe_stage())
         elif (must_fit and left) or mismatch.is_other_network():
             findings.found("unfitting_weights", f"{loaded}{left}. {mismatch.report()} Give {option} their network")
-        else:  # the options ask for what matches
+        else:  # the options allow partial loading
             log.info("%s%s. %s", loaded, left, mismatch.report())
     # Buffers may contain infinite values by design, such as attention masks.
     wrong = [name for name, value in fitting.items() if not _finite(value)]
@@ -108,7 +108,7 @@ def fitting_option(option: Option, weights: Mapping[str, Tensor], source: str) -
 
 
 def fits_as_stage(network: nn.Module, weights: Mapping[str, Tensor]) -> bool:
-    """Return whether ``weights`` fit ``network``, but for its scale and for whole parts, as between stages."""
+    """Return whether ``weights`` fit ``network``, except for its scale or whole parts, as between training stages."""
     weights = in_own_names(weights, "the checkpoint", network.state_dict().keys())
     mismatch = compare(network, folded_to_grey(network, weights)[0])
     return not mismatch.exists or mismatch.is_next_stage()
@@ -123,7 +123,7 @@ def _finite(value: Tensor) -> bool:
 
 
 def in_own_names(weights: Mapping[str, Tensor], source: str, wanted: Collection[str] = ()) -> Mapping[str, Tensor]:
-    """Return ``weights`` by vsr's names, unless that reduces the number of ``wanted`` names."""
+    """Translate the keys of ``weights`` to vsr's names, unless fewer of them would then match ``wanted``."""
     from vsr.weights.key_maps import translate  # only here: the weights that vsr has saved need no translation
 
     translated, what = translate(weights)
@@ -159,9 +159,9 @@ class Mismatch:
         return bool(self.unlike or self.missing or self.unexpected)
 
     def is_next_stage(self) -> bool:
-        """Return whether the network differs as the stages of recipes do: by its scale, or by whole parts.
+        """Return whether only the scale differs, or whole parts were added or removed, as between training stages.
 
-        Another width, another number of blocks and another network do not count.
+        A different width, number of blocks or architecture gives False.
         """
         missing = _without_enlarging(self.missing)
         unexpected = _without_enlarging(self.unexpected)
@@ -240,7 +240,7 @@ def compare(network: nn.Module, weights: Mapping[str, Tensor]) -> Mismatch:
 
 
 def random_share(network: nn.Module, loaded: Collection[str]) -> str:
-    """Return the end of a sentence about the parameters that keep their initial values; '' if there are none."""
+    """Return a suffix such as ': 12% of the parameters stay RANDOM'; '' if all parameters were loaded."""
     parameters = dict(network.named_parameters())
     share = 100 * _share([name for name in parameters if name not in loaded], parameters)
     if not share:
@@ -249,7 +249,7 @@ def random_share(network: nn.Module, loaded: Collection[str]) -> str:
 
 
 def _share(names: Iterable[str], tensors: Mapping[str, Tensor]) -> float:
-    """Return the share of all values that the tensors of these names have."""
+    """Return the fraction of all tensor elements that belong to the named tensors."""
     total = sum(value.numel() for value in tensors.values())
     return sum(tensors[name].numel() for name in names) / max(total, 1)
 
@@ -259,7 +259,7 @@ def _without_enlarging(names: Iterable[str]) -> list[str]:
 
 
 def _without_numbers(name: str) -> str:
-    """Return a name that is equal for all blocks of a sequence."""
+    """Remove the indices from a name, so that 'body.0.conv' and 'body.1.conv' become equal."""
     return re.sub(r"(?<![^.])\d+(?![^.])", "", name)
 
 
@@ -287,8 +287,8 @@ def _held(weights: Mapping[str, Tensor]) -> str | None:
 def folded_to_grey(network: nn.Module, weights: Mapping[str, Tensor]) -> tuple[dict[str, Tensor], list[str]]:
     """Return weights for a grey network, and the names of those that were made from weights for RGB.
 
-    Layers that read the image add up their filters for red, green and blue, and those that write it return its luma.
-    If only such layers differ, the network computes the luma of what the RGB network makes of a grey image.
+    Input layers sum their filters for red, green and blue. Output layers are combined so that they produce the luma.
+    If only such layers differ, the result equals the luma of the RGB network's output for the same grey image.
 
     Nothing is folded unless the network takes one channel, and the weights are those of its RGB form.
     """
@@ -303,7 +303,8 @@ def folded_to_grey(network: nn.Module, weights: Mapping[str, Tensor]) -> tuple[d
         takes_grey = spec.channels == (2 if spec.is_stereo else 1)
     if not (takes_grey and reads and (writes or spec.kind == "discriminator")):
         return dict(weights), []
-    if any(own[name].shape[:2] != (1, 1) for name in reads if name in writes):  # another width, not other colours
+    # the width differs, not the number of colours
+    if any(own[name].shape[:2] != (1, 1) for name in reads if name in writes):
         return dict(weights), []
     folded = {}
     for name in unlike:
@@ -320,7 +321,7 @@ def folded_to_grey(network: nn.Module, weights: Mapping[str, Tensor]) -> tuple[d
 
 
 def _without_branches(weights: Mapping[str, Tensor], own: Mapping[str, Tensor]) -> dict[str, Tensor]:
-    """Keep only the fused form of those convolutions of SPAN that differ: the widths of their branches differ too."""
+    """For SPAN's convolutions whose shape differs, keep only the fused weights. Their branches differ in width, too."""
     fused = "eval_conv.weight"
     unlike = [
         name for name in own if name.endswith(fused) and name in weights and weights[name].shape != own[name].shape

@@ -45,7 +45,7 @@ _EDVR_2019: tuple[Rule, ...] = (
     (r"^pcd_align\.L(\d)_dcnpack\.", r"pcd_align.dcn_pack.l\1."),
     (r"^pcd_align\.L(\d)_fea_conv\.", r"pcd_align.feat_conv.l\1."),
     (r"\.conv_offset_mask\.", ".conv_offset."),
-    # the first convolution of 2019 gets all frames and the second the reference frame; in BasicSR it is vice versa
+    # in the 2019 code, tAtt_1 gets all frames and tAtt_2 the reference frame; BasicSR numbers them the other way round
     (r"^tsa_fusion\.tAtt_1\.", "fusion.temporal_attn2."),
     (r"^tsa_fusion\.tAtt_2\.", "fusion.temporal_attn1."),
     (r"^tsa_fusion\.fea_fusion\.", "fusion.feat_fusion."),
@@ -96,8 +96,8 @@ _RRDB_2018_MARK = r"model\.1\.sub\.0\.RDB1\.conv1\.0\."
 def _rrdb_2018(names: Iterable[str]) -> tuple[Rule, ...]:
     """Return the rules for ESRGAN's code of 2018: a sequence of layers, whose numbers depend on the scale.
 
-    model.0, the trunk model.1, a convolution per doubling, and two at the end; activations and upsamplings are
-    numbered, too.
+    The layers are model.0, the trunk model.1, one convolution per x2 step, and two final convolutions. Activations and
+    upsampling layers take up numbers, too.
     """
     rows = sorted({int(found[1]) for name in names if (found := re.fullmatch(r"model\.(\d+)\.weight", name))} - {0})
     ends = [*(f"conv_up{i}" for i in range(1, len(rows) - 1)), "conv_hr", "conv_last"]
@@ -139,8 +139,8 @@ _DIALECTS = (
 
 # Prefixes of DataParallel and DistributedDataParallel, and of wrappers around a part of a network.
 _WRAPPER = re.compile(r"^(module\.)+|\b(_orig_mod|_fsdp_wrapped_module|_checkpoint_wrapped_module)\.")
-# OpenMMLab and Lightning save the whole trainer, which contains the network and its average. If a number follows such a
-# word, it is a layer of the network itself.
+# OpenMMLab and Lightning save the whole trainer, with the network and its EMA under one of these prefixes. A prefix
+# followed by a number, as in 'model.0.weight', is a layer of the network itself.
 _PARTS = tuple(
     re.compile(rf"{part}\.(?!\d)")
     for part in (
@@ -150,7 +150,7 @@ _PARTS = tuple(
 )  # fmt: skip
 _FMANET_FIRST = "degradation_learning_network.feature_extractor.0.weight"
 _NAFSSR_ENDS = {"intro.weight": 1, "up.0.weight": 0, "up.0.bias": 0}  # with the axis of their colours
-_MEAN, _STD = (0.485, 0.456, 0.406), (0.229, 0.224, 0.225)  # SpyNet's, of an RGB image in [0, 1]
+_MEAN, _STD = (0.485, 0.456, 0.406), (0.229, 0.224, 0.225)  # SpyNet's normalisation of an RGB image in [0, 1]
 
 
 def unwrap(name: str) -> str:

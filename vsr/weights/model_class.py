@@ -1,4 +1,4 @@
-"""Tell the part of a model class that is vsr's from the part that a user has written."""
+"""Distinguish the methods that a model class inherits from vsr from those that the user has written."""
 
 import inspect
 from typing import Any
@@ -16,7 +16,7 @@ def is_of_vsr(kind: type) -> bool:
 
 
 def class_named(model_type: str) -> type:
-    """Return the model class of this name; ``object`` if there is none: its fork may have been unloaded."""
+    """Return the model class of this name, or ``object`` if there is none, as after its BasicSR fork was unloaded."""
     entry = MODELS.get(model_type) if model_type in MODELS else None
     return entry if inspect.isclass(entry) else object
 
@@ -32,14 +32,14 @@ def base_of_vsr(model_type: str) -> str | None:
 
 
 def replaces(model: object, *methods: str) -> bool:
-    """Return whether a model, or a model class, has one of these methods from a class that is not vsr's."""
+    """Return whether a model or model class defines or inherits one of these methods outside vsr's own classes."""
     kind = model if inspect.isclass(model) else type(model)
     own_classes = [base for base in kind.__mro__ if base is not object and not is_of_vsr(base)]
     return any(method in vars(base) for base in own_classes for method in methods)
 
 
 def steps_itself(options: Options) -> bool:
-    """Return whether the model class was written for BasicSR and steps its optimisers itself: it cannot accumulate."""
+    """Return whether a BasicSR model class steps its optimisers itself, which rules out gradient accumulation."""
     return getattr(class_named(options.model_type), "steps_itself", False)
 
 
@@ -49,7 +49,7 @@ def is_ported(kind: Any) -> bool:
 
 
 def restores_in_own_way(model_type: str) -> bool:
-    """Return whether the user's model class replaces a method on the way from a sample to its restored frames."""
+    """Return whether the user's model class overrides any method that turns a sample into restored frames."""
     kind: Any = class_named(model_type)
     if is_ported(kind):
         return bool(kind.validates_itself or kind.defines(*_RESTORING_IN_BASICSR))
@@ -57,6 +57,6 @@ def restores_in_own_way(model_type: str) -> bool:
 
 
 def measures_average(options: Options) -> bool:
-    """Return whether the results of a run are those of the average of its weights, if it keeps one."""
+    """Return whether a run validates and tests with its EMA weights, if it keeps an EMA."""
     kind: Any = class_named(options.model_type)
     return options.val.weights == "ema" and not (is_ported(kind) and kind.tests_without_average())

@@ -93,10 +93,10 @@ class Weights:
 
 
 _PP = "basicvsr_plusplus"
-# Projects on GitHub, and their licences
+# GitHub projects, and their licences
 _REAL_ESRGAN, _KAIR = ("xinntao/Real-ESRGAN", "BSD-3-Clause"), ("cszn/KAIR", "MIT")
 _SWINIR, _VS_BASICVSRPP = ("JingyunLiang/SwinIR", "Apache-2.0"), ("HolyWu/vs-basicvsrpp", "Apache-2.0")
-# The authors' links without a direct address, and their licences
+# The authors' download pages, which need a browser, and their licences
 _REALVIFORMER = ("https://drive.google.com/drive/folders/1UzDfFSy5oELl7Z-umF_QhMQhUbUU378y", "MIT")
 _IART = ("https://drive.google.com/drive/folders/1MIUK37Izc4IcA_a3eSH-21EXOZO5G5qU", "MIT")
 _MIAVSR = ("https://drive.google.com/drive/folders/1DvsUP-FVwENIpLyeQPQMHc7QnxX1F5Pd", "Apache-2.0")

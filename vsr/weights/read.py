@@ -1,7 +1,7 @@
 """Read the tensors of a network from a checkpoint of any framework.
 
-Each program stores them under other keys, which ``find_network`` searches. The code of NAFSSR and of FMA-Net trains on
-BGR, and vsr always on RGB, so ``read_network`` turns the colours of such weights.
+Each framework stores them under different keys, which ``find_network`` searches. The official code of NAFSSR and
+FMA-Net trains on BGR, and vsr always uses RGB, so ``read_network`` swaps the colour channels of such weights.
 """
 
 import logging
@@ -22,7 +22,7 @@ log = logging.getLogger(__name__)
 
 
 _PUBLISHED = re.compile(r"NAFSSR-[TSBL]_[24]x")  # NAFNet's names of its stereo networks; copies add "(1)" or so
-_OF_NAFNET = re.compile(r"net_g_(latest|\d+)\b")  # the names under which its training saves
+_OF_NAFNET = re.compile(r"net_g_(latest|\d+)\b")  # the checkpoint names of NAFNet's training code
 
 
 # Entries with a network in various frameworks, averaged weights first. OpenMMLab writes the averaged weights to
@@ -57,7 +57,7 @@ def read_network(
             state_dict, else the whole file.
         averaged: Prefer params_ema to params if there is no ``param_key``.
         bgr: See ``vsr.load_network``.
-        foreign_bgr: Replaces a ``bgr`` of None, unless vsr has written the file.
+        foreign_bgr: Used if ``bgr`` is None, but only for a file that vsr has not written.
     """
     content, *others = fmanet_weights.read_parts(path, _read)
     official = param_key is None and fmanet_weights.is_official(content)
@@ -119,7 +119,7 @@ def _expects_bgr(path: Path, content: Mapping[Any, Any], weights: Mapping[str, T
     """Return whether a checkpoint was trained on BGR; warn if that is likely, but unknown.
 
     Args:
-        content, weights: All that the file holds, and the tensors of its network.
+        content, weights: The whole content of the file, and the tensors of its network.
         stated: path.bgr_g. It describes starting weights, so it does not apply to the files that vsr writes.
     """
     if stated is None and not can_turn_colours(weights):
@@ -134,7 +134,7 @@ def _expects_bgr(path: Path, content: Mapping[Any, Any], weights: Mapping[str, T
     if not is_fmanet and _PUBLISHED.search(path.name) and not is_safetensors(path):
         return True
     is_stereo = any(".fusion." in name for name in weights)  # NAFNet's code reads single images as RGB
-    has_state_dict = isinstance(content.get("params"), OrderedDict)  # a file of vsr that is saved again has a dict
+    has_state_dict = isinstance(content.get("params"), OrderedDict)  # a vsr file that was saved again has a plain dict
     if not is_fmanet and is_stereo and has_state_dict and _OF_NAFNET.match(path.name):
         return True
     if is_fmanet or is_stereo:
@@ -148,9 +148,9 @@ def _expects_bgr(path: Path, content: Mapping[Any, Any], weights: Mapping[str, T
 
 
 def find_network(content: Any, *, averaged: bool = True, depth: int = 4) -> tuple[str, dict[str, Tensor]] | None:
-    """Return the entry of ``read_file``'s result with a network ('' for the whole), and its tensors by name.
+    """Find the network in the result of ``read_file``. Return its key path ('' for the top level) and its tensors.
 
-    Numbers, texts and everything else between the tensors is dropped.
+    Numbers, strings and all other values that are not tensors are dropped.
 
     Args:
         averaged: Prefer averaged weights to the trained ones.
@@ -171,7 +171,8 @@ def find_network(content: Any, *, averaged: bool = True, depth: int = 4) -> tupl
         if entry in parts and (found := within(entry)):
             return found
     tensors = {str(name): value for name, value in parts.items() if isinstance(value, Tensor)}
-    if not any("." in name for name in tensors):  # for example a generator's state, beside a network in another entry
+    # top-level tensors without dots, such as an RNG state, may sit beside the network
+    if not any("." in name for name in tensors):
         inside = [found for entry in parts if (found := within(entry)) and any("." in name for name in found[1])]
         if inside:
             return inside[0] if len(inside) == 1 else None
@@ -189,7 +190,8 @@ def _find_discriminator(content: Any, depth: int = 3) -> tuple[str, dict[str, Te
             return entry, found[1]
         prefix = f"{entry}."
         own = {name.removeprefix(prefix): value for name, value in tensors.items() if name.startswith(prefix)}
-        if 0 < len(own) < len(tensors):  # a discriminator alone may call its layers so
+        # if all tensors have the prefix, it is part of a discriminator's own layer names
+        if 0 < len(own) < len(tensors):
             return entry, own
     for entry in _TRAINED:
         if found := _find_discriminator(parts.get(entry), depth - 1):

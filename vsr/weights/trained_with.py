@@ -1,8 +1,8 @@
-"""What the tensors of a checkpoint do not show: its network, how its data were scaled, and what a predictor returns.
+"""Checkpoint metadata that the tensors do not show: the network, the scaling of the data, and a predictor's output.
 
-A checkpoint carries this as one JSON text: a .pth file as an attribute of its dict, which other programs ignore, and a
-.safetensors file in its metadata. Up to vsr 0.5, weights for ordinary pictures had no such record.
-Checkpoints are handed on. So the record has no path and no secret, and reading it imports no module of a user's.
+The record is one JSON string. A .pth file stores it as an attribute of its dict, which other programs ignore, and a
+.safetensors file in its metadata. Checkpoints of vsr 0.5 and older have no record if they are for ordinary pictures.
+Checkpoints get shared, so the record contains no path and no secret, and reading it imports none of the user's modules.
 """
 
 import dataclasses
@@ -33,7 +33,7 @@ from vsr.weights.model_class import base_of_vsr, class_named, replaces, restores
 
 log = logging.getLogger(__name__)
 
-FORMAT = 1  # not written: the text is compared to recognise a converted or published file
+FORMAT = 1  # not written into the record, whose text is compared to recognise a converted or published file
 # Arguments with checkpoints for parts of a network: not needed when the whole network is loaded.
 PARTS_FROM = frozenset({"spynet_path", "spynet_pretrained", "edvr_path", "load_path"})
 _CHECKPOINTS = (".pth", ".pt", ".ckpt", ".safetensors")
@@ -49,7 +49,7 @@ RETURNS = {  # by prediction.test_type
 
 @dataclass(frozen=True, kw_only=True)
 class PredictionSettings:
-    """How a predictor was trained. ``vsr.load_network`` gives them to it as its attribute ``prediction_settings``.
+    """How a predictor was trained. ``vsr.load_network`` attaches this to the network as ``prediction_settings``.
 
     Attributes:
         test_type: prediction.test_type.
@@ -70,16 +70,16 @@ class PredictionSettings:
 
 @dataclass(frozen=True, kw_only=True)
 class Restorer:
-    """The options that turn the tensors of a checkpoint into a restoration.
+    """The options needed to run inference with the tensors of a checkpoint.
 
     Attributes:
         network: network_g.
         model_type: The model class of the training.
-        extra: The options of that class, if it restores in its own way.
-        base: The class of vsr that ``model_type`` is, or inherits from; None: unknown, or the run had a fork.
-        settings: scale, color, arrays, the test_type of a predictor, and whether the run has measured the average.
-        own: The module of each class of the user's that restoring needs, by the name of the class.
-        imports, training_imports: The ``imports`` that restoring may need, and the others.
+        extra: The options of that class, if it overrides inference.
+        base: The vsr class that ``model_type`` is or inherits from; None: unknown, or the run used a BasicSR fork.
+        settings: scale, color, arrays, the test_type of a predictor, and val.weights (whether the run used the EMA).
+        own: Maps each user-defined class that inference needs to its module.
+        imports, training_imports: The ``imports`` that inference may need, and those that only training needs.
         left_out: The options that cannot be stored, such as paths.
     """
 
@@ -104,7 +104,7 @@ class Restorer:
         """Return the record for the plain data of options that have a network_g."""
         model_type = str(data.get("model_type") or "")
         is_of_fork = bool(data.get("basicsr"))
-        # A model class whose own forward changes the result is refused. Validation checks that, or else restoring does.
+        # vsr refuses a model class whose ``forward`` changes the result. Without validation, inference has to check it.
         is_settled = set(data.get("datasets") or ()) != {"train"} or "unused_forward" in (data.get("accept") or ())
         needs_check = not is_settled and replaces(class_named(model_type), "forward")
         needs_class = not is_of_fork and (restores_in_own_way(model_type) or needs_check)
@@ -137,11 +137,11 @@ class Restorer:
 
     @property
     def needs_class(self) -> bool:
-        """Whether the user's model class restores in its own way, or may do so."""
+        """Whether inference needs the user's model class, because the class changes the result or may change it."""
         return self.model_type in self.own
 
     def network_option(self, source: Path) -> Mapping[str, Any] | None:
-        """Return network_g, which can be built; None: the tensors must show it.
+        """Return network_g, checked to be buildable; None if the network must be detected from the tensors.
 
         Raises:
             ValueError: One of its classes is not imported, or the record lacks an argument.
@@ -161,7 +161,7 @@ class Restorer:
         return self.network
 
     def options(self, source: Path, *, bare: bool) -> Options | None:
-        """Return options that restore; None if only ``network_option`` is known, whose errors it raises.
+        """Return options for inference, or None if the record gives no more than ``network_option``, which may raise.
 
         Args:
             bare: Take vsr's model class in place of the user's.
@@ -169,7 +169,7 @@ class Restorer:
         network = self.network_option(source)
         if network is None or self.is_of_fork:
             return None
-        # Only these keys: a record that somebody has forged could name imports, a fork or a base.
+        # Copy only these keys, because a forged record could name imports, a fork or a base.
         data = {key: self.settings[key] for key in (*_SETTINGS, "prediction", "val") if key in self.settings}
         data |= {"name": "checkpoint", "model_type": self.base, "network_g": without_starting_weights(network)}
         data["imports"] = [module for module in self.imports if module in sys.modules or module == _SPANDREL]
@@ -178,7 +178,7 @@ class Restorer:
             self._check(source, self.own, self.left_out, f"\nFor the network alone: {with_flag('--bare')}")
             data |= {"model_type": self.model_type, "extra": self.extra}
         try:
-            with logs.muted(logging.WARNING):  # the training has shown all that there is to say
+            with logs.muted(logging.WARNING):  # the training has already logged these messages
                 return load_options(data)
         except OptionError as error:
             if takes_class:
@@ -208,11 +208,11 @@ class Restorer:
 
 @dataclass(frozen=True, kw_only=True)
 class TrainedWith:
-    """The options of a training that a user of its weights needs.
+    """The training options that are needed to use the trained weights.
 
     Attributes:
         prediction: The settings of a predictor; None for any other network.
-        restorer: The network and the model class; None: only the tensors show them.
+        restorer: The network and the model class; None: the network must be detected from the tensors.
     """
 
     arrays: ArraySettings = field(default_factory=ArraySettings)
@@ -250,9 +250,9 @@ class TrainedWith:
         return self.arrays == ArraySettings() and self.prediction is None
 
     def entries(self) -> dict[str, str]:
-        """Return what a checkpoint holds besides its networks."""
+        """Return the metadata entries that a checkpoint stores beside its networks."""
         data = dataclasses.asdict(self)
-        for name in ("unbounded", "floats"):  # the text of other weights stays as it is in their published files
+        for name in ("unbounded", "floats"):  # omit defaults, so that published records keep their exact text
             if not data["arrays"][name]:
                 del data["arrays"][name]
         if self.restorer is None:
@@ -260,7 +260,7 @@ class TrainedWith:
         return {} if self.is_ordinary and self.restorer is None else {ENTRY: json.dumps(data)}
 
     def with_options(self, options: "TrainedWith") -> "TrainedWith":
-        """Return the record with the network of an option file, and its settings that the weights do not depend on."""
+        """Return the record with the network of ``options``, and with its settings that do not affect the weights."""
         now = options.arrays
         arrays = dataclasses.replace(
             self.arrays,
@@ -295,7 +295,7 @@ class TrainedWith:
         return lines
 
     def differences(self, options: "TrainedWith") -> list[str]:
-        """Describe the options that give the network other values than it was trained with, or misread its result."""
+        """Describe the options that would scale the input, or interpret the output, differently from the training."""
         then, now = self.arrays, options.arrays
         found = []
         if then.range is not None and then.range != now.range:
@@ -331,8 +331,8 @@ def stored_with(path: Path) -> TrainedWith | None:
 def check_settings(source: str | Path, trained: TrainedWith, options: Options, *, trains: bool) -> None:
     """Compare how options scale and interpret the data with the training of a checkpoint.
 
-    Another range may suit data in other units, and a training learns new settings. But a test would misread the
-    output of a predictor.
+    Most differences are only logged. Another range may suit data in other units, and a training adapts to new settings.
+    A test with another prediction.test_type is refused, because it would misread the predictor's output.
     """
     now = TrainedWith.of(options)
     differences = trained.differences(now)
@@ -369,7 +369,7 @@ def _record(kind: Any, data: Mapping[str, Any]) -> Any:
 
 
 def without_starting_weights(network: Mapping[str, Any]) -> dict[str, Any]:
-    """Return network_g without the checkpoints that its parts start from: the trained weights replace those."""
+    """Return network_g without the paths of pretrained parts, such as SpyNet. The trained weights replace them."""
     known = registry.parameters_of(NETWORKS.get(network["type"])) if registry.is_own(NETWORKS, network["type"]) else {}
     optional = [name for name, parameter in known.items() if parameter.default is None]
     files = [name for name in optional if str(network.get(name)).endswith(_CHECKPOINTS)]
@@ -378,7 +378,7 @@ def without_starting_weights(network: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _private_keys(section: str, arguments: Mapping[str, Any]) -> list[str]:
-    """Return the key paths of the arguments that have a path, a secret, or a value that JSON lacks."""
+    """Return the keys of the arguments that contain a path, a secret, or a value that JSON cannot represent."""
     return [f"{section}.{key}" for key, value in arguments.items() if not _can_store(key, value)]
 
 
@@ -397,11 +397,13 @@ def _words(data: Any) -> set[str]:
 
 
 def _training_imports(imports: Sequence[str], needed: Mapping[str, str], registering: Sequence[str]) -> list[str]:
-    """Return the imports that register classes, but none that is needed. Any other may patch the network.
+    """Return the imports that only training needs, because they register classes of which inference uses none.
+
+    An import that registers no class may patch the network, so inference keeps it.
 
     Args:
         needed: The module of each class that restoring needs, by its name.
-        registering: The modules of all classes of the user's.
+        registering: The modules of all user-defined classes.
     """
     unplaced = {name for name, module in needed.items() if not is_within(module, imports)}
 
