@@ -1,6 +1,7 @@
-"""A model of vsr around a model that was written for BasicSR: it feeds, validates, saves and resumes that.
+"""Wrap a BasicSR model as a vsr model, so that vsr's loop can feed, validate, save and resume it.
 
-vsr's training step and validation run only where the class has none; ``vsr.compat.own_step`` runs its own step.
+vsr's training step and validation run only if the BasicSR class lacks them. ``vsr.compat.own_step`` runs a class's own
+``optimize_parameters``.
 """
 
 import contextlib
@@ -34,15 +35,15 @@ _KNOWN_OPTIMIZERS = (torch.optim.Adam, torch.optim.AdamW, torch.optim.SGD, Skipp
 
 
 class PortedModel(BuiltModel):
-    """Runs a model for BasicSR, ``own``, with vsr's training step."""
+    """Runs a BasicSR model, ``self.own``, with vsr's training step."""
 
     def _build(self, options: Options, device: torch.device, train: bool) -> None:
-        self.fed: Any = {}  # the last batch that ``own`` has got
+        self.fed: Any = {}  # the last batch fed to ``own``
         self._step = 0
         self._feeds = False  # whether ``prepare`` gets a training batch
         self._tested: Batch | None = None  # the batch that vsr's validation is restoring
         self._used_tiles = False
-        self._reported = False  # whether the options that nothing has read are logged
+        self._reported = False  # whether the warning about unread options was logged
         super()._build(options, device, train)
         self._attributes = SavedAttributes(self.own)
         self._validation = OwnValidation(self.own, self.code, self.opt)
@@ -69,7 +70,7 @@ class PortedModel(BuiltModel):
 
     def check_step(self, step: int, start: int) -> None:
         super().check_step(step, start)
-        if not validation_keys(self.options.datasets):  # otherwise the validation may still read some
+        if not validation_keys(self.options.datasets):  # otherwise wait, as the validation may read more options
             self._report_unread()
 
     def accumulate(self, batches: list[Batch], step: int) -> dict[str, Tensor]:
@@ -85,13 +86,13 @@ class PortedModel(BuiltModel):
         seed_globally(derive_seed(self.options.manual_seed, step, dist.rank()))
 
     def _feed(self, data: Any) -> None:
-        """Give ``own`` a training batch; Restormer and its forks have a method of their own for these."""
+        """Feed a training batch to ``own``. Restormer and its forks use ``feed_train_data`` for this."""
         self.fed = data
         feed = getattr(self.own, "feed_train_data", self.own.feed_data)
         call(feed, data, step=self._step, known={"is_val": False})
 
     def _on_device(self, batch: Batch, key: str) -> dict[str, Any]:
-        """Move a batch of ``datasets.<key>`` to the device. Only vsr's data sets have integers for images."""
+        """Move a batch of ``datasets.<key>`` to the device. Convert the integer images of vsr's data sets to floats."""
         if not is_ported(self.options.datasets.get(key)):
             return super().prepare(batch)
         return _moved(batch, self.device)
@@ -104,7 +105,7 @@ class PortedModel(BuiltModel):
         return prepared | self._fed_images()
 
     def _fed_images(self) -> dict[str, Any]:
-        """Return what ``own`` has made of its last training batch."""
+        """Return ``own.lq`` and ``own.gt``, as ``feed_data`` has set them from the last training batch."""
         return {name: getattr(self.own, name) for name in ("lq", "gt") if hasattr(self.own, name)}
 
     def check_sample(self, sample: Batch, where: str, *, train: bool) -> None:
@@ -138,7 +139,7 @@ class PortedModel(BuiltModel):
         return records
 
     def validated_result(self, batch: Batch) -> Any:
-        """Return what the validation method of ``own`` restores for a prepared batch; None if it shows nothing."""
+        """Run the validation method of ``own`` on a prepared batch, and return the visuals' 'result', or None."""
         with self._testing(), torch.no_grad():
             return self._validation.first_visuals(as_basicsr_batch(batch)).get("result")
 
@@ -152,7 +153,7 @@ class PortedModel(BuiltModel):
         """Return the result of ``feed_data`` and ``test`` of ``own`` for a prepared batch."""
         own = self.own
         self._tested = batch
-        own.is_train = False  # so that a feed_data that degrades or mixes training batches leaves this one alone
+        own.is_train = False  # so that feed_data applies no training degradations or mixup to this batch
         try:
             with self._testing(), torch.inference_mode(False), torch.no_grad():  # it may keep tensors for training
                 copied = {name: value.clone() if isinstance(value, Tensor) else value for name, value in batch.items()}
@@ -173,7 +174,7 @@ class PortedModel(BuiltModel):
         return result.to(self.device)
 
     def restored(self, batches: Iterable[Batch]) -> Iterator[tuple[Batch, Tensor]]:
-        """Yield each batch with the GT that ``own`` has shown for it, and its result."""
+        """Yield each batch with its result. The batch's GT is replaced by the GT in the visuals of ``own``."""
         for batch, frames in super().restored(batches):
             gt = self._visuals.get("gt")
             fits = "gt" in batch and gt is not None and gt.shape == frames.shape
@@ -182,14 +183,14 @@ class PortedModel(BuiltModel):
             yield batch, frames
 
     def run_network(self, lq: Tensor, *, self_ensemble: bool = False) -> Tensor:
-        """Restore images as vsr does, with the options of ``val``: the ``test`` that a class inherits from vsr."""
+        """Restore images with vsr's inference and the ``val`` options. The inherited ``test`` method calls this."""
         self._used_tiles = True
         with keeping_modes(self.own), torch.no_grad():
             self.inference_network.eval()
             if self_ensemble:
                 return self._runner_with(self_ensemble=True).run(lq)
             if lq.dim() == 5 and self._tested is None and spec_of(self.inference_network).temporal == "image":
-                # The class feeds it windows, although it has failed vsr's trial with them.
+                # The class feeds windows to the network, although vsr's trial with windows failed. Trust the class.
                 vars(self.inference_network).update(temporal="window", num_frame=lq.shape[1])
             batch = {**(self._tested or self.fed_extra_inputs()), "lq": lq}
             takes_clips = spec_of(self.inference_network).temporal == "clip" and not self.options.val.center_frame_only
@@ -254,11 +255,11 @@ class PortedModel(BuiltModel):
 
     @property
     def has_own_optimizer(self) -> bool:
-        """Whether the fork's code has chosen the groups of the first optimiser."""
+        """Whether the fork's code, not vsr, has built the first optimiser and its parameter groups."""
         return self._rates is not None and self.optimizer is not self.default_optimizer
 
     def load_basicsr_state(self, optimizers: Sequence[Mapping[str, Any]], models: Path, step: int) -> None:
-        """Load the optimisers of a state that the fork's own program wrote, and its networks other than net_g."""
+        """Resume from a state of the fork's own train.py: load its optimisers, and its networks other than net_g."""
         self._step = step
         for name, network in networks_of(self.own).items():
             file = models / f"{name}_{step}.pth"

@@ -169,7 +169,7 @@ def _positional(entry: Any) -> Any:
 
 
 def __getattr__(name: str) -> Any:
-    """Import vsr's networks, their blocks, losses and schedules; for other names say what replaces them."""
+    """Import vsr's networks, blocks, losses and schedules lazily. For other names, the error names a replacement."""
     for table in (NETWORKS, LOSSES):
         if name in table.table or name in table.replaced:
             return globals().setdefault(name, _positional(table.replaced.get(name) or table.get(name)))

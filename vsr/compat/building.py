@@ -1,6 +1,6 @@
-"""Build a model that was written for BasicSR, and find its networks, optimisers and losses for vsr.
+"""Build a BasicSR model, and find its networks, optimisers and losses for vsr.
 
-Its constructor builds the networks and loads their weights, as it does at home. Read ``_build_network`` first.
+Its constructor builds the networks and loads their weights, just as in BasicSR. Read ``_build_network`` first.
 """
 
 import contextlib
@@ -40,28 +40,29 @@ _KEYS_OF_WEIGHTS = ("pretrain_network_g", "pretrain_model_g")
 
 
 class BuiltModel(RestorationModel):
-    """The part of ``PortedModel`` that builds ``own``, the model for BasicSR.
+    """The part of ``PortedModel`` that builds ``self.own``, the BasicSR model.
 
     ``network_g`` and ``network_ema`` are its ``net_g`` and ``net_g_ema``. If it has no ``net_g``, ``network_g`` is the
     first of its networks that it trains.
     """
 
-    original: ClassVar[type]  # the class for BasicSR
-    runnable: ClassVar[type]  # the same; if it comes with a copy of BasicSR, with vsr's methods for those that it lacks
+    original: ClassVar[type]  # the BasicSR model class
+    # The class to instantiate. For a class from a copy of BasicSR, this adds the methods of vsr that it lacks.
+    runnable: ClassVar[type]
     code: ClassVar[OwnCode]
     option_sections = ("extra",)
     steps_itself = False
 
     def __init__(self, *, options: Options, device: torch.device, train: bool = True) -> None:
         start = options.path.pretrain_network_g
-        # A name or a stage is left to ``load_pretrained``. A resumed run does not call that, and needs no such file.
+        # ``load_pretrained`` resolves published names and stages later. A resumed run skips that, and needs no file.
         self._source = start if isinstance(start, str) and os.path.isfile(start) else None
         self._build(options, device, train)
 
     def _build(self, options: Options, device: torch.device, train: bool) -> None:
         self.skipped = torch.zeros((), device=device)
         self.averages_itself = False  # whether ``own`` updates net_g_ema
-        self.default_optimizer: Optimizer | None = None  # the one that ``own`` has from vsr's ``setup_optimizers``
+        self.default_optimizer: Optimizer | None = None  # set if vsr's ``setup_optimizers`` built one for ``own``
         self._rates: Rates | None = None  # None: vsr's schedule applies
         super().__init__(options=options, device=device, train=train)
         if self._source is not None:
@@ -69,7 +70,7 @@ class BuiltModel(RestorationModel):
 
     @classmethod
     def defines(cls, *methods: str) -> bool:
-        """Return whether the class for BasicSR has one of these methods itself."""
+        """Return whether the BasicSR class defines one of these methods, instead of inheriting it from vsr."""
         return cls.code.defines(*methods)
 
     def _does_not_apply(self, option: str, reason: str) -> None:
@@ -78,7 +79,7 @@ class BuiltModel(RestorationModel):
     # ---------------------------------------------------------------- building
 
     def _build_network(self) -> nn.Module:
-        """Run the constructor of the class for BasicSR."""
+        """Run the constructor of the BasicSR class."""
         path = replace(self.options.path, pretrain_network_g=self._source, param_key_g=self._param_key())
         self.opt = Opt(replace(self.options, path=path), self.device, train=self.trains, host=self)
         own: Any = object.__new__(self.runnable)
@@ -103,19 +104,19 @@ class BuiltModel(RestorationModel):
         return bare(candidates[0])  # type: ignore[no-any-return]
 
     def _state_temporal(self, network: nn.Module) -> None:
-        """Let the model class decide what a network takes that has failed vsr's trial: it may need a GPU for that."""
+        """Assume that a recurrent model's network takes clips if vsr's trial failed, as for a GPU-only network."""
         if isinstance(self.own, VideoRecurrentModel) and not hasattr(network, "temporal"):
             vars(network).update(temporal="clip")
 
     @property
     def _fraction(self) -> float:
-        """The share of its recipe that the run trains, if ``own`` has schedulers that vsr cannot shorten; else 1."""
+        """train.fraction if ``own`` builds its own schedulers, which vsr cannot shorten; otherwise 1."""
         train = self.options.train
         return train.fraction if train and train.fraction and self.code.defines("setup_schedulers") else 1
 
     @contextlib.contextmanager
     def _whole_recipe(self) -> Iterator[None]:
-        """Show ``own`` the steps of the whole recipe while it builds its schedulers."""
+        """Set total_iter to the length of the full recipe while ``own`` builds its schedulers."""
         if self._fraction == 1:
             yield
             return
@@ -128,7 +129,7 @@ class BuiltModel(RestorationModel):
 
     @classmethod
     def tests_without_average(cls) -> bool:
-        """Whether ``test`` runs net_g even if there is a net_g_ema, as that of BasicSR's recurrent models does."""
+        """Whether ``test`` runs net_g even if there is a net_g_ema, as in BasicSR's recurrent models."""
         if cls.code.defines("test"):
             return cls.code.tests_without_average
         return issubclass(cls.original, VideoRecurrentModel)
@@ -168,11 +169,11 @@ class BuiltModel(RestorationModel):
         elif self.network_ema is not None:
             own.net_g_ema = self.network_ema
         if not self.steps_itself:
-            own.net_g = self.network_g  # vsr's step has its own wrapper for several processes
+            own.net_g = self.network_g  # vsr's step adds its own DistributedDataParallel wrapper
         self._take_losses()
 
     def _keeps_optimizers(self) -> bool:
-        """Return whether ``own`` has optimisers or rates of its own; otherwise vsr builds them again."""
+        """Return whether ``own`` manages its optimisers or learning rates itself. Otherwise vsr rebuilds them."""
         has_own = any(optimizer is not self.default_optimizer for optimizer in self.optimizers)
         sets_rates = self.code.defines("setup_schedulers", "update_learning_rate")
         return has_own or (bool(self.optimizers) and (sets_rates or self.steps_itself))
@@ -198,7 +199,7 @@ class BuiltModel(RestorationModel):
         self._rates = Rates(self.own, self.optimizers, train.warmup_iter, self._fraction)
 
     def _take_losses(self) -> None:
-        """Use the losses that ``own`` has set in place of those of the same options."""
+        """Replace vsr's pixel and perceptual losses by ``cri_pix`` and ``cri_perceptual`` of ``own``, if set."""
         pixel = getattr(self.own, "cri_pix", None)
         perceptual = getattr(self.own, "cri_perceptual", None)
         if "pixel" in self.criteria and isinstance(pixel, nn.Module):
@@ -212,7 +213,7 @@ class BuiltModel(RestorationModel):
     # ---------------------------------------------------------------- weights
 
     def load_pretrained(self, source: str) -> set[str]:
-        """Build ``own`` again if its constructor has not got this checkpoint: it may copy what it loads."""
+        """Rebuild ``own`` unless it was built with this checkpoint. Its constructor may copy the loaded weights."""
         if self._source is None or not os.path.exists(source) or not same_file(source, self._source):
             self._source = str(local_path(source))
             if not os.path.exists(self._source):
@@ -224,7 +225,7 @@ class BuiltModel(RestorationModel):
         return set(self.network_g.state_dict())
 
     def _load_the_rest(self, source: str) -> None:
-        """Load what the constructor has not: network_g if it does not read its option, and further networks."""
+        """Load network_g if the constructor ignores pretrain_network_g. For a test, also load the other networks."""
         loads = isinstance(self.own, SRModel) or any(map(self.code.mentions, _KEYS_OF_WEIGHTS))
         if not loads:
             super().load_pretrained(source)
@@ -245,7 +246,7 @@ class BuiltModel(RestorationModel):
 
 
 def seed_globally(seed: int) -> None:
-    """Seed all random numbers that code for BasicSR draws."""
+    """Seed the global random generators of Python, NumPy and PyTorch, which BasicSR code uses."""
     random.seed(seed)
     np.random.seed(seed % 2**32)  # noqa: NPY002
     torch.manual_seed(seed)

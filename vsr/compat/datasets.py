@@ -25,7 +25,7 @@ from vsr.data.worker_status import naming
 from vsr.registry import DATASETS, MODELS
 from vsr.utils.seeds import derive_seed, seeded
 
-_WHOLE = "sample"  # the entry that holds a sample that is no dict
+_WHOLE = "sample"  # the key under which a sample that is not a dict is wrapped
 
 
 class PortedDataset(Dataset[dict[str, Any]]):
@@ -41,7 +41,7 @@ class PortedDataset(Dataset[dict[str, Any]]):
     """
 
     original: Callable[..., Any]  # the class that is adapted
-    takes_all_options = False  # True: it gets the whole option file and perhaps the phase, not its section
+    takes_all_options = False  # True: the class gets the whole option file and perhaps the phase, not its section
     complete = True  # samples need no ``vsr.data.wrappers``
 
     def __init__(self, *, seed: int, scale: int, dataset_section: Mapping[str, Any], **_: Any) -> None:
@@ -58,7 +58,7 @@ class PortedDataset(Dataset[dict[str, Any]]):
             with seeded(seed):  # every process must get the same order of files
                 self.dataset = self._build(opt)
         except KeyError as error:
-            if traceback.extract_tb(error.__traceback__)[-1].name != "__missing__":  # another dict than ``Watched``
+            if traceback.extract_tb(error.__traceback__)[-1].name != "__missing__":  # the KeyError is not from ``opt``
                 raise
             raise ValueError(f"expected the option {error} for {type(self).__name__}, got none. Add it.") from None
         if not len(self.dataset):
@@ -76,7 +76,7 @@ class PortedDataset(Dataset[dict[str, Any]]):
         arguments = [section["phase"]] if takes_phase else []
         return self.original(Watched(section[ALL_OPTIONS]), *arguments)
 
-    def __reduce__(self) -> tuple[Any, ...]:  # pickle cannot find this class by name: the adapted class has the same
+    def __reduce__(self) -> tuple[Any, ...]:  # pickle cannot find this class by name, as the adapted class shares it
         return _restored, (installed(), self.original, {**self.__dict__, "_unread": []})
 
     @property
@@ -87,7 +87,7 @@ class PortedDataset(Dataset[dict[str, Any]]):
         return len(self.dataset)
 
     def as_written(self, item: Item) -> Any:
-        """Return a sample in the form that the data set gives it."""
+        """Return a sample exactly as the BasicSR data set returns it."""
         index, draw = index_and_draw(item, is_train=self.is_train)
         with naming(self.keys[index] if self.keys else str(index)), seeded(derive_seed(self.seed, draw, index)):
             sample = self.dataset[index]
@@ -130,7 +130,7 @@ class _Sample(dict[str, Any]):
 
 
 def _builder_of(cls: Callable[..., Any]) -> Callable[..., Any]:
-    """Return the function with which a copy of BasicSR builds its data sets, some in a way of their own; or ``cls``."""
+    """Return the fork's ``build_dataset`` or ``create_dataset``, which may be customised; ``cls`` without one."""
     fork = installed()
     if fork is None or not fork.owns(cls.__module__):
         return cls
@@ -158,7 +158,7 @@ def as_basicsr_batch(batch: Mapping[str, Any]) -> Any:
 
 
 class BasicsrView(Dataset[Any]):
-    """A validation set as BasicSR's model classes read it: one of vsr's, or one of theirs with all its attributes.
+    """Presents a validation set as BasicSR's model classes expect it. A ported data set keeps all its attributes.
 
     Args:
         dataset: The data set, from ``build_dataset``.
@@ -240,7 +240,7 @@ def _paths(dataset: Any) -> list[dict[str, str]]:
 
 
 def _names(dataset: Any) -> list[str]:
-    """Return a name for each sample of a test set: its LQ file's, 'clip/frame' of videos, or its number."""
+    """Return a name for each test sample: the name of its LQ file, 'clip/frame' for videos, or else its index."""
     info, folders = getattr(dataset, "data_info", None), getattr(dataset, "folders", None)
     if isinstance(folders, list) and len(set(map(str, folders))) == len(dataset):
         return [os.path.basename(folder) for folder in folders]

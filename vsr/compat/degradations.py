@@ -25,7 +25,7 @@ def filter2D(img: Tensor, kernel: Tensor) -> Tensor:  # noqa: N802
 
 
 class USMSharp(nn.Module):
-    """Unsharp masking of images (b, c, h, w) by a Gaussian of ``radius`` taps; ``sigma`` 0 follows from them."""
+    """Unsharp masking of images (b, c, h, w) by a Gaussian of ``radius`` taps. ``sigma`` 0: derived from the radius."""
 
     def __init__(self, radius: int = 50, sigma: float = 0) -> None:
         super().__init__()
@@ -67,7 +67,7 @@ def random_mixed_kernels(
     betap_range: Range = (0.5, 8),
     noise_range: Range | None = None,
 ) -> Array:
-    """Draw a blur kernel of one of the kinds of ``RandomBlur``; ``noise_range``: of a factor on each of its values."""
+    """Draw a blur kernel of a kind that ``RandomBlur`` has. ``noise_range`` bounds its multiplicative noise."""
     kind, uniform = random.choices(kernel_list, kernel_prob)[0], np.random.uniform
     first = uniform(*sigma_x_range)
     second, theta = (uniform(*sigma_y_range), uniform(*rotation_range)) if "aniso" in kind else (first, 0.0)

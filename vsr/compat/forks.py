@@ -64,7 +64,7 @@ def load_named_fork(top: Node) -> dict[str, str]:
 
 
 def load_fork(folder: Path) -> dict[str, str]:
-    """Load the fork in ``folder``, an absolute path, instead of one that was loaded before.
+    """Load the fork in ``folder``, an absolute path. It replaces any fork that was loaded before.
 
     Returns:
         The classes that are missing because their files could not be imported, each with the reason.
@@ -90,7 +90,7 @@ def load_fork(folder: Path) -> dict[str, str]:
         hold_imports(modules)
         for file, error in finder.failures.items():
             log.warning("%s: could not be imported, so its classes are missing. %s", file, _reason(error))
-    train_scripts(folder)  # for the active snapshot: ``check_own_loop`` reads them in each run
+    train_scripts(folder)  # adds them to the active snapshot; ``check_own_loop`` reads them in each run
     return {
         name: f"{file} could not be imported. {_reason(error)}"
         for file, error in finder.failures.items()
@@ -99,7 +99,7 @@ def load_fork(folder: Path) -> dict[str, str]:
 
 
 def unload_fork() -> None:
-    """Forget the loaded fork, if there is one: vsr's classes have their names again."""
+    """Unload the fork, if there is one, and restore the vsr classes that it had replaced."""
     if finder := importing.installed():
         for table in (registry.table for registry in _REGISTRIES.values()):
             for name in [name for name in table.names() if name not in table.table]:
@@ -124,7 +124,7 @@ def _modules(folder: Path) -> Iterator[str]:
 
 
 def _register(finder: importing.ForkFinder) -> None:
-    """Register the classes of a copy of BasicSR. A package has registered its own through the layer."""
+    """Register the classes of a copy of BasicSR. A fork that only imports BasicSR has used vsr's registries already."""
     modules = {name: vars(module) for name, module in sorted(sys.modules.items()) if finder.owns(name)}
     for kind, registry in _REGISTRIES.items():
         registered: dict[str, Any] = {}
@@ -149,9 +149,9 @@ def _register(finder: importing.ForkFinder) -> None:
 
 
 def _unregistered(kind: str, modules: Modules) -> Iterator[tuple[str, Any]]:
-    """Yield the names and classes that BasicSR 1.2 would find in place of one of the registries.
+    """Yield the names and classes that BasicSR 1.2, which has no registries, would find for the registry ``kind``.
 
-    Those that a package exports come first: a fork looks up its losses and metrics there.
+    Names that a package exports come first, because a fork looks up its losses and metrics there.
     """
     exported = [names for names in modules.values() if "__path__" in names]
     for names in (*exported, *modules.values()):
@@ -162,7 +162,7 @@ def _unregistered(kind: str, modules: Modules) -> Iterator[tuple[str, Any]]:
 
 
 def _is_component(kind: str, module: str, name: str, entry: Any) -> bool:
-    """Return whether a class or function of a fork belongs in a registry, if a module has it under this name."""
+    """Return whether ``entry``, found as ``name`` in ``module`` of a fork, belongs in the registry ``kind``."""
     is_module = inspect.isclass(entry) and issubclass(entry, nn.Module)
     if kind == "ARCH_REGISTRY":
         return module.endswith("_arch") and (is_module or entry.__module__ == module)

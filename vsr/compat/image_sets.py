@@ -1,4 +1,4 @@
-"""BasicSR's data sets of images, for code that builds them or inherits from them. Option files get vsr's own."""
+"""BasicSR's image data sets, for code that builds or subclasses them. In option files, these names mean vsr's own."""
 
 import os
 import random
@@ -16,8 +16,8 @@ from vsr.compat.degradations import Range, circular_lowpass_kernel, random_mixed
 from vsr.data.degradations.filters import least_cutoff, padded
 from vsr.interfaces import Array
 
-_SIDES = range(7, 22, 2)  # of Real-ESRGAN's kernels
-_CROP = 400  # side of its GT before the degradations
+_SIDES = range(7, 22, 2)  # kernel sizes of Real-ESRGAN
+_CROP = 400  # size of Real-ESRGAN's GT crop before the degradations
 
 
 def normalize(tensor: Tensor, mean: Sequence[float], std: Sequence[float], inplace: bool = False) -> Tensor:

@@ -1,9 +1,10 @@
-"""Import the modules of a fork of BasicSR, and give it vsr's layer for every module of ``basicsr`` that it lacks.
+"""Import the modules of a fork of BasicSR. Any ``basicsr`` module that it lacks comes from ``vsr.compat.basicsr``.
 
-Forks import much that a run never uses: torchvision, plotting, compiled extensions. So an import at the top of a fork's
-file fails only when the imported name is used, and a file that fails does not stop the package that imports it.
+That module is called the layer here. Forks import much that a run never uses: torchvision, plotting, compiled
+extensions. So a failed import at the top of a fork's file raises only when the imported name is used. A file that fails
+does not stop the package that imports it.
 
-On a machine without a GPU, the two functions at the end make code that names CUDA run on the CPU.
+On a machine without a GPU, the last two functions make code with hard-coded CUDA calls run on the CPU.
 """
 
 import ast
@@ -28,13 +29,13 @@ from torch.utils import checkpoint
 from vsr.utils import snapshot
 
 LAYER = "vsr.compat.basicsr"
-# The modules of BasicSR 1.0 to 1.4. Each has all names of the layer.
+# The module names of BasicSR 1.0 to 1.4. If the fork lacks one, its substitute exports all names of the layer.
 _MODULES = re.compile(
     r"basicsr(\.(archs|data|losses|metrics|models|ops|utils|train|test|version|registry|logger|misc|options|dcn|niqe"
     r"|degradations|transforms|diffjpeg|file_client|matlab_functions|psnr_ssim|lr_scheduler|deform_conv"
     r"|[a-z]\w*_(arch|dataset|model|loss|util)))*"
 )
-# Taken from the layer even if the fork has them: its programs, and the CUDA extension that vsr's operator replaces.
+# Taken from the layer even if the fork has them: train.py, test.py, and the DCN extension, which vsr replaces.
 _REPLACED = re.compile(r"basicsr\.(train|test|(models\.)?ops\.dcn)")
 # Names that the layer supplies if torchvision or timm do not. torchvision has removed the module of rgb_to_grayscale.
 _STAND_INS = ("normalize", "rgb_to_grayscale", "deform_conv2d", "DropPath", "to_2tuple", "trunc_normal_")
@@ -49,7 +50,7 @@ class ForkFinder(snapshot.FolderFinder):
     def __init__(self, folder: Path, packages: Collection[str]) -> None:
         self.folder, self.packages = folder, {"basicsr", *packages}
         self.failures: dict[str, BaseException] = {}  # by the file that could not be imported
-        self.unpatched: dict[tuple[Any, str], Any] = {}  # what ``install`` has replaced, by its owner and name
+        self.unpatched: dict[tuple[Any, str], Any] = {}  # the originals that ``install`` patched, by (owner, name)
 
     def __reduce__(self) -> tuple[Any, ...]:  # a spawned worker needs the finder before it unpickles a data set
         return install, (self.folder, self.packages)
@@ -81,7 +82,7 @@ def install(folder: Path, packages: Collection[str]) -> ForkFinder:
     if finder := installed():
         return finder
     finder = ForkFinder(folder, packages)
-    _forget(finder)  # an installed BasicSR
+    _forget(finder)  # unload an installed BasicSR
     sys.meta_path.insert(0, finder)
     sys.path.append(str(folder))
     for (owner, name), function in _replacements().items():
@@ -91,7 +92,7 @@ def install(folder: Path, packages: Collection[str]) -> ForkFinder:
 
 
 def _replacements() -> dict[tuple[Any, str], Any]:
-    """Return what has to differ in PyTorch and NumPy for a fork to run here, by its owner and name."""
+    """Return the patches of PyTorch and NumPy that a fork needs here, as {(owner, name): replacement}."""
     found: dict[tuple[Any, str], Any] = {(np, "int"): int, (np, "float"): float}  # NumPy 1.24 has removed them
     if not torch.cuda.is_available():
         found |= _replacements_without_gpu()
@@ -101,7 +102,7 @@ def _replacements() -> dict[tuple[Any, str], Any]:
 
 
 def _checkpoint_in_ddp(original: Any, *args: Any, **kwargs: Any) -> Any:
-    """Checkpoint in the form that works with frozen and unused parameters; the default form needs a static graph."""
+    """Use non-reentrant activation checkpointing. Under DDP, the default fails with frozen or unused parameters."""
     with checkpoint.set_checkpoint_early_stop(False):  # like the default, recompute a block to its end
         return original(*args, **{"use_reentrant": False, **kwargs})
 
@@ -124,7 +125,7 @@ def _forget(finder: ForkFinder) -> None:
 
 
 class _Layer(Loader):
-    """Loads a module of ``basicsr`` that has the names of the layer."""
+    """Creates a substitute ``basicsr`` module that exports the names of ``vsr.compat.basicsr``."""
 
     def exec_module(self, module: ModuleType) -> None:
         vars(module)["__getattr__"] = functools.partial(_of_layer, module.__name__)
@@ -145,7 +146,7 @@ class _Tolerant(snapshot.Loader):
     """Loads a file of the fork; records its failure instead of raising it."""
 
     def get_code(self, fullname: str) -> CodeType:
-        with warnings.catch_warnings(action="ignore"):  # without bytecode they would appear in every process
+        with warnings.catch_warnings(action="ignore"):  # no bytecode is cached, so they would repeat in every process
             tree = ast.parse(self.get_source(fullname), self.file_name)
             tree.body = [part for statement in tree.body for part in _guarded(statement)]
             if not torch.cuda.is_available():
@@ -162,16 +163,17 @@ class _Tolerant(snapshot.Loader):
             assert finder is not None
             finder.failures[self.path] = error
         layer = importlib.import_module(LAYER)
-        if "get_root_logger" in names:  # its own would not write to the run's log
+        if "get_root_logger" in names:  # the fork's logger would not write to the run's log
             names["get_root_logger"] = layer.get_root_logger
         if getattr(names.get("scandir"), "__module__", None) == self.name:
             names["scandir"] = snapshot.listing_packages(names["scandir"])
-        if "LmdbBackend" in names and "FileClient" in names:  # its own can neither go to a worker nor open a file twice
+        # The fork's LMDB backend can neither be sent to a worker nor open a file twice.
+        if "LmdbBackend" in names and "FileClient" in names:
             names["FileClient"]._backends["lmdb"] = functools.partial(layer.FileClient, "lmdb")
 
 
 def _guarded(statement: ast.stmt) -> list[ast.stmt]:
-    """Return an import as one ``try`` for each of its names; any other statement as it is."""
+    """Split an import into one ``try`` statement per name. Return any other statement unchanged."""
     if not isinstance(statement, ast.Import | ast.ImportFrom) or vars(statement).get("module") == "__future__":
         return [statement]
     start = ast.unparse(statement).rpartition("import ")[0]  # 'from x ', or ''
@@ -187,7 +189,7 @@ def _guarded(statement: ast.stmt) -> list[ast.stmt]:
 
 
 def _import_failed(names: dict[str, Any], bound: str, source: str, error: Exception) -> None:
-    """Bind a name that a module with these ``names`` could not import."""
+    """Bind a name whose import failed to a substitute or a placeholder. ``names`` are the module's globals."""
     finder, failed = installed(), error.path if isinstance(error, ImportError) else None
     cause = finder.failures.get(failed, error) if finder and failed else error
     names.setdefault(bound, _missing(source, f"{type(cause).__name__}: {cause}"))
@@ -203,7 +205,7 @@ def _missing(source: str, reason: str) -> Any:
 
 
 class _Missing:
-    """Stands for something that could not be imported: calling it, or inheriting from it, raises the error."""
+    """Placeholder for something that could not be imported. Calling or subclassing it raises the import's error."""
 
     def __init__(self, source: str, reason: str) -> None:
         self._source, self._reason = source, reason

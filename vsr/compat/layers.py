@@ -20,7 +20,7 @@ pixel_unshuffle = F.pixel_unshuffle
 
 @torch.no_grad()
 def trunc_normal_(tensor: Tensor, mean: float = 0.0, std: float = 1.0, a: float = -2.0, b: float = 2.0) -> Tensor:
-    """Draw from a normal distribution within [a, b] by its inverse: a seed gives BasicSR's values, unlike PyTorch's."""
+    """Sample a truncated normal on [a, b] by the inverse CDF. Unlike PyTorch's, it gives BasicSR's values per seed."""
     low, high = (math.erf((limit - mean) / std / math.sqrt(2)) for limit in (a, b))
     return tensor.uniform_(low, high).erfinv_().mul_(std * math.sqrt(2)).add_(mean).clamp_(a, b)
 

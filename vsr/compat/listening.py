@@ -1,6 +1,6 @@
-"""Learn the results of a validation that a model class runs itself, without changing what it computes.
+"""Capture the results of a validation that a model class runs itself, without changing what it computes.
 
-The values of frames are those that its metric functions return. The totals are those that it reports to TensorBoard.
+Per-frame values are captured from its calls of metric functions, and totals from its calls to TensorBoard.
 """
 
 import contextlib
@@ -18,13 +18,13 @@ from vsr.config import Component
 from vsr.registry import METRICS
 from vsr.utils.records import Record, totals
 
-WHOLE_SET = "whole set"  # key of the only record if the totals do not follow from the values of frames
+WHOLE_SET = "whole set"  # key of the single record that is used if the per-frame values do not average to the totals
 _TOLERANCE = 1e-5  # relative; forks add up in float32
 
 
 @dataclass(frozen=True)
 class Value:
-    """The result of one call of a metric; ``sample`` is the key of the sample that the model had taken last."""
+    """The result of one call of a metric. ``sample`` is the key of the sample that the model read last."""
 
     sample: str
     metric: str
@@ -32,7 +32,7 @@ class Value:
 
 
 class Board:
-    """Stands for TensorBoard's writer, and keeps the last number of each tag."""
+    """A dummy TensorBoard writer that keeps the last scalar of each tag."""
 
     def __init__(self) -> None:
         self.scalars: dict[str, Any] = {}
@@ -62,7 +62,7 @@ class Listener:
 
     @contextlib.contextmanager
     def listening(self, modules: Iterable[str]) -> Iterator[None]:
-        """Replace the metric functions by ones that record, in these modules and in those of the fork."""
+        """Patch the metric functions with recording wrappers, in these modules and in the fork's modules."""
         recording = {id(function): self._recording(function, kind) for kind, function in self._functions()}
         replaced = []
         for names in _namespaces(modules):
@@ -77,7 +77,7 @@ class Listener:
                 names[name] = function
 
     def _functions(self) -> Iterator[tuple[str | None, Callable[..., Any]]]:
-        """Yield each function that a validation may call, with the type that it stands for; None: any type."""
+        """Yield (metric type, function) for each function that a validation may call. The type None means any type."""
         yield None, calculate_metric
         layer = vars(sys.modules[importing.LAYER]) if importing.LAYER in sys.modules else {}
         for kind in {metric.type for metric in self._metrics.values()}:
@@ -102,7 +102,7 @@ class Listener:
         return recording
 
     def _record(self, option: Mapping[str, Any], value: float | None) -> None:
-        """Find the name of a metric: several names may have one type, with other arguments."""
+        """Report a value under its name in val.metrics. Several names may share a type, with different arguments."""
         of_type = [name for name, metric in self._metrics.items() if metric.type == option.get("type")]
         alike = [name for name in of_type if all(option.get(k) == v for k, v in self._metrics[name].args.items())]
         if of_type and value is not None:
@@ -130,7 +130,7 @@ def as_number(value: Any) -> float | None:
 
 
 def stated_totals(model: Any, board: Board, names: Iterable[str], values: Sequence[Value]) -> dict[str, float]:
-    """Return the totals that a model has reported, or else left in ``metric_results``; ``values``: of this process."""
+    """Return the totals that a model logged, or else left in ``metric_results``. ``values`` are this rank's values."""
     stated = {}
     results = getattr(model, "metric_results", None)
     for name in names:
@@ -148,7 +148,7 @@ def stated_totals(model: Any, board: Board, names: Iterable[str], values: Sequen
 
 
 def as_records(values: Sequence[Value], stated: Mapping[str, float], *, of_images: bool) -> list[Record]:
-    """Return a record for each frame if their totals are the ``stated`` ones; otherwise one record with those."""
+    """Return one record per frame if their means equal the ``stated`` totals; otherwise one record with the totals."""
     frames = _by_frame(values)
     of_images = of_images and len(frames) == len({value.sample for value in values})
     names = {value.metric for value in values}
@@ -161,7 +161,7 @@ def as_records(values: Sequence[Value], stated: Mapping[str, float], *, of_image
 
 
 def _by_frame(values: Sequence[Value]) -> dict[str, dict[str, float]]:
-    """Return the metrics by key. Several results of a metric for one sample are its frames, numbered as measured."""
+    """Return the metrics by frame key. Several results of a metric for one sample count as its frames, in order."""
     samples: dict[str, dict[str, list[float]]] = {}
     for value in values:
         samples.setdefault(value.sample, {}).setdefault(value.metric, []).append(value.value)

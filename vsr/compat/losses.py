@@ -37,7 +37,7 @@ def build_loss(opt: Mapping[str, Any]) -> nn.Module:
 
 
 def weight_reduce_loss(loss: Tensor, weight: Tensor | None = None, reduction: Any = "mean") -> Tensor:
-    """Reduce the losses of all values; with ``weight``, of their shape or with one channel, the mean is weighted."""
+    """Reduce an element-wise loss. ``weight`` has the shape of the loss or one channel, and makes the mean weighted."""
     loss = loss if weight is None else loss * weight
     if checked_reduction(reduction) != "mean":
         return loss.sum() if reduction == "sum" else loss

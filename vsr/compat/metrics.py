@@ -1,4 +1,4 @@
-"""Metrics in both directions: BasicSR's functions for vsr's validation, and vsr's metrics for that of a fork."""
+"""Adapt BasicSR's metric functions for vsr's validation, and vsr's metrics for a fork's validation."""
 
 import functools
 import inspect
@@ -87,7 +87,7 @@ def reported_metrics(options: Options, model_name: str) -> dict[str, Metric]:
     for name, entry in options.val.metrics.items():
         kind = entry.metric.type
         metrics[name] = _Reported(f"{kind} in the validation of {model_name}")
-        # The metric is not built, since that may download a network: only its class or its name can tell.
+        # Building the metric might download a network, so take its direction from its class or its name.
         classes = getattr(METRICS.get(kind), "__mro__", ()) if kind in METRICS.names() else ()
         stated = (vars(each).get("higher_is_better") for each in classes if each is not Metric)
         higher = next((each for each in stated if each is not None), usual_direction(kind))

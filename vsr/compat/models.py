@@ -37,7 +37,7 @@ from vsr.weights.fill import fill
 
 
 class Methods:
-    """The methods of ``BaseModel``. A class from a copy of BasicSR gets those that it lacks from here, too."""
+    """The methods of ``BaseModel``. A class from a copy of BasicSR also inherits these, for any method it lacks."""
 
     opt: Opt
     device: torch.device
@@ -68,7 +68,8 @@ class Methods:
         """Load a network from a checkpoint; without ``param_key`` from params_ema, params or the whole file."""
         usual = param_key in (None, "params", "params_ema")  # if one is missing, the other is used
         paths = self.opt.get("path") or {}
-        is_bgr = bool(paths.get("bgr_g"))  # else nothing is converted: a fork's data have the order of its checkpoints
+        # Convert from BGR only on request, because a fork's data have the same channel order as its checkpoints.
+        is_bgr = bool(paths.get("bgr_g"))
         weights = read_weights(
             load_path, None if usual else param_key, averaged=param_key != "params", foreign_bgr=is_bgr
         )
@@ -104,7 +105,7 @@ class Methods:
     # ---------------------------------------------------------------- training
 
     def init_training_settings(self) -> None:
-        """Set the average and the losses as attributes, and build the optimisers."""
+        """Set up the EMA network and the losses, and build the optimisers and schedulers."""
         train, path = self.opt["train"], self.opt["path"]
         self.ema_decay = train["ema_decay"]
         if self.ema_decay > 0:
@@ -209,7 +210,7 @@ class Methods:
             self.nondist_validation(dataloader, current_iter, tb_logger, save_img)
 
     def nondist_validation(self, dataloader: Any, current_iter: int, tb_logger: Any, save_img: bool) -> None:
-        """Measure a set. Only the validation of a subclass calls this: for other classes vsr's validation runs."""
+        """Compute the metrics of a set. Only a subclass's validation calls this; otherwise vsr's validation runs."""
         self._measure_set(dataloader, current_iter, tb_logger, save_img)
 
     def _measure_set(self, dataloader: Any, current_iter: int, tb_logger: Any, save_img: bool) -> None:
@@ -263,7 +264,7 @@ class Methods:
 
 
 def as_scalar(value: Any, device: torch.device) -> Tensor:
-    """Return a value of a log as a number on the device; some forks log meters."""
+    """Convert a logged value to a scalar tensor on the device. Some forks log an AverageMeter."""
     value = getattr(value, "avg", value)
     return torch.as_tensor(value, dtype=torch.float32, device=device).detach().mean()
 
@@ -355,7 +356,7 @@ class SRGANModel(SRModel):
         self._setup_optimizer_d()
 
     def setup_schedulers(self) -> None:
-        self._setup_optimizer_d()  # a subclass may have set up only that of net_g
+        self._setup_optimizer_d()  # a subclass may have set up only the optimiser of net_g
         super().setup_schedulers()
 
     def _setup_optimizer_d(self) -> None:

@@ -1,4 +1,4 @@
-"""The optimisers of BasicSR's model classes, which create and step them themselves: their rates and their guard."""
+"""Set learning rates and skip bad steps for BasicSR model classes, which create and step their own optimisers."""
 
 import inspect
 from collections.abc import Sequence
@@ -25,7 +25,7 @@ def parameters_in(optimizer: Optimizer) -> list[Tensor]:
 def skip_step(optimizer: Any, skipped: Tensor) -> None:
     """Make the next ``step()`` of an optimiser change nothing if ``skipped``, a boolean on the device, is true."""
     if isinstance(optimizer, Skipping) or optimizer.param_groups[0].get("fused"):
-        optimizer.found_inf = skipped.float()  # the fused optimisers' own protocol; the host need not wait
+        optimizer.found_inf = skipped.float()  # fused optimisers skip on this flag, without a GPU sync
     elif skipped:
         optimizer.zero_grad(set_to_none=True)
 
@@ -38,9 +38,9 @@ class Rates:
 
     Args:
         model: A model written for BasicSR, after its constructor.
-        optimizers: All of the model.
+        optimizers: All optimisers of the model.
         warmup_iter: The warm-up steps of the run.
-        fraction: The run's share of the steps that the schedulers were built for; they are advanced that much faster.
+        fraction: The run's length relative to the schedulers' length. At 0.5 the schedulers advance twice as fast.
     """
 
     def __init__(self, model: Any, optimizers: Sequence[Optimizer], warmup_iter: int, fraction: float = 1) -> None:
@@ -49,16 +49,16 @@ class Rates:
         self._warmup = _warmup_argument(model.update_learning_rate, max(round(warmup_iter / fraction), -1))
         self._fraction = fraction
         self._step = 0
-        self._rates = [group["lr"] for group in self._groups()]  # of ``_step``, without the factors of roll-backs
+        self._rates = [group["lr"] for group in self._groups()]  # the rates at ``_step``, before any roll-back factor
         for optimizer in optimizers:
-            optimizer._opt_called = True  # type: ignore[attr-defined]  # or PyTorch warns of the calls for earlier steps
+            optimizer._opt_called = True  # type: ignore[attr-defined]  # silences PyTorch's step order warning
         self.describe_groups()
 
     def _groups(self) -> list[dict[str, Any]]:
         return [group for optimizer in self._optimizers for group in optimizer.param_groups]
 
     def describe_groups(self) -> None:
-        """Add what vsr's log reads. Call it again after loading a state of BasicSR, which lacks it."""
+        """Add the keys that vsr's log reads to each parameter group. Call it again after loading a BasicSR state."""
         for optimizer in self._optimizers:
             base = optimizer.defaults.get("lr")
             for number, group in enumerate(optimizer.param_groups):
@@ -68,7 +68,7 @@ class Rates:
 
     @property
     def current(self) -> float:
-        """The rate of the last step, without the factor of a group."""
+        """The learning rate of the last step, without the first group's ``lr_mul``."""
         return float(self._rates[0] / (self._groups()[0].get("lr_mul") or 1))
 
     def advance(self, step: int, slowdown: float) -> None:
@@ -85,7 +85,7 @@ class Rates:
 
 
 def _warmup_argument(method: Any, warmup_iter: int) -> dict[str, int]:
-    """Return the steps of the warm-up under the name that ``update_learning_rate`` has for them, if it has one."""
+    """Return the keyword argument for the warm-up steps, under the name that ``method`` uses; {} if it has none."""
     parameters = inspect.signature(method).parameters
     if "warmup_iter" in parameters or any(each.kind is each.VAR_KEYWORD for each in parameters.values()):
         return {"warmup_iter": warmup_iter}

@@ -22,7 +22,7 @@ log = logging.getLogger(__name__)
 class Watched(dict[str, Any]):
     """A section of the options that records which keys are read."""
 
-    read: ClassVar[set[str]] = set()  # from any section: a model class may read the keys of a data set
+    read: ClassVar[set[str]] = set()  # shared by all sections, as a model class may read the keys of a data set
     defaults: Mapping[str, Any] = {}  # for keys that the file lacks; ``get`` and ``in`` do not see them
 
     def __missing__(self, key: str) -> Any:
@@ -52,12 +52,12 @@ def report_unread(paths: Iterable[str], reader: str) -> None:
 
 
 def scale_of(dataset: Mapping[str, Any], scale: int) -> Any:
-    """Return the scale of a data set: that of the file, unless only the data set has one."""
+    """Return the option file's top-level scale, or the data set's own scale if the top-level scale is 1."""
     return dataset.get("scale", 1) if scale == 1 else scale
 
 
 def with_tuples(value: Any) -> Any:
-    """Return a copy of plain data in which tuples have exactly that type, as BasicSR reads them."""
+    """Return a copy of plain data with tuple subclasses converted to plain tuples, as BasicSR would load them."""
     if isinstance(value, Mapping):
         return {key: with_tuples(entry) for key, entry in value.items()}
     if isinstance(value, tuple):
@@ -79,7 +79,7 @@ class Opt(Watched):
         options: The run's options.
         device: The model's device.
         train: Whether the model trains.
-        host: The model of vsr that runs the class.
+        host: The vsr model (the adapter) that runs the BasicSR class.
     """
 
     def __init__(self, options: Options, device: torch.device, *, train: bool, host: Any = None) -> None:
@@ -92,7 +92,7 @@ class Opt(Watched):
         self.update(is_train=train, dist=world_size > 1, rank=dist.rank(), world_size=world_size, auto_resume=True)
         self["num_gpu"] = world_size if device.type == "cuda" else 0
         self["root_path"] = options.basicsr or "."
-        if "use_static_graph" in self.keys():  # it could not thaw; vsr finds unused parameters instead
+        if "use_static_graph" in self.keys():  # it would prevent unfreezing; vsr finds unused parameters instead
             self["use_static_graph"] = False
         if "unused_parameters" in options.accept or (options.train and options.train.freeze):
             self["find_unused_parameters"] = True
@@ -106,7 +106,7 @@ class Opt(Watched):
         report_unread([path for path, key in keys.items() if key not in TRANSLATED or claims(key)], reader)
 
     def beside_best(self, file: Path) -> Path:
-        """Return where the class may write a file: net_g_best.pth is vsr's, if it has metrics to choose it by."""
+        """Return where the class may save ``file``. net_g_best.pth gets another name if vsr writes that file."""
         best = Path(self["path"]["models"], BEST_WEIGHTS)
         if not self.train or not self.options.val.metrics or file.resolve() != best.resolve():
             return file
@@ -123,7 +123,7 @@ class Opt(Watched):
 
 
 def _as_written(options: Options, train: bool) -> dict[str, Any]:
-    """Return the options under BasicSR's keys, with ``extra`` in its places and without vsr's defaults."""
+    """Return the options under BasicSR's keys, with ``extra`` merged back in and without vsr's defaults."""
     data = with_tuples(to_data(options))
     extra = data.pop("extra") or {}
     for section in filter(None, (data, data["train"])):

@@ -1,4 +1,4 @@
-"""Find out what a model class for BasicSR does itself, and call its methods with the arguments that they expect."""
+"""Find out which methods a BasicSR model class defines itself, and call them with the arguments that they expect."""
 
 import inspect
 from collections.abc import Callable, Iterator, Mapping
@@ -15,7 +15,7 @@ class OwnCode:
 
     Attributes:
         classes: The class and its bases, without those of vsr.
-        independent: Whether the class has no base from vsr: it comes with a copy of BasicSR, and builds everything
+        independent: The class has no vsr base class. It comes with its own copy of BasicSR, and builds everything
             itself.
     """
 
@@ -52,7 +52,7 @@ class OwnCode:
         return any(name in vars(kind) for kind in self.classes for name in methods)
 
     def mentions(self, key: str) -> bool:
-        """Return whether one of its methods contains this text as a constant."""
+        """Return whether one of its methods contains ``key`` as a string literal."""
         methods = [value for kind in self.classes for value in vars(kind).values() if inspect.isfunction(value)]
         return any(key in _texts(inspect.unwrap(method).__code__) for method in methods)
 
@@ -83,12 +83,12 @@ def call(method: Callable[..., Any], *first: Any, step: int | str, known: Mappin
 
     Args:
         method: A method of a model.
-        first: The arguments that it always begins with.
-        step: The value for ``current_iter``, or the only required parameter of an unknown name.
-        known: Values for parameters of these names.
+        first: The leading positional arguments.
+        step: The value for ``current_iter``, or for the only required parameter with an unknown name.
+        known: Values to pass if the method has parameters of these names.
 
     Raises:
-        ValueError: It requires more.
+        ValueError: The method has further required parameters.
     """
     parameters = list(inspect.signature(method).parameters.values())[len(first) :]
     named = [each for each in parameters if each.kind in (each.POSITIONAL_OR_KEYWORD, each.KEYWORD_ONLY)]

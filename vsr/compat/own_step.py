@@ -1,4 +1,4 @@
-"""Run ``optimize_parameters`` of a model for BasicSR as the training step, with vsr's guards around its optimisers."""
+"""Run a BasicSR model's ``optimize_parameters`` as the training step, with vsr's gradient checks and clipping."""
 
 import inspect
 from collections.abc import Mapping
@@ -40,7 +40,7 @@ class SteppingModel(PortedModel):
         train = self.options.training
         self._refuse("accumulate", train.accumulate, 1, "It uses one batch per step")
         self._refuse("precision", train.precision, "float32", "Use torch.autocast in it")
-        if not self.optimizers:  # a class that leaves them to its base, but does not call that
+        if not self.optimizers:  # the class relies on its base class for them, but does not call it
             self.own.setup_optimizers()
             self.optimizers = list(self.own.optimizers)
         losses = {name: loss for name, loss in train.losses.items() if name != "gan"}
@@ -56,7 +56,7 @@ class SteppingModel(PortedModel):
         self._known: dict[str, Any] = {"tb_logger": Board() if options.logger.use_tb_logger else None}
         if "scaler" in inspect.signature(self.own.optimize_parameters).parameters:  # the fork's train.py makes it
             self.own.grad_scaler = self._known["scaler"] = torch.amp.GradScaler(enabled=self.device.type == "cuda")
-        self._modes = modes_of(self.own)  # as the last step has left them
+        self._modes = modes_of(self.own)  # train or eval mode of each layer after the last step
         self._updates = False  # False: ``accumulate`` repeats a step only to examine it
         self._norm = torch.zeros((), device=self.device)
         self._offsets: dict[str, Tensor] = {}
@@ -114,7 +114,7 @@ class SteppingModel(PortedModel):
         return apart_from(["grad_norm"], terms)
 
     def _of_first_process(self, terms: Mapping[str, Tensor]) -> dict[str, Tensor]:
-        """Return the terms of rank 0: a fork's ``reduce_loss_dict`` leaves the means only there."""
+        """Return the loss terms of rank 0, because a fork's ``reduce_loss_dict`` leaves the means only there."""
         values = dist.broadcast_json({name: term.item() for name, term in terms.items()})
         return {name: as_scalar(value, self.device) for name, value in values.items()}
 
@@ -122,7 +122,7 @@ class SteppingModel(PortedModel):
         """Clip and check the gradient before an optimiser in ``optimize_parameters`` applies it."""
         self._average_the_rest(optimizer)
         gradients = [parameter.grad for parameter in parameters_in(optimizer) if parameter.grad is not None]
-        if vars(optimizer).get("grad_scale") is not None:  # a GradScaler leaves this to fused optimisers
+        if vars(optimizer).get("grad_scale") is not None:  # a GradScaler leaves the unscaling to fused optimisers
             torch_private.foreach_div_(gradients, optimizer.grad_scale)
             optimizer.grad_scale = None
         norm = self.gradients.finish(gradients)
@@ -142,10 +142,10 @@ class SteppingModel(PortedModel):
 
     @property
     def allows_unused(self) -> bool:
-        return self.options.basicsr is not None or super().allows_unused  # a fork's wrapper has its own rule
+        return self.options.basicsr is not None or super().allows_unused  # a fork configures DDP itself
 
     def _average_the_rest(self, optimizer: Optimizer) -> None:
-        """Average over all processes the gradients of networks that ``own`` has not wrapped for this."""
+        """Average the gradients over all processes, for the networks that ``own`` has not wrapped in DDP."""
         if dist.world_size() == 1:
             return
         wrappers = [net for net in networks_of(self.own).values() if isinstance(net, DistributedDataParallel)]
@@ -164,7 +164,7 @@ class SteppingModel(PortedModel):
 
     def state_dict(self) -> dict[str, Any]:
         state = super().state_dict()
-        if self.options.training.freeze is None:  # classes freeze in a certain step, which a resumed run has passed
+        if self.options.training.freeze is None:  # a class may freeze layers at a step that a resumed run skips
             parameters = self.network_g.named_parameters()
             state["frozen"] = [name for name, parameter in parameters if not parameter.requires_grad]
         return state

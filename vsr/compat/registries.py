@@ -58,7 +58,7 @@ class BasicsrRegistry:
 
 
 def _print_network(self: Any, *args: Any, **kwargs: Any) -> Any:
-    """Run the fork's method without its log: vsr logs the network itself. A run does not depend on its success."""
+    """Run the fork's ``print_network`` silently, since vsr logs the network itself. An error does not stop the run."""
     try:
         with logs.muted(logging.INFO):
             return super(type(self), self).print_network(*args, **kwargs)
@@ -67,7 +67,7 @@ def _print_network(self: Any, *args: Any, **kwargs: Any) -> Any:
         return None
 
 
-# What is vsr's even in a copy of BasicSR.
+# Attributes that vsr overrides even in a class from a copy of BasicSR.
 _IMPOSED = {
     "device": property(lambda self: self.opt.device, lambda *_: None),  # a copy knows only 'cuda' and 'cpu'
     "print_network": _print_network,
@@ -76,7 +76,7 @@ _IMPOSED = {
 
 
 def adapt_model(cls: Any) -> type[PortedModel]:
-    """Return a vsr model class with the name of ``cls``, a model class for BasicSR."""
+    """Wrap the BasicSR model class ``cls`` in a vsr model class of the same name."""
     if not (isinstance(cls, type) and hasattr(cls, "feed_data")):
         raise ValueError(f"{cls.__name__}: expected a subclass of vsr's SRModel or BaseModel, got another class.")
     code = OwnCode.of(cls)

@@ -31,7 +31,7 @@ class SavedAttributes:
 
     def __init__(self, model: Any) -> None:
         self._model = model
-        # As long as they keep these values they come from the options, which may differ when the run resumes.
+        # Scalars that keep these values are not saved. They come from the options, which may differ on resume.
         self._initial = {name: value for name, value in vars(model).items() if type(value) in _SCALARS}
         self._warned = set[str]()
 
@@ -100,7 +100,7 @@ def _has_state(value: Any) -> bool:
 
 
 def _content(value: Any, skipped: Collection[int]) -> Any:
-    """Return what to save of a value; None in place of the objects with these ids."""
+    """Return the part of a value that is saved. Objects whose id is in ``skipped`` become None."""
     if id(bare(value)) in skipped:
         return None
     if hasattr(value, "state_dict"):
@@ -121,7 +121,7 @@ def _load(value: Any, content: Any) -> None:
     if content is None:
         return
     if hasattr(value, "load_state_dict"):
-        if content or not isinstance(value, torch.amp.GradScaler):  # that of a run on a CPU is empty
+        if content or not isinstance(value, torch.amp.GradScaler):  # a CPU run saves an empty scaler state
             bare(value).load_state_dict(content)
     elif isinstance(value, dict):
         for key in value.keys() & content.keys():
@@ -132,7 +132,7 @@ def _load(value: Any, content: Any) -> None:
 
 
 def _is_plain(value: Any) -> bool:
-    """Whether a training state can hold a value: it is read without running code."""
+    """Whether a training state can hold a value. The state is loaded with ``weights_only``."""
     if isinstance(value, Mapping):
         is_builtin = type(value).__module__ in ("builtins", "collections")
         return is_builtin and all(_is_plain(part) for pair in value.items() for part in pair)

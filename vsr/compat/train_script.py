@@ -1,7 +1,7 @@
-"""Read a fork's own ``train.py`` for what its option files do not say. The program is not run.
+"""Analyse a fork's ``train.py``, without running it, for behaviour that its option files do not show.
 
-vsr runs neither that program nor its loader, so ``check_own_loop`` refuses what they do beyond BasicSR's. It searches
-the source for the usual ways in which forks change the loop, and cannot find every change.
+vsr runs neither that script nor its data loader, so ``check_own_loop`` refuses a fork in which they do more than
+BasicSR's. It searches the source for the usual ways in which forks change the loop, and cannot find every change.
 """
 
 import ast
@@ -26,7 +26,7 @@ _FEEDING = ("feed_data", "feed_train_data")
 _STEPPING = (*_FEEDING, "optimize_parameters", "update_learning_rate")
 # Methods of a model that vsr calls, or whose work it does itself.
 _COVERED = re.compile("|".join((*_STEPPING, r"get_\w+", r"save\w*", r"print_\w+", "validation", "resume_training")))
-_PASSED = re.compile(r"iter|step|logger|scaler|is_val")  # in the arguments that vsr's loop passes, too
+_PASSED = re.compile(r"iter|step|logger|scaler|is_val")  # matches the arguments that vsr's loop passes, too
 _LOADING = re.compile(r"\w*(Sampler|Prefetcher|DataLoader)\w*")
 _OF_BASICSR = (
     "EnlargedSampler", "DistIterSampler", "DistributedSampler", "RandomSampler", "SequentialSampler", "CPUPrefetcher",
@@ -37,7 +37,7 @@ _OF_DEMO = "img_path"  # NAFNet's train.py reads the options of its demo, too
 
 
 def train_scripts(folder: Path) -> list[Path]:
-    """Return the training programs of a fork: its files train.py, or else those whose names begin so."""
+    """Return the training scripts of a fork: its files named train.py, or else all that match train*.py."""
     beside = {script: script.with_name("models") for script in snapshot.glob(folder, "*/train*.py")}
     in_packages = [script for script, models in beside.items() if models.exists() or snapshot.has(models)]
     found = [*snapshot.glob(folder, "train*.py"), *in_packages]
@@ -45,7 +45,7 @@ def train_scripts(folder: Path) -> list[Path]:
 
 
 def _nodes_of(script: Path) -> list[ast.AST]:
-    """Return all nodes of a Python file; none if it has a syntax error, as it could not have been used either."""
+    """Return all AST nodes of a Python file; [] if it has a syntax error, since then it cannot have been run."""
     try:
         with warnings.catch_warnings(action="ignore"):
             return list(ast.walk(ast.parse(snapshot.read(script))))
@@ -82,7 +82,7 @@ def _is_of_loop(name: str) -> bool:
 
 @FORK_LOADERS.register
 def check_own_loop(options: Options) -> None:
-    """Refuse the places in the fork's ``train.py`` and ``data/__init__.py`` that would change this training."""
+    """Refuse the run if the fork's ``train.py`` or ``data/__init__.py`` has code that would change this training."""
     folder = Path(str(options.basicsr))
     model = getattr(MODELS.get(options.model_type), "original", None)
     section = options.datasets.get("train")
@@ -104,7 +104,7 @@ def check_own_loop(options: Options) -> None:
 
 
 def _of_dataset(nodes: list[ast.AST], dataset: Any) -> Iterator[Finding]:
-    """Yield each use of a method that the data set of this run has for the loader or for the loop."""
+    """Yield each use of a collate method or ``set_epoch`` that this run's data set has."""
     for node in nodes:
         if not isinstance(node, ast.Attribute) or not ast.unparse(node.value).endswith("set"):
             continue
@@ -142,7 +142,7 @@ def _values_of(argument: str, nodes: list[ast.AST]) -> Iterator[ast.expr]:
 
 
 def _of_calls(nodes: list[ast.AST], model: Any, dataset: Any) -> Iterator[Finding]:
-    """Yield calls that vsr does not make, or makes with fewer arguments; the classes are those of this run."""
+    """Yield calls that vsr does not make, or makes with fewer arguments. ``model`` and ``dataset`` are classes."""
     unused_results = {id(node.value) for node in nodes if isinstance(node, ast.Expr)}
     for call in (node for node in nodes if isinstance(node, ast.Call)):
         name = ast.unparse(call.func)
@@ -168,7 +168,7 @@ def _is_left_out(name: str, model: Any, dataset: Any, *, is_statement: bool) -> 
     if found is None:
         return False
     attribute, rest = found.groups()
-    if rest:  # a call on a part, such as model.net_g: if its result is used, it only reads the part
+    if rest:  # a call on an attribute, such as model.net_g; if its result is used, assume it only reads
         return is_statement
     if of_model:
         return hasattr(model, attribute) and not _COVERED.fullmatch(attribute)
@@ -188,7 +188,7 @@ def _of_assignments(nodes: list[ast.AST]) -> Iterator[Finding]:
 
 def _of_batches(nodes: list[ast.AST]) -> Iterator[Finding]:
     """Yield changes of a batch on its way from the loader to the model."""
-    # vsr has Restormer's progressive learning, for which its loop builds new batches.
+    # Restormer's loop builds new batches for progressive learning, which vsr implements itself.
     is_progressive = any(isinstance(node, ast.Constant) and node.value == "gt_sizes" for node in nodes)
     for call in (node for node in nodes if isinstance(node, ast.Call) and node.args):
         if ast.unparse(call.func).removeprefix("model.") not in _FEEDING:

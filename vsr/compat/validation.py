@@ -1,4 +1,4 @@
-"""Run the validation method of a model class for BasicSR over a whole set, and return the results that it computed."""
+"""Run the validation method of a BasicSR model class over a whole set, and return the results that it computed."""
 
 import contextlib
 import inspect
@@ -30,7 +30,7 @@ log = logging.getLogger(__name__)
 
 
 class _Interrupted(BaseException):
-    """Leaves the validation method, also through its ``except Exception``."""
+    """Aborts the validation method. As a BaseException, it passes through the method's ``except Exception``."""
 
 
 class OwnValidation:
@@ -51,10 +51,10 @@ class OwnValidation:
         self._measures = False  # whether the method is known to compute metrics
 
     def run(self, dataset: Any, key: str, step: int, stop: Callable[[], bool]) -> list[Record]:
-        """Validate on ``datasets.<key>``; every process returns all records. ``stop`` ends a single process early."""
+        """Validate on ``datasets.<key>``. Every process returns all records. ``stop`` works only with one process."""
 
         def before_sample() -> None:
-            if dist.world_size() == 1 and stop():  # others would wait for this one in the method's own exchanges
+            if dist.world_size() == 1 and stop():  # with several ranks, the rest would hang in a collective
                 raise _Interrupted
 
         def on_value(name: str, value: float) -> None:
@@ -77,14 +77,14 @@ class OwnValidation:
         records = as_records(values, stated, of_images=not loader.dataset.has_clips)
         if not stop():
             self._log_limits(records)
-        # Without metrics nothing was heard, but the samples were restored all the same.
+        # Without metrics no values were recorded, so return an empty record for each restored sample.
         return records or [Record(name, image=True) for name in dataset.keys]
 
     @contextlib.contextmanager
     def _watching_visuals(self, loader: "_Loader", heard: list[Value]) -> Iterator[list[Value]]:
-        """Measure the results of ``get_current_visuals``, for a method that only restores; yield the values.
+        """Compute the metrics from ``get_current_visuals``, for a method that computes none itself; yield the values.
 
-        Those of a sample are measured when the next one is taken, and only if nothing has been ``heard`` by then.
+        A sample is measured when the next one is read, and only if ``heard``, the method's own values, is still empty.
         """
         values: list[Value] = []
         waiting: dict[str, Any] = {}  # the visuals by the key of their sample
@@ -116,14 +116,14 @@ class OwnValidation:
                 for data in metric_data(visuals)
                 for name, metric in self._metrics.items()
             ]
-        except Exception as error:  # visuals and metrics of any form; the method may have measured in its own way
+        except Exception as error:  # the visuals may have any form, and the method may measure them itself
             log.debug("%s: could not measure the visuals: %s", sample, error)
             return []
 
     def try_first_sample(self, dataset: Any, key: str) -> None:
         """Validate until the first sample is measured, so that errors show before training; the model is not changed.
 
-        Several processes skip this: those without a sample would wait for the others.
+        This is skipped with several processes, because ranks without a sample would hang.
         """
         if dist.world_size() > 1:
             return
@@ -227,7 +227,7 @@ class _Loader:
         for index, batch in enumerate(self._batches):
             self._take(index)
             yield batch
-        if self._trial:  # the method may save or remember its totals
+        if self._trial:  # stop before the method saves or remembers its totals
             raise _Interrupted
 
     def close(self) -> None:
@@ -246,7 +246,7 @@ class _OneBatch:
 
     def __iter__(self) -> Iterator[Any]:
         yield self._batch
-        raise _Interrupted  # the method may save or remember its totals
+        raise _Interrupted  # stop before the method saves or remembers its totals
 
     def close(self) -> None:
         """Do nothing: there are no workers."""
@@ -285,9 +285,10 @@ def keeping_modes(model: Any) -> Iterator[None]:
 
 @contextlib.contextmanager
 def _feeding(model: Any, host: Any) -> Iterator[None]:
-    """Show the adapter what ``feed_data`` gets, and give that tensors of its own, as their move to a GPU does.
+    """Wrap ``feed_data`` to record each batch in the adapter, and to pass detached tensors.
 
-    BasicSR's video models change the shapes of a sample in place after they have fed it, which fails on a CPU.
+    BasicSR's video models reshape a sample in place after feeding it. On a GPU the fed tensors are copies, but on a CPU
+    they would change, too.
     """
     feed_data = model.feed_data
 
@@ -325,10 +326,10 @@ def _sparing_best_weights(opt: Opt) -> Iterator[None]:
 
 @contextlib.contextmanager
 def _exchanging_nothing_else(model: Any) -> Iterator[None]:
-    """Let a validation method run whether one process calls the networks, or all of them."""
+    """Keep a validation method from hanging or failing in collectives, whether one rank runs it or all of them."""
     for network in networks_of(model).values():
         if isinstance(network, DistributedDataParallel) and network.will_sync_module_buffers():
-            # Its next call would do this, and wait for processes that do not validate.
+            # The next forward pass would sync the buffers, and wait for ranks that do not validate.
             torch_private.sync_buffers(network)
             network.require_forward_param_sync = False
     if torch.distributed.is_initialized():
