@@ -63,7 +63,7 @@ def run(given: argparse.Namespace) -> int:
     from vsr.utils.dataset_base import spare_pytorch
 
     logs.setup()
-    spare_pytorch()  # the page shows samples of the runs' data sets
+    spare_pytorch()  # the page reads samples of the data sets, but needs no DataLoader
     if given.pictures < 0:
         raise argparse.ArgumentError(None, f"--pictures: expected 0 or more, got {given.pictures}.")
     of_figure = [name for name in ("frame", "box", "error_map", "temporal_profile") if getattr(given, name)]

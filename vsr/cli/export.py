@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 AXES = ("batch", "size")
 FOR_PLAYERS = ("center_frame", "state", "fade")
 OF_THE_FORM = ("layout", "size", "batch", "num_frame", "dynamic", "opset", "precision", "deform", *FOR_PLAYERS)
-# An exported file ends with digests: of its options and flags, of the checkpoint's content, and of all bytes before.
+# An exported file ends with three hashes: of its options and flags, of the checkpoint, and of all preceding bytes.
 STAMP = re.compile(rb"(?P<settings>[0-9a-f]{16}) (?P<weights>[0-9a-f]{16}) [0-9a-f]{16}")
 STAMP_BYTES = 50
 
@@ -147,7 +147,7 @@ def run(given: argparse.Namespace) -> int:
         if given.file.endswith(".onnx") and not trained.is_ordinary:
             content += _metadata("vsr.trained_with", trained.entries()[ENTRY])
         content = _stamped(content, origin, onnx=given.file.endswith(".onnx"))
-    _check_target(target, origin, overwrite=given.overwrite)  # an export takes minutes
+    _check_target(target, origin, overwrite=given.overwrite)  # again, because the file may have appeared meanwhile
     target.parent.mkdir(parents=True, exist_ok=True)
     with atomic_write(target) as file:
         file.write(content)
@@ -178,7 +178,7 @@ def _check_flags(given: argparse.Namespace) -> None:
 
 
 def _settings(given: argparse.Namespace, options: "Options | None", param_key: str | None) -> str:
-    """Return all that decides, besides the checkpoint, what an export holds."""
+    """Return a string with all settings that determine an export, apart from the checkpoint."""
     flags = {key: vars(given)[key] for key in OF_THE_FORM}
     of_options = options and (options.network_g.as_option(), options.val.weights, options.path.bgr_g, options.arrays)
     return repr((flags, param_key, of_options))
@@ -204,7 +204,7 @@ def _check_target(target: Path, origin: bytes, *, overwrite: bool) -> None:
 
 
 def _stamped(content: bytes, source: bytes, *, onnx: bool) -> bytes:
-    """Append the stamp: to an ONNX model as an entry of its metadata, to a program as the comment of its archive."""
+    """Append the hashes of ``STAMP``: to an ONNX model as a metadata entry, to a .pt2 file as its zip comment."""
     if onnx:
         content += _metadata("vsr", " " * STAMP_BYTES)[:-STAMP_BYTES]
     else:
@@ -213,7 +213,7 @@ def _stamped(content: bytes, source: bytes, *, onnx: bool) -> bytes:
 
 
 def _metadata(key: str, value: str) -> bytes:
-    """Return an entry to append to an ONNX model: readers merge messages that follow each other."""
+    """Return a metadata entry to append to an ONNX file. Protobuf readers merge concatenated messages."""
     from onnx import ModelProto
 
     return bytes(ModelProto(metadata_props=[{"key": key, "value": value}]).SerializeToString())

@@ -17,7 +17,8 @@ from vsr.processes.errors import SharedError, plain_text, users_error, users_tra
 
 log = logging.getLogger(__name__)
 
-HEAD_START = 1.0  # seconds for the process that reports an error: the launcher kills all as soon as one has exited
+# Seconds that the other ranks wait while one reports an error. The launcher kills all ranks as soon as one exits.
+HEAD_START = 1.0
 
 
 @dataclass
@@ -29,7 +30,7 @@ class Outcome:
 
 @contextlib.contextmanager
 def reporting(*, resumes: bool = True) -> Iterator[Outcome]:
-    """Train or test in this block: an error is logged, reported to the other processes, and sets the exit status.
+    """Wrap a training or a test. An error in it is logged, reported to the other ranks, and sets the exit status.
 
     Args:
         resumes: Whether the same command continues after Ctrl-C.
@@ -93,7 +94,7 @@ def load(given: argparse.Namespace, read: Callable[[str, Sequence[str]], Options
 
 
 def _report_at_start(error: BaseException) -> int:
-    """Like ``_report``, before the processes have met. Of those with the same error, only the first logs it."""
+    """Like ``_report``, before the process group exists. If several ranks have the same error, only one logs it."""
     text = plain_text(error) or type(error).__name__
     if dist.is_main():
         status = _report(error)
@@ -131,7 +132,7 @@ def _report(error: BaseException) -> int:
         )
         log.debug("the traceback of it", exc_info=error)
         dist.wait_for_root_cause()
-        if not dist.sigterm_received:  # it was on another machine, or torchrun would have ended this one by now
+        if not dist.sigterm_received:  # the failed rank is on another machine, or torchrun would have sent SIGTERM
             cause = "another process has ended, or does not answer within dist.timeout"
             dist.report_to_launcher(f"{cause}: {reason}")
         return 1
@@ -154,7 +155,7 @@ def _report(error: BaseException) -> int:
 
 
 def as_trial(options: Options, flag: str) -> Options:
-    """Return the options with the name of the run that a flag such as '--debug' makes; without one, as they are."""
+    """Return the options with the run renamed for a trial flag, as to debug_NAME for '--debug'. '' changes nothing."""
     if not flag:
         return options
     from vsr.engine.debugging import renamed

@@ -35,12 +35,12 @@ from vsr.utils.text import pasted_hint
 
 DONE, ERROR, USAGE, START_AGAIN, STOPPED = 0, 1, 2, 75, 130  # exit statuses; docs/commands.md
 WATCHED = ("train", "test")  # the commands that have dist.timeout
-HOLDING_FILES = ("train", "test", "sweep")  # the commands that read each of the user's files once
-# The commands that read the options beside weights, besides those that have -opt.
+HOLDING_FILES = ("train", "test", "sweep")  # the commands that use a snapshot of the user's files
+# The commands without -opt that still load the options stored beside weights, and so accept --import.
 WITH_WEIGHTS = (
     "compare", "watch", "table", "publish", "weights info", "weights convert", "weights average", "recipes new",
 )  # fmt: skip
-COMMANDS = {  # and groups of commands, in the order of ``--help``
+COMMANDS = {  # commands and command groups, in the order of ``--help``
     "train": "train a network with an option file, or continue its run",
     "test": "test a network on every test set of an option file",
     "restore": "restore videos, frames or photos",
@@ -154,7 +154,7 @@ def run_command(name: str, arguments: Sequence[str] | None = None, *, prog: str 
 
 @contextlib.contextmanager
 def _users_code(name: str, given: argparse.Namespace, words: Sequence[str]) -> Iterator[None]:
-    """Run a command in this block with the user's files as they are now, or with the code of the run that it names."""
+    """Run a command with a snapshot of the user's current files, or with the stored code of the run that it names."""
     if name != "sweep" and "trusted_modules" not in given:
         yield
         return
@@ -166,7 +166,7 @@ def _users_code(name: str, given: argparse.Namespace, words: Sequence[str]) -> I
         stack.enter_context(own_code.importing(vars(given).get("trusted_modules", ()), words))
         opt = vars(given).get("opt")
         keep = vars(given).get("keep")
-        is_trial = name == "train" and (given.debug or given.overfit or given.profile)  # they try today's code
+        is_trial = name == "train" and (given.debug or given.overfit or given.profile)  # trials use the current code
         if not is_of_sweep and not is_trial:
             stack.enter_context(own_code.code_of_run(opt, keep=keep))
         if name == "test" and given.weights:
@@ -213,7 +213,7 @@ def make_parser(name: str, prog: str | None = None) -> argparse.ArgumentParser:
 
 
 class _Last(argparse.Action):
-    """Stores the last value of a flag, as argparse does, and reports a value that it overrules."""
+    """Stores the last value of a repeated flag, as argparse does, and warns that the earlier value is ignored."""
 
     _seen: argparse.Namespace | None = None
 
@@ -231,7 +231,7 @@ def _module(name: str) -> Any:
 
 @contextlib.contextmanager
 def importing() -> Iterator[None]:
-    """Import a command's modules in this block, without garbage collection, which takes a third of torch's import."""
+    """Disable garbage collection while a command imports its modules. It takes a third of torch's import time."""
     searches = gc.isenabled()
     gc.disable()
     try:
@@ -247,7 +247,7 @@ def start(name: str = "") -> NoReturn:
     die_with_torchrun()
     command = name or "".join(sys.argv[1:2])
     if command not in ("train", "test", "restore"):  # these use ``importing``, and must free large tensors soon
-        gc.set_threshold(50_000)  # objects between two collections; imports make many, and no garbage
+        gc.set_threshold(50_000)  # collect less often; imports allocate many objects but no garbage
     if command in ("restore", "test") and not {"-h", "--help"} & set(sys.argv):
         restart_tuned()
     for stream in (sys.stdout, sys.stderr):  # the encoding of files and pipes on Windows (cp1252) lacks many characters
@@ -260,8 +260,8 @@ def start(name: str = "") -> NoReturn:
 def leave(status: int) -> NoReturn:
     """Exit with a status.
 
-    A failed process of several exits immediately. A regular exit of Python would destroy the process group, where NCCL
-    waits for the others, which wait for this one: the launcher would not notice the failure until ``dist.timeout``.
+    In a distributed run, a failed process exits immediately. A regular exit would destroy the process group, where NCCL
+    waits for the other ranks while they wait for this one. The launcher would then notice only after ``dist.timeout``.
     """
     hangs.watch_exit()
     if status and int(os.environ.get("WORLD_SIZE", "1")) > 1:
@@ -277,7 +277,7 @@ def leave(status: int) -> NoReturn:
 
 
 def _below(name: str) -> dict[str, str]:
-    """Return the commands of a group and their descriptions; for '' the top level; for a command nothing."""
+    """Return the subcommands of a group with their descriptions. '' is the top level, and a command has none."""
     start = f"{name} " if name else ""
     below = {each.removeprefix(start): text for each, text in COMMANDS.items() if each.startswith(start)}
     return {each: text for each, text in below.items() if " " not in each}

@@ -71,7 +71,7 @@ def explain(name: str) -> list[str]:
 def _explain_argument(name: str, components: Mapping[str, str], keys: Iterable[str]) -> list[str]:
     """Return the meaning of an argument in each component that has it."""
     last = name.rpartition(".")[2]  # datasets.train.gt_size
-    arguments: dict[str, dict[str, list[str]]] = {}  # by name, then by description: the components
+    arguments: dict[str, dict[str, list[str]]] = {}  # argument name -> description -> components that have it
     for each, table in components.items():
         for row in built_in()[table][each]["rows"]:
             key = plain(row[0])

@@ -266,7 +266,7 @@ def _log_device(device: "torch.device") -> None:
 
 
 def _jobs(given: argparse.Namespace, inputs: "Inputs", device: "torch.device") -> dict[str, "RestoreJob"]:
-    """Return the job for each of the weights by a short label; there are several only in a preview."""
+    """Return one job per --weights value, keyed by a short label. Only a preview has several."""
     from vsr.inference import Settings, Tiling
     from vsr.inference.settings import speed_settings
     from vsr.jobs.job import OPTIONS, RestoreJob
@@ -298,7 +298,7 @@ def _jobs(given: argparse.Namespace, inputs: "Inputs", device: "torch.device") -
 
 
 def _option_file(given: argparse.Namespace) -> "Options | None":
-    """Load ``-opt``. Without ``--weights``, path.pretrain_network_g of the result names the weights."""
+    """Load ``-opt``. Without ``--weights``, path.pretrain_network_g of the returned options names the weights."""
     if given.opt is None:
         if given.overrides:
             raise argparse.ArgumentError(None, "--set and --basicsr change an option file: add -opt FILE")
@@ -351,7 +351,7 @@ def _extra_inputs(pairs: list[tuple[str, str]]) -> dict[str, str] | None:
 
 
 def _choose_weights(given: argparse.Namespace, inputs: "Inputs") -> list[str]:
-    """Return all weights for a preview, else the last ones."""
+    """Return all --weights values for a preview, otherwise only the last. Without the flag, return the default."""
     from vsr.jobs.command_weights import as_begun
 
     if not given.weights:
@@ -387,6 +387,6 @@ def split_files(files: list[str], output: str | None) -> tuple[list[str], str | 
 
 
 def _like_two_matches(files: list[str]) -> bool:
-    """Return whether two files could be all that the shell has found for a pattern such as *.jpg."""
+    """Return whether two files could be the shell's expansion of a pattern such as *.jpg, not an input and output."""
     paths = [Path(file) for file in files]
     return len(paths) == 2 and all(path.is_file() for path in paths) and len(paths[0].parts) == len(paths[1].parts)

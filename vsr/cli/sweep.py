@@ -129,7 +129,7 @@ def _sweep(given: argparse.Namespace, flags: "Flags") -> int:
         store_flags(file, flags)
         return _train_here(chosen)
 
-    earlier_page(page)  # refuse another file now, not after the training
+    earlier_page(page)  # fail before the training if another file is in the page's place
     if given.curves:
         from vsr.tools.pages.figure import figure_files  # matplotlib is slow to import
 
@@ -149,7 +149,7 @@ def _sweep(given: argparse.Namespace, flags: "Flags") -> int:
 
 
 def _train_here(chosen: "SweepRun") -> int:
-    """Do what is left for one run in this process, which a scheduler's signals reach; return the exit status."""
+    """Run the remaining jobs of one run in this process, so that a scheduler's signals reach them; return a status."""
     from vsr.cli.main import run_command
     from vsr.tools.sweep.sweep import jobs_of, share_steps
 
@@ -166,7 +166,7 @@ def _train_here(chosen: "SweepRun") -> int:
 
 
 def _summarize(file: Path, runs: "Sequence[SweepRun]", page: Path, curves: Path | None) -> int:
-    """Compare the runs that count, and print the table of their tests; return the exit status."""
+    """Compare the runs that finished as the sweep asks, and print their test table; return the exit status."""
     from vsr.cli.compare import show
     from vsr.cli.main import run_command
     from vsr.tools.comparing.checks import below_baseline

@@ -101,7 +101,7 @@ def run(given: argparse.Namespace) -> int:
         methods=given.methods,
         transpose=given.transpose,
     )
-    if given.format != "markdown":  # which prints them below the table
+    if given.format != "markdown":  # Markdown prints the doubts below the table
         for doubt in table.doubts:
             log.info("%s", doubt)
     print(table.text(given.format))
@@ -111,11 +111,11 @@ def run(given: argparse.Namespace) -> int:
 
 
 def _read(names: Sequence[str]) -> "tuple[list[Run], list[Note]]":
-    """Read folders, and the runs that count for each sweep file; also return a note on each run that does not."""
+    """Read the runs in these folders and sweep files. Also return a note on each run of a sweep that is excluded."""
     from vsr.tools.comparing.runs import read_runs, without_archived
 
     folders = []
-    memberships: dict[Path, Membership | None] = {}  # as the sweep files have them now, which may name another baseline
+    memberships: dict[Path, Membership | None] = {}  # from the current sweep files, whose baseline may have changed
     left_out = []
     for path in map(Path, without_archived(names)):
         if not path.is_file():

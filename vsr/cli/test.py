@@ -89,7 +89,7 @@ def _load_with_any_network(given: argparse.Namespace) -> "Options":
 
 
 def _named_after(restored: Path, options: "Options", given: argparse.Namespace) -> "Options":
-    """Name the results after the frames, unless --set names them; the results of a network stay in place."""
+    """Name the results after the restored folder or video, unless --set gives a name. A network's results are kept."""
     from vsr.engine.evaluation.restored_frames import results_name
 
     if any(re.match(r"name\s*=", text) for text in given.overrides):

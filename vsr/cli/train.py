@@ -125,7 +125,7 @@ def _try_out(given: argparse.Namespace, options: "Options", flag: str) -> None:
 
 
 def overrides_of_flags(given: argparse.Namespace) -> list[str]:
-    """Return the options that the flags stand for. A budget replaces that of the file, of either kind."""
+    """Return the overrides for --fit-batch, --fast, --hours and --fraction. The last two replace the file's budget."""
     from vsr.config.from_python import budget_overrides
 
     fitting = ["train.fit_batch=true"] if given.fit_batch else []

@@ -38,7 +38,7 @@ def add_no_tiles(parser: argparse.ArgumentParser) -> None:
 
 
 def copy_as_tiles(given: argparse.Namespace, folders: Iterable[Path]) -> None:
-    """Copy folders of training pictures as tiles, unless the flags ask for another form."""
+    """Write a FOLDER.tiles copy of each folder of training images, unless --no_tiles or --lmdb is given."""
     from vsr.tools.prepare.tile_writer import make_copy
 
     if given.no_tiles or given.lmdb:
@@ -101,7 +101,7 @@ def check_outputs(outputs: Sequence[str] | None, roots: Sequence[str], noun: str
 
 
 def printing(work: Callable[[argparse.Namespace], Iterable[str]]) -> Callable[[argparse.Namespace], int]:
-    """Decorate a function that returns, or yields, the lines to print: make it a ``run`` function."""
+    """Turn a function that returns or yields lines into a command's ``run`` function, which prints them."""
 
     def run(given: argparse.Namespace) -> int:
         from vsr.processes import logs

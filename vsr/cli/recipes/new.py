@@ -97,7 +97,7 @@ def run(given: argparse.Namespace) -> Iterator[str]:
             given.file, data=given.data, task=given.task, device=device, lq=given.lq, weights=given.weights,
             steps=given.steps, kind=given.kind, force=given.force, new_network=given.new_network,
         )  # fmt: skip
-    if refusal := refusal_of(given.file):  # the file stays: it is the place to accept a finding
+    if refusal := refusal_of(given.file):  # keep the file, so that the user can add ``accept`` to it
         yield f"warning: wrote {given.file}, but `vsr train` will refuse it: {refusal}"
         return
     yield f"wrote {given.file}; start with: vsr train -opt {shlex.quote(str(given.file))}"

@@ -82,7 +82,7 @@ def make_flows(reds: "Reds", given: argparse.Namespace) -> dict[str, Path]:
     folders = {}
     for name in (name for name in reds.sets if "sharp_bicubic" in name):
         root = reds.folder / name
-        # FMA-Net's script gives RAFT its frames in BGR. A folder that was begun in RGB is continued so.
+        # FMA-Net's script feeds BGR frames to RAFT. A flow folder that was started in RGB is resumed in RGB.
         begun = FolderRecord(default_flow_root(root)).read().get("recipe", {})
         bgr = begun.get("bgr", given.flow == "raft")
         plan = generate_flow(str(root), method=given.flow, weights=given.flow_weights, bgr=bgr, workers=given.workers)
@@ -99,7 +99,7 @@ def run(given: argparse.Namespace) -> Iterator[str]:
     options = options_of(RedsOptions, given, needed=("train_sharp_bicubic",) if given.flow else ())
     reds = prepare_reds(options, workers=given.workers, dry_run=given.dry_run)
     flows = make_flows(reds, given) if given.flow and not given.dry_run else {}
-    # after the flows, which a training cannot do without if the disk has room for only one of the two
+    # Tiles come after the flows. If the disk has room for only one of the two, training needs the flows.
     copy_as_tiles(given, [reds.folder / name for name in reds.sets if name.startswith("train_")])
     if not given.dry_run:
         yield from write_option_lines(reds, flows.get("train_sharp_bicubic/X4"))
