@@ -1,9 +1,9 @@
 """Model classes: a network with its losses, optimiser, moving average and inference.
 
-Read ``restoration.py`` first, which has their base class with the training step. The classes are in ``image.py``,
-``video.py``, ``stereo.py``, ``noisy_video.py``, ``prediction.py`` and ``fmanet.py``. Each begins with what it computes:
-``forward``, ``losses`` and ``restore``. To add a loss term, name a loss of ``vsr/losses`` in train.losses, or extend
-the method ``losses``.
+Read ``restoration.py`` first. It has the base class and the training step. The model classes are in ``image.py``,
+``video.py``, ``stereo.py``, ``noisy_video.py``, ``prediction.py`` and ``fmanet.py``. Each class begins with its main
+methods: ``forward``, ``losses`` and ``restore``. To add a loss term, name a loss of ``vsr/losses`` in train.losses, or
+extend the method ``losses``.
 
 step/               what the training step uses: loss terms, gradients, the moving average, a discriminator
 validation/         what validations and tests use: inference and metrics
@@ -16,7 +16,7 @@ build.py            ``build_model``
 as_network.py       a model class in place of a network, for `vsr restore` and exports
 no_network.py       a stand-in for the network, for `vsr test --restored`
 
-The package may import ``runs``, ``weights`` and all below them.
+The package may import ``runs``, ``weights`` and every package in a lower layer.
 """
 
 from typing import TYPE_CHECKING

@@ -13,13 +13,13 @@ from vsr.models.restoration import RestorationModel
 from vsr.models.validation.inference_parts import Batch, OnDemand, Restorer
 from vsr.weights.model_class import replaces
 
-# A clip network gets this many copies of each frame, as in a clip of Vimeo-90K. As many copies as the clip has frames
-# would take a time that grows with the square of its length.
+# A clip network gets this many copies of each frame, the length of a Vimeo-90K clip. With as many copies as the clip
+# has frames, the time would grow with the square of the clip's length.
 COPIES = 7
 
 
 def check_alone(model: RestorationModel, sample: Batch, where: str) -> None:
-    """Raise ValueError unless ``restore_alone`` has a meaning for this model, and this sample of the set ``where``."""
+    """Raise ValueError if val.compare_alone makes no sense for this model and a sample of the data set ``where``."""
     spec = spec_of(model.network_g)
     network = model.options.network_g.type
     if replaces(model, "restored"):
@@ -40,7 +40,7 @@ def check_alone(model: RestorationModel, sample: Batch, where: str) -> None:
 
 
 def describe_alone(model: Restorer) -> str:
-    """Return what the network gets in ``restore_alone``."""
+    """Describe the input of the network in ``restore_alone``, for messages."""
     if model.of_pairs:
         return "the other view replaced by the view itself"
     replaced = "every neighbour replaced by the frame itself"
@@ -50,7 +50,7 @@ def describe_alone(model: Restorer) -> str:
 
 
 def restore_alone(model: Restorer, batch: Batch) -> Tensor:
-    """Restore a prepared batch of one; the extra inputs follow the frames, and flows are zero."""
+    """Restore a prepared batch of size 1 without neighbours. Extra inputs are repeated like LQ, and flows are zero."""
     entries = batch.data if isinstance(batch, OnDemand) else batch  # clips stay on the host
     if model.of_pairs:
         left = _restore(model, batch, _one_view(model, entries, 0)).chunk(2, 1)[0]
@@ -86,7 +86,7 @@ def _restore(model: Restorer, batch: Batch, entries: dict[str, Any]) -> Tensor:
 
 
 def _one_frame(model: Restorer, entries: Mapping[str, Any], index: int, copies: int) -> dict[str, Any]:
-    """Return a batch in which frame ``index`` stands still."""
+    """Return a batch whose clip consists of ``copies`` copies of frame ``index``."""
     lq = entries["lq"]
     still = dict(entries)
     for name, entry in entries.items():
@@ -102,7 +102,7 @@ def _one_frame(model: Restorer, entries: Mapping[str, Any], index: int, copies: 
 
 
 def _one_view(model: Restorer, entries: Mapping[str, Any], view: int) -> dict[str, Any]:
-    """Return a batch whose pairs show one view twice; images have their views as in ``per_view``."""
+    """Return a batch whose stereo pairs hold the same view twice. The channel layout is that of ``per_view``."""
     twice = dict(entries)
     for name, entry in entries.items():
         if is_image(entry, entries["lq"]) and entry.shape[1] % 2 == 0:

@@ -50,7 +50,10 @@ _FACTS = (
 
 
 class ModelAsNetwork(nn.Module):
-    """Calls ``restore`` of a model. It states the facts of the model's network, but the run's scale and colours."""
+    """Wraps ``model.restore`` as a network.
+
+    It copies the attributes in ``_FACTS`` from the model's network, and takes the scale and the channels from the run.
+    """
 
     def __init__(self, model: RestorationModel) -> None:
         super().__init__()
@@ -80,7 +83,7 @@ class PortedAsNetwork(ModelAsNetwork):
     """Calls ``feed_data`` and ``test`` of a class that was written for BasicSR.
 
     Attributes:
-        gt_value: The value of the blank GT that it gets: many a ``feed_data`` requires one, which ``test`` ignores.
+        gt_value: The value that fills the dummy GT. ``feed_data`` often requires a GT, although ``test`` ignores it.
     """
 
     def __init__(self, model: Any) -> None:
@@ -115,7 +118,7 @@ def load_to_restore(
     keep: bool = False,
     bare: bool = False,
 ) -> nn.Module:
-    """Return what gives the pictures of a checkpoint's run: its network, or a ``ModelAsNetwork``.
+    """Load a checkpoint for inference. Return its network, or a ``ModelAsNetwork`` if its model class must restore.
 
     Args:
         bare: Return the network in any case. ``load_network`` explains the other arguments.
@@ -140,7 +143,8 @@ def load_to_restore(
                 "Move that work into the network's forward, or restore by `vsr test`.\n"
                 f"{_BARE}{with_flag('--bare')}"
             )
-        if is_ported(model) and _only_calls_network(network):  # as most do; the network alone has the fast paths
+        # Most BasicSR classes only call their network. Return the bare network then, because it has the fast paths.
+        if is_ported(model) and _only_calls_network(network):
             with logs.muted(logging.INFO):
                 return load_network(path, options, device, param_key=param_key, keep=keep)
         log.info("%s: restoring by the model class %s; --bare runs the network alone", path, options.model_type)
@@ -163,20 +167,21 @@ def _check_forward(path: Path, model: RestorationModel) -> None:
 
 
 def _with_plain_base(model: RestorationModel) -> RestorationModel:
-    """Let ``super().restore`` only call the network: the caller makes the tiles and chunks, or exports a graph."""
+    """Make ``super().restore`` a plain call of the network, because the caller does the tiling, chunking or export."""
 
     def restore(self: RestorationModel, batch: Batch) -> Tensor:
         return select_output(self.network_g(batch["lq"], **self.extra_inputs_of(batch)), "restored")
 
     kind = type(model)
-    base = kind.__bases__[-1] if is_ported(kind) else class_of_vsr(kind)  # the class below an adapter
+    # For a BasicSR class, the last base is the model class of vsr that its adapter extends.
+    base = kind.__bases__[-1] if is_ported(kind) else class_of_vsr(kind)
     plain = type(base.__name__, (base,), {"restore": restore})
     model.__class__ = type(kind.__name__, (kind, plain), {})
     return model
 
 
 def _obstacle(model: RestorationModel) -> str:
-    """Return why it is unknown what ``restore`` should get; '' if that is the network's own input."""
+    """Return why vsr cannot build the input of ``restore`` from frames alone, or '' if it can."""
     if method := next((name for name in OF_SAMPLES if replaces(model, name)), None):
         return f"has its own {method}, which works on the samples of a data set"
     if is_ported(model):
@@ -204,7 +209,7 @@ def _failure(network: ModelAsNetwork) -> str:
 
 
 def _failure_of_ported(network: PortedAsNetwork, restored: Tensor) -> str:
-    """Return why the ``test`` of a class for BasicSR, which has ``restored`` noise, is not all that it needs; or ''."""
+    """Return why ``test`` of a BasicSR class is unfit for inference, or ''. ``restored`` is its output on noise."""
     model: Any = network.model
     network.gt_value = 0.5
     if not _are_equal(restored, _on_noise(network, network)):
@@ -213,7 +218,7 @@ def _failure_of_ported(network: PortedAsNetwork, restored: Tensor) -> str:
         return ""
 
     def difference(x: Tensor, **extras: Tensor) -> Tensor:
-        x = x.mean((-2, -1), keepdim=True) + (x - 0.5) / 20  # on strong noise, tiles would change much
+        x = x.mean((-2, -1), keepdim=True) + (x - 0.5) / 20  # weak noise, which tiling changes little
         validated = model.validated_result(network.batch_of(x, extras)).to(x.device)
         return (validated.clamp(0, 1) - network(x, **extras).clamp(0, 1)).abs().mean()
 
@@ -231,7 +236,7 @@ def _only_calls_network(network: ModelAsNetwork) -> bool:
 
 @torch.no_grad()
 def _on_noise(restore: Callable[..., Tensor], network: ModelAsNetwork) -> Tensor:
-    """Call a function with an input of the network, which is the same each time."""
+    """Call ``restore`` with seeded noise in the input shape of the network."""
     with seeded(0):
         x = noise_for(network).to(network.model.device)
         return restore(x, **example_extras(network.network, x))

@@ -23,12 +23,13 @@ def build_model(options: Source, device: str | torch.device | None = None, *, tr
         train: Also build the losses, the optimiser, the schedule and the moving average.
 
     Raises:
-        ValueError: The options have a mistake, or the user's model class hides a part of vsr's.
+        ValueError: The options are invalid, or the user's model class overrides a name that vsr reserves.
     """
     loaded = load_options(options, kind="train" if train else "test")
     given = {"options": loaded, "device": device if isinstance(device, torch.device) else choose_device(device)}
     build = functools.partial(MODELS.build, {"type": loaded.model_type}, train=train, **given)
     model = build()
-    if train and not is_of_vsr(class_named(loaded.model_type)):  # a finished run can always be measured
+    # Only training checks the names, so that a clash never prevents the test of a finished run.
+    if train and not is_of_vsr(class_named(loaded.model_type)):
         check_names(model, dict(given))
     return cast(RestorationModel, model)

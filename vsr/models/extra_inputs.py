@@ -15,12 +15,12 @@ log = logging.getLogger(__name__)
 
 
 class DefaultInputs:
-    """Decides which extra inputs are left to the defaults of a network, because the samples lack them.
+    """Tracks the extra inputs for which the network uses its default values, because the samples lack them.
 
-    An input that the training samples have is never among them: validation would measure another task.
+    An input that the training samples have never gets its default, because validation would then measure another task.
 
     Attributes:
-        names: The names of these inputs, as far as ``see`` has found them.
+        names: The names of the inputs with default values that ``see`` has found so far.
     """
 
     def __init__(self) -> None:
@@ -28,7 +28,7 @@ class DefaultInputs:
         self._trained: set[str] = set()
 
     def see(self, network: Any, entries: Collection[str], where: str, *, train: bool, warn: bool = True) -> None:
-        """Take note of the ``entries`` of the samples of ``where``; the training set comes first."""
+        """Record which ``entries`` the samples of the data set ``where`` have. Call it for the training set first."""
         if train:
             self._trained.update(entries)
         for name in extra_inputs_of(network):
@@ -43,7 +43,7 @@ class DefaultInputs:
 
 
 def check_flow_inputs(network: Any) -> None:
-    """Raise ValueError unless the class of a network states its flows: data sets are built without the network."""
+    """Raise ValueError unless ``flow_inputs`` is a class attribute. Data sets read it without building the network."""
     if flow_inputs_of(network) != flow_inputs_of(type(network)):
         raise ValueError(
             f"network_g: expected flow_inputs as an attribute of the class {type(network).__name__}, got one that its "
@@ -75,13 +75,13 @@ def _sources(name: str) -> str:
 def take_extra_inputs(
     batch: Mapping[str, Any], names: Sequence[str], network: str, optional: Collection[str] = ()
 ) -> dict[str, Any]:
-    """Return these entries of a prepared batch as keyword arguments for ``network``; ``optional`` ones may lack."""
+    """Return the batch entries ``names`` as keyword arguments for ``network``. ``optional`` ones may be missing."""
     check_extra_inputs(names, batch.keys(), "datasets", network, optional)
     return {name: _as_float32(batch[name]) for name in names if name in batch}
 
 
 def _as_float32(entry: Any) -> Any:
-    """The loader turns Python's floats into float64, which would make the features of the network float64, too."""
+    """Convert float64 to float32. The loader collates Python floats as float64, which would spread to the features."""
     if isinstance(entry, Tensor) and entry.dtype == torch.float64:
         return entry.float()
     return entry
@@ -105,7 +105,7 @@ def per_frame(extras: Mapping[str, Any], lq: Tensor, windows: list[list[int]] | 
 
 
 def of_clip(extras: Mapping[str, Any], lq: Tensor, index: int) -> dict[str, Any]:
-    """Return the extra inputs of one of the clips ``lq``, for a stream: its frames, or else a batch of one."""
+    """Return the extra inputs of clip ``index``, for streaming. Only entries without frames keep their batch axis."""
     arranged = {}
     for name, entry in extras.items():
         if has_frames(entry, lq, batched=True):
@@ -118,8 +118,8 @@ def of_clip(extras: Mapping[str, Any], lq: Tensor, index: int) -> dict[str, Any]
 def per_view(extras: Mapping[str, Any], pairs: Tensor) -> dict[str, Any]:
     """Arrange the extra inputs of stereo pairs for a batch of their views, all left views first.
 
-    An image with an even number of channels has those of the left view, then those of the right one, like LQ. Other
-    entries hold for both views.
+    An image with an even number of channels is split like LQ: the first half is the left view, and the second half is
+    the right view. Other entries are repeated for both views.
     """
     arranged = {}
     for name, entry in extras.items():
@@ -136,7 +136,7 @@ def is_image(entry: Any, lq: Tensor) -> bool:
 
 
 def _select(entry: Any, batch_size: int, samples: list[int]) -> Any:
-    """Return the values of these samples if an entry has one for each sample, and else the entry."""
+    """Index an entry by ``samples`` if it has one value per sample. Return any other entry unchanged."""
     if isinstance(entry, Tensor) and entry.dim() > 0 and len(entry) == batch_size:
         return torch.stack([entry[sample] for sample in samples])  # an index tensor would wait for its upload
     if isinstance(entry, list) and len(entry) == batch_size:

@@ -37,8 +37,8 @@ class FMANetModel(RestorationModel):
     R_TA        2 like D_TA, for Net^R
     ======= ===== ===========================================================================================
 
-    A loss with another name works as in the base class, and so does a discriminator. Their ``restored`` and ``gt`` are
-    the frames that validation compares. A teacher is the target of these, and of ``output``.
+    A loss with another name works as in the base class, and so does a discriminator. Both get the frames that
+    validation compares as ``restored`` and ``gt``. A teacher can be the target of both, and of the term ``output``.
 
     Validation measures the restored frame in stage 2, and ``recon`` against x_c in stage 1. The latter needs y, so the
     data set must provide GT of all frames of a window.
@@ -56,7 +56,7 @@ class FMANetModel(RestorationModel):
         return {"restored": restored, **outputs}
 
     def losses(self, outputs: Mapping[str, Tensor], batch: Batch, step: int) -> dict[str, Tensor]:
-        """Return the terms of the table above, each with its function and weight in train.losses, and further ones."""
+        """Return the loss terms of train.losses: those in the table above, and any with other names."""
         x = batch["lq"].transpose(1, 2)
         y = batch["gt_frames"].transpose(1, 2)
         sharp = batch["lq_sharp"].transpose(1, 2)
@@ -88,7 +88,7 @@ class FMANetModel(RestorationModel):
         if self.stage == 2:
             return super().restore(batch)  # does not use GT
 
-        # The runner cuts one tensor into tiles, so GT joins LQ as further channels of LQ's size.
+        # The runner tiles a single tensor, so GT is pixel-unshuffled to the size of LQ and concatenated to it.
         unshuffled_gt = F.pixel_unshuffle(batch["gt_frames"], self.options.scale)
         joined = torch.cat((batch["lq"], unshuffled_gt), 2)
         extras = self.extra_inputs_of(batch)
@@ -187,7 +187,8 @@ class FMANetModel(RestorationModel):
                 f"train.losses.flow: cannot be computed, since {where} has no flow. Compute it with `vsr data flow` "
                 "and set dataroot_flow, or set find_flow: true, or remove the loss",
             )
-        if train:  # the entries that ``arranged`` gives to further losses and to a discriminator
+        # Add the entries that additional losses and a discriminator get in a training step.
+        if train:
             measured = sample["lq"] if self.stage == 1 else sample["gt"]
             sample = {**sample, "gt_frames": sample["gt"], "real": measured[len(measured) // 2]}
         super().check_sample(sample, where, train=train)
@@ -195,10 +196,10 @@ class FMANetModel(RestorationModel):
 
 @dataclass(frozen=True)
 class _Blur:
-    """Net^D as a function of one tensor, for tiles: LQ with the unshuffled GT behind its channels."""
+    """Wraps Net^D as a function of one tensor, for tiling. The tensor has LQ's channels, then pixel-unshuffled GT."""
 
     network: nn.Module
-    factor: int  # GT size / LQ size; not 'scale', which would be read as that of the output
+    factor: int  # GT size / LQ size. The runner would take an attribute 'scale' for the scale of the output.
     extra_inputs: tuple[str, ...]
 
     def __call__(self, joined: Tensor, **extras: Any) -> Tensor:
@@ -210,7 +211,7 @@ class _Blur:
 
 
 def _frames_first(outputs: Mapping[str, Tensor]) -> dict[str, Tensor]:
-    """Give the outputs with frames, (b, channels, t, h, w), the axes of a batch's entries, (b, t, channels, h, w)."""
+    """Transpose the 5-D outputs from (b, channels, t, h, w) to the layout of a batch, (b, t, channels, h, w)."""
     arranged = dict(outputs)
     for name, output in outputs.items():
         if isinstance(output, Tensor) and output.dim() == 5:

@@ -1,4 +1,4 @@
-"""The network_g of an option file that only measures the frames of another program."""
+"""A dummy network_g for option files that only measure frames which another program has restored."""
 
 from torch import Tensor
 

@@ -67,19 +67,19 @@ class PredictionModel(RestorationModel):
     The loss of a flow uses dx / width and dy / height. prediction.wsupervised adds the cross-entropy of the
     bottleneck's weights in the last hop: all weight should be on the slot whose frame is most similar to y.
 
-    The data set decides how many frames are predicted. If the network returns fewer, it reads its own predictions; see
-    ``Rollout``. The losses cover all of them, with x still the last true frame and a flow from each frame to the next.
+    The data set decides how many frames are predicted. If the network returns fewer, ``Rollout`` feeds its predictions
+    back in. The losses cover all predicted frames. x stays the last true frame, and each flow leads to the next frame.
 
     Every validation has the metric ``loss``, the unweighted loss of the table; the other metrics compare the predicted
-    frame. Results are compared with three predictions without a network: a copy of the last frame, the memory's mean,
-    and a constant frame.
+    frame. Results are compared with three baselines that need no network: a copy of the last frame, the mean of the
+    frames in the memory, and a constant frame.
     """
 
     compares_input = True
     option_sections = ("prediction",)
     outputs_images = False
     check_options = staticmethod(check_prediction)
-    _flow: Tensor | None  # of the last prediction
+    _flow: Tensor | None  # the flow of the last prediction
 
     def forward(self, batch: Batch) -> dict[str, Tensor]:
         name = self.options.network_g.type
@@ -148,7 +148,7 @@ class PredictionModel(RestorationModel):
         return forecast.frames
 
     def forecast(self, network: Callable[..., Any], batch: Batch, **asked: Any) -> Forecast:
-        """Predict as many frames as a prepared batch has targets; for ``asked`` see ``Rollout.__call__``."""
+        """Predict as many frames as a prepared batch has targets. ``asked`` is passed to ``Rollout.__call__``."""
         count = _frames_ahead(batch) or 1
         return self.rollout(network, batch["lq"], count, self.extra_inputs_of(batch), **asked)
 
@@ -186,11 +186,11 @@ class PredictionModel(RestorationModel):
         if self.test_type != "opticalflow":
             return 1.0
         height, width = target.shape[-2:]
-        # (2, 1, 1), filled on the device: an upload would wait for it
+        # The result is (2, 1, 1). It is filled on the device, because a copy from the host would synchronise.
         return torch.stack((target.new_full((1, 1), width), target.new_full((1, 1), height)))
 
     def _augmented_batch(self, batch: Batch, step: int, index: int) -> dict[str, Any]:
-        """Also draw for scheduled sampling which true frames the network reads: all at first, and none in the end."""
+        """Also draw the mask for scheduled sampling. The chance to read a true frame falls linearly from 1 to 0."""
         prepared = super()._augmented_batch(batch, step, index)
         steps = self.prediction.scheduled_sampling
         if steps:
@@ -219,7 +219,7 @@ class PredictionModel(RestorationModel):
     ) -> list[Record]:
         """Validate as the base class does, and let ``measured`` see the predictions before they are rounded.
 
-        Each batch of the loader gets an entry without frames, which is filled when the batch is predicted.
+        Each batch gets an empty entry ``UNROUNDED``. The unrounded frames are stored in it when the batch is predicted.
         """
         predict = restore or self.restore_at_precision
         unfilled = deque[dict[str, Unrounded | None]]()
@@ -246,7 +246,7 @@ class PredictionModel(RestorationModel):
         )
 
     def _unrounded_frames(self, frames: Tensor, batch: Batch) -> Iterator[list["Unrounded"]]:
-        """Yield the predicted frames of each sample with GT; if they were not made from flows, assume zero flow."""
+        """Yield each sample's predicted frames with their GT. A baseline, which predicts no flow, gets zero flow."""
         if "gt" not in batch:
             return
         gt = batch["gt"]
@@ -273,7 +273,7 @@ class PredictionModel(RestorationModel):
             key = batch["key"][0]
             unrounded = batch[UNROUNDED][0].get(key)
         if unrounded is not None:
-            if not metric.thread_safe:  # as ``item_loss``, which other threads must not change
+            if not metric.thread_safe:  # ``item_loss`` is such a metric: worker threads must not change its value
                 self.item_loss.value = unrounded.loss
             if metric.takes_unclamped:
                 restored = _unclamped_picture(unrounded.frame)
@@ -344,7 +344,7 @@ class PredictionModel(RestorationModel):
 
     def _teacher(self) -> Teacher:
         if not self.takes_teacher:
-            return super()._teacher()  # which refuses
+            return super()._teacher()  # raises ValueError
         return PredictionTeacher(self.options, self.device)
 
     def _check_losses(self) -> None:
@@ -391,7 +391,7 @@ class ItemLoss(Metric):
 
 
 class Unrounded(NamedTuple):
-    """A predicted frame and its GT, (c, h, w) as the network and the data set gave them, and its ``ItemLoss``."""
+    """A predicted frame and its GT, both (c, h, w) and neither clamped nor rounded, and the value of ``ItemLoss``."""
 
     frame: Tensor
     target: Tensor
@@ -399,7 +399,7 @@ class Unrounded(NamedTuple):
 
 
 def default_metric(options: Options) -> str:
-    """Return the metric that judges a predictor if val.best names none: ``loss`` if all losses are L1, like it."""
+    """Return the default of val.best.metric: ``loss`` if all training losses are L1, and else the first metric."""
     losses = options.train.losses.values() if options.train else ()
     trains_with_l1 = {loss.type for loss in losses if loss.args.get("loss_weight") != 0} == {"L1Loss"}
     return LOSS if trains_with_l1 else next(iter(options.val.metrics), LOSS)
@@ -409,7 +409,7 @@ def default_metric(options: Options) -> str:
 def constant_frame(batch: Batch) -> Tensor:
     """Predict the median of each channel of the input frames for all pixels, as a baseline."""
     lq = batch["lq"]
-    median = lq.transpose(1, 2).flatten(2).cpu().median(2).values.to(lq.device)  # a GPU's is not deterministic
+    median = lq.transpose(1, 2).flatten(2).cpu().median(2).values.to(lq.device)  # not deterministic on a GPU
     frame = median[:, None, :, None, None].expand(-1, -1, -1, *lq.shape[-2:])
     return _for_each_target(frame, batch)
 
@@ -438,7 +438,7 @@ def _unclamped_picture(frame: Tensor) -> np.ndarray:
 
 
 def _slot_weights(forecast: Forecast, network_name: str) -> Tensor:
-    """Return the weights (b, slots) of the bottleneck's memory in the last hop; those of each pixel are averaged."""
+    """Return the weights (b, slots) of the bottleneck's memory in the last hop. Per-pixel weights are averaged."""
     hops = forecast.weights.get("bottleneck")
     if not hops:
         raise ValueError(

@@ -24,7 +24,7 @@ Sample = Mapping[str, Any]
 def check_sizes(
     sample: Mapping[str, Any], where: str, network: nn.Module, name: str, scale: int, *, train: bool
 ) -> None:
-    """Check the sizes of a sample for the network ``name``, and for ``check_sample`` of a model class."""
+    """Check that the LQ size of a sample suits the network ``name``, and that GT is ``scale`` times as large."""
     height, width = sample["lq"].shape[-2:]
     spec = spec_of(network)
     multiple = spec.size_multiple
@@ -140,7 +140,7 @@ def _check_clip(sample: Sample, where: str, network: nn.Module, options: Options
 
 
 def _check_flows(sample: Sample, where: str, network: nn.Module, options: Options, *, train: bool) -> None:
-    """Check that the flows of a sample mean what the network takes: those of a window, or those of a clip."""
+    """Check that a sample has the kind of flows that the network takes: window flows or clip flows."""
     spec = spec_of(network)
     name = options.network_g.type
     taken = {entry: sample[entry] for entry in spec.extra_inputs if entry in sample}
@@ -181,7 +181,7 @@ def check_network_g(
 
     Args:
         sample, where: See ``check_sample`` of a model class.
-        trial: Restores the sample. A user's network is judged by that, since it may join or split channels.
+        trial: Restores the sample. A user's network is checked by this call, since it may join or split channels.
         outputs_images: The output of the network has the channels of GT.
     """
     lq_bands = sample["lq"].shape[-3]
@@ -225,7 +225,7 @@ def _input_problem(key: str, network: Component, bands: int, data: str) -> str |
     argument, stated = _stated(network, IN_ARGUMENTS)
     levels = network.args.get("channels")
     if stated is None and network.type in NETWORKS.table and isinstance(levels, list | tuple):
-        argument, stated = "channels[0]", levels[0]  # those of a frame, then of each level
+        argument, stated = "channels[0]", levels[0]  # the channels of a frame come first, then those of each level
     if stated in (None, bands):
         return None
     return f"{key}.{argument}: expected {bands}, the bands of {data}, got {stated}. Set it to {bands}."
@@ -248,11 +248,11 @@ def _output_problem(network: Component, lq_bands: int, gt_bands: int, where: str
 
 
 def _try(trial: Callable[[], Tensor], problem: str, lq_bands: int, gt_bands: int | None, where: str) -> None:
-    """Raise ``problem``, or else a general error, if a user's network fails on the bands or returns other ones."""
+    """Run ``trial``. If it fails on the bands or returns a wrong number, raise ``problem`` or else a generic error."""
     try:
         restored_bands = trial().shape[-3]
     except (RuntimeError, ValueError) as error:
-        if out_of_memory(error) or "channel" not in str(error):  # the run reports other errors, in their place
+        if out_of_memory(error) or "channel" not in str(error):  # the run reports other errors when it meets them
             return
         general = f"network_g: expected a network for the {amount(lq_bands, 'band')} of LQ in {where}, got: {error}"
         raise ValueError(problem or general) from error

@@ -69,7 +69,7 @@ class StereoModel(RestorationModel):
 
     def check_sample(self, sample: Batch, where: str, *, train: bool) -> None:
         shape = tuple(sample["lq"].shape)
-        channels = len(sample.get("gt", sample["lq"]))  # LQ may have further ones in each view
+        channels = len(sample.get("gt", sample["lq"]))  # LQ may have extra channels in each view
         if len(shape) != 3 or shape[0] % 2 or channels not in (2, 6):
             raise ValueError(
                 f"{where}.type: expected a data set of stereo pairs (6, h, w) for model_type StereoModel, "
@@ -85,7 +85,7 @@ class StereoModel(RestorationModel):
 
 
 def _as_pairs(output: Any, pairs: Tensor) -> Any:
-    """Join the views of an output for ``_apart(pairs)``; other outputs, such as a penalty, stay."""
+    """Join the two views of an output that was computed on ``_apart(pairs)``. Leave others, such as a penalty."""
     if isinstance(output, Tensor) and output.dim() > 1 and len(output) == 2 * len(pairs):
         return _joined(output)
     return output

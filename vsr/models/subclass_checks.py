@@ -1,8 +1,8 @@
 """Check a user's subclass of a model class for mistakes that would silently give a wrong result.
 
-In the order of this file: a name that hides one of vsr's by accident; a replaced training step that skips options;
-layers that nothing trains or saves; and a ``forward`` whose pictures differ from those of validation, which calls only
-the network.
+The checks find, in the order of this file: a name that overrides one of vsr's by accident; a custom training step that
+ignores options; layers that are never trained or saved; and a custom ``forward`` whose output differs from that of
+validation, which calls only the network.
 """
 
 import dis
@@ -45,10 +45,10 @@ SETTABLE = frozenset({
     "own_objective", "own_metrics", "forward_only_trains", "enlarges", "network_g",
 })  # fmt: skip
 
-ROUNDING = 1e-3  # mean difference of two results, as a share of their mean
+ROUNDING = 1e-3  # tolerance for the mean difference of two outputs, relative to their mean
 HALF_ROUNDING = 3e-2
 NOISE_SIDE = 32  # pixels, unless the network needs more
-NOISE_FRAMES = 3  # of a clip
+NOISE_FRAMES = 3  # the length of a noise clip
 
 
 def names_of_vsr(kind: type) -> set[str]:
@@ -59,7 +59,7 @@ def names_of_vsr(kind: type) -> set[str]:
 
 
 def check_names(model: object, given: dict[str, object]) -> None:
-    """Refuse each reserved name that a user's model class defines: vsr would use it, or replace it, in silence.
+    """Refuse each reserved name that a user's model class defines, because vsr would silently use or overwrite it.
 
     Args:
         model: The model, after its constructor.
@@ -89,7 +89,7 @@ def _calls_super(member: object, name: str) -> bool:
 
 
 def _users_classes(kind: type) -> list[type]:
-    """Return the user's classes in a model class. Those for BasicSR have none: vsr keeps their names apart."""
+    """Return the user's classes in the MRO of a model class; [] for a BasicSR class, which has its own namespace."""
     if any(each.__module__.startswith("vsr.compat.") for each in kind.__mro__):
         return []
     return [each for each in kind.__mro__[:-1] if not is_of_vsr(each)]
@@ -103,7 +103,7 @@ def _inherited(kind: type, name: str) -> object:
 def _assigned(kind: type) -> set[str]:
     """Return each name in ``self.name = ...`` in the methods of a class.
 
-    It reads the bytecode, which a class in a notebook has, too, and so finds what a method assigns only in a late step.
+    It reads the bytecode, which also works for a class in a notebook. So it finds assignments that have not run yet.
     """
     names = set()
     for member in vars(kind).values():
@@ -130,7 +130,7 @@ def _codes(member: object) -> Iterator[CodeType]:
 
 
 def check_own_step(model: object, options: TrainOptions) -> None:
-    """After a step that has bypassed vsr's way from the loader to the network: refuse the options on that way."""
+    """Refuse train.batch_augment and train.teacher if a custom training step has bypassed them."""
     keys = [f"train.{key}" for key in ("batch_augment", "teacher") if getattr(options, key)]
     if keys and replaces(model, "train_step", "accumulate"):
         found(
@@ -158,7 +158,7 @@ def as_scalars(values: Any, model: Any) -> dict[str, Tensor]:
 
 
 def check_early_copies(model: Any) -> None:
-    """Before pretrained weights are loaded: refuse copies of network_g that the user's constructor has made."""
+    """Refuse copies of network_g that the user's constructor has made before the pretrained weights are loaded."""
     if not replaces(model, "__init__") or replaces(model, "load_pretrained"):
         return
     weights = model.network_g.state_dict()
@@ -213,7 +213,7 @@ class StrayLayers:
 
         Args:
             saves_itself: Whether the model has its own ``state_dict``.
-            refuses: Whether layers that nothing trains are a finding, too.
+            refuses: Whether to refuse layers that no optimiser trains, too.
         """
         stray = {
             parameter: name
@@ -249,11 +249,11 @@ def parameters_in(optimizers: Iterable[Optimizer]) -> set[nn.Parameter]:
 
 
 def _parameters_of(model: Any) -> Iterator[tuple[str, nn.Parameter]]:
-    """Yield the parameters of the trained networks, and those in other attributes that are in training mode."""
+    """Yield the parameters of the trained networks, and of the model's other modules that are in training mode."""
     for option, network in model.trained_networks().items():
         yield from network.named_parameters(option)
     for name, part in _attributes(model):
-        # These are copies of network_g; and ``criteria.check_parameters`` reports losses.
+        # Skip network_g and its copies. ``criteria.check_parameters`` reports the losses.
         if name in ("network_g", "network_ema", "parallel", "_twin") or name.startswith("criteria["):
             continue
         if isinstance(part, nn.Parameter):
@@ -279,7 +279,7 @@ def _attributes(model: object) -> Iterator[tuple[str, Any]]:
 def check_forward(model: Any, batch: Mapping[str, Any], restored: Tensor) -> None:
     """Compare the result of a training pass with that of vsr's ``forward``. Every process calls it.
 
-    The user's method does not run again: it may count its calls.
+    The user's ``forward`` is not called a second time, because it may count its calls.
     """
     if not _is_bypassed(model):
         return
@@ -299,7 +299,7 @@ def describe_unused_forward(model: Any) -> str:
 
 @torch.no_grad()
 def forward_differs_on_noise(model: Any) -> bool:
-    """Return whether the ``forward`` of a model that does not train is known to give other pictures than a test."""
+    """Return whether a custom ``forward`` and vsr's own give different outputs on noise. The model is not training."""
     if not _is_bypassed(model):
         return False
     model.parallel = network = model.network_g.eval()
@@ -356,7 +356,7 @@ def _differs(model: Any, batch: Mapping[str, Any], restored: Tensor) -> bool:
 
 
 def _copy_of(network: nn.Module) -> nn.Module | None:
-    """Return a copy, whose statistics may change; None if there is none, or if a user's hook would see its calls."""
+    """Return a copy whose statistics may change freely, or None if copying fails or a user's hook would be called."""
     hooks = [hook for layer in network.modules() for hook in (layer._forward_hooks | layer._forward_pre_hooks).values()]
     if any(is_users(getattr(hook, "__module__", "")) for hook in hooks):
         return None
@@ -367,7 +367,7 @@ def _copy_of(network: nn.Module) -> nn.Module | None:
 
 
 def _plain_result(model: Any, network: nn.Module, batch: Mapping[str, Any], seed: int) -> Tensor:
-    """Run the nearest ``forward`` of vsr with another network."""
+    """Run the ``forward`` that the model inherits from vsr, with ``network`` in place of network_g."""
     kept = model.network_g, model.parallel
     model.network_g = model.parallel = network
     try:

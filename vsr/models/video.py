@@ -24,7 +24,7 @@ from vsr.weights.build import state_temporal_by_sample
 from vsr.weights.model_class import replaces
 
 PADDING = "reflection_circle"  # as in the windows of test sets
-TRIED_FRAMES = 4  # of a whole clip, to find out what a user's network takes
+TRIED_FRAMES = 4  # this many frames of a whole clip are used to detect the input format of a user's network
 
 
 @MODELS.register
@@ -37,7 +37,7 @@ class VideoModel(RestorationModel):
 
     def forward(self, batch: Batch) -> dict[str, Tensor]:
         spec = self.network_spec
-        if self._carry:  # a piece of clips, which continues from the state of the piece before
+        if self._carry:  # a piece of a long clip, which continues from the state of the previous piece
             return outputs_of(self._carry.run(self.network_g, batch["lq"], self.extra_inputs_of(batch)))
         if spec.temporal == "clip":  # as BasicVSR: a clip in, all its frames out
             return super().forward(batch)
@@ -144,11 +144,11 @@ class VideoModel(RestorationModel):
                 yield from super().restored(group)
 
     def _stream(self, batches: Iterator[Batch]) -> Iterator[tuple[Batch, Tensor]]:
-        """Restore a clip from batches of one frame each, and keep only those that the runner still needs."""
+        """Restore a clip that arrives as batches of one frame. Only batches that await their result stay in memory."""
         self.applied_methods.add("chunk")
         first = next(batches)
         extras = self.extra_inputs_of(first)
-        waiting = deque[Batch]()  # for their restored frames
+        waiting = deque[Batch]()  # the batches whose frames are not restored yet
         # An extra input that changes from frame to frame reaches the runner through a queue.
         queues = {name: deque[Any]() for name in extras if _of_its_frame(first, name) is not None}
 
@@ -177,7 +177,7 @@ class VideoModel(RestorationModel):
         super().check_sample(sample, where, train=train)
 
     def _state_temporal_by(self, sample: Batch, *, train: bool) -> None:
-        """Find out what a user's network takes if the trial on the CPU could not: it may need a GPU, or other sizes."""
+        """Infer ``temporal`` of a user's network from a sample, if the CPU trial failed (no GPU, or wrong size)."""
         is_window = "gt" in sample and sample["gt"].dim() == 3
         frames = sample["lq"] if train or is_window else sample["lq"][:TRIED_FRAMES]
         calls_network_itself = replaces(self, "forward", "restore", "prepare", "arranged", "train_step", "feed_data")
@@ -200,7 +200,7 @@ def _there_and_back(frames: Tensor) -> Tensor:
 
 
 def _of_its_frame(batch: Batch, name: str) -> Tensor | None:
-    """Return what an entry has for the only frame of a batch; None if it is the same for all frames of the clip."""
+    """Return an entry's value for the single frame of a batch, or None if the entry is constant over the clip."""
     entry: Tensor = batch[name]
     if has_frames(entry, batch["lq"], batched=True):
         return entry[0, 0]
@@ -215,7 +215,7 @@ def _popping(queue: deque[Tensor]) -> Iterator[Tensor]:
 
 
 def _as_clips(output: Any, clips: int, length: int) -> Any:
-    """Give an output for a batch of frames the axes of the clips; other outputs, such as a penalty, stay."""
+    """Reshape an output from (clips * length, ...) to (clips, length, ...). Leave others, such as a penalty."""
     if isinstance(output, Tensor) and output.dim() > 0 and len(output) == clips * length:
         return output.unflatten(0, (clips, length))
     return output

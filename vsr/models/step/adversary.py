@@ -116,7 +116,7 @@ class Adversary:
 
     @contextlib.contextmanager
     def frozen(self) -> Iterator[None]:
-        """Keep gradients from the discriminator in this block: its own come from its own loss."""
+        """Freeze the discriminator in this block, so that only its own loss gives it gradients."""
         self.network.requires_grad_(False)
         try:
             yield
@@ -127,7 +127,7 @@ class Adversary:
         """Return the weighted adversarial loss of network_g, a scalar."""
         restored, real = self._images(restored), self._images(real)
         with self.frozen(), self.gradients.autocast():
-            if self.options.relativistic:  # first, as in ESRGAN's code: each call refines the spectral norms
+            if self.options.relativistic:  # real first, as in ESRGAN: each call updates the spectral norms
                 with torch.no_grad():
                     truth = self.network(real).float()
             fake = self.network(restored).float()
@@ -172,7 +172,7 @@ class Adversary:
         return terms
 
     def _penalise(self, name: str, real: Tensor, restored: Tensor, share: float) -> Tensor:
-        """Add the gradient of R1, scaled up for the skipped steps, or of WGAN-GP's penalty; return the penalty."""
+        """Backpropagate the R1 or WGAN-GP penalty, and return it. R1 is scaled up, because it skips steps (lazy R1)."""
         outputs: list[Tensor] = []
 
         def judge(images: Tensor) -> Tensor:  # float32, because second-order gradients overflow in half precision
@@ -190,7 +190,7 @@ class Adversary:
         return penalty.detach()
 
     def finish(self) -> Tensor:
-        """Complete the gradient; return its norm, which is not finite if any value is not."""
+        """Unscale and clip the gradient. Return its norm, which is not finite if the gradient has NaN or inf."""
         return self.gradients.finish([p.grad for p in self.network.parameters() if p.grad is not None])
 
     def update(self, skipped: Tensor) -> None:

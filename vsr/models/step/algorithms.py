@@ -1,7 +1,7 @@
 """Choose the algorithms of a training step, mostly on a GPU.
 
-First comes train.fast, which gives each option that is 'auto' the fastest value that the device and the network allow.
-Then follow cuDNN's benchmark, deterministic algorithms, and checks for kernels with known faults.
+train.fast sets each option that is 'auto' to the fastest value that the device and the network allow. The rest of the
+file handles cuDNN's benchmark, deterministic algorithms, and checks for kernels with known bugs.
 """
 
 import contextlib
@@ -32,15 +32,16 @@ log = logging.getLogger(__name__)
 
 AUTO = "auto"
 
-MOST_SIZES = 16  # of batches in a run with fixed sizes: progressive schedules have a few
+MOST_SIZES = 16  # cudnn.benchmark is turned off beyond this many batch shapes; progressive schedules have only a few
 
 
 def with_chosen_precision(options: Options, device: torch.device) -> Options:
-    """Return the options with bfloat16 or float32 for 'auto'; never float16, in which trained networks may overflow."""
+    """Resolve train.precision 'auto' to bfloat16 or float32. float16 is never chosen, because networks may overflow."""
     if options.train is None or options.train.precision != AUTO:
         return options
     has_bfloat16 = device.type == "cuda" and half_precision(device) == "bfloat16"
-    precision = "bfloat16" if has_bfloat16 and not steps_itself(options) else "float32"  # it has its own autocast
+    # A model class with its own training step also has its own autocast.
+    precision = "bfloat16" if has_bfloat16 and not steps_itself(options) else "float32"
     return replace(options, train=replace(options.train, precision=precision))  # type: ignore[arg-type]
 
 
@@ -52,11 +53,12 @@ def with_chosen_speed(options: Options, network: nn.Module, device: torch.device
     on_gpu = device.type == "cuda"
     is_known = on_gpu and unknown_module(network) is None
     if train.channels_last == AUTO:
-        # The format breaks ``view``, so a user's class must declare it. In float32 it gains nothing.
+        # channels_last breaks ``view``, so a user's class must opt in. In float32 the format gains nothing.
         kind = written_class(network)
         takes_format = vars(kind).get("channels_last") or (is_known and "replayable" not in vars(kind))
         train = replace(train, channels_last=bool(on_gpu and takes_format and train.precision != "float32"))
-    if train.compile == AUTO:  # a counter or a draw of the host would be compiled again and again, or differently
+    # Unknown code may count its calls, which recompiles, or draw random numbers on the host, which changes results.
+    if train.compile == AUTO:
         train = replace(train, compile=is_known and _can_compile(device))
     return replace(options, train=train)
 
@@ -81,14 +83,14 @@ def set_memory_format(network: nn.Module, train: TrainOptions) -> None:
 
 
 def asks_for_graphs(train: TrainOptions) -> bool:
-    """Return whether the options ask for CUDA graphs, by any of their three ways."""
+    """Return whether train.cuda_graph, train.fast or the mode of train.compile asks for CUDA graphs."""
     if train.cuda_graph is not None:
         return train.cuda_graph
     return train.fast or train.compile in WITHOUT_GRAPHS
 
 
 def describe_speed(train: TrainOptions, obstacle: str | None) -> str:
-    """Return what a run has taken to be fast; ``obstacle`` is why it has no CUDA graph, although it asks for one."""
+    """Return the log line that lists a run's speed-ups. ``obstacle`` is why a requested CUDA graph is not used."""
     offered = {
         "a CUDA graph": asks_for_graphs(train) and obstacle is None,
         "compiled blocks": bool(train.compile),
@@ -150,15 +152,15 @@ def deterministic(on: bool) -> Iterator[None]:
 def attention_kernels(options: TrainOptions, device: torch.device) -> contextlib.AbstractContextManager[Any]:
     """Compute attention by plain products in this block, if train.deterministic asks for that on a GPU.
 
-    The backward passes of the fused kernels are deterministic only in PyTorch's strict mode, which would stop every
-    network that warps.
+    The fused kernels have a deterministic backward pass only in PyTorch's strict mode. That mode raises an error for
+    every network that warps.
     """
     is_needed = options.deterministic and device.type == "cuda"
     return sdpa_kernel(SDPBackend.MATH) if is_needed else contextlib.nullcontext()
 
 
 def check_pooling_gradients(loss: Tensor) -> None:
-    """Let the backward pass of ``loss`` refuse the run if it meets PyTorch's fault in a padded average pooling."""
+    """Refuse the run if the backward pass of ``loss`` hits PyTorch's gradient bug in padded average pooling."""
 
     @functools.cache  # once for all layers
     def refuse() -> None:
@@ -173,7 +175,7 @@ def check_pooling_gradients(loss: Tensor) -> None:
 
 
 def warn_of_atomics(network: nn.Module, device: torch.device) -> None:
-    """Warn that deformable convolutions are not deterministic on a GPU, which PyTorch cannot know of vsr's kernel."""
+    """Warn that deformable convolutions are not deterministic on a GPU. PyTorch does not warn for vsr's own kernel."""
     if device.type != "cpu" and any(isinstance(module, ModulatedDeformConv2d) for module in network.modules()):
         log.warning(
             "train.deterministic: does not cover the deformable convolutions of network_g, whose gradients a GPU sums "

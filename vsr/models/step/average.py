@@ -37,7 +37,7 @@ def _copy_buffers(average: nn.Module, network: nn.Module) -> None:
 
 
 class Statistics:
-    """Undoes what a step has done to the buffers of some networks, such as their running statistics."""
+    """Saves the buffers of networks, such as batch norm statistics, to restore them after a skipped step."""
 
     def __init__(self, networks: Iterable[nn.Module]) -> None:
         self.buffers = [buffer for network in networks for buffer in network.buffers()]
@@ -51,6 +51,6 @@ class Statistics:
 
     @torch.no_grad()
     def undo(self, skipped: Tensor) -> None:
-        """Return to these values if ``skipped``, a scalar on the device, is 1."""
+        """Restore the saved values if ``skipped``, a scalar on the device, is 1."""
         for buffer, before in zip(self.buffers, self._before, strict=True):
             buffer.copy_(torch.where(skipped > 0, before, buffer))

@@ -73,7 +73,7 @@ def terms_of_pair(name: str, criterion: nn.Module, output: Tensor, target: Tenso
 
 
 def _named(name: str, result: Tensor | Mapping[str, Tensor]) -> dict[str, Tensor]:
-    """Return what the loss ``name`` has returned, one term or a dict of them, by the names in the log."""
+    """Return the result of the loss ``name``, a tensor or a dict of tensors, as a dict by the names in the log."""
     if isinstance(result, Mapping):
         return {term_name(name, part): value for part, value in result.items()}
     return {name: result}
@@ -95,7 +95,7 @@ def _fitting_target(output: Any, target: Any, option: str, output_name: str, tar
 
 
 def total_of(terms: Mapping[str, Tensor]) -> Tensor:
-    """Return the sum of the terms; raise ValueError if one is no scalar tensor, or if there is none."""
+    """Return the sum of the terms. Raise ValueError if there are no terms, or if a term is not a scalar tensor."""
     if not terms:
         raise ValueError(
             "train.losses: expected at least one loss, got none, also from the method losses of the model class. "
@@ -113,13 +113,13 @@ def total_of(terms: Mapping[str, Tensor]) -> Tensor:
 
 
 def any_compares_with_gt(criteria: Mapping[str, nn.Module], routes: Mapping[str, Route]) -> bool:
-    """Return whether a loss is known to need GT. One with ``of_step`` shows that only in a step."""
+    """Return whether any loss is known to need GT. For a loss with ``of_step``, that is unknown until it runs."""
     return any(routes[name].target == "gt" and not hasattr(loss, "of_step") for name, loss in criteria.items())
 
 
 @contextlib.contextmanager
 def explaining_missing_entries(batch: Mapping[str, Any]) -> Iterator[None]:
-    """Raise ValueError if the block reads the GT of a batch that has none; to other KeyErrors, add its entries."""
+    """Turn the KeyError for a missing 'gt' into a ValueError. Add a list of the batch's entries to other KeyErrors."""
     try:
         yield
     except KeyError as error:
@@ -150,7 +150,7 @@ def adversarial_name(options: Options, criteria: Mapping[str, nn.Module]) -> str
     """Return the name of the adversarial loss; None if there is none.
 
     Raises:
-        ValueError: There are several adversarial losses, or only one of loss and network_d.
+        ValueError: There are several adversarial losses, or a loss without network_d, or network_d without a loss.
     """
     names = [name for name, criterion in criteria.items() if with_defaults(criterion, Loss).adversarial]
     if len(names) > 1:
@@ -252,7 +252,7 @@ def term_name(loss: str, part: str) -> str:
 
 
 def readings(numbers: Mapping[str, float], terms: Mapping[str, Term]) -> dict[str, dict[str, float]]:
-    """Return further readings of the terms that have a value in ``numbers``, by term and kind.
+    """Return values derived from each loss term in ``numbers``, as {term: {kind: value}}. These are the kinds:
 
     ====== ================================================================================================
     raw    the unweighted value; missing if the weight is 0 or unknown

@@ -26,7 +26,7 @@ class Freezing:
         self._pretrained = options is not None and options.pretrained
         self._parameters = {}
         self._frozen = False
-        self.loaded: set[str] = set()  # the names of the tensors that a checkpoint has given
+        self.loaded: set[str] = set()  # the names of the tensors that were loaded from a checkpoint
         if options is None:
             return
         parameters = dict(network.named_parameters())

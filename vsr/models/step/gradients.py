@@ -26,8 +26,8 @@ class Gradients:
 
     In float16, gradients below 6e-8 vanish. So the loss is multiplied by a large factor, and the gradient divided by
     it; the factor is adjusted to the range of the gradients (Micikevicius et al., Mixed precision training, ICLR 2018).
-    A step that overflows is skipped like any other with a non-finite gradient. If its loss has overflowed already,
-    the factor is not the cause, and stays: a few such samples would otherwise lower it until all gradients vanish.
+    A step that overflows is skipped like any other with a non-finite gradient. If the loss itself has overflowed, the
+    factor is not the cause, so it is kept. Otherwise a few such samples would lower it until all gradients vanish.
 
     Raises:
         ValueError: A limit of ``clip`` is not above 0, or there is none.
@@ -45,14 +45,14 @@ class Gradients:
         if self.dtype == torch.float16:
             self.scale = torch.full((), FIRST_SCALE, device=device)
             self._finite_steps = torch.zeros((), dtype=torch.int32, device=device)
-            self._loss = torch.zeros((), device=device)  # the sum of this step
+            self._loss = torch.zeros((), device=device)  # the sum of the losses of this step
 
     def autocast(self) -> contextlib.AbstractContextManager[object]:
         """Return the context of the forward pass."""
         return autocast(self.device, self.dtype)
 
     def start_step(self) -> None:
-        """Forget the losses of a pass that no update has followed."""
+        """Reset the sum of the losses, which a pass without an update may have left behind."""
         if self.scale is not None:
             self._loss.zero_()
 
@@ -69,7 +69,7 @@ class Gradients:
             self._loss.copy_(dist.mean(self._loss))
 
     def finish(self, gradients: list[Tensor]) -> Tensor:
-        """Undo the loss scale and clip, in place; return the norm before clipping, not finite if any value is not.
+        """Unscale and clip the gradients in place. Return their norm before clipping, which NaN or inf make non-finite.
 
         Args:
             gradients: The gradients of all trained parameters, summed over micro-batches and averaged over processes.
@@ -114,7 +114,7 @@ class TermGradients:
 
     Attributes:
         missing: Names of the terms that have had no gradient since the first step.
-        checked: Whether there was a first step.
+        checked: Whether the first step has been checked.
     """
 
     def __init__(self) -> None:
@@ -122,7 +122,7 @@ class TermGradients:
         self.checked = False
 
     def check(self, terms: Mapping[str, Tensor], restored: Tensor, network: nn.Module, step: int) -> None:
-        """Check all terms in the first step, and later only those that had no gradient: a loss may set in late.
+        """Check all terms in the first step. Later, check only those without a gradient, since a loss may start late.
 
         Raises:
             ValueError: No term has a gradient.
@@ -156,7 +156,7 @@ class TermGradients:
 def _reaches(value: Tensor, parameters: set[nn.Parameter]) -> bool:
     """Return whether the graph of ``value`` leads to one of these parameters.
 
-    ``requires_grad`` does not show it: a loss may have parameters of its own, or set this flag on a new tensor.
+    ``requires_grad`` is not enough, because a loss may have its own parameters, or set the flag on a new tensor.
     """
     if value.grad_fn is None:
         return value.requires_grad and value in parameters

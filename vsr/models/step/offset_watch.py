@@ -10,7 +10,7 @@ from vsr.ops.deform_conv import ModulatedDeformConv2d
 from vsr.processes import dist
 from vsr.utils import torch_private
 
-PREFIX = "offset/"  # of the layers' names in the scalars of a step
+PREFIX = "offset/"  # precedes a layer's name in the logged scalars of a step
 
 
 class OffsetWatch:
@@ -24,7 +24,7 @@ class OffsetWatch:
         modules = network.named_modules() if options else ()
         layers = {name: module for name, module in modules if isinstance(module, ModulatedDeformConv2d)}
         self.names = list(layers)
-        self.sums: list[Tensor] = []  # to which the layers add, in place
+        self.sums: list[Tensor] = []  # each layer adds its offsets to one of these tensors, in place
         for layer in layers.values():
             layer.offset_sum = torch.zeros(2, device=layer.weight.device)
             self.sums.append(layer.offset_sum)
@@ -36,8 +36,8 @@ class OffsetWatch:
         """Read and reset the layers' offsets of a step, over all its micro-batches; call once per step.
 
         Returns:
-            The mean |offset| of each layer under 'offset/<layer>', and whether to skip the step, on
-            which all processes agree; None: never skip.
+            The mean |offset| of each layer under 'offset/<layer>', and a flag that says whether to skip the step. The
+            flag is equal on all processes. It is None unless the action is 'skip'.
         """
         if self.options is None or not self.names:
             return {}, None
@@ -66,8 +66,8 @@ class OffsetWatch:
         Every process calls it, and gets the same answer; it waits for the device.
 
         Returns:
-            {layer: the largest mean |offset| of a step on any process}, largest first, and the step, which stays
-            the same as long as each call finds some; {} and 0 if there are none.
+            {layer: the largest mean |offset| of a step on any process}, largest first, and the first step. That step
+            stays the same until a call finds no layer above the limit. Such a call returns {} and 0.
         """
         if self.options is None or not self.names:
             return {}, 0

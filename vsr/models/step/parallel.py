@@ -14,7 +14,7 @@ from vsr.processes import dist
 from vsr.utils import torch_private
 from vsr.utils.text import some
 
-TOLERANCE = 1e-5  # of a tensor's norm: GPUs of different kinds may round an update differently
+TOLERANCE = 1e-5  # relative to a tensor's norm, because different GPU models may round an update differently
 
 
 def finds_unused(options: Options) -> bool:
@@ -35,10 +35,10 @@ def _average_in_float64(
     _: None,
     bucket: torch_dist.GradBucket,  # type: ignore[name-defined]  # DDP checks this annotation
 ) -> torch.futures.Future[Tensor]:
-    """Average gradients so that the order of the sum does not show in float32.
+    """Average gradients in float64, so that the float32 result does not depend on the order of the sum.
 
-    That order depends on a gradient's place in its bucket, and DDP arranges the buckets anew after its first step. So
-    the first step of a resumed run would round differently. The sum of two processes has only one order.
+    The order depends on a gradient's place in its bucket, and DDP rebuilds the buckets after its first step. So the
+    first step of a resumed run would round differently. With two processes the order cannot matter.
     """
     gradients = bucket.buffer()
     count = dist.world_size()
@@ -47,7 +47,7 @@ def _average_in_float64(
 
 
 def averaging(network: nn.Module, *, now: bool) -> contextlib.AbstractContextManager[None]:
-    """Average the gradients of the passes in the block ``now``, or only add them to those of the next such pass."""
+    """Return DDP's ``no_sync``, for gradient accumulation, unless the gradients are to be averaged ``now``."""
     if now or not isinstance(network, DistributedDataParallel):
         return contextlib.nullcontext()
     return network.no_sync()
@@ -66,7 +66,7 @@ def averaging_afterwards(network: nn.Module, *, now: bool) -> Iterator[None]:
 
 
 def exchange(network: nn.Module, *, find_unused: bool = False) -> None:
-    """After the backward passes of a step, do what DDP would have done in them."""
+    """Average the gradients and broadcast the buffers after the backward passes of a step, as DDP would."""
     if dist.world_size() > 1:
         _average_gradients(network, find_unused=find_unused)
         share_buffers(network)
@@ -154,7 +154,7 @@ def checksum(tensor: Tensor) -> Tensor:
 
 @contextlib.contextmanager
 def computing_alone(model: Any) -> Iterator[None]:
-    """Let a model run passes without DDP and uncompiled in this block; then restore the buffers that they change."""
+    """Run a model without DDP and without torch.compile in this block, and restore its buffers afterwards."""
     networks = [(model, model.network_g)]
     if model.adversary:
         networks.append((model.adversary, model.adversary.network))

@@ -16,7 +16,7 @@ class Piece(NamedTuple):
     """The part of a micro-batch that gets a forward and a backward pass of its own."""
 
     batch: Mapping[str, Any]
-    share: float = 1.0  # of the frames of the micro-batch
+    share: float = 1.0  # the fraction of the micro-batch's frames that this piece has
     is_last: bool = True
 
 
@@ -28,7 +28,7 @@ class Carry:
     calls: int = 0
 
     def run(self, network: Any, lq: Tensor, extras: Mapping[str, Any]) -> Any:
-        """Return the output of the network for the next piece, and keep its state without the gradient."""
+        """Return the output of the network for the next piece, and keep its detached state."""
         output, state = network.continue_clip(lq, self.state, **extras)
         # A copy, because the next replay of a CUDA graph overwrites its outputs.
         self.state = tree_map_only(Tensor, lambda tensor: tensor.detach().clone(), state)
@@ -37,7 +37,7 @@ class Carry:
 
 
 def split_clips(batch: Mapping[str, Any], frames: int) -> Iterator[Piece]:
-    """Yield the pieces of a batch of clips in their order, each with ``frames`` frames or the rest."""
+    """Split a batch of clips along time into pieces of ``frames`` frames. The last piece may be shorter."""
     lq = batch["lq"]
     length = lq.shape[1]
     if is_clip_flow(batch.get(FLOW), lq):

@@ -21,15 +21,15 @@ from vsr.utils.torch_private import foreach_copy_, tree_leaves
 Result = TypeVar("Result")
 Terms = dict[str, Tensor]
 
-# The files beside those of its class whose code a replay of a model records.
+# A CUDA graph of a step records code of these modules, in addition to that of the model class.
 OF_EVERY_STEP = (average.__name__, criteria.__name__, gradients.__name__, "vsr.models.step.adversary")
 
 
 class Replay:
-    """The graphs of a model that trains these networks.
+    """Captures and replays the CUDA graphs of the training step for these networks.
 
     Attributes:
-        updates: The number of updates that have begun. The hooks of an optimiser do not see a replay.
+        updates: The number of updates that have begun. Optimiser hooks cannot count them, because a replay skips hooks.
     """
 
     def __init__(self, networks: Iterable[nn.Module], device: torch.device) -> None:
@@ -56,7 +56,7 @@ class Replay:
         before = _have_gradients(trained)
 
         def passes(inputs: dict[str, Any]) -> tuple[Terms, bytes]:
-            self._show(trained, before)  # the comparison calls this function several times
+            self._show(trained, before)  # ``Graphs`` calls this function several times to check a graph
             terms = function({**batch, **inputs})
             new = [each for each, had in zip(trained, before, strict=True) if not had and each.grad is not None]
             if new:  # copying them all takes one launch, and adding to zeros would take one each
@@ -74,7 +74,7 @@ class Replay:
         return terms
 
     def _show(self, parameters: Sequence[nn.Parameter], have_gradients: bytes) -> None:
-        """Set ``grad`` as a pass leaves it: an optimiser skips a parameter that has None."""
+        """Point each ``grad`` to its static buffer, or set it to None so that the optimiser skips the parameter."""
         for parameter, has_gradient in zip(parameters, have_gradients, strict=True):
             parameter.grad = self._gradients[parameter] if has_gradient else None
 
@@ -125,7 +125,7 @@ def _is_fused(optimizer: Optimizer) -> bool:
 
 @contextlib.contextmanager
 def _with_rates(groups: Sequence[dict[str, Any]], rates: Sequence[Tensor]) -> Iterator[None]:
-    """Give the groups their rates as tensors in this block, as a graph would keep a number. States keep numbers."""
+    """Make the learning rates tensors in this block, since a graph would freeze a float. Checkpoints keep floats."""
     before = [dict(group) for group in groups]
     for group, rate in zip(groups, rates, strict=True):
         group["lr"] = rate
@@ -142,7 +142,7 @@ def _with_rates(groups: Sequence[dict[str, Any]], rates: Sequence[Tensor]) -> It
 
 
 def obstacle(model: object, parts: Iterable[nn.Module]) -> str | None:
-    """Return why the step of a model with these networks and losses must stay eager; None if it need not."""
+    """Return why a model's step with these networks and losses must run eagerly, or None if it can be replayed."""
     kind = type(model)
     if any(base.__module__.startswith("vsr.compat.") for base in kind.__mro__):
         return f"{kind.__name__} is a model class for BasicSR"

@@ -28,7 +28,7 @@ log = logging.getLogger(__name__)
 class Teacher:
     """Restores the LQ of each batch, after its augmentation, in the precision of training.
 
-    It may be of another kind than network_g: it takes clips, the window around each frame, or each frame or view alone.
+    The teacher may be another kind of network than network_g. It may take clips, windows, or single frames or views.
 
     Args:
         window: Frames of network_g's window; None if it is not a window network.
@@ -44,7 +44,7 @@ class Teacher:
         network = train.teacher.network and train.teacher.network.as_option()
         with prefixed("train.teacher"):
             try:
-                weights = local_path(train.teacher.weights)  # as starting weights: any run folder will do
+                weights = local_path(train.teacher.weights)  # as for pretrained weights, any run folder is accepted
                 self.network = load_network(weights, network or None, device, param_key=train.teacher.param_key)
             except EditedNetworkError as error:
                 advice = "To use the weights in the edited network, state that in train.teacher.network."
@@ -76,7 +76,7 @@ class Teacher:
         return not self.losses or loss in self.losses
 
     def with_gt(self, batch: Mapping[str, Any]) -> dict[str, Any]:
-        """Return a batch with ``gt``, which augmentations need; without GT, that is the LQ to restore."""
+        """Return a batch with ``gt``, which augmentations need. If the batch has no GT, LQ serves as a dummy."""
         lq = batch["lq"]
         if lq.dim() == 5 and lq.shape[1] == self._window:
             lq = lq[:, lq.shape[1] // 2]

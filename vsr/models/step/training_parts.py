@@ -67,9 +67,9 @@ class TrainingParts(Restorer, Showing):
     """
 
     takes_teacher = True  # whether ``losses`` compares restored frames, which train.teacher can supply
-    forward_only_trains = False  # True: validation is meant to restore otherwise than a user's ``forward``
+    forward_only_trains = False  # True: validation differs from the user's ``forward`` on purpose
     validates_itself = False  # True: ``validate_set`` loads and measures the sets, instead of ``validate``
-    cuda_graphs: "Replay | None" = None  # with train.cuda_graph, if the step may be replayed
+    cuda_graphs: "Replay | None" = None  # set with train.cuda_graph, if the step may be replayed
     batch_period: int | None = None  # with --overfit: the batches repeat after so many steps
 
     def __init__(self, *, options: Options, device: torch.device, train: bool = True) -> None:
@@ -131,7 +131,7 @@ class TrainingParts(Restorer, Showing):
         check_settings(source, trained_with(checkpoint), self.options, trains=self.trains)
         names_stage = isinstance(path.pretrain_network_g, StageOptions)
         is_stage = self.trains and (names_stage or is_of_run(Path(source)))
-        must_fit = not self.trains or names_stage  # else parts may be new
+        must_fit = not self.trains or names_stage  # otherwise the network may have new layers
         load = partial(
             fill,
             weights=weights,
@@ -145,7 +145,7 @@ class TrainingParts(Restorer, Showing):
             check_early_copies(self)
         loaded = set(load(self.network_g.to(self.device)))  # a subclass may have added layers
         if self.network_ema is not None:
-            with logs.muted(logging.WARNING):  # the same lines again
+            with logs.muted(logging.WARNING):  # do not repeat the warnings for network_g
                 load(self.network_ema)
         if self.trains:
             self.freezing.check_loaded(loaded, source)
@@ -194,12 +194,12 @@ class TrainingParts(Restorer, Showing):
         self._term_gradients = TermGradients()
         # train.fit_batch sets these two, so that a step has the gradient of the recipe's batch.
         self.loss_factors: dict[str, float] = {}  # by term, for losses that sum over a micro-batch
-        self.batches_per_process: float | None = None  # the mean over the processes, if they have different numbers
+        self.batches_per_process: float | None = None  # mean number of micro-batches, if it differs between processes
 
     def _prepare_optimizer(self) -> None:
         """Build the optimiser, its schedule, and the network that holds the average of the weights."""
         options = self.options.training
-        set_memory_format(self.network_g, options)  # before the optimiser, whose moments copy it
+        set_memory_format(self.network_g, options)  # before the optimiser, whose moments copy the memory format
         self.roll_backs: list[dict[str, Any]] = []  # of this run: {"at", "to": steps, "lr_mul": factor, "parts": [...]}
         self.optimizer = self._optimizer()
         self.schedule = build_schedule(
@@ -241,7 +241,7 @@ class TrainingParts(Restorer, Showing):
             self.network_g.to(self.device)
             set_memory_format(self.network_g, self.options.training)
             is_complete = parameters_in([self.optimizer]) == set(self.network_g.parameters())
-            if self.optimizer is self._layers.optimizer and not is_complete:  # otherwise the class has seen to it
+            if self.optimizer is self._layers.optimizer and not is_complete:  # else the class has updated it
                 self.optimizer = self._optimizer()
             if self.network_ema is not None:
                 self.network_ema = copy.deepcopy(self.network_g).requires_grad_(False)
@@ -251,7 +251,7 @@ class TrainingParts(Restorer, Showing):
         self._choose_graphs()
 
     def _choose_graphs(self) -> None:
-        """Set ``cuda_graphs`` if the options ask for them and all parts allow them, and log what the run takes."""
+        """Set ``cuda_graphs`` if the options ask for graphs and all parts allow them. Log the run's speed-ups."""
         options = self.options.training
         is_asked = asks_for_graphs(options)
         obstacle = self._obstacle_to_graphs() if is_asked else None
@@ -262,7 +262,7 @@ class TrainingParts(Restorer, Showing):
         from vsr.models.step.replay import Replay
 
         self.cuda_graphs = Replay(self.trained_networks().values(), self.device)
-        # No graph holds an exchange between processes, so there is no DDP: ``accumulate`` exchanges afterwards.
+        # The graphs contain no communication, so DDP is not used. ``_replayed_backward`` averages the gradients.
         if dist.world_size() > 1:
             share([*self.network_g.parameters(), *self.network_g.buffers()])
             if self.adversary:
@@ -371,7 +371,7 @@ class TrainingParts(Restorer, Showing):
     def _augmenting(self, step: int, index: int) -> Iterator[tuple[int, ...]]:
         """Prepare micro-batch ``index`` of a step in this block; yield the seeds of train.batch_augment.
 
-        If the batches repeat, so do these seeds, and the global random numbers from which a class may degrade them.
+        With --overfit the batches repeat. So do these seeds, and the global random numbers that degradations may use.
         """
         if self.batch_watcher:
             self.batch_watcher.begin_batch()
@@ -393,7 +393,7 @@ class TrainingParts(Restorer, Showing):
     def _on_twin(self) -> Iterator[None]:
         """Replace network_g, in this block, by a twin that shares its weights and has the fast paths.
 
-        So the network itself keeps PyTorch's own layers, for the user's code that counts or changes them.
+        This way network_g itself keeps PyTorch's standard layers, for user code that counts or changes them.
         """
         network = self.network_g
         wrapper = self.parallel
@@ -424,7 +424,7 @@ class TrainingParts(Restorer, Showing):
             raise
 
     def _free_graphs(self) -> None:
-        """Leave the memory of the CUDA graphs to other work; the next step captures them again."""
+        """Free the VRAM of the CUDA graphs for other work. The next step captures them again."""
         if self.cuda_graphs is not None:
             self.cuda_graphs.graphs.free()
 
@@ -433,7 +433,7 @@ class TrainingParts(Restorer, Showing):
         return super()._validating()
 
     def _check_layers(self) -> None:
-        """Refuse layers that nothing trains. A fork may have them, as it had in BasicSR."""
+        """Refuse layers that no optimiser trains. Code of a BasicSR fork may have them, because BasicSR allows that."""
         assert self._stray_layers is not None, "_start_phase sets it"
         if self.gradients_checked and not replaces(self, "__init__", "forward", "losses", "train_step"):
             return
@@ -443,7 +443,7 @@ class TrainingParts(Restorer, Showing):
     # ---------------------------------------------------------------- state
 
     def state_dict(self) -> dict[str, Any]:
-        """Return everything that an exact continuation needs, as tensors and plain values."""
+        """Return the training state that an exact resume needs, as tensors and plain values."""
         return {
             "network_g": self.network_g.state_dict(),
             "network_ema": self.network_ema.state_dict() if self.network_ema is not None else None,
@@ -455,10 +455,10 @@ class TrainingParts(Restorer, Showing):
         }
 
     def load_state_dict(self, state: Mapping[str, Any], source: str | Path) -> None:
-        """Continue from the result of ``state_dict``; ``source`` is its file, for messages."""
-        from vsr.weights.fill import fill  # a new run does without
+        """Resume from the result of ``state_dict``. ``source`` names its file in messages."""
+        from vsr.weights.fill import fill  # imported late, because a new run does not need it
 
-        if self.cuda_graphs is not None:  # they hold the addresses of the optimiser's tensors
+        if self.cuda_graphs is not None:  # the graphs hold the addresses of the optimiser's tensors
             self.cuda_graphs.graphs.forget()
         fill(self.network_g, state["network_g"], source=str(source))
         if self.network_ema is not None:
@@ -500,7 +500,7 @@ class TrainingParts(Restorer, Showing):
         return self.adversary.weights() if self.adversary else None
 
     def weights(self) -> dict[str, dict[str, Tensor]]:
-        """Return the content of a checkpoint for others: ``params`` and, if averaged, ``params_ema``."""
+        """Return the content of a checkpoint: ``params``, and ``params_ema`` if the run has a moving average."""
         networks = {"params": self.network_g, "params_ema": self.network_ema}
         return {
             key: {name: value.cpu() for name, value in network.state_dict().items()}

@@ -50,7 +50,7 @@ def check_fmanet(facts: Facts, checker: Checker) -> None:
 
 
 def _is_fmanet(name: str) -> bool:
-    """Return whether a network is FMANet, or a user's change of it."""
+    """Return whether a network is FMANet, or a user's variant of it."""
     return getattr(vsr.registry.NETWORKS.get(name), "model_type", None) == "FMANetModel"
 
 

@@ -158,7 +158,7 @@ def _check_size(shape: tuple[int, ...], where: str, network: Any, name: str) -> 
     multiple = spec_of(network).size_multiple
     if width % multiple or height % multiple:
         raise ValueError(f"{where}.W and H: expected multiples of {multiple} for {name}, got {width} and {height}.")
-    size = getattr(network, "fixed_size", (0, 0))  # not that of its spec: input_size counts frames here
+    size = getattr(network, "fixed_size", (0, 0))  # not from ``spec_of``, which reads input_size (here: frames)
     if all(size) and (height, width) != size:
         raise ValueError(
             f"{where}.W and H: expected {size[1]} and {size[0]}, the arguments of {name}, got {width} and "

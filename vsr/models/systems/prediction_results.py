@@ -9,8 +9,8 @@
             weight/best_loss.pth, last.pth
 
 A test writes out_image and weight_image of each of its sets to results/NAME/Results/SET. The folder names follow
-earlier experiments, exactly so with prediction.legacy_names, although some memories then share a name. Runs resume from
-their training states; nothing is read from this folder.
+earlier experiments. With prediction.legacy_names they match exactly, but some kinds of memory then share a name. vsr
+never reads this folder: runs resume from their training states.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -35,8 +35,8 @@ from vsr.utils.levels import three_bands, to_levels
 
 DATASETS = {"HumanEvaDataset": "Humaneva", "CharadesDataset": "Charades_v1_480"}
 ROWS = "rows"  # the picture of several frames ahead
-GAP, GAP_LEVEL = 2, 128  # pixels between its frames, and their grey
-WAITING_PICTURES = 64  # for the thread that writes them; about those of two samples
+GAP, GAP_LEVEL = 2, 128  # the width in pixels and the grey level of the lines between its frames
+WAITING_PICTURES = 64  # the queue length of the writer thread, enough for about two samples
 Pictures = dict[str, Frame]
 
 
@@ -106,7 +106,7 @@ def _rate(model: Predictor, part: str) -> float | None:
 def write_run_results(
     model: Predictor, dataset: Any, root: Path, name: str, step: int, best_loss: float | None
 ) -> Pictures:
-    """Write the pictures and the weights ``name`` into the run's folder ``root``; return the first sample's, by tag."""
+    """Write the pictures and checkpoint ``name`` to the run folder. Return the first sample's pictures, by tag."""
     folder = root / results_folder(model.options, model)
     shown = write_pictures(model, dataset, folder / name)
     checkpoint = {
@@ -124,7 +124,7 @@ def write_run_results(
 
 
 def write_pictures(model: Predictor, dataset: Any, folder: Path) -> Pictures:
-    """Write pictures of samples and of their weights to ``folder``; return the first one's weights and rows."""
+    """Write pictures of samples and memory weights to ``folder``. Return the first sample's weights and rows."""
     shown: Pictures = {}
     with handing_over(_write_all, WAITING_PICTURES, "pictures") as write:
         for number, (images, weights) in enumerate(_samples(model, dataset)):
@@ -154,7 +154,7 @@ def _samples(model: Predictor, dataset: Any) -> Iterator[tuple[Pictures, Picture
 
 
 def _pictures(model: Predictor, forecast: Forecast, batch: Mapping[str, Any]) -> Pictures:
-    """Return the pictures of a batch of one: each frame of the first step ahead, and the rows if there are more."""
+    """Return the pictures of one sample: the inputs, the first prediction and its target, and ``ROWS`` for several."""
 
     def picture(frame: Tensor) -> Frame:
         return three_bands(to_levels(frame, 8), model.options.val.show_bands)

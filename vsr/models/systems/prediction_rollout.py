@@ -76,9 +76,8 @@ class Rollout:
 
         Args:
             network: The network, or a wrapper or a twin of it.
-            extras: The extra inputs of the network. Of those with an entry for each frame, predicted frames get the
-                last one.
-            feed: Replaces each frame that the network reads again; None: it reads its own.
+            extras: The extra inputs of the network. A per-frame input repeats its last entry for the predicted frames.
+            feed: Returns the frame to feed back in place of each prediction. None: the predictions are fed back.
             with_weights, with_inputs: Passed to the first call.
         """
         length = x.shape[1]
@@ -128,9 +127,9 @@ class Rollout:
         return Forecast(torch.stack(frames, 1), outputs, of_inputs, weights)
 
     def _horizon(self, done: int, count: int, feed: Feed | None) -> dict[str, Any]:
-        """Return the arguments for a network that asks how far to predict, after ``done`` of ``count`` frames."""
+        """Return ``frames_ahead`` and ``feed``, if the network takes them, after ``done`` of ``count`` frames."""
         if "feed" in self.arguments and self.test_type != "nextframe":
-            offered: dict[str, Any] = {"frames_ahead": 1}  # it would read its own output, which is no frame
+            offered: dict[str, Any] = {"frames_ahead": 1}  # its output is not a frame, so it cannot feed that back
         else:
             offered = {"frames_ahead": count - done}
             if feed is not None:
@@ -165,7 +164,7 @@ def _moved_on(entry: Any, window: Tensor, count: int) -> Any:
 
 
 class PredictionTeacher(Teacher):
-    """Predicts the frames after the LQ of each batch. It reads the last of these frames, and then its own predictions.
+    """Predicts the frames that follow each batch's LQ, from the last LQ frames and then from its own predictions.
 
     Attributes:
         trained: How the teacher was trained; its test_type may differ from that of network_g.

@@ -1,6 +1,6 @@
 """The inference half of a model class: restore frames, and pass them to a meter.
 
-The way of a frame: ``validate`` calls ``restore_and_measure``, which takes the frames of a set from ``restored``. That
+The call chain: ``validate`` calls ``restore_and_measure``, which takes the frames of a set from ``restored``. That
 method prepares each batch and calls ``restore_at_precision``, which calls the model class's ``restore``. With
 val.batch_size, ``in_batches`` restores neighbouring samples of equal size together.
 """
@@ -34,7 +34,7 @@ from vsr.weights.model_class import replaces
 
 Batch = Mapping[str, Any]
 Restore = Callable[[Batch], Tensor]  # a prepared batch -> its restored frames
-Totals = Mapping[str, float]  # of one set, by metric
+Totals = Mapping[str, float]  # the results on one data set, by metric
 
 Function = TypeVar("Function", bound=Callable[..., Tensor])
 
@@ -50,13 +50,13 @@ class OnDemand(UserDict[str, Any]):
 
 
 def takes_batches(restore: Function) -> Function:
-    """Mark a function that restores any number of samples. Others, such as a user's baseline, get one at a time."""
+    """Mark a function that accepts any batch size. Unmarked ones, such as a user's baseline, get batches of one."""
     restore.takes_batches = True  # type: ignore[attr-defined]
     return restore
 
 
 class Restorer(Model):
-    """Restores and measures with the network of ``RestorationModel``, which defines these attributes and trains it.
+    """The inference and validation methods of ``RestorationModel``. ``TrainingParts`` sets the attributes below.
 
     The methods under "hooks" are for additions to validations, tests and run folders.
     """
@@ -71,9 +71,9 @@ class Restorer(Model):
     _default_inputs: DefaultInputs
     compares_input = False  # also measure the input if val.compare_bicubic is false
     set_key = ""  # key in ``datasets`` of the set that is being restored
-    rounding: Rounding | None = None  # of that set; None: each frame decides by its own GT
+    rounding: Rounding | None = None  # how the frames of that set are rounded; None: by each frame's own GT
     left_out: Collection[str] = ()  # keys of the frames of that set that are restored, but not measured
-    output_name = "restored"  # the output of the network that ``restore`` returns; another one to save its pictures
+    output_name = "restored"  # the network output that ``restore`` returns; val.save_outputs switches it
     _checked_bands: tuple[tuple[int, ...], ...] = ()  # the channels of LQ and GT that ``check_bands`` has accepted
     _runners: dict[str, Runner] | None = None  # by output; only during a validation, when the weights do not change
 
@@ -132,7 +132,7 @@ class Restorer(Model):
         return to_device(self.arranged(batch), self.device)
 
     def _on_demand(self, batch: Batch) -> Batch:
-        """Prepare a validation batch; unless ``prepare`` is overridden, only as far as it is read."""
+        """Prepare a validation batch lazily, entry by entry. If a subclass overrides ``prepare``, call that instead."""
         if type(self).prepare is not Restorer.prepare:
             return self.prepare(batch)
         prepared = OnDemand(self.arranged(batch))
@@ -233,8 +233,8 @@ class Restorer(Model):
             loader: Batches of one item: the contiguous part of the set for this process.
             restore: Function that restores a batch; default: that of the model.
             on_frame: Called with every restored frame, on the process that restored it.
-            lead: The number of first batches that belong to another process's share: they are only used by metrics that
-                compare a frame with its neighbours.
+            lead: The number of batches at the start that belong to another process's share. They are only used by
+                metrics that compare a frame with its neighbours.
             after_gaps: Keys of frames whose predecessors are missing: they are not compared with the frame before.
 
         Returns:
@@ -299,11 +299,11 @@ class Restorer(Model):
         return {}
 
     def selecting_metric(self, so_far: str | None) -> str | None:
-        """Return the metric that selects the best weights if val.best names none; ``so_far``: that of a resumed run."""
+        """Return the default metric that selects the best checkpoint. ``so_far`` is the metric of a resumed run."""
         return next(iter(self.metrics), None)
 
     def check_new_run(self, states: Path) -> None:
-        """Raise an error if a run must not start at step 0, although the folder ``states`` has no state."""
+        """Raise an error if the run must not start from scratch. Called when the folder ``states`` has no state."""
 
     def write_results(
         self, root: Path, name: str, dataset: Any, *, step: int | None = None, best: float | None = None
@@ -338,9 +338,9 @@ class SetRules:
 
 @contextlib.contextmanager
 def on_set(model: Restorer, rules: SetRules) -> Iterator[None]:
-    """Let a model work on a set in this block. A measurement changes the model nowhere else.
+    """Set the model's attributes for measuring one data set in this block. Measuring changes no other attributes.
 
-    Afterwards no frame is left out. The key and the rounding stay for the hooks that follow a validation.
+    Afterwards ``left_out`` is reset. The key and the rounding are kept for the hooks that run after a validation.
     """
     model.set_key = rules.key
     model.rounding = rules.rounding
@@ -365,7 +365,7 @@ def meter_of(model: Restorer) -> Meter:
     )
 
 
-# Not inference_mode: a user's ``restore`` could take no gradient, and a tensor that a network caches could not train.
+# inference_mode would forbid gradients in a user's ``restore``, and training with tensors that a network has cached.
 @torch.no_grad()
 def restore_and_measure(
     model: Restorer,
@@ -377,9 +377,9 @@ def restore_and_measure(
     lead: int = 0,
     after_gaps: Collection[str] = (),
 ) -> list[Record]:
-    """Restore batches and measure their frames, as ``Restorer.validate`` describes; by ``meter``, if there is one.
+    """Restore batches and measure their frames, as ``Restorer.validate`` describes. ``meter`` replaces the default one.
 
-    Trials and checks call this function, and not that method: a subclass may count its validations.
+    Trial runs and checks call this function instead of ``validate``, because a subclass may count its validations.
     """
 
     def frames(results: Iterable[tuple[Batch, Tensor]]) -> Iterator[Frame]:
@@ -412,7 +412,7 @@ def _own_values(model: Restorer, batch: Batch, restored: Tensor, *, of_baseline:
     names = [name for name, metric in model.own_metrics.items() if metric.of_baselines or not of_baseline]
     if not names:
         return [{}] * count
-    # A sample draws the same random numbers in each validation, and in whichever process it is.
+    # A sample gets the same random numbers in every validation, on any process.
     with keeping_random_state():
         seed_torch(derive_seed(*batch["key"][0].encode(errors="surrogateescape")), model.device)
         values = model.own_values(restored.to(model.device), model._on_demand(batch))
@@ -462,7 +462,7 @@ def in_batches(
     for group in _groups(samples, size):
         if len(group) == 1:
             yield group[0], restore(group[0])
-        else:  # one copy to the host for all: what follows would launch several kernels for each frame
+        else:  # copy the whole group to the host at once, or later steps would launch several kernels per frame
             yield from zip(group, restore(_joined(group)).cpu().split(1), strict=True)
 
 
@@ -473,7 +473,7 @@ def _groups(samples: Iterable[Batch], size: int) -> Iterator[list[Batch]]:
             yield group
             group = []
         group.append(sample)
-        is_whole_clip = "frames" in sample and "interval" not in sample  # it fills a device by itself
+        is_whole_clip = "frames" in sample and "interval" not in sample  # one clip is enough to fill the device
         if len(group) == size or is_whole_clip:
             yield group
             group = []
@@ -491,7 +491,7 @@ def _form(entry: Any) -> Any:
 
 
 def _joined(entries: Sequence[Any]) -> Any:
-    """Return batches of one sample, or their entries, as the loader would have given them as one batch."""
+    """Collate batches of one sample, or their entries, into one batch, as the loader would have done."""
     first = entries[0]
     if isinstance(first, Tensor):
         return torch.cat(list(entries))

@@ -72,7 +72,7 @@ def check_own_names(values: object, own_metrics: Collection[str], model: str) ->
 
 
 def values_by_frame(values: Mapping[str, Any], count: int, model: str) -> list[dict[str, float]]:
-    """Deal the result of ``own_values`` of the class ``model`` out to the ``count`` frames of its sample."""
+    """Split the result of ``own_values`` into one dict per frame. ``model`` names the class in messages."""
     frames: list[dict[str, float]] = [{} for _ in range(count)]
     for name, value in values.items():
         if isinstance(value, Tensor | np.ndarray):
@@ -114,7 +114,7 @@ def check_measurable(metrics: Mapping[str, Metric], where: str, height: int, wid
 
 
 def higher_is_better(options: Options, metrics: Mapping[str, Metric], name: str) -> bool | None:
-    """Return whether a higher value is better, by ``val.metrics.<name>.better`` or the metric; None: neither says."""
+    """Return whether a higher value is better, by ``val.metrics.<name>.better`` or the metric; None if unknown."""
     option = options.val.metrics.get(name)
     if option is not None and option.better is not None:
         return option.better == "higher"

@@ -10,8 +10,8 @@ from vsr.media.images import Frame
 
 WORDS_HEIGHT, WORDS_WIDTH = 16, 168  # size in pixels of the text below a picture of weights
 YELLOW = (240, 200, 60)
-LEAST_SPAN = 1e-4  # of the colours of a map: smaller differences are rounding errors
-ARROW_SPACING = 6  # pixels of the weights
+LEAST_SPAN = 1e-4  # the smallest range of a colour map, so that rounding errors do not show as contrast
+ARROW_SPACING = 6  # the distance between arrows, in pixels of the weight map
 
 
 def drawn_indices(length: int, most: int) -> list[int]:
@@ -47,7 +47,7 @@ def slot_pictures(weights: Tensor, size: tuple[int, int]) -> list[Frame]:
 
 
 def mean_offsets(weights: np.ndarray) -> np.ndarray:
-    """Return where weights (crop^2, h, w) of the positions around each pixel point on average: (h, w, 2), x and y."""
+    """Return each pixel's mean offset (h, w, 2) as x and y, from the weights (crop^2, h, w) of its neighbourhood."""
     crop = math.isqrt(len(weights))
     rows, columns = np.divmod(np.arange(crop**2), crop)
     offsets = np.stack((columns, rows), 1) - crop // 2
@@ -57,9 +57,9 @@ def mean_offsets(weights: np.ndarray) -> np.ndarray:
 
 
 def arrow_picture(weights: Tensor, frame: Frame, title: str) -> Frame:
-    """Draw arrows on an RGB frame, from pixels to where their weights (crop^2, h, w) of one slot point on average.
+    """Draw the ``mean_offsets`` of one slot's weights (crop^2, h, w) as arrows on an RGB frame.
 
-    The frame is a whole multiple of (h, w). The text has the mean of each pixel's largest share of its weights.
+    The frame's size is a multiple of (h, w). The caption gives each pixel's largest normalised weight, on average.
     """
     values = _array(weights)
     factor = frame.shape[1] // values.shape[2]
