@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from vsr.config.load import load_options as load_options
     from vsr.config.reader import OptionError as OptionError
 
-# At their first use: the commands that prepare data need only the sections.
+# These names are imported at their first use, because the data preparation commands need only the sections.
 __getattr__, __dir__ = importable(
     globals(), dump_options="vsr.config.dump", load_options="vsr.config.load", OptionError="vsr.config.reader"
 )

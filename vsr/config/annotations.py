@@ -28,7 +28,7 @@ _MAPPINGS = (dict, collections.abc.Mapping, collections.abc.MutableMapping)
 
 
 class MismatchError(Exception):
-    """A value does not fit its annotation. ``str()`` is 'expected X, got Y.', ``path`` leads to the wrong entry."""
+    """A value does not fit its annotation. ``str()`` is 'expected X, got Y.', and ``path`` locates the wrong entry."""
 
     def __init__(self, hint: Any, value: Any, advice: str = "") -> None:
         super().__init__(f"expected {describe(hint)}, got {show(value)}.{advice}")

@@ -22,8 +22,8 @@ _WAY_OUT = "Start from a file in options/train; docs/coming-from-basicsr.md tran
 def read_chain(source: str | Path | Node, overrides: Sequence[Node] = (), kind: Kind | None = None) -> list[Node]:
     """Read an option file, or take the nodes of a dict, and read its bases; return all with the lowest base first.
 
-    ``find_base`` finds each base, with ``kind``. An experiment.cfg takes its own keys out of the files above it and out
-    of ``overrides``.
+    ``find_base`` locates each base, using ``kind``. If a file is FMA-Net's experiment.cfg, keys in its format, such as
+    ``training.stage``, are removed from the inheriting files and from ``overrides``, and applied to it.
     """
     chain = [source if isinstance(source, Node) else _read(source, overrides, kind)]
     files = [] if isinstance(source, Node) else [Path(source)]
@@ -49,7 +49,7 @@ def read_chain(source: str | Path | Node, overrides: Sequence[Node] = (), kind: 
 
 
 def _read(path: str | Path, above: Sequence[Node], kind: Kind | None) -> Node:
-    """Read one option file, and refuse any other file. The files and overrides ``above`` it may affect the reading."""
+    """Read one option file, and refuse other files. ``above`` has the files and overrides that are merged into it."""
     if is_cfg(path):
         from vsr.config.dialects.fmanet_cfg import read_cfg
 
@@ -68,7 +68,7 @@ def _trains(layer: Node) -> bool:
 
 
 def _read_other_format(path: str | Path, error: OptionError) -> Node:
-    """Read a JSON file with comments, which has failed as YAML with this error; refuse any other file."""
+    """Read a file as JSON with comments, after reading it as YAML has raised ``error``. Refuse any other format."""
     file = Path(path)
     if file.suffix in _FORMATS and file.is_file():
         raise OptionError([f"{path}: expected an option file in YAML, got {_FORMATS[file.suffix]}. {_WAY_OUT}"])

@@ -1,6 +1,6 @@
-"""What the signatures and docstrings of vsr's own components say, without importing them and thereby PyTorch.
+"""The cached signatures and docstrings of vsr's own components, which can be read without importing PyTorch.
 
-``python -m vsr.config`` writes ``built_in.json`` from the classes. It serves the commands that run no network.
+``python -m vsr.config`` writes ``built_in.json`` from the classes. Commands that run no network read that file.
 """
 
 import functools
@@ -27,6 +27,6 @@ class Listed(TypedDict):
 
 @functools.cache
 def built_in() -> dict[str, dict[str, Listed]]:
-    """Return the components by the name of their table in vsr.registry, and then by their own."""
+    """Return the components as {registry name: {component name: Listed}}."""
     tables: dict[str, dict[str, Listed]] = json.loads(FILE.read_text(encoding="utf-8"))
     return tables

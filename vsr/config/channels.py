@@ -1,6 +1,6 @@
 """Check that networks, losses and metrics fit the channels of the data: three for RGB, one for `color: gray`.
 
-With `color: bands` only the data know their channels: see ``vsr.models.sample_checks``.
+With `color: bands` the number of channels is known only from the data, so ``vsr.models.sample_checks`` checks it.
 """
 
 import math
@@ -45,7 +45,7 @@ _OR_RGB = "or set color: rgb for data in RGB"
 def check_channels(facts: Facts, checker: Checker, model: "Model") -> None:
     """Report networks whose input or output channels do not fit the data, judged by the names of their arguments.
 
-    Users' own networks may join or split channels: for them only 1 channel for RGB data and 3 for grey data are errors.
+    A user's network may join or split channels, so only two cases are errors: 1 channel for RGB data, and 3 for grey.
     LQ from a user's own data set may have any number of channels.
     """
     if facts.get("color") == "bands":
@@ -123,7 +123,7 @@ def _check_takes_bands(facts: Facts, checker: Checker, model: "Model") -> None:
 
 
 def check_band_options(facts: Facts, checker: Checker) -> None:
-    """Report wrong ranges and bands to show, and losses and metrics that need RGB."""
+    """Report invalid value ranges and val.show_bands, and losses and metrics that need RGB with `color: bands`."""
     for name in ("range", "lq_range"):
         ends = facts.get("arrays", name)
         if ends is not None and not (len(ends) == 2 and -math.inf < ends[0] < ends[1] < math.inf):

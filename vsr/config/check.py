@@ -73,7 +73,7 @@ class Checker:
         self.problems: list[tuple[Mark, str]] = []
         self.cause: Exception | None = None  # error of the first module that could not be imported
         self.of_fork = False  # whether the file is for a fork of BasicSR, which ignores unknown keys and types
-        self.own_step = False  # whether the model class has its own training step, to which fewer rules apply
+        self.own_step = False  # whether the model class has its own training step; then fewer rules apply
         self.unchecked: frozenset[str] = frozenset()  # tables whose components a fork's model class builds itself
         self.imported: list[str] = []  # modules in `imports`
         self._missing = False  # whether one of them could not be imported
@@ -82,7 +82,7 @@ class Checker:
         self.problems.append((mark, text))
 
     def lines(self) -> list[str]:
-        """Return the errors, one per line: by file and line, then those of overrides."""
+        """Return the errors, one per line, sorted by file and line. Errors in overrides come last."""
         ordered = sorted(self.problems, key=lambda problem: problem[0].place)
         return list(dict.fromkeys(f"{mark}: {text}{mark.hint}" for mark, text in ordered))
 
@@ -188,7 +188,7 @@ class Checker:
         return Component(type=name, args=self._arguments(entry, table, table_name, node, skip))
 
     def _is_left_to_fork(self, table: Registry, table_name: str, name: str) -> bool:
-        """Return whether a component is kept as written; a network whose name looks mistyped is not."""
+        """Return whether a component is left unchecked for a fork to build. A mistyped network is still reported."""
         if table_name not in self.unchecked:
             return False
         if table_name != "NETWORKS":
@@ -266,7 +266,7 @@ class Checker:
         return self._fit(hint, value, mark)
 
     def _fit(self, hint: Any, value: Any, mark: Mark) -> Any:
-        """Convert a value to its annotated type; report a part that does not fit at its own place."""
+        """Convert a value to its annotated type. A mismatch inside the value is reported at that entry's own line."""
         try:
             return annotations.fit(hint, plain(value))
         except MismatchError as mismatch:

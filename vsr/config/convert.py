@@ -25,7 +25,7 @@ from vsr.config.sections.train import TrainOptions
 from vsr.utils.files import read_text
 
 _WIDTH = 118
-_DERIVED = ("reference_batch", "relativistic")  # derived from other keys, whose comments do not fit
+_DERIVED = ("reference_batch", "relativistic")  # these are derived from other keys, whose comments do not apply
 _SCALAR = (str, int, float, bool, type(None))
 
 
@@ -35,7 +35,7 @@ class Converted:
 
     Args:
         text: Content of the new file, which loads to the same options.
-        lost: Lines of the old file whose comments are missing in the new one: those of ignored keys.
+        lost: The line numbers of the old file's comments that were dropped, because their keys are ignored.
         sources: The old file and its bases.
     """
 
@@ -90,7 +90,7 @@ def _sources(node: Node) -> set[str]:
 
 
 class _Comments:
-    """Comments by the place of their key, 'file:12': those on its line, and those in the lines above it."""
+    """The comments of YAML files, indexed by the position of their key, 'file:12'. A comment trails or precedes it."""
 
     def __init__(self) -> None:
         self.behind: dict[str, str] = {}
@@ -99,7 +99,7 @@ class _Comments:
         self.bases: set[str] = set()
 
     def read(self, file: str, *, base: bool) -> None:
-        """Add the comments of a file; for a base without the first ones, which describe that file."""
+        """Add the comments of a file. The header comment of a base is skipped, because it describes only that file."""
         text = read_text(file)
         waiting: list[tuple[int, str]] = []
         values = _values(text)
@@ -185,7 +185,7 @@ class _Writer:
         flow = f"{head} {self.flow(value)}"
         real = not isinstance(value, Node) or all(
             value.where(name).path.startswith(f"{node.where(key).path}.") for name in value
-        )  # else it was created for moved keys, which keep their comments
+        )  # False: the translation created this mapping for moved keys, which keep their comments
         above, behind = self.comments.take(place) if real and key not in _DERIVED else ([], "")
         if isinstance(value, Node) and (block or sections or len(flow) > _WIDTH or self._commented(value, place)):
             nested = indent == 0 and key == "datasets"
@@ -239,7 +239,7 @@ class _Writer:
 
 
 def _ordered(node: Node, schema: Any) -> Iterable[str]:
-    """Return the keys of a section in the order of its dataclass; of other mappings with name and type first."""
+    """Return the keys of a section in the order of its dataclass. Without a dataclass, name and type come first."""
     if schema is None:
         return sorted(node, key=lambda key: ("name", "type").index(key) if key in ("name", "type") else 2)
     order = keys_of(schema)

@@ -9,9 +9,9 @@ from vsr.config.reader import Mark, Node
 
 log = logging.getLogger(__name__)
 
-DEFAULT_CRF = [18, 35]  # of VideoCompression; the options.yml of a run states it beside any bitrate
+DEFAULT_CRF = [18, 35]  # VideoCompression's default; a run's options.yml has it even if bitrate is set
 LEAST_EMA_DECAY = 0.1  # OpenMMLab's momentum is 1 - decay
-# Guesses at the argument for Gaussian noise, and at its type, from other programs.
+# Names from other programs that users may guess for the strength and the type of Gaussian noise.
 _SIGMA = ("sigma", "sigma_range", "sigma_test", "noise_level", "noise_sigma", "noise_std")
 _SIGMA_OF_A_STAGE = (*_SIGMA, "std", "level")
 _SIDE_OF_LQ = ("lq_size", "lr_size", "L_size", "lq_patch_size", "lr_patch_size", "patch_size")  # of other programs
@@ -27,7 +27,7 @@ class Unit(NamedTuple):
 
 
 _LEVELS = Unit("levels from 0 to 255", least=1, factor=255)
-_CRF = Unit("steps from 0 to 51", least=2, factor=51)  # its ``extra`` runs from 0 to 1
+_CRF = Unit("steps from 0 to 51", least=2, factor=51)  # the map that ``extra`` gives is scaled to [0, 1]
 _UNITS = {  # by the type and the argument
     ("Noise", "noise_range"): _LEVELS,
     ("AnalogTape", "noise"): _LEVELS,
@@ -59,7 +59,7 @@ def doubts_about(component: Mapping[str, Any]) -> Iterator[str]:
 
 
 def check_ema_decay(decay: float) -> None:
-    """Refuse a decay that is a momentum."""
+    """Refuse an EMA decay so small that it is probably a momentum (1 - decay)."""
     if 0 < decay < LEAST_EMA_DECAY:
         found(
             "wrong_unit",
@@ -72,7 +72,7 @@ def check_units(options: Any, color: str, is_deep: Callable[[], bool] = lambda: 
     """Refuse a number that is in another unit or has no effect, at any depth of plain options.
 
     Args:
-        is_deep: Returns whether the images have more than 8 bits, so that less than one level may be meant.
+        is_deep: Returns whether the images have more than 8 bits. A value below one 8-bit level is then plausible.
     """
     entries = options.items() if isinstance(options, Mapping) else enumerate(options if type(options) is list else ())
     kind = options.get("type") if isinstance(options, Mapping) else None
@@ -92,7 +92,7 @@ def check_units(options: Any, color: str, is_deep: Callable[[], bool] = lambda: 
 
 
 def of_noise_alone(component: Mapping[str, Any]) -> dict[str, float]:
-    """Return the arguments that limit a Noise to the stated kind: with only noise_range, Gaussian colour noise."""
+    """Return the arguments that limit a Noise to the kind that the user set: noise_range alone is Gaussian colour."""
     has_sigma = "noise_range" in component
     is_one_kind = has_sigma != ("poisson_scale_range" in component)
     if "gaussian_noise_prob" in component:
@@ -118,13 +118,13 @@ def _gaussian_noise(sigma: Any) -> str:
     ends = list(sigma) if isinstance(sigma, list | tuple) else [sigma, sigma]
     if len(ends) != 2 or not all(isinstance(end, int | float) for end in ends):
         ends = [25, 25]
-    if max(ends) < 1:  # as a share of white
+    if max(ends) < 1:  # given for values in [0, 1]
         ends = [255 * end for end in ends]
     return f"{{type: Noise, gaussian_noise_prob: 1, gray_noise_prob: 0, noise_range: [{ends[0]:g}, {ends[1]:g}]}}"
 
 
 def advice_on_noise(stage: Mapping[str, Any]) -> str:
-    """Return how to write a degradation that is a wrong guess at Gaussian noise, after a space; '' for any other."""
+    """Return a hint, with a leading space, if a degradation is a wrong guess at Gaussian noise. Else return ''."""
     sigma = next((stage[key] for key in _SIGMA_OF_A_STAGE if key in stage), None)
     if stage.get("type") in _GAUSSIAN_NOISE or (stage.get("type") == "Noise" and sigma is not None):
         return f" Plain Gaussian noise is {_gaussian_noise(sigma)}, on a scale of 0 to 255."
@@ -132,7 +132,7 @@ def advice_on_noise(stage: Mapping[str, Any]) -> str:
 
 
 def advice_on_key(component: Mapping[str, Any], key: str, table_name: str) -> str:
-    """Return advice on an unknown key if the most similar name would train something else; '' for any other key."""
+    """Return a hint for an unknown key where the usual 'Did you mean' would mislead. Return '' for other keys."""
     if table_name == "DATASETS" and key in _SIDE_OF_LQ:
         return " Write gt_size, in pixels of GT: the side of the LQ crop times scale."
     if table_name == "DATASETS" and key in _SIGMA:

@@ -13,7 +13,7 @@ from vsr.config.reader import TUPLE_TAG, OptionError, TaggedTuple, parse, plain,
 from vsr.config.schema import Options
 from vsr.utils.logins import without_logins
 
-# Tables and sweeps read each record many times, and go through all their runs in between. ``plain`` copies the result.
+# Tables and sweeps read the options of all their runs many times, hence the large cache. ``plain`` copies the result.
 _parsed = functools.lru_cache(2**13)(parse)
 
 
@@ -57,20 +57,20 @@ def stored_options(state: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def upgraded(stored: dict[str, Any]) -> dict[str, Any]:
-    """Return stored options with the keys that their version of vsr lacked, each set to what that version did.
+    """Add the keys that an older version of vsr lacked to its stored options, with values that keep its behaviour.
 
-    Stored options have no number of their format, since they are an option file. So their keys show the version.
+    Stored options are a plain option file without a format version, so the version is inferred from their keys.
     """
     val = stored.get("val")
     is_complete = bool(stored.get("datasets")) and isinstance(val, Mapping) and "val_freq" in val
     if is_complete and SPLIT_SCENES not in stored:
-        is_of_0_3_0 = "batch_size" in stored["val"]  # that version added the option, and was the first to split folders
+        is_of_0_3_0 = "batch_size" in stored["val"]  # 0.3.0 added val.batch_size, and first split folders into scenes
         stored = {**stored, SPLIT_SCENES: "always" if is_of_0_3_0 else "never"}
 
     network = stored.get("network_g")
     if not isinstance(network, dict) or network.get("type") not in ("NAFSSR", "NAFNetSR", "GuidedNAFSSR"):
         return stored
-    is_ours = "extraction_block" in network  # a fork's class lacks that
+    is_ours = "extraction_block" in network  # a fork's class has no such argument
     if is_ours and network.get("drop_path_rate") and PER_SAMPLE not in network:
         return {**stored, "network_g": {**network, PER_SAMPLE: True}}
     return stored

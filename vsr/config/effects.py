@@ -1,4 +1,4 @@
-"""Compare options by what their differences affect. Stored options serve as well as ``Options``."""
+"""Compare two sets of options, and classify each difference by its effect. Both may be plain data or ``Options``."""
 
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
@@ -24,15 +24,14 @@ class Difference:
 
 
 def effect_of(key: str, options: AnyOptions | None = None) -> Effect:
-    """Return what a change of any key path affects; ``options`` name the classes, which may say it of an argument."""
+    """Return what a change of a key path affects. ``options`` name the classes, whose arguments may declare that."""
     return trait_at(key, options).affects or "result"
 
 
 def differences(before: AnyOptions, now: AnyOptions, effects: Collection[Effect] = EFFECTS) -> list[Difference]:
     """Return the options that differ and have one of these effects.
 
-    A key that one side lacks has its default there. Empty options are unknown,
-    and differ from none.
+    A key that one side lacks counts as its default. If either side is empty, and so unknown, there are no differences.
     """
     if not before or not now:
         return []
@@ -46,7 +45,7 @@ def differences(before: AnyOptions, now: AnyOptions, effects: Collection[Effect]
 def chosen_values(options: AnyOptions, effects: Collection[Effect] = EFFECTS) -> dict[str, Any]:
     """Return the values with these effects that are not the defaults, by sorted key path.
 
-    A new option at its default does not change the result, so it serves for digests and for grouping runs.
+    Adding a new option to vsr does not change the result, so it is suitable for hashes and for grouping runs.
     """
     found = _chosen(_compared(options))
     values = {setting.key: _plain(setting.value) for setting in found if setting.trait.affects in effects}
@@ -79,7 +78,7 @@ def _differences(before: Setting, now: Setting) -> Iterator[Difference]:
 
 
 def _effect(before: Setting, now: Setting) -> Effect:
-    """Return the weightier effect of the two: their classes may differ."""
+    """Return the more serious of the two effects. They can differ, because the two sides may have different classes."""
     return next(effect for effect in EFFECTS if effect in (before.trait.affects, now.trait.affects))
 
 

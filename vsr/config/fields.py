@@ -1,4 +1,4 @@
-"""What an option says about itself: ``Trait``, and the functions that make the fields of ``schema.py``."""
+"""``Trait``, the metadata of an option, and the functions that create the fields of ``schema.py``."""
 
 import dataclasses
 import functools
@@ -19,17 +19,17 @@ Effect = Literal[
 ]
 EFFECTS: tuple[Effect, ...] = typing.get_args(Effect)
 
-# How a number of steps follows a run that is shortened or stretched. None, 0 and -1 stay: they mean 'never' or 'off'.
+# How an option in steps is scaled when a run is shortened or stretched. None, 0 and -1 ('never', 'off') are kept.
 Steps = Literal[
     "count",  # so many steps, or the step after which something happens: multiplied, and at least 1
-    "first",  # the first step of a phase: multiplied, but a step stays before it
+    "first",  # the first step of a phase: multiplied, but at least one step remains before it
     "next",  # the step after a count, such as 100001: that count is multiplied
     "interval",  # steps between logs, saves or validations: follows only train.fraction and train.hours
     "fixed",  # part of the method, such as 'every second step': never multiplied
 ]
 _KINDS_OF_STEPS = typing.get_args(Steps)
 
-# How tables compare an option of measurement.
+# How tables compare two runs in an option that affects the measurement.
 Compared = Literal[
     "as_set",  # by its value
     "as_applied",  # by what was recorded of its effect, such as the method of inference
@@ -38,17 +38,17 @@ Compared = Literal[
 
 # An option that only says where files are, or how to fetch them.
 Locates = Literal[
-    "recorded",  # a run records their content, so it is the same run after they have moved
-    "unrecorded",  # it does not, so another value makes another run
+    "recorded",  # the run records the files' content, so moving them does not make it another run
+    "unrecorded",  # the run does not record their content, so another value makes it another run
 ]
 
-# What an option decides. If it differs between two runs, that explains why their samples, steps or first weights do.
+# What an option decides. Comparisons use it to say why two runs differ in their samples, steps or initial weights.
 Decides = Literal[
     "batch",  # how many samples a step has
     "files",  # which of the files in its folders a data set takes
-    "crops",  # only what is made of these files
+    "crops",  # only the crops that are taken from these files
     "steps",  # how many steps the recipe has
-    "budget",  # which share of them a run takes
+    "budget",  # the fraction of these steps that a run trains
     "start",  # where the starting weights are, or how strictly they must fit
 ]
 
@@ -67,14 +67,14 @@ class Trait:
         above, below: Bounds that are not valid themselves.
         message: The error for a value out of range, with {} for the value, if the usual one says too little.
         steps: How the option counts training steps. None: it does not.
-        compared: How two runs are compared in it.
-        locates: It only says where files are. Results and machines are compared by the content instead.
-        decides: What it decides about the samples, the length or the start of a run, if anything.
-        in_step: It changes no result, but decides what the processes of a run exchange, so they must agree on it.
+        compared: How tables compare this option between two runs.
+        locates: The option only says where files are. Results and machines are compared by the files' content instead.
+        decides: What the option decides about the samples, the length or the start of a run, if anything.
+        in_step: The option changes no result, but affects the communication between processes, so all must agree on it.
         needs_d: Only a run with network_d may set it.
         per_stage: ``vsr train --all-stages`` does not pass an override of it on to earlier stages.
-        basicsr: BasicSR has this key too, with the same meaning. In train, val and at the top level, a fork's
-            model class may read any other key in a meaning of its own.
+        basicsr: BasicSR has this key too, with the same meaning. A fork's model class may give its own meaning to any
+            other key in train, in val and at the top level.
         keys: The traits of keys below it, by name or pattern ('cache_*'), unless their class states others.
 
     Raises:
@@ -197,7 +197,7 @@ def rest_of(section: Any) -> "dataclasses.Field[Any] | None":
 
 
 def trait_of(entry: "dataclasses.Field[Any]") -> Trait:
-    """Return what a field says about itself."""
+    """Return the ``Trait`` of a field."""
     trait: Trait = entry.metadata.get("trait") or Trait()
     return trait
 

@@ -1,4 +1,4 @@
-"""Findings: what vsr knows to make a result wrong. A run stops at one, unless the option ``accept`` names it."""
+"""Findings: problems that are known to make a result wrong. Each one stops a run, unless ``accept`` lists it."""
 
 import contextlib
 import logging
@@ -70,14 +70,14 @@ class _Rule:
     harmless: Collection[Finding]
 
 
-_rules: list[_Rule] = []  # a callback of a training may start a test
+_rules: list[_Rule] = []  # a stack, because a callback of a training may start a test
 
 
 @contextlib.contextmanager
 def refusing(
     accepted: Collection[Finding], *, has_begun: bool = False, harmless: Collection[Finding] = ()
 ) -> Iterator[None]:
-    """Train or test in this block. A run that ``has_begun`` continues as it began, whatever is found now.
+    """Let findings in this block stop the training or test. A resumed run (``has_begun``) only logs them.
 
     Args:
         harmless: The findings that do not affect this kind of work.
@@ -90,10 +90,10 @@ def refusing(
 
 
 def found(finding: Finding, text: str, *, is_new: bool = False) -> None:
-    """Refuse a run for a finding, whose text has the cause and the remedy. Outside a training or test, only warn.
+    """Refuse a run because of a finding; ``text`` gives the cause and the remedy. Outside a run, only warn.
 
     Args:
-        is_new: The finding follows from a change of this start, so it also stops a run that has begun.
+        is_new: The finding comes from a change since the last start, so it also stops a resumed run.
     """
     if not _rules:
         log.warning("%s", text)

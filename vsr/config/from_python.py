@@ -40,7 +40,7 @@ def override_texts(overrides: Overrides) -> list[str]:
 
 
 def budget_overrides(hours: float | None, fraction: float | None) -> list[str]:
-    """Return the overrides for a budget, which replaces that of the file, of either kind."""
+    """Return the overrides for a budget. They replace both train.hours and train.fraction of the file."""
     if hours is not None and fraction is not None:
         raise ValueError("hours, fraction: expected one budget, got both. Remove one of them.")
     if hours is None and fraction is None:

@@ -120,7 +120,7 @@ def read_options(
 
 
 def check_left_out(options: Options) -> None:
-    """Refuse a training for code of the options that vsr would not run; see ``vsr.compat.train_script``."""
+    """Refuse a training if vsr would skip code of the fork that the options name; see ``vsr.compat.train_script``."""
     if options.has_foreign_code:
         FORK_LOADERS.get("check_own_loop")(options)
 
@@ -140,7 +140,7 @@ def _read_overrides(overrides: Sequence[str], problems: list[str]) -> list[Node]
 
 
 def _announce_timeout(layers: Sequence[Node]) -> None:
-    """Give dist.timeout to the watch for hangs before the options are checked: an import of the user's may hang."""
+    """Pass dist.timeout to the hang watchdog before the options are checked, because a user's import may hang."""
     for layer in layers:
         seconds = layer.at("dist", "timeout")
         if isinstance(seconds, int | float) and seconds > 0:
@@ -209,7 +209,7 @@ def _expand_fast(root: Node) -> None:
 
 
 def _fill_schedule_length(root: Node) -> None:
-    """Give train.total_iter to a schedule of vsr's that states no length, so that this alone makes a run longer."""
+    """Default the length of a built-in schedule to train.total_iter, so that changing that key alone extends a run."""
     scheduler = root.section("train", "scheduler")
     kind = str(scheduler.get("type"))
     name = _LENGTHS.get(kind)
@@ -219,7 +219,7 @@ def _fill_schedule_length(root: Node) -> None:
 
 
 def _requiring_named_roots(options: Options, overrides: Sequence[str]) -> Options:
-    """Return the options without ``skip_if_missing`` in sets whose root an override names: a typo is an error."""
+    """Turn off ``skip_if_missing`` for sets whose dataroot is overridden, so that a typo in the path is an error."""
     sets = dict(options.datasets)
     for key, section in options.datasets.items():
         names_root = re.compile(rf"\s*datasets[.:]{re.escape(key)}[.:]dataroot")
@@ -229,7 +229,7 @@ def _requiring_named_roots(options: Options, overrides: Sequence[str]) -> Option
 
 
 def without_missing_sets(options: Options) -> Options:
-    """Return the options without the sets that may be missing, and are; warn of each."""
+    """Drop the data sets that have ``skip_if_missing`` and whose dataroot does not exist, and warn of each."""
     kept = dict(options.datasets)
     for key, section in options.datasets.items():
         if not section.skip_if_missing:

@@ -20,7 +20,7 @@ from vsr.config.traits import arguments_to_list, sections
 from vsr.utils.text import markdown_table
 
 _COLUMNS = ("value", "default", "meaning")
-FEWEST_SHARING = 3  # components with the same argument, which then stands in a table for all of them
+FEWEST_SHARING = 3  # an argument that at least this many components share is listed once, in a common table
 TABLES = (
     "MODELS",
     "NETWORKS",

@@ -10,7 +10,7 @@ log = logging.getLogger(__name__)
 
 BATCH_OF_RECIPE = "reference_batch_per_gpu"
 
-Counterpart = Callable[[Node, str], Any]  # gives what a section of the base has for a key of the file above it
+Counterpart = Callable[[Node, str], Any]  # (section of the base, key of the inheriting file) -> the base's value
 
 
 def last_with(key: str, layers: Sequence[Node]) -> Node:
@@ -19,7 +19,7 @@ def last_with(key: str, layers: Sequence[Node]) -> Node:
 
 
 def merged(files: Sequence[Node], overrides: Sequence[Node], problems: list[str]) -> Node:
-    """Merge a chain of files, and then overrides, into the first file, and return that."""
+    """Merge a chain of files, and then the overrides, into the first file. Return that file."""
     root, *above = [*files, *overrides]
     for number, layer in enumerate(above, 1):
         is_file = number < len(files)
@@ -31,9 +31,9 @@ def merged(files: Sequence[Node], overrides: Sequence[Node], problems: list[str]
 
 
 def keep_batch_of_recipe(root: Node, layer: Node, others: Sequence[Node]) -> None:
-    """Set train.reference_batch_per_gpu, if ``layer`` is about to divide the recipe's total into other batches.
+    """Record the recipe's batch size as train.reference_batch_per_gpu if ``layer`` changes batch_size_per_gpu.
 
-    A user who also states another total or the batches of later phases, there or in ``others``, has an own recipe.
+    Do nothing if ``layer`` or ``others`` also set the total batch size or that of later phases: that is a new recipe.
     """
     train = root.section("train")
     total = train.get("reference_batch")
@@ -81,7 +81,7 @@ def _mark_all(node: Node) -> None:
 
 
 def merge(root: Node, layer: Node, problems: list[str], *, is_file: bool = False, keep: Collection[Mark] = ()) -> None:
-    """Merge an override, or an option file with a base, into ``root``, and log what is lost by that.
+    """Merge an override, or an option file with a base, into ``root``. Log the entries that this discards.
 
     A component of a file (a mapping with a ``type``) replaces a component of another type completely. An override
     replaces it only if it sets the whole component: ``--set network_g.type=X`` keeps the other arguments.

@@ -64,7 +64,7 @@ def check_objective(facts: Facts, checker: Checker) -> None:
 
 
 def _compares_with_gt(loss: Any) -> bool:
-    """Return whether a loss is known to need GT. One with ``of_step`` shows that only in the first step."""
+    """Return whether a loss is known to need GT. For a loss with ``of_step``, that is unknown until the first step."""
     if not isinstance(loss, Component):  # reported already
         return False
     reads_batch = hasattr(_entry_if_known(vsr.registry.LOSSES, loss.type), "of_step")
@@ -80,7 +80,7 @@ def states_own_objective(facts: Facts) -> bool:
 
 
 def predicts_frames(facts: Facts) -> bool:
-    """Return whether the model class of an option file is PredictionModel, or like it reads its section."""
+    """Return whether the model class reads the section ``prediction``, as PredictionModel does."""
     entry = _entry_if_known(vsr.registry.MODELS, facts.get("model_type"))
     return "prediction" in sections_of(entry)
 
@@ -129,7 +129,7 @@ def _check_saved_outputs(facts: Facts, checker: Checker) -> None:
 
 
 def check_sharpening(options: Options) -> None:
-    """Refuse USM beside SharpenGT, as in a file that has its own degradations and a GAN recipe as its base."""
+    """Refuse USM together with SharpenGT. This happens if a file has its own degradations and a GAN recipe as base."""
     stages = options.datasets["train"].degradations
     sharpens_gt = any(stage.type == "USM" and stage.args.get("gt") for stage in stages)
     if sharpens_gt and any(augment.type == "SharpenGT" for augment in options.training.batch_augment):

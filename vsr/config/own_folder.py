@@ -1,4 +1,4 @@
-"""An options.yml belongs to the folder that it lies in, also after that was renamed, moved, copied or archived."""
+"""Tie an options.yml to the folder that contains it, even if the folder was renamed, moved, copied or archived."""
 
 import logging
 import os
@@ -14,13 +14,13 @@ from vsr.utils.files import read_json
 
 log = logging.getLogger(__name__)
 
-RESULTS = "results"  # in a run folder that has left its experiments_root: the results_root of its tests
+RESULTS = "results"  # a run that was moved out of its experiments_root keeps its test results in this subfolder
 
 
 def in_own_folder(options: Options, root: Node) -> Options:
-    """Return the options with the name and the place of the folder whose options.yml has given them their name.
+    """If the options come from a run's options.yml, set their name and root folder to the run's current location.
 
-    A name or a place that the user has set, by an override, in a file above, or by editing, starts another run.
+    A name or root folder that the user has set (by an override, an inheriting file or an edit) starts another run.
 
     Args:
         root: The merged nodes of ``options``, which know the file of each key.
@@ -33,7 +33,7 @@ def in_own_folder(options: Options, root: Node) -> Options:
     if folder.resolve() != file.resolve().parent or folder.is_symlink():  # a link to the file, or one such as 'latest'
         folder = file.resolve().parent
     key = root_option(folder)
-    if key is None or "dist" not in root:  # vsr writes all sections; this file is the user's
+    if key is None or "dist" not in root:  # vsr writes all sections, so a file without dist is the user's
         return options
 
     recorded = stored_options(read_json(folder / names.RECORD, dict))
@@ -59,7 +59,7 @@ def in_own_folder(options: Options, root: Node) -> Options:
 
 
 def results_root_of(folder: Path, name: str, experiments_root: str, results_root: str) -> str:
-    """Return the results_root for the tests of a run folder, so that no other folder of its name shares them.
+    """Return the results_root for the tests of a run folder. Two run folders with the same name must not share it.
 
     Args:
         folder: Where the run lies now.
@@ -81,7 +81,7 @@ def results_root_of(folder: Path, name: str, experiments_root: str, results_root
 
 
 def _logged_name(folder: Path) -> str | None:
-    """Return the name with which a run was last started by its log, for a folder without identity.json."""
+    """Return the run's name at its last start, from train.log. This is for folders without identity.json."""
     try:
         text = (folder / names.TRAIN_LOG).read_text(encoding="utf-8", errors="replace")
     except OSError:
@@ -91,7 +91,7 @@ def _logged_name(folder: Path) -> str | None:
 
 
 def root_option(folder: Path) -> str | None:
-    """Return the key of ``path`` that places a folder of this kind; None if it holds neither a run nor a test."""
+    """Return 'experiments_root' for a run folder, 'results_root' for a test folder, and None for any other folder."""
     has_weights = any((folder / names.MODELS).glob(names.weights_name("*")))
     if has_weights or (folder / names.STATES).is_dir() or (folder / names.LOG).is_file():
         return "experiments_root"

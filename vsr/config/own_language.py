@@ -1,6 +1,6 @@
-"""Tell options in vsr's own language from those that ``dialects/`` has to translate.
+"""Detect whether options use only vsr's own keys, or need a translation by ``dialects/``.
 
-Each rule of a translator needs a sign here. A sign too many costs only time: the translators leave vsr's keys alone.
+Each translation rule needs a check (a "sign") here. A false alarm only costs time, since vsr's keys stay unchanged.
 """
 
 import itertools
@@ -35,7 +35,7 @@ MODEL_TYPES = {
     "BasicVSRModel": "VideoModel",
 }
 
-# What only other programs write in data sets.
+# Data set keys that only other programs use.
 _KEYS_OF_SETS = frozenset((
     "dataroot_GT", "dataroot_HR", "dataroot_LQ", "dataroot_LR", "N_frames", "GT_size", "HR_size", "n_workers",
     "num_worker", "meta_info", "use_flip", "prefetch_mode", "use_shuffle", "pin_memory", "persistent_workers", "mean",
@@ -51,7 +51,7 @@ UNUSED_BY_SETS = {
     ("VideoRecurrentTestDataset", "padding"): "whole clips need no padding",
 }
 
-# Errors advise vsr's keys, which have no place in this format.
+# Appended to errors in an experiment.cfg, because they name keys of vsr that this format does not allow.
 CFG_ADVICE = " An experiment.cfg holds only FMA-Net's keys: give those of vsr with --set KEY=VALUE."
 
 
@@ -61,7 +61,7 @@ def is_cfg(path: str | Path) -> bool:
 
 
 def may_be_of_another_program(file: Node) -> bool:
-    """Return whether a file that has just been read may be one of a program whose options vsr does not translate."""
+    """Return whether a file may belong to a program whose options vsr cannot translate, such as KAIR."""
     has_other_model = "model_type" in file and str(file["model_type"]) not in vsr.registry.MODELS
     has_other_keys = bool(file.keys() - {"base", *keys_of(Options)})
     has_modes = any("mode" in dataset for dataset in sets(file))
@@ -69,7 +69,7 @@ def may_be_of_another_program(file: Node) -> bool:
 
 
 def needs_translation(layers: Sequence[Node]) -> bool:
-    """Return whether files or overrides, from the lowest base on, show a sign of a dialect. Import their code first."""
+    """Return whether any layer, from the lowest base on, has keys of another program. Import their modules first."""
     return any(_signs_of_classes(layers)) or any(_signs_of_sections(layers)) or any(_signs_of_sets(layers))
 
 
@@ -95,7 +95,7 @@ def _signs_of_sections(layers: Sequence[Node]) -> Iterator[object]:
         scheduler = layer.section("train", "scheduler")
         yield scheduler.get("type") == "MultiStepLR" and "restarts" in scheduler
 
-    # An optimiser without a type is Adam, as in 2019, unless it is merged into a section train that is there already.
+    # As in the code of 2019, an optimiser without a type is Adam, unless it is merged into an existing section train.
     for below, train in itertools.pairwise([None, *(layer["train"] for layer in layers if "train" in layer)]):
         if isinstance(train, Node) and not train.on_path and (train.mark.is_override or not isinstance(below, Node)):
             optimizers = (train.get("optim_g"), train.get("optim_d"))
@@ -115,7 +115,7 @@ def _signs_of_sets(layers: Sequence[Node]) -> Iterator[object]:
             yield colour is not None and not (colour == "y" and "color" in layer)  # it would set the color of the file
             backend = dataset.section("io_backend")
             yield backend.keys() - {"type"} or backend.get("type") == "memcached"
-            if "meta_info_file" in dataset:  # one of BasicSR's own lists, or the change of a list that may be one
+            if "meta_info_file" in dataset:  # it names a list of BasicSR, or overrides a list that may be one
                 yield Path(str(dataset["meta_info_file"])).parent.name.endswith("meta_info") or path in with_list
                 with_list.add(path)
 

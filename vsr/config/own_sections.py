@@ -30,7 +30,7 @@ def own_sections(model_type: Any) -> list[str]:
 def move_to_extra(layers: Sequence[Node], problems: list[str]) -> None:
     """Move the sections of all model classes to ``extra``, in each file and override.
 
-    An override of a section then also finds it in the options.yml of a run.
+    An override of such a section then also applies to a run's options.yml, which stores the section in ``extra``.
     """
     for name in _of_all_models():
         for layer in (layer for layer in layers if name in layer):
@@ -38,7 +38,7 @@ def move_to_extra(layers: Sequence[Node], problems: list[str]) -> None:
 
 
 def complete(root: Node) -> None:
-    """Remove the sections that are null from the merged file, and add an empty one for each that its class lacks."""
+    """Remove null sections from ``extra``. Add an empty one for each missing section that the model class reads."""
     extra = root.get("extra")
     if isinstance(extra, Node):
         removed = [name for name in _of_all_models() if name in extra and extra[name] is None]

@@ -1,7 +1,7 @@
-"""Find option files, from any working folder: the one that is named, its ``base`` and its earlier stage.
+"""Find option files from any working folder: the named file, its ``base`` and its earlier stage.
 
-A file of the user's comes first. Then come the recipes that come with vsr, so that a copy of one works in any folder.
-The demo data come with vsr, too.
+A user's file takes precedence over the recipes that ship with vsr. The recipes are searched next, so that a copy of a
+recipe works in any folder. The demo data ship with vsr, too.
 """
 
 import dataclasses
@@ -61,7 +61,7 @@ def _plain(name: str | Path) -> str:
 
 
 def find_base(name: str, file: Path | None, mark: Mark, kind: Kind | None) -> Path:
-    """Return the base that an option file names; if there is none, the place where it was expected.
+    """Return the path of the base that an option file names. If it is not found, return the expected path.
 
     Args:
         name: The value of ``base``.
@@ -82,7 +82,7 @@ def find_base(name: str, file: Path | None, mark: Mark, kind: Kind | None) -> Pa
 
 
 def _beside(name: str, file: Path | None) -> Path:
-    """Return a path relative to a file. With links: beside the file, beside its target, or along the typed path."""
+    """Resolve a path relative to a file. With symlinks, try the link's folder, the target's, then the typed path."""
     if file is None:
         return Path(name)
     typed = Path(os.path.normpath(file.parent / name))  # 'link/..' is not the folder that holds the link
@@ -150,7 +150,7 @@ def _search(name: str, mark: Mark, kind: Kind | None) -> Path | None:
 
 
 def is_same(path: Path, other: Path | None) -> bool:
-    """Return whether two option files are one, also if only the active snapshot still has them."""
+    """Return whether two paths are the same option file, even if it now exists only in the active code snapshot."""
     if other is None or not snapshot.exists(other):
         return False
     if os.path.exists(path) and os.path.exists(other):

@@ -25,7 +25,7 @@ from vsr.utils.text import QUOTES, hidden_in, pasted_hint
 log = logging.getLogger(__name__)
 
 _BACKSLASH = "Write paths with '/' or in single quotes: in double quotes a backslash starts an escape sequence."
-MAX_BYTES = 2**20  # of an option file
+MAX_BYTES = 2**20  # the largest size of an option file
 MAX_NODES = 20_000  # values in a file after its aliases are expanded; large option files have a few hundred
 MAX_DEPTH = 50  # nested levels
 
@@ -125,7 +125,7 @@ class Node(dict[str, Any]):
         return self.section(*path[:-1]).get(path[-1])
 
     def section(self, *path: str) -> "Node":
-        """Return the mapping at a key path; if there is none, an empty one that is no part of this."""
+        """Return the mapping at a key path. If there is none, return a new empty mapping that is not inserted."""
         node = self
         for key in path:
             node = node[key] if isinstance(node.get(key), Node) else Node(node.where(key))
@@ -227,7 +227,7 @@ def _is_text(value: str) -> bool:
 
 
 def _warn_of_pasted(text: str, mark: Mark) -> None:
-    """Warn of text that is valid, but hardly what was meant."""
+    """Warn of text with invisible characters or typographic quotes, which usually come from copy and paste."""
     if hidden_in(text) or (text and text[0] in QUOTES and text[-1] in QUOTES):
         log.warning("%s: read as %s.%s", mark, show(text), pasted_hint(text))
 

@@ -1,4 +1,4 @@
-"""Options that come with weights may be a stranger's: they load only code that is the user's own."""
+"""Keep downloaded options from running code. An options.yml beside weights may import only the user's own code."""
 
 import contextlib
 import os
@@ -21,13 +21,13 @@ from vsr.utils.provenance import short_digest
 
 
 def refuse_imports(file: Path) -> None:
-    """Raise ValueError if an option file that vsr has found beside weights, or its base, names a stranger's code."""
+    """Raise ValueError if an option file found beside weights, or its base, names untrusted code."""
     for layer in read_chain(file):
         refuse_code(layer, file.parent)
 
 
 def refuse_code(options: Mapping[str, Any], folder: Path) -> None:
-    """Raise ValueError if ``imports`` or ``basicsr`` of options that came in this folder are not the user's."""
+    """Raise ValueError if options from this folder name code in ``imports`` or ``basicsr`` that is not the user's."""
     if is_received_fork(fork := options.get("basicsr"), folder):
         raise ValueError(
             f"{folder / OPTIONS}: expected basicsr to be the full path of a fork in another folder, got {show(fork)}. "
@@ -42,11 +42,11 @@ def refuse_code(options: Mapping[str, Any], folder: Path) -> None:
 
 
 def check_layers(layers: Sequence[Node], fork: Node, imports: Node) -> None:
-    """Raise ValueError if a file in the folder of a run, a test or published weights would run such code.
+    """Raise ValueError if a file in the folder of a run, a test or published weights would run untrusted code.
 
     Args:
-        layers: The files and overrides, with the lowest base first. The bases of such a file count as that file does.
-        fork, imports: Those of them whose ``basicsr`` and ``imports`` apply.
+        layers: The files and overrides, with the lowest base first. The bases of such a file are checked, too.
+        fork, imports: The layers whose ``basicsr`` and ``imports`` take effect.
     """
     folder = None
     for layer in reversed(layers):
@@ -75,7 +75,10 @@ def check_stages(root: Node) -> None:
 
 
 def is_received_fork(fork: Any, folder: Path) -> bool:
-    """Return whether ``basicsr`` may have come with the folder. A run names a resolved path, which no sender knows."""
+    """Return whether the fork may have come with the folder. Only a resolved path outside the folder is trusted.
+
+    The user's own runs store such a path, and a sender cannot know it.
+    """
     return isinstance(fork, str) and (fork != os.path.realpath(fork) or Path(fork).is_relative_to(folder.resolve()))
 
 
@@ -88,9 +91,9 @@ def received_modules(imports: Any, folder: Path) -> list[str]:
 
 
 def remember_modules(modules: Iterable[str], imports: Node) -> None:
-    """Record the files of the imported modules as the user's own, if a layer of the user's own has named them."""
+    """Record the files of the imported modules as trusted, if the user's own file or override has named them."""
     active = snapshot.current()
-    if _folder_of_weights(imports) is not None or (active and active.is_stored):  # its files may be others by now
+    if _folder_of_weights(imports) is not None or (active and active.is_stored):  # its files may have changed since
         return
     for file in filter(None, map(working_folder.find_module, modules)):
         with contextlib.suppress(OSError):  # the cache may be read-only; the other rules of _is_own still hold
@@ -107,10 +110,10 @@ def _is_own(module: str, folder: Path) -> bool:
     if _record_of(file).exists():
         return True
 
-    # A run may have left no record, as one of another machine.
+    # A run may have no such record, for example if it was trained on another machine.
     parts = module.split(".")
     came_along = Path(file).parent.resolve().is_relative_to(folder.resolve()) or working_folder.is_set_aside(module)
-    is_program = parts[0] in sys.stdlib_module_names or "__main__" in parts  # some act when they are imported
+    is_program = parts[0] in sys.stdlib_module_names or "__main__" in parts  # some of them run on import
     return not came_along and not is_program and (is_run or module in _modules_of_local_runs())
 
 

@@ -146,7 +146,7 @@ def _frames(facts: Facts, checker: Checker) -> None:
     """Compare num_frame of data sets and network, except for data sets of clips and for -1 (whole clips)."""
     own = "num_seq" if facts.get("network_g", "num_frame") is None else "num_frame"
     expected = facts.get("network_g", own)
-    if not isinstance(expected, int) or states_own_objective(facts):  # further frames may be its targets
+    if not isinstance(expected, int) or states_own_objective(facts):  # the class may use extra frames as targets
         return
     for path in (*facts.matching("datasets.*.num_frame"), *facts.matching("datasets.*.datasets.*.num_frame")):
         value = facts.get(*path)
@@ -256,7 +256,7 @@ def _adversary(facts: Facts, checker: Checker) -> None:
 
 
 def _add_finding(facts: Facts, checker: Checker, finding: Finding, path: tuple[str, ...], text: str) -> None:
-    """Report the option at ``path``, with which a run is doubtful but possible, unless ``accept`` names the finding."""
+    """Report a finding as an error at the option ``path``, unless ``accept`` lists the finding."""
     try:
         with refusing(facts.get("accept") or ()):
             found(finding, text)

@@ -273,7 +273,7 @@ class Options:
         """Whether the classes were written for another framework, which tolerates more than vsr does."""
         return self.basicsr is not None
 
-    if not TYPE_CHECKING:  # which then still refuses a subscript
+    if not TYPE_CHECKING:  # so that type checkers still reject options[key]
 
         def __getitem__(self, key):
             raise TypeError(f"options: expected an attribute, got [{key!r}]. For example: options.train.total_iter")

@@ -1,4 +1,4 @@
-"""List and scale the options that count training steps; each one says so at its field or argument."""
+"""List and scale the options that count training steps. Each such option declares that in ``Trait.steps``."""
 
 import dataclasses
 import re
@@ -12,8 +12,8 @@ from vsr.config.fields import Component, Steps, key_of
 from vsr.config.schema import Options
 from vsr.config.traits import Setting, top_level, walk
 
-# A key that scaling adds to a scheduler's option: [steps of the run, steps of the recipe], of which only the ratio
-# counts. It is no identifier, and so cannot be the argument of any schedule.
+# Scaling adds this key to a scheduler's arguments. Its value is [steps of the run, steps of the recipe], and only their
+# ratio counts. The key is not a Python identifier, so it cannot clash with a real argument.
 STRETCH = "train.budget"
 
 Interval = Callable[[str, int], int]  # (key path, steps in the recipe) -> steps in the run
@@ -29,7 +29,7 @@ def step_options(options: Options) -> list[Setting]:
 
 
 def unscaled_keys(options: Options) -> list[str]:
-    """Return the keys of users' code whose names suggest steps, and that have not said whether they count them."""
+    """Return the keys of users' classes whose names suggest a number of steps, but which declare no trait."""
     keys = []
     for setting in walk(top_level(options)):
         is_silent = setting.declared.trait is None and setting.trait.steps is None
@@ -57,10 +57,10 @@ def scale_steps(
 
     Args:
         options: Options with a section train. They may have been scaled before.
-        factor: Steps of the result for each step of ``options``.
-        interval: Gives the steps between logs, saves and validations. None: they stay.
-        stretch_curve: Leave the arguments of the schedule, and run through its curve at another pace. This keeps its
-            shape in the shortest run. A schedule whose arguments are not all understood is stretched in any case.
+        factor: The factor on the numbers of steps. 0.5 halves the run.
+        interval: Returns the new number of steps between logs, saves and validations. None: these intervals are kept.
+        stretch_curve: Keep the arguments of the schedule, and stretch its time axis instead. This preserves the curve
+            even in very short runs. A schedule with arguments of unknown meaning is always stretched.
     """
 
     def scaled(setting: Setting) -> Any:
@@ -103,14 +103,14 @@ def _is_understood(scheduler: Setting) -> bool:
     annotated = [argument.trait for argument in scheduler.declared_keys.values() if argument.trait]
     if _is_built_in(scheduler.value) or any(trait.steps for trait in annotated):
         return True
-    # A class that says nothing: only the usual names are known, and any other whole number may count steps, too.
+    # The class declares no traits. Only the usual names are known, and any other integer may count steps, too.
     numbers = [setting for setting in walk(scheduler) if setting.is_number]
     is_doubtful = any(not each.trait.steps and each.value > 1 and each.value % 1 == 0 for each in numbers)
     return any(each.trait.steps for each in numbers) and not is_doubtful
 
 
 def _ratio(options: Options, factor: float, *, in_steps: bool) -> tuple[int, int]:
-    """Return the factor as two whole numbers; only with ``in_steps`` do they depend on total_iter, which may grow."""
+    """Return the factor as two integers. They depend on total_iter, which may be raised, only with ``in_steps``."""
     if in_steps and options.train is not None:
         return scale_count(options.train.total_iter, factor), options.train.total_iter
     return Fraction(factor).limit_denominator().as_integer_ratio()

@@ -1,7 +1,7 @@
 """Walk options, and give each key its trait: from its field in the schema, or from the annotation of an argument.
 
-The walk takes ``Options``, or plain data such as the options that a run has stored. A key that nothing
-declares, because it is unknown or its class is not registered, has the effect of the key around it.
+The walk takes ``Options``, or plain data such as the options that a run has stored. An undeclared key (an unknown one,
+or an argument of an unregistered class) inherits the effect of its parent key.
 ``steps.py`` scales options by their traits, and ``effects.py`` compares them.
 """
 
@@ -49,7 +49,7 @@ class Setting:
     Args:
         path: The keys from the top level on; the entries of a list have their index as text.
         value: The value; None if it is absent.
-        trait: Complete: ``affects`` is never None.
+        trait: The trait, with inherited values filled in. ``affects`` is never None.
         declared: The field or argument that declares the key.
     """
 
@@ -65,7 +65,7 @@ class Setting:
 
     @property
     def is_number(self) -> bool:
-        """Whether the value is a number; true and false are none."""
+        """Whether the value is an int or a float. Booleans do not count."""
         return type(self.value) in (int, float)
 
     @property
@@ -143,7 +143,7 @@ class Setting:
         return Declared()
 
     def _trait_for(self, name: str) -> Trait:
-        """Return the trait of a key below that says nothing itself."""
+        """Return the trait of a child key that declares no trait of its own."""
         patterns = trait_of(self._rest).keys if self._rest else self.trait.keys
         for pattern, trait in patterns.items():
             if fnmatchcase(name, pattern):
@@ -157,7 +157,7 @@ class Setting:
     def _inherit(self, trait: Trait, path: tuple[str, ...]) -> Trait:
         affects = trait.affects or self.trait.affects
         if affects == "result" and path[0] == "datasets" and path[1:2] not in ((), ("train",)):
-            affects = "measurement"  # no training reads the other sets
+            affects = "measurement"  # training does not read the other sets
         per_stage = trait.per_stage or trait.needs_d or self.trait.per_stage
         if (affects, per_stage) == (trait.affects, trait.per_stage):
             return trait
@@ -204,7 +204,7 @@ def out_of_range(options: Options) -> Iterator[tuple[tuple[str, ...], str]]:
 
 
 def sections() -> list[Any]:
-    """Return the dataclasses of all sections: each one, and then those within it."""
+    """Return the dataclasses of all sections, each followed by its nested sections."""
     found: list[Any] = []
 
     def add(hint: Any) -> None:
@@ -217,7 +217,7 @@ def sections() -> list[Any]:
         for part in parts:
             add(part)
 
-    # No field holds the last two: `base` is gone after merging, and the parts are an argument of MixedDataset.
+    # The last two are not fields of Options. `base` is gone after merging, and parts are an argument of MixedDataset.
     for section in (Options, FileOptions, DatasetPart):
         add(section)
     return found
@@ -252,7 +252,7 @@ def _arguments_of(table: str, entry: Callable[..., Any]) -> Mapping[str, Declare
     found = {}
     for name, parameter in parameters_of(entry).items():
         hint = hints.get(name, Any)
-        # As in a dump of the options: the default of a base class, or one that vsr overrules, may not be what applies.
+        # As in dumped options, skip defaults that may not apply: those of a base class, and those that vsr overrules.
         has_default = name in own and name not in supplied_arguments(table) and is_plain(parameter.default)
         default = parameter.default if has_default else None
         found[name] = Declared(hint=hint, default=default, trait=trait_in(hint), table=table_of(hint))
@@ -277,7 +277,7 @@ def arguments_to_list(table: str, name: str) -> dict[str, dict[str, Any]]:
 
 @functools.cache
 def _listed_arguments(table: str, name: str) -> Mapping[str, Declared]:
-    """Read what ``arguments_to_list`` has returned. Of a hint, a walk needs only the section."""
+    """Read a component's arguments from ``built_in.json``. A type hint is restored only if it names a section."""
     found = {}
     for key, parts in built_in()[table][name]["arguments"].items():
         hint: Any = Any

@@ -131,7 +131,7 @@ def refuse_absent(root: Node) -> None:
 
 
 def _count_reference_batch(root: Node) -> None:
-    """Set train.reference_batch to num_gpu x batch_size_per_gpu, for which the file's numbers of steps are meant."""
+    """Set train.reference_batch to num_gpu x batch_size_per_gpu, the total batch size that the file assumes."""
     train, gpus = root.get("train"), root.get("num_gpu")
     samples = root.at("datasets", "train", "batch_size_per_gpu")
     if not isinstance(train, Node) or "reference_batch" in train or type(gpus) is not int or type(samples) is not int:
@@ -309,7 +309,7 @@ def _fix_scale(root: Node) -> None:
 
 
 def _fix_schedule(train: Node) -> None:
-    """Rename MultiStepLR with restarts: BasicSR has one class under both names, in vsr MultiStepLR has no restarts."""
+    """Rename MultiStepLR with restarts to MultiStepRestartLR. In BasicSR both names mean one class, but not in vsr."""
     scheduler = train.section("scheduler")
     if scheduler.get("type") == "MultiStepLR" and "restarts" in scheduler:
         log.info("%s: MultiStepLR with restarts is read as MultiStepRestartLR", scheduler.where("type"))
@@ -328,7 +328,7 @@ def _rename_discriminator(root: Node) -> None:
 
 
 def _drop_idle(root: Node) -> None:
-    """Remove keys of clips that BasicSR's other model classes do not read."""
+    """Remove val.flip_seq and val.center_frame_only for the BasicSR model classes that do not read them."""
     model, val = str(root.get("model_type")), root.section("val")
     if model in MODEL_TYPES and "Recurrent" not in model and model != "BasicVSRModel":
         ignore(val, filter(val.get, ("flip_seq", "center_frame_only")), f"{model} does not read it")
@@ -348,7 +348,7 @@ def _warn_of_unread(root: Node) -> None:
 
 
 def _drop_ignored(root: Node, *, ours: bool) -> None:
-    """Remove the keys of IGNORED; ``ours``: whether vsr's network and model class stand for those of BasicSR."""
+    """Remove the keys in IGNORED. ``ours`` says whether vsr's network and model class replace BasicSR's."""
     if "use_static_graph" in root and (static := root.take("use_static_graph"))[0]:
         log.info("%s: read as find_unused_parameters: true", static[1])
         root.put("find_unused_parameters", *static)

@@ -20,7 +20,7 @@ _LISTS: dict[str, list[str] | None] = {
     "meta_info_REDSval_official_test_GT.txt": [str(number) for number in range(240, 270)],
 }
 
-# Keys that have no effect with these values, and that vsr does not support with others.
+# vsr does not support these keys, but ignores them if they have one of these values, which have no effect.
 _NEUTRAL: dict[str, tuple[object, ...]] = {
     "mean": (None, [0, 0, 0]),
     "std": (None, [1, 1, 1]),

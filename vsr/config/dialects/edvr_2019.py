@@ -68,7 +68,7 @@ _CRITERIA = {"l1": "L1Loss", "l2": "MSELoss", "cb": "CharbonnierLoss"}
 _DERIVED = ("data_type", "phase", "scale", "reverse", "dataroot_ref", "dataroot_HR_bg", "metric_mode")  # keys of sets
 _BOTH = ("network_g", "network_d")
 
-# Keys whose meaning depends on other keys, which overrides therefore cannot use: {key: vsr's keys to use instead}.
+# Overrides cannot use these keys, because their meaning depends on other keys. {key: vsr's keys to use instead}.
 _ALONE = {
     "pixel_criterion": "train.losses.pixel, with type, reduction and eps",
     "gan_type": "train.losses.gan.gan_type and train.relativistic",
@@ -97,7 +97,7 @@ def rename_arguments(root: Node, problems: list[str]) -> None:
 
 
 def gpus_of_2019(layers: Sequence[Node]) -> int | None:
-    """Return the number of GPUs that files and overrides state last, if one of them is of 2019 or 2020; else None."""
+    """Return the number of GPUs that the layers set last; None unless a layer has the format of 2019 or 2020."""
     signs = ("network_G.which_model_G", "datasets.*.n_workers", "datasets.*.num_worker")
     if not any(find_paths(layer, sign.split(".")) for layer in layers for sign in signs):
         return None
@@ -110,9 +110,9 @@ def _gpus(root: Node) -> int:
 
 
 def translate_batches(root: Node, problems: list[str], *, gpus: int | None = None) -> None:
-    """Translate ``batch_size``, the total over all GPUs; call it before keys are moved, which identify such files.
+    """Translate ``batch_size``, the total over all GPUs. Call it before ``move_keys``, as old keys identify the format.
 
-    ``gpus`` is their number if ``root`` changes such a file, whose numbers of steps stay meant for its own batch.
+    ``gpus`` is the base's number of GPUs if ``root`` overrides an old file. train.reference_batch then stays unchanged.
     """
     count = gpus or _gpus(root)
     for name, dataset in root.section("datasets").items():
@@ -133,9 +133,9 @@ def translate_batches(root: Node, problems: list[str], *, gpus: int | None = Non
 
 
 def translate_2019(root: Node, problems: list[str], *, over: Node | None = None, old_base: bool = False) -> None:
-    """Translate such a file, or an override for one, in place to BasicSR 1.4.
+    """Translate a file of 2019 or 2020, or an override for such a file, in place to the keys of BasicSR 1.4.
 
-    ``over`` is the translated file that ``root`` is merged into, and ``old_base`` whether that was such a file.
+    ``over`` is the translated file that ``root`` is merged into. ``old_base`` says whether it had the old format.
     """
     old = any(f"which_model_{key[-1].upper()}" in root.section(key) for key in _BOTH)
     if old:
@@ -321,7 +321,7 @@ def _gan_type(root: Node, loss: Node, problems: list[str]) -> None:
 
 
 def _metrics(root: Node, problems: list[str]) -> None:
-    """Add PSNR, which that code always measured: of images without a border of ``scale`` pixels, of whole frames."""
+    """Add PSNR, which the old code always measured. Images lose a border of ``scale`` pixels, video frames none."""
     video = root.get("model_type") == "EDVRModel"
     border = root.get("crop_border")
     if not isinstance(border, int):

@@ -50,9 +50,9 @@ class _Data(NamedTuple):
     """What dataset_path holds.
 
     Attributes:
-        is_reds: It is REDS, or is not there. Else it has the user's clips, which are all used, whatever their names.
-        val_split: The beginning of the folders for validation.
-        windows: The samples of an epoch.
+        is_reds: The folder holds REDS, or is missing. Otherwise it holds the user's clips, and all of them are used.
+        val_split: The prefix of the validation folders: 'train' or 'val'.
+        windows: The number of samples in an epoch.
     """
 
     is_reds: bool
@@ -63,8 +63,9 @@ class _Data(NamedTuple):
 def read_cfg(path: str | Path, changes: Sequence[Node] = (), *, for_test: bool = False) -> Node:
     """Read an experiment.cfg; return it translated to vsr's keys, and log each translation.
 
-    Keys such as ``training.stage`` are taken out of ``changes``, the files and overrides above it, and replace its own.
-    As in the official code, the data in dataset_path determine the epoch, and ``for_test`` the weights in save_dir.
+    ``changes`` are the files and overrides that are merged into it. Their keys in this format, such as
+    ``training.stage``, are removed from them and applied to this file. As in the official code, the data in
+    dataset_path determine the length of an epoch. With ``for_test``, the weights are taken from save_dir.
     """
     file = Path(path)
     if not snapshot.is_file(file):
@@ -172,7 +173,7 @@ class _Reader:
         return root
 
     def _weights(self, stage: int, for_test: bool) -> dict[str, Any]:
-        """Return the keys of ``path`` for the weights that the official code would load; vsr's own runs come first."""
+        """Return the keys of ``path`` that load the same weights as the official code. A run of vsr has priority."""
         folder, mark = self.get("training", "save_dir", str), self.mark("training", "save_dir")
         official = _official_folder(folder, stage)
         if for_test and not _has_run(folder, stage):
@@ -185,7 +186,7 @@ class _Reader:
             if latest := _official_weights(folder, stage, "latest", "best"):
                 log.info("%s: starts from %s, with a new optimiser, for all num_epochs", mark, latest)
                 return {"pretrain_network_g": latest}
-            if not _has_run(folder, stage):  # which continues
+            if not _has_run(folder, stage):  # an existing run resumes instead
                 text = f"expected official weights to fine-tune in {official}, found none. Add them, or set False."
                 raise OptionError([f"{mark}: {text}"])
         if stage != 2:
@@ -296,7 +297,7 @@ def _nodes(value: Any, mark: Mark) -> Any:
 
 
 def _names(folder: str) -> list[str]:
-    """Return the visible names in a folder; none if it cannot be listed, which the data set reports."""
+    """Return the visible names in a folder, or [] if it cannot be listed. The data set reports that error later."""
     try:
         return [name for name in os.listdir(os.path.expanduser(folder)) if not name.startswith((".", "@"))]
     except OSError:
@@ -336,7 +337,7 @@ def _official_folder(save_dir: str, stage: int) -> str:
 
 
 def _official_weights(save_dir: str, stage: int, *endings: str) -> str | None:
-    """Return the first checkpoint that exists, such as model_R_best.pt for 'best'; that of Net^D lies beside it."""
+    """Return the first checkpoint that exists, such as model_R_best.pt for 'best'. Net^D's file lies beside it."""
     files = (f"{_official_folder(save_dir, stage)}/model_{'D' if stage == 1 else 'R'}_{end}.pt" for end in endings)
     return next((file for file in files if os.path.isfile(os.path.expanduser(file))), None)
 

@@ -1,7 +1,7 @@
 """Option files of forks of BasicSR: keep the keys of their model classes as they are written.
 
-Keys that are not options of vsr are copied to ``extra``, from where the class gets them. Those that the class claims
-are not translated as well: otherwise both it and vsr would cut tiles or mix batches.
+Keys that are not options of vsr are copied to ``extra``, where the class finds them. A key that the class handles
+itself ("claims") is not translated. Otherwise both the class and vsr would, for example, cut tiles or mix batches.
 """
 
 import copy
@@ -22,14 +22,15 @@ from vsr.registry import DATASETS, LOSSES, METRICS, MODELS, NETWORKS, is_own, su
 
 log = logging.getLogger(__name__)
 
-# Keys that no class has to read; and keys that vsr translates, unless the class claims them.
+# HARMLESS: keys that a model class need not read. TRANSLATED: keys that vsr translates, unless the class claims them.
 HARMLESS = frozenset(path.rpartition(".")[2] for path in (*IGNORED, *MOVES, *MOVES.values(), *OVERWRITTEN))
 HARMLESS |= {"use_static_graph"}
 TRANSLATED = frozenset((
     "tile", "grids", "crop_size_h", "crop_size_w", "mixing_augs", "mixup", "tsa_iter", "fix_flow", "dcn_lr_mul",
     "flow_lr_mul", "lr_flow", "ldl_opt",
 ))  # fmt: skip
-_OF_THE_LOOP = ("num_gpu", "dist_params", "use_static_graph", "niter", "val_freq", "manual_seed")  # never claimed
+# The training loop handles these keys, so a class never claims them.
+_OF_THE_LOOP = ("num_gpu", "dist_params", "use_static_graph", "niter", "val_freq", "manual_seed")
 # The sections in which a fork may use the name of an option of vsr for a key of its own.
 _OPEN_SECTIONS = ("", "train", "val")
 UNNAMED = "OfTheModelClass"  # the type of network_g and optim_g in a file that has none
@@ -90,7 +91,7 @@ def keep_as_written(layer: Node, code: OwnCode, problems: list[str]) -> None:
 
 
 def _leave_namesakes(layer: Node, code: OwnCode, problems: list[str]) -> None:
-    """Leave to the class the keys that it reads, and that only happen to be options of vsr, such as val.tile."""
+    """Move keys to ``extra`` that the class reads and whose names clash with options of vsr, such as val.tile."""
     for section in _OPEN_SECTIONS:
         node = layer.section(section) if section else layer
         for key in defaults_of_vsr(section):
@@ -122,7 +123,7 @@ def name_the_unnamed(root: Node) -> None:
 
 
 def complete_sets(root: Node) -> None:
-    """Name the data sets that a fork's own train.py chooses, and give them the whole file, as that program does."""
+    """Fill in the type of data sets that a fork's train.py chooses, and pass them all options, as that script does."""
     own = [name for name in DATASETS.names() if is_own(DATASETS, name)]
     chosen = [name for name in own if getattr(DATASETS.get(name), "takes_all_options", False)]
     sections = list(sets(root)) if chosen else []
@@ -130,7 +131,7 @@ def complete_sets(root: Node) -> None:
         if "type" not in section and len(chosen) == 1:
             log.info("%s: has no type; the fork's train.py uses %s", section.mark, chosen[0])
             section.put("type", chosen[0], section.mark)
-        if ALL_OPTIONS in section:  # of the earlier run whose options.yml this is
+        if ALL_OPTIONS in section:  # left over from the run that wrote this options.yml
             section.take(ALL_OPTIONS)
     whole = {key: plain(root[key]) for key in ("name", "scale", "manual_seed", "datasets") if key in root}
     for section in sections:
@@ -145,7 +146,7 @@ def _replace_by_unnamed(root: Node, section: str, node: Node, key: str, **argume
 
 
 def drop_unknown(root: Node, *, warn: bool) -> None:
-    """Remove the keys that the translation has left over: BasicSR ignores those that nothing reads."""
+    """Remove the unknown keys that remain after the translation. BasicSR ignores unknown keys, too."""
     for section, node, key in list(_other_keys(root)):
         _, mark = node.take(key)
         if warn:
@@ -171,7 +172,7 @@ def _other_keys(root: Node, more: Sequence[str] = ()) -> Iterator[tuple[str, Nod
 
 
 def name_classes(root: Node, lost: Mapping[str, str]) -> None:
-    """Log the classes of the file that replace vsr's; raise OptionError for those whose files were not imported."""
+    """Log the file's classes that replace vsr's. Raise OptionError for a class whose module failed to import."""
     tables = (NETWORKS, DATASETS, LOSSES, METRICS, MODELS)
     problems = []
     for name, mark in dict(_types(root)).items():

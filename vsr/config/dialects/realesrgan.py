@@ -145,7 +145,7 @@ def _last_stage(root: Node, dataset: Node) -> Node:
 
 
 def _sharpening(root: Node, over: Node | None, *, pairs: bool = False, replaced: bool = False) -> list[Node]:
-    """Return the degradation USM, if GT or LQ is sharpened; add SharpenGT if the discriminator's real images are not.
+    """Return the USM degradation, if GT or LQ is sharpened. Add SharpenGT if the discriminator needs unsharpened GT.
 
     RealESRGANModel always makes LQ from sharpened GT. GT of pairs is sharpened only by RealESRGANModel, and only if
     the file sets it. The pixel loss and the perceptual loss get the same GT in vsr.

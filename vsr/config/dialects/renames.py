@@ -87,7 +87,7 @@ def filled(pattern: str, path: Sequence[str]) -> list[str]:
 
 
 def ignore(node: Node, keys: Iterable[str], reason: str) -> None:
-    """Remove those of these keys that a mapping has, and log why."""
+    """Remove the given keys from a mapping, if it has them, and log the reason."""
     for key in [key for key in keys if key in node]:
         log.info("%s: ignored: %s", node.take(key)[1], reason)
 
@@ -110,7 +110,7 @@ def overrule(root: Node, keys: Sequence[str], value: Any, mark: Mark) -> None:
 
 
 def allow_small(dataset: Node, program: str) -> None:
-    """Set enlarge_small for a training set whose original takes images below gt_size, unless the file has that key."""
+    """Default enlarge_small to true, because the data set of ``program`` accepts images smaller than gt_size."""
     if "enlarge_small" not in dataset:
         mark = dataset.where("type")
         reason = f"{program} takes images that are smaller than the crop"

@@ -41,7 +41,7 @@ KeyPath = tuple[str, ...]
 def translated(
     files: Sequence[Node], overrides: Sequence[Node], lost: Mapping[str, str], checker: Checker, problems: list[str]
 ) -> Node:
-    """Return what ``vsr.config.merging.merged`` would, if all files and overrides were in vsr's language.
+    """Translate the files and overrides to vsr's keys, and merge them as ``vsr.config.merging.merged`` does.
 
     Args:
         lost: The classes that a fork lacks because their files could not be imported, each with the reason.
@@ -90,7 +90,7 @@ def translated(
 
 
 def _counterpart(below: Node, key: str) -> Any:
-    """Return what a translated section has for a key that is not translated yet."""
+    """Return the value in the translated section ``below`` that corresponds to the untranslated ``key``."""
     losses = below.get("losses")
     if key.endswith("_opt") and isinstance(losses, Node):
         return losses.get(key.removesuffix("_opt"))

@@ -1,7 +1,7 @@
 """Remove from an option file of BasicSR the keys that have no effect there, and that vsr would refuse.
 
-BasicSR ignores every key that its code does not read. vsr ignores only those that it knows to be such, and those
-without a value: any other may be a typo, which costs a run.
+BasicSR ignores every key that its code does not read. vsr ignores only the keys that it knows to be unread, and keys
+without a value. Any other key may be a typo, which could waste a training run.
 """
 
 import dataclasses
@@ -24,14 +24,14 @@ OVERWRITTEN = (
     "auto_resume", "is_train", "rank", "world_size", "root_path", "datasets.*.phase", "path.root", "path.log",
     "path.models", "path.training_states", "path.visualization",
 )  # fmt: skip
-# Keys of other model classes and data sets, which stay in a file that was copied from theirs.
+# Keys of other model classes and data sets. They remain when a user copies an option file and changes the class.
 _LEFT_OVER = ("val.crop_size", "val.window_size", "train.use_grad_clip", "datasets.*.task", "dataset_name")
 _OF_TRAINING_SETS = ("gt_size", "gt_size_h", "gt_size_w")
 _NOT_OF_SINGLE_IMAGES = ("dataroot_gt", "filename_tmpl")
 
 
 def drop_unread(root: Node) -> None:
-    """Remove such keys from the merged and translated file."""
+    """Remove the keys without effect from the merged and translated file."""
     _drop(root, _matching(root, OVERWRITTEN), "BasicSR overwrites it, too")
     _drop(root, _matching(root, _LEFT_OVER, but_own_sets=True))
     if root.get("network_d") is None:
@@ -48,7 +48,7 @@ def drop_unread(root: Node) -> None:
 def drop_outdated(layer: Node, *, of_fork: bool) -> None:
     """Remove keys in their old place if the file also has them in the new one.
 
-    BasicSR's own files do this only for tests. Elsewhere two spellings are an error, except in the file of a fork.
+    BasicSR's own files have both only for tests (save_img, suffix). Other duplicates are errors, except in a fork.
     """
     moves = MOVES if of_fork else {old: MOVES[old] for old in ("save_img", "suffix")}
     for old, new in moves.items():

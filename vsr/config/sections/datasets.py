@@ -8,7 +8,7 @@ from typing import Literal
 
 from vsr.config.fields import REQUIRED, Component, Trait, component, option
 
-# These arguments mean the same in every data set, as in BasicSR; so they also hold for users' classes.
+# These arguments mean the same in every data set, as in BasicSR. So their traits also apply to users' classes.
 _OF_DATA_SETS = {
     **dict.fromkeys(("cache_*", "io_backend"), Trait(affects="speed", locates="unrecorded")),
     **dict.fromkeys(("dataroot", "dataroot_gt", "dataroot_lq"), Trait(locates="recorded")),
@@ -16,7 +16,7 @@ _OF_DATA_SETS = {
     "meta_info_file": Trait(locates="recorded", decides="files"),
     **dict.fromkeys(("gt_size", "use_hflip", "use_rot"), Trait(decides="crops")),
     **dict.fromkeys(("dataroot*", "meta_info*", "io_backend*"), Trait(locates="unrecorded")),
-    # These say how a network is fed, or the results record their effect.
+    # Tables do not compare these. They only say how the network is fed, or the results record their effect.
     **dict.fromkeys(("type", "num_frame", "input_size", "padding", "with_flow", "extra"), Trait(compared="never")),
     **dict.fromkeys(("gt_downscale", "filename_tmpl"), Trait(compared="never")),
 }

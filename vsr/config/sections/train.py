@@ -8,7 +8,7 @@ from typing import Literal
 
 from vsr.config.fields import REQUIRED, Component, Trait, component, option
 
-# These arguments mean the same in every class of a kind, as in BasicSR; so they also hold for users' classes.
+# These arguments mean the same in every class of a kind, as in BasicSR. So their traits also apply to users' classes.
 OF_NETWORKS = dict.fromkeys(("use_checkpoint", "cpu_cache_length"), Trait(affects="speed"))
 _OF_OPTIMIZERS = {"lr": Trait(affects="rates")}
 _OF_SCHEDULES = dict.fromkeys(("periods", "milestones", "restarts", "T_max", "total_iter"), Trait(steps="count"))
