@@ -1,4 +1,4 @@
-"""Count parameters and multiply-adds of measured weights. Results store them, as the code may change later."""
+"""Count the parameters and multiply-adds of a tested network. The results store both, as the code may change later."""
 
 import logging
 from collections.abc import Mapping, Sequence
@@ -16,9 +16,9 @@ log = logging.getLogger(__name__)
 
 
 def count_cost(option: Mapping[str, Any], size: Sequence[int] | None = None, *, like: nn.Module | None = None) -> Cost:
-    """Count the network that ``option`` builds now; ``size`` None: the default of ``vsr info``."""
+    """Return the cost of the network that ``option`` builds. The default input ``size`` is that of ``vsr info``."""
     if like is None and option["type"] not in NETWORKS.table:
-        like = build_network(option)  # which finds out whether it takes clips
+        like = build_network(option)  # building it detects whether it takes clips
     counted = complexity(option, size, like=like)
     height, width = size or counted.inputs[0][-2:]
     return Cost(counted.parameters, counted.macs / counted.frames, (height, width))
@@ -30,7 +30,7 @@ def cost_to_store(option: Mapping[str, Any], network: nn.Module) -> Cost:
     try:
         with torch.random.fork_rng(devices=[]):
             counted = count_cost(option, like=network)
-    except Exception as error:  # users' networks raise anything, and a result must not be lost for it
+    except Exception as error:  # a user's network may raise anything, which must not lose the results
         log.debug("could not count multiply-adds: %s", error)
         return Cost(parameters)
     if counted.parameters != parameters:  # the model class has changed the network

@@ -21,7 +21,7 @@ def frame_file(root: Path, suffix: str | None, key: str) -> Path:
 
 
 def is_archived(folder: Path) -> bool:
-    """Return whether a folder has a name from ``archived_name``, which BasicSR gives too."""
+    """Return whether a folder's name has the form of ``archived_name``. BasicSR uses the same form."""
     return re.search(ARCHIVED + r"\d{8}_\d{6}(_\d+)?$", folder.absolute().name) is not None
 
 

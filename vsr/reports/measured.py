@@ -18,7 +18,7 @@ from vsr.utils.log_names import IN_TABLES, from_cell
 from vsr.utils.names import MEASURED, values_name
 from vsr.utils.records import Record, totals
 
-FORMAT = 1  # of measured.json; each entry is optional
+FORMAT = 1  # the format version of measured.json, in which every entry is optional
 
 
 @dataclass(frozen=True)
@@ -57,7 +57,7 @@ class Measured:
         seconds: The time per frame, to restore, measure and save it; None: unknown.
         step: The step of the weights; None: unknown.
         data: Fingerprint of the set's files; '': unknown.
-        origin: The origin of the values. None: unchecked, because it is not recorded, or their file has changed.
+        origin: The weights and conditions of the values. None: they are not recorded, or the csv file has changed.
         checkpoint: File name of the weights of a test.
         logged: The totals of a validation in log.jsonl, which has no records.
     """
@@ -86,7 +86,7 @@ def budget_note(root: Path) -> str:
     if budget is None:
         return ""
     record = read_record(root)
-    if record.steps and record.steps > budget.last_step:  # it was last started with less than it had trained
+    if record.steps and record.steps > budget.last_step:  # its last start had fewer steps than it had trained
         train = record.options.get("train") or {}
         has_budget = train.get("fraction") or train.get("hours")
         whole = budget.recipe_steps if has_budget else record.steps
@@ -156,7 +156,7 @@ def read_about(folder: Path) -> dict[str, Any]:
 
 
 def read_measured(folder: Path, *, pooled: bool = False) -> dict[str, Measured]:
-    """Read the csv file of each set in a folder; skip other csv files, and those of sets that a run has dropped.
+    """Read the csv file of each set in a folder. Skip other csv files, and those of sets that the run no longer has.
 
     Args:
         folder: The folder of a test, or ``validation`` in a run folder.

@@ -12,13 +12,13 @@ from vsr.utils.logins import FILE_SUFFIX, OUTSIDE, is_path, without_logins
 from vsr.utils.names import weights_name
 from vsr.weights.published import TABLE
 
-STAND_IN = "private_"  # with a number, in place of a name
+STAND_IN = "private_"  # with a number appended, it replaces a private name
 _ABSOLUTE = re.compile(rf"^{OUTSIDE}(?:.*[/\\](?=[^/\\]))?")  # the folders of such a path
 _WITHIN = re.compile(rf"""(?<![^\s(=\['"]){OUTSIDE}(?=\S)(?:[^,;:()'"]*[/\\])?""")  # the same within a text
 
 
 def without_folders(value: Any, place: str = "") -> Any:
-    """Return a text, or plain data, with ``place`` instead of the folders of each full path and each address."""
+    """Return a text, or plain data, in which ``place`` replaces the folders of each full path and each URL."""
     if isinstance(value, Mapping):
         return {key: without_folders(entry, place) for key, entry in without_logins(value).items()}
     if isinstance(value, list):
@@ -81,7 +81,7 @@ class FileNames:
 
 
 def _arguments_for_files(setting: Setting) -> set[str]:
-    """Return the keys of a data set that may name files without saying so: any argument of a user's own class."""
+    """Return the arguments of a data set that may name files without a trait. In a user's class, nearly all may."""
     if setting.table != "DATASETS":
         return set()
     if setting.value.get("type") in DATASETS.table:

@@ -25,13 +25,13 @@ from vsr.utils.text import amount, and_more
 
 OF_THE_NETWORK = ("model_type", "scale", "color", "arrays", "basicsr", "network_g")
 OF_THE_PROTOCOL = ("totals", "crop_frames", "self_ensemble", "flip_seq", "center_frame_only")  # keys of val
-OF_TRAINING = ("_path", "_pretrained", "drop_path_rate", "drop_path_per_sample")  # ends of a network's arguments
-PATHS = ("dataroot_", "meta_info_file")  # starts of a data set's arguments
+OF_TRAINING = ("_path", "_pretrained", "drop_path_rate", "drop_path_per_sample")  # suffixes of network arguments
+PATHS = ("dataroot_", "meta_info_file")  # prefixes of the data set arguments that are paths
 
 # Programs agree on the PSNR of bicubic upsampling within this many dB, if the data and the protocol are the same.
 SAME_BICUBIC = 0.05
-OTHER_DATA = 0.3  # dB; copies of a set differ by less
-LEVELS = 4  # of the folders above a frame, in which one may name the part of its data set
+OTHER_DATA = 0.3  # dB; different copies of one data set differ by less than this
+LEVELS = 4  # this many parent folders of a frame are searched for the name of a split, such as 'val'
 _PART = re.compile(r"(train(ing)?|test(ing)?|(?P<val>val(id|idation)?))($|[_.])", re.IGNORECASE)
 
 
@@ -65,7 +65,7 @@ def match_recipe(options: Options, key: str) -> Match | None:
     except OptionError:  # a class of the user's has the name of the recipe's, and other arguments
         return None
 
-    # Recipes may differ only in their weights and the folder of LQ. Their name, or else the weights, tell them apart.
+    # Recipes may differ only in their weights and LQ folder. Choose among them by the name, or else by the weights.
     own = [recipe for recipe, stated in recipes.items() if stated.name == options.name]
     own = own or [recipe for recipe, stated in recipes.items() if _weights(stated) == _weights(options)]
     matches = [_match(options, key, recipe, recipes[recipe]) for recipe in own or recipes]
@@ -95,7 +95,7 @@ def _load_quietly(recipe: str) -> Options:
 
 
 def _candidates(options: Options, set_name: str) -> Iterator[str]:
-    """Yield the recipes with results for a set and this type of network; loading the others would import theirs."""
+    """Yield the recipes with results for this set and network type. Loading the rest would import their networks."""
     for recipe, results in published().results.items():
         if not any(result.set == set_name for result in results):
             continue
@@ -159,13 +159,13 @@ def _changes_of_set(stated: Options, before: DatasetOptions, now: DatasetOptions
 
 
 def _makes_bd(section: DatasetOptions) -> bool:
-    """Return whether a set makes the LQ of the published BD from GT."""
+    """Return whether a set makes its LQ from GT by the standard BD degradation (blur, then downsample)."""
     stages = [(stage.type, any(value is not None for value in stage.args.values())) for stage in section.degradations]
     return stages == [("BlurDown", False)]
 
 
 def _is_same_lq(before: Any, now: Any) -> bool:
-    """Return whether two values of dataroot_lq may be the same LQ; a folder of an unknown name may be any."""
+    """Return whether two values of dataroot_lq may hold the same LQ. A folder with an unknown name always matches."""
     if now is None:
         return _degradation(before) == "bicubic"
     return _degradation(now) in ("", _degradation(before))
@@ -234,9 +234,9 @@ def with_data(match: Match, results: Results) -> Match:
 
 
 def with_part(match: Match, dataset: Any) -> Match:
-    """Return the match without its published results if GT lies in the validation part, and the published set does not.
+    """Drop the published results if GT comes from the validation split, and the published set from another split.
 
-    That part of REDS has clips with the names of REDS4, and that of Flickr1024 as many pairs as its test.
+    The validation split of REDS has clips named like REDS4. That of Flickr1024 has as many pairs as the test split.
     """
     stated = published().sets[match.results[0].set] if match.results else None
     index = index_of(dataset)
@@ -261,7 +261,7 @@ def _has_only(root: Path, names: Sequence[str], index: Index) -> bool:
 
 
 def with_bicubic(match: Match, totals: Mapping[str, float]) -> Match:
-    """Return the match without its published results if the ``totals`` of bicubic upsampling show other pictures."""
+    """Drop the published results if the bicubic baseline differs from the published one by more than OTHER_DATA."""
     for result in match.bicubic:
         for metric, value in result.values.items():
             if abs(totals.get(metric, value) - value) > OTHER_DATA:
@@ -271,7 +271,7 @@ def with_bicubic(match: Match, totals: Mapping[str, float]) -> Match:
 
 
 def with_shifted_lq(match: Match) -> Match:
-    """Return the match without its published results, for LQ that keeps the first pixel of each block."""
+    """Drop the published results, because LQ was subsampled at the first pixel of each block, and so is shifted."""
     return _withheld(match, "The published LQ is centred on each block of GT, and this LQ is shifted")
 
 
@@ -304,7 +304,7 @@ def format_published(name: str, match: Match, totals: Mapping[str, float], notes
 
 
 def published_fact(name: str, match: Match, totals: Mapping[str, float], notes: Sequence[str]) -> str:
-    """Return the same as one line, for the report; '' if the options are not those of the recipe."""
+    """Return ``format_published`` as one line, for the report; '' if the options differ from those of the recipe."""
     if match.other_data:
         return format_published(name, match, totals, notes)
     parts = []
@@ -341,7 +341,7 @@ def notes_on_conditions(match: Match, val: ValOptions, *, auto_tile: bool) -> li
 
 
 def notes_on_bicubic(results: Sequence[PublishedResult], totals: Mapping[str, float]) -> list[str]:
-    """Return whether the test's ``totals`` of bicubic upsampling are the published ones."""
+    """Return notes on whether the test's ``totals`` of bicubic upsampling agree with the published ones."""
     notes = []
     for result in results:
         for metric, value in result.values.items():

@@ -59,8 +59,8 @@ def pick_examples(
 ) -> list[tuple[str, str]]:
     """Return the labels and keys of the best, the median and the worst frame, all distinct.
 
-    Two frames are the best and the worst, one is the best. Without measurements, as without ground truth,
-    or without a direction, the first, the middle and the last frame are returned.
+    With two frames, they are the best and the worst. A single frame is the best. If there are no values (as without
+    ground truth), or the metric has no direction, the first, the middle and the last frame are returned.
     """
     measured = [r for r in records if not math.isnan(r.metrics.get(metric, math.nan))]
     if measured and higher_is_better is not None:
@@ -78,9 +78,9 @@ def pick_examples(
 class Row:
     """The means of one clip, one image or the whole set, by metric; metrics without values are missing.
 
-    For a whole set ``reference`` is the reference of disparity metrics, a key of REFERENCES; None without such metrics.
-    For the metrics in ``unlike`` the two means cover different frames, because only one has a finite value in some.
-    For those in ``lower`` a lower value is better.
+    In the row of a whole set, ``reference`` is the reference of disparity metrics, a key of REFERENCES, or else None.
+    ``unlike`` has the metrics whose two means cover different frames, because some values are finite on one side only.
+    ``lower`` has the metrics for which a lower value is better.
     """
 
     label: str
@@ -108,7 +108,7 @@ class Results:
         beside: Kind of the baseline, a key of ``vsr.reports.results.BESIDE``.
         others: Records of more baselines, by name (``Restorer.baselines``).
         alone: Records of the network without neighbours, or without the other view; None: not measured.
-        alone_means: What the network got then.
+        alone_means: A description of the network's input for ``alone``.
         reference: Reference of disparity metrics, a key of ``vsr.reports.results.REFERENCES``.
         definitions: Each metric's exact definition, by its name, in the order of the columns.
         higher_is_better: Whether higher values are better, by metric; None: the metric does not say; missing: True.
@@ -192,8 +192,8 @@ class Results:
     def table(self, *, explained: bool = True) -> str:
         """Return the table for the screen, and below it the other baselines and the comparison with ``alone``.
 
-        The table has the means of each clip or step ahead, and the total. With a baseline it also has the means of
-        that, and the gain over them. Metrics that do not fit into WIDTH columns continue in further blocks below.
+        The table has the means of each clip or step ahead, and the total. With a baseline it also has the baseline's
+        means, and the gain over them. Metrics that do not fit into WIDTH columns continue in further blocks below.
 
         Args:
             explained: Whether the definitions of the metrics stand below the table.

@@ -18,7 +18,7 @@ from vsr.utils.log_names import IN_LOG
 from vsr.utils.names import LOG, PICTURES, VALIDATION
 
 NOT_CURVES = ("step", "val", "keys", "samples", "origin", "best_again")
-LOWER = ("lpips", "dists", "niqe", "fid", "tof", "loss", "l1", "mae", "epe")  # lower is better, if a run does not say
+LOWER = ("lpips", "dists", "niqe", "fid", "tof", "loss", "l1", "mae", "epe")  # by default, lower is better for these
 HIGHER = ("psnr", "ssim", "vmaf")
 
 
@@ -40,12 +40,12 @@ class Curve:
 
 @dataclass(frozen=True, kw_only=True)
 class StoredRun:
-    """An experiment, as its folder holds it.
+    """A training run or a test, as read from its folder.
 
     Args:
-        name: Its label.
+        name: The label of the run.
         root: The run folder.
-        options: All those of its record, as dicts and lists; empty if they are unknown.
+        options: All options in the run's record, as dicts and lists; empty if they are unknown.
         training: Logged values of training steps, by name: losses, 'lr', 'time' (seconds per step) ...
         validation: Validation curves by set and metric.
         measured: Values of each frame, by set, from the test or the newest validation.
@@ -54,11 +54,11 @@ class StoredRun:
         higher: Whether a higher value is better, by metric, as far as the run states it; None: it has no direction.
         samples: The samples per step; None: unknown.
         validations: Set and totals of every logged validation.
-        course: The validations by set, without the ones that a return to an earlier step has replaced.
+        course: The validations by set, except those that a resume or a roll-back to an earlier step has replaced.
         cost: The cost of the measured network; None: it is not recorded.
         restored_by: The place of the frames, for a test of another program's frames.
         budget_note: How the length of the training differs from its recipe's; '': it does not.
-        record: What the run is, as far as its folder has recorded it.
+        record: The run's record, as far as its folder has one.
     """
 
     name: str
@@ -145,8 +145,9 @@ class StoredRun:
     def best(self, set_name: str, metric: str) -> tuple[float, int | None] | None:
         """Return the best value of a metric on a set and its step; for a test its total. None: not measured.
 
-        Only values with the definition of the newest one count. A run whose losses trade its metric for texture hands
-        out its last weights, so their value is returned. So is the last value of a metric without a direction.
+        Only values with the same definition as the newest one count. The last value is returned instead if the metric
+        has no direction, or if the run's losses trade the metric for texture (as a GAN's do), since such a run's last
+        weights are the ones that are used.
         """
         last = self.latest(set_name, metric)
         if last is None:
@@ -159,7 +160,7 @@ class StoredRun:
         return min(known, key=lambda pair: (sign * pair[0], pair[1] or 0))
 
     def redefined_at(self, set_name: str, metric: str) -> int | None:
-        """Return the step from which the curve of a metric has its newest definition; None: it has no other one."""
+        """Return the step from which a metric has its newest definition, or None if the definition never changed."""
         last = self.latest(set_name, metric)
         curve = self.validation.get((set_name, metric), Curve())
         parts = [part for part in self.course.get(set_name, ()) if metric in part.totals]
@@ -261,7 +262,7 @@ def _logged(entry: Mapping[str, Any]) -> Measured:
 
 
 def _alike(one: Measured, other: Measured, metric: str) -> bool:
-    """Return whether two results of a run define a metric alike; all those without an origin do."""
+    """Return whether two results of a run define a metric alike. Two results without an origin count as alike."""
     return (one.origin and one.origin.definition(metric)) == (other.origin and other.origin.definition(metric))
 
 

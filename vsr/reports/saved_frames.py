@@ -27,7 +27,7 @@ def reading_of_results(color: str, arrays: ArrayOptions) -> Reading:
 
 
 def source_for_result(lq: Source, reading: Reading) -> Source | None:
-    """Return the form for the result of an LQ file without GT: its own, unless that is too narrow for arrays.range."""
+    """Return the file format for the result of an LQ without GT: that of LQ, widened if arrays.range needs it."""
     of_lq, of_result = reading.rules(of_lq=True), reading.rules()
     if of_lq.range == of_result.range:
         return lq
@@ -39,19 +39,19 @@ def source_for_result(lq: Source, reading: Reading) -> Source | None:
 def save_frame(path: Path, frame: Array, like: Source | None, reading: Reading, marks: TiffMarks | None = None) -> None:
     """Save a restored frame in the format, type and range of a file of its data set.
 
-    Pictures of any format become PNG, which loses nothing. What a PNG cannot hold becomes .npy, and a picture with
-    ``marks`` a TIFF.
+    Pictures of any format are saved as PNG, which is lossless. Data that a PNG cannot hold are saved as .npy, and a
+    picture with ``marks`` as TIFF.
 
     Args:
         path: The path with the suffix .png, which is replaced for arrays.
         frame: (h, w, c): uint8, uint16, or floats in [0, 1].
         like: The file of the data set; None: the data set names no files.
         reading: The way of reading, from ``reading_of_results``.
-        marks: The place and the calibration of the frame.
+        marks: The TIFF metadata of the frame, such as its position and calibration.
     """
     rules = reading.rules()
     header = like.header if like else None
-    marks = marks and dataclasses.replace(marks, no_data=None)  # a data set reads it as a value, and so it is measured
+    marks = marks and dataclasses.replace(marks, no_data=None)  # data sets and metrics take it as a normal value
     if header is None and (pixels := _as_picture(frame, like, reading)) is not None:
         if marks is None:
             with atomic_write(path) as file:

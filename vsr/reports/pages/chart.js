@@ -22,7 +22,7 @@ function ticks(low, high, count) {  // round numbers between low and high
   return found;
 }
 
-function firstFrom(xs, x) {  // index of the first value of a rising list that is x or more; its length: none is
+function firstFrom(xs, x) {  // the first index of a sorted list with a value >= x, or else the list's length
   let low = 0, high = xs.length;
   while (low < high) {
     const middle = (low + high) >> 1;
@@ -36,7 +36,7 @@ function nearest(xs, x) {
   return i && (i === xs.length || x - xs[i - 1] < xs[i] - x) ? i - 1 : i;
 }
 
-function smoothed(values, memory) {  // a running mean that forgets
+function smoothed(values, memory) {  // an exponential moving average with the decay `memory`
   let sum = 0, weight = 0;
   return values.map(value => {
     if (value === null) return null;
@@ -46,7 +46,7 @@ function smoothed(values, memory) {  // a running mean that forgets
   });
 }
 
-function withRoom(values) {  // the ends of an axis around values
+function withRoom(values) {  // the limits of an axis that holds these values with a margin
   const low = values.reduce((a, b) => Math.min(a, b)), high = values.reduce((a, b) => Math.max(a, b));
   const isFlat = high - low <= 1e-9 * Math.abs(high);  // smoothing leaves rounding errors in a constant
   const room = isFlat ? Math.abs(low) * 0.01 || 1 : (high - low) * 0.06;
@@ -60,7 +60,7 @@ function add(parent, name, attributes, text = '') {  // a new element in an SVG
 // What the reader has chosen for charts that share an x axis.
 class ChartGroup {
   charts = [];
-  range = null;  // of x; null: all
+  range = null;  // the visible range of x; null: all
   smooth = 0;
   log = false;
   hiddenRuns = new Set();
@@ -208,7 +208,7 @@ class Chart {
     return labels[clamp(Math.round(x), 0, labels.length - 1)] ?? `${unit} ${short(Math.round(x))}`;
   }
 
-  point(x) {  // one cursor in all charts of the group, the values beside it in this one
+  point(x) {  // move the cursor in all charts of the group, and show the tooltip in this one
     for (const chart of this.group.charts.filter(each => each.toX)) {
       filled(chart.cursor, {visibility: 'visible', x1: chart.toX(x), x2: chart.toX(x)});
       chart.tip.hidden = chart !== this;
@@ -237,7 +237,7 @@ class Chart {
       const x = clamp(event.clientX - svg.getBoundingClientRect().left, LEFT, this.width - RIGHT);
       return this.first + (this.last - this.first) * (x - LEFT) / (this.width - LEFT - RIGHT);
     };
-    let start = null;  // of a drag
+    let start = null;  // where the current drag began
     const dragged = event => [start, at(event)].sort((a, b) => a - b);
     svg.addEventListener('pointerdown', event => {
       if (event.button || !this.toX || event.pointerType === 'touch') return;  // a finger scrolls the page
@@ -266,7 +266,7 @@ class Chart {
   }
 }
 
-const chartGroups = new Map();  // by name; a chart without a group is one of its own
+const chartGroups = new Map();  // by name; a chart without a group gets its own
 
 document.addEventListener('DOMContentLoaded', () => document.querySelectorAll('.chart').forEach(box => {
   const key = box.dataset.group || box;

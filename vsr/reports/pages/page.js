@@ -1,6 +1,6 @@
 // The controls of the page of `vsr compare`.
 
-function between(xs, ys, x) {  // the value at x of the line from 0 through the points
+function between(xs, ys, x) {  // linear interpolation at x, on the line from (0, 0) through the points
   const i = firstFrom(xs, x);
   if (i === xs.length) return i ? ys[i - 1] : NaN;
   const [x0, y0] = i ? [xs[i - 1], ys[i - 1]] : [0, 0];
@@ -56,7 +56,7 @@ class Pictures {
     this.show();
   }
 
-  source(of) {  // of a run, the newest picture up to the chosen step
+  source(of) {  // a run's newest picture up to the chosen step
     const limit = this.step ? this.set.steps[this.step.value] : Infinity;
     const found = (of.pictures[this.frame.value] || []).filter(([step]) => step === null || step <= limit);
     return found.length ? {step: found.at(-1)[0], url: found.at(-1)[1]} : null;

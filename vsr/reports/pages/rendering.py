@@ -1,7 +1,7 @@
 """Render the HTML pages in ``templates/``, with their line charts and their pictures under a slider.
 
-Every value is escaped, so users' names stay text. In the browser, ``chart.js`` draws a ``Chart``. ``slider.js`` moves
-the slider over a ``stage`` of equal ``layer`` elements, of which the one of the class ``input`` is on the left.
+Every value is escaped, so names from users cannot inject HTML. In the browser, ``chart.js`` draws a ``Chart``.
+``slider.js`` moves a slider over a ``stage`` of stacked ``layer`` elements. The layer ``input`` is on its left.
 """
 
 import base64
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 FOLDER = Path(__file__).parent
 
-MOST_POINTS = 1000  # per line; neighbours are averaged above that
+MOST_POINTS = 1000  # per line; longer lines are thinned by averaging neighbouring points
 MOST_CLIPS = 48  # the borders of more clips would hide the lines
 
 LARGEST_PNG = 1_000_000  # pixels; larger images are embedded as JPEG, a fifth of the size
@@ -86,11 +86,11 @@ class Line:
     """One curve of a chart.
 
     Args:
-        x: Rising.
+        x: The x values, in ascending order.
         y: The values. None or a value that is not finite interrupts the line.
         colour: Number of a colour; lines may share one.
-        run: The number of the run whose checkbox and clock apply to the line, on the page of ``vsr compare``.
-        seeds: The numbers of the runs of a mean; the line has the mean of their clocks.
+        run: On the page of ``vsr compare``, the number of the run whose checkbox and time axis apply to the line.
+        seeds: If the line is a mean, the numbers of its runs. Its time axis is the mean of theirs.
     """
 
     name: str
@@ -127,9 +127,9 @@ class Chart:
 
     Args:
         unit: What x counts, in the singular.
-        noisy: The reader may smooth the lines, and choose a logarithmic scale.
+        noisy: The page offers smoothing and a logarithmic scale.
         labels: The names of x = 0, 1, 2 ..., such as the keys of frames.
-        clips: Marked and named in the chart; the lines are interrupted between them.
+        clips: The clip boundaries. They are marked and labelled, and the lines are interrupted at them.
     """
 
     title: str
@@ -157,7 +157,7 @@ def clip_starts(clips: Sequence[str]) -> list[ClipStart]:
 
 
 def thinned(xs: Sequence[float], ys: Sequence[float | None]) -> tuple[list[float], list[float | None]]:
-    """Return a line of at most MOST_POINTS: the means of neighbours, each at the x of the last of them."""
+    """Reduce a line to at most MOST_POINTS by averaging groups of points. Each mean lies at its group's last x."""
     size = max(math.ceil(len(xs) / MOST_POINTS), 1)
     parts = [slice(start, start + size) for start in range(0, len(xs), size)]
     means = []
@@ -168,7 +168,7 @@ def thinned(xs: Sequence[float], ys: Sequence[float | None]) -> tuple[list[float
 
 
 def with_fewer_points(chart: Chart) -> Chart:
-    """Return a chart of thinned lines whose title says so; the chart itself if its lines are short."""
+    """Return the chart with ``thinned`` lines and a note in its title. A chart with short lines is returned as is."""
     size = math.ceil(max(len(line.x) for line in chart.lines) / MOST_POINTS)
     if size <= 1:
         return chart
@@ -190,8 +190,8 @@ class Layer(NamedTuple):
     """One of the stacked pictures under a slider.
 
     Args:
-        kind: 'restored' is right of the slider, 'truth' replaces it when the reader chooses so, 'input' is on the
-            left.
+        kind: 'input' is left of the slider, and 'restored' is right of it. The reader can switch the right side to
+            'truth'.
         name: Label on the page.
         image: RGB; all layers of a figure have the same size.
         icc_profile: Colour profile; None: sRGB.

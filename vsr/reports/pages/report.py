@@ -38,7 +38,7 @@ class _Section(NamedTuple):
 
 
 def write_report(path: str | Path, *, title: str, facts: Mapping[str, str], sets: Sequence[Results]) -> None:
-    """Write the page: facts, the totals of all sets, and for each its table, its first metric's curve and its examples.
+    """Write the page: the facts, the totals of all sets, and each set's table, curves and example frames.
 
     The file loads nothing from elsewhere, and its content security policy forbids it.
 

@@ -10,7 +10,7 @@ class Viewer {
     this.pictureWidth = pictureWidth;
     this.zoom = 0;  // screen pixels for each pixel of a picture; 0: the whole picture fits
     this.centre = {x: 0.5, y: 0.5};  // the spot in the middle of a stage, as shares of the picture's sides
-    this.edge = 50;  // of the slider, in per cent of a stage's width
+    this.edge = 50;  // the slider's position, in per cent of a stage's width
     this.buttons = [...root.querySelectorAll('[data-zoom]')];
     this.buttons.forEach(button => button.addEventListener('click', () => this.setZoom(Number(button.dataset.zoom))));
     new ResizeObserver(() => this.place()).observe(root);

@@ -36,8 +36,8 @@ except ImportError:  # Windows
 log = logging.getLogger(__name__)
 
 LARGE_OFFSET = 10.0  # pixels; smaller offsets of a deformable convolution are only in log.jsonl and the curves
-EVIDENCE = 100  # steps over which the wait for data is judged
-MUCH_WAITING = 0.1  # share of their time
+EVIDENCE = 100  # the wait for data is summed over this many steps
+MUCH_WAITING = 0.1  # a wait above this share of their time is reported
 
 
 class TrainLog:
@@ -60,7 +60,7 @@ class TrainLog:
         self.begin_phase(total, 0, {})
         self._begin_interval()
         self._step_end = self._since
-        self.data_advice = ""  # for a loop that waits; it depends on the loader
+        self.data_advice = ""  # the hint that is logged if the loop waits for data; it depends on the loader
         self._warned_of_data = False
         self._judged: list[tuple[float, float]] = []  # seconds of the wait, and of the whole step
         self._wait = 0.0  # seconds, for the present batch
@@ -75,10 +75,10 @@ class TrainLog:
         self.signs_of_life = SignsOfLife(start, total, has_bar=shown)
 
     def begin_phase(self, last: int, later: float, terms: Mapping[str, Term], samples: int | None = None) -> None:
-        """Begin steps of one size. Their ``last`` one is logged, so that no mean is over two sizes.
+        """Begin a phase of progressive training. Its ``last`` step is logged, so that no mean spans two phases.
 
-        The phases after it are expected to take as long as ``later`` of these steps. ``samples`` is their number in a
-        step of all processes; None: each process has as many as this one. ``terms`` describes the losses, by name.
+        ``later`` is the expected duration of the later phases, in steps of this phase. ``samples`` is the total batch
+        size of all processes; None: each has as many samples as this one. ``terms`` describes the losses, by name.
         """
         self._last = last
         self._later = later
@@ -137,7 +137,7 @@ class TrainLog:
         return due
 
     def _steps_left(self, step: int) -> float:
-        """Return the time after ``step``, in steps of the present size."""
+        """Return the remaining time after ``step``, in steps of the current phase."""
         return self._last - step + self._later
 
     def _log(self, step: int, rate: float, keys: list[str], groups: Sequence[Mapping[str, Any]]) -> None:
@@ -175,7 +175,7 @@ class TrainLog:
         self.scalars({_curve_tag(name): value for name, value in curves.items()}, step)
 
     def _warn_of_waiting(self, step_seconds: float) -> None:
-        """Count a step. After each EVIDENCE of them, report if they have waited much; only once in a run."""
+        """Count a step. Every EVIDENCE steps, check the wait for data. A long wait is reported once per run."""
         self._judged.append((self._wait, step_seconds))
         if len(self._judged) < EVIDENCE:
             return
@@ -248,7 +248,7 @@ class TrainLog:
         self._tensorboard("add_image", tag, image, step, dataformats="HWC")
 
     def histogram(self, tag: str, values: np.ndarray, step: int) -> None:
-        """Show the distribution of finite numbers. The trackers get a picture of it: not all have histograms."""
+        """Log a histogram of finite numbers. The trackers get it as a picture, because not all support histograms."""
         self._tensorboard("add_histogram", tag, values, step)
         if self._trackers:
             from vsr.reports.tracking.trackers import histogram_picture

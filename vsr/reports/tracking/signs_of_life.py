@@ -1,4 +1,4 @@
-"""Show that a training or a test is alive, and how long it will take, also where no terminal has a progress bar."""
+"""Log heartbeat lines with the remaining time of a training or a test, for jobs without a progress bar."""
 
 import contextlib
 import logging
@@ -12,14 +12,14 @@ from vsr.utils.progress import duration_text
 
 log = logging.getLogger(__name__)
 
-SECOND_LINE = 10.0  # seconds after the first step, whose time overstates that of the others
-BETWEEN_LINES = 45.0  # seconds; the line comes with the next step that ends
+SECOND_LINE = 10.0  # seconds until the second line; it corrects the estimate from the first step, which is slow
+BETWEEN_LINES = 45.0  # seconds between later lines; a line is logged when the next step ends
 LONGEST_SILENCE = 55.0  # seconds after which a line comes even if no step has ended
 WEEKS = 14 * 24 * 3600.0  # seconds
 
 
 class SignsOfLife:
-    """Logs the first step with the expected duration, and then further steps. These lines wait for no device.
+    """Logs the first step with the expected duration, and then further steps, without synchronising with the device.
 
     Args:
         start: Steps done before; total: steps of the whole run.
@@ -78,7 +78,7 @@ class SignsOfLife:
 
 @contextlib.contextmanager
 def breaking_silence(line: Callable[[], str]) -> Iterator[None]:
-    """Log a line whenever this block was silent for a minute, unless it runs on a terminal, which has bars."""
+    """Log ``line()`` whenever this block has logged nothing for about a minute. On a terminal, do nothing."""
     ended = threading.Event()
 
     def watch() -> None:

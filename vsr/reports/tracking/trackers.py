@@ -34,7 +34,7 @@ from vsr.utils.optional import may_be_too_old, require
 
 log = logging.getLogger(__name__)
 
-# Of the picture of a histogram, for trackers that show only curves and pictures.
+# The layout of a histogram picture, for trackers that show only curves and pictures.
 BINS = 64
 BIN_WIDTH = 5  # pixels
 HEIGHT = 128  # of the highest bar, in pixels
@@ -48,7 +48,7 @@ SECONDS = 60  # time limit for wandb to start a run, and to finish it
 PARAMETERS = 100  # MLflow's limit for one request
 LONGEST = 6000  # characters; MLflow's limit for a parameter
 
-# its setup.py needs pkg_resources, which newer setuptools lack
+# Visdom's setup.py needs pkg_resources, which newer versions of setuptools lack.
 INSTALL = 'pip install "setuptools<81" wheel && pip install --no-build-isolation visdom'
 SEPARATOR = " of "  # 'val/loss of copy-last' is the curve copy-last in the window val/loss
 
@@ -306,7 +306,7 @@ class Visdom:
         self._windows: set[str] = set()  # drawn by this process
 
     def log(self, values: Mapping[str, float], step: int) -> None:
-        """Add a point to each curve: in the window of its tag, or the curve 'b' in the window 'a' for 'a of b'."""
+        """Add a point to each curve. A tag 'a of b' is the curve 'b' in the window 'a'. Others get their own window."""
         for tag, value in values.items():
             window, _, curve = tag.rpartition(SEPARATOR)
             if not window or "/" in curve:  # ' of ' is part of a set's name: val/some of them/loss
