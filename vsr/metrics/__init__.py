@@ -1,7 +1,7 @@
 """Metrics: functions of two images, and classes built by their names in option files.
 
 Read ``psnr.py`` first, with its base class in ``base.py``, and then ``meter.py``, which applies the metrics to a set.
-The package may import ``ops``, ``config``, ``media`` and all below them.
+The package may import ``ops``, ``config``, ``media`` and all lower layers.
 """
 
 import importlib

@@ -17,10 +17,10 @@ from vsr.registry import METRICS
 
 log = logging.getLogger(__name__)
 
-_ITERATIONS = 100  # of ECC, which never stops earlier
+_ITERATIONS = 100  # ECC always runs this many iterations
 _SMOOTHING = 5  # side of the Gaussian filter that ECC applies to both images
 _SSIM_RADIUS = 5
-_last = threading.local()  # the last homography of a thread: PSNR and SSIM of a frame need the same, and ECC is slow
+_last = threading.local()  # caches each thread's last homography: PSNR and SSIM of a frame share it, and ECC is slow
 
 
 class Aligned(NamedTuple):
@@ -32,7 +32,7 @@ class Aligned(NamedTuple):
 
 
 def align(restored: Array, target: Array) -> Aligned:
-    """Fit an image (h, w, c) in [0, 255] to its target: first its brightness by one factor, then by a homography."""
+    """Align an image (h, w, c) in [0, 255] to its target: scale its brightness, then warp it by a homography."""
     restored = restored.astype(np.float32) / 255
     target = target.astype(np.float32) / 255
     energy = np.sum(restored * restored)
@@ -76,7 +76,7 @@ def _homography(restored: Array, target: Array) -> Array:
     else:
         if np.isfinite(found).all() and _inner(_overlap(found, target.shape)).any():
             return np.asarray(found)
-    # Without this frame the mean would be too high: the worst results are those that cannot be aligned.
+    # Dropping this frame would inflate the mean, because the worst results are those that cannot be aligned.
     log.warning(
         "aligned PSNR and SSIM: ECC did not converge for a frame, which is flat or unlike its GT; only its brightness "
         "is fitted"
@@ -85,7 +85,7 @@ def _homography(restored: Array, target: Array) -> Array:
 
 
 def _overlap(homography: Array, size: tuple[int, ...]) -> Array:
-    """Return where the warped image has pixels of its own."""
+    """Return the mask of the warped image's pixels that come from inside the original image."""
     return _warped(np.ones(size, np.float32), homography, cv2.INTER_NEAREST, cv2.BORDER_CONSTANT) > 0
 
 

@@ -21,12 +21,12 @@ LEFT_MARGIN = 64  # columns at the left of the left view that the right view doe
 
 # BT.601 luma of RGB in [0, 255], without its offset of 16.
 _LUMA = np.array([[65.481, 128.553, 24.966]]) / 255.0
-OVERSHOOT = 2.0  # times white: networks and resampling exceed white, but not by this factor
-UNDERSHOOT = -0.25  # times white: they also go below black. Lower values point to [-1, 1]
+OVERSHOOT = 2.0  # networks and resampling may exceed white, but stay below this multiple of it
+UNDERSHOOT = -0.25  # they may also fall below black, to this multiple of white. Lower values suggest the range [-1, 1]
 
 
 class OnHost(Metric):
-    """A metric of vsr that computes on the CPU and keeps nothing of a frame. A user's subclass may do either."""
+    """A stateless CPU metric of vsr, which is thread-safe. A user's subclass is not assumed to be thread-safe."""
 
     @property
     def thread_safe(self) -> bool:  # type: ignore[override]
@@ -49,7 +49,7 @@ class ImageMetric(Metric):
     any_picture = True
     bands = False  # True: any number of channels is one image, also 2 and 6; set for `color: bands`
     sums_colours = False  # True: the order of the colours does not matter, so a call need not copy its arrays
-    window = 1  # smallest side of what crop_border leaves
+    window = 1  # the smallest image side that the metric accepts, after crop_border
 
     def __init__(
         self,
@@ -238,7 +238,7 @@ _BGR_TO_RGB = {1: [0], 2: [0, 1], 3: [2, 1, 0], 6: [2, 1, 0, 5, 4, 3]}
 
 
 def _is_tensor(image: object) -> TypeGuard["Tensor"]:
-    """Return whether an image is a tensor, without importing PyTorch: whoever has a tensor has imported it."""
+    """Return whether an image is a tensor, without importing PyTorch. If torch is not imported, it cannot be one."""
     return "torch" in sys.modules and isinstance(image, sys.modules["torch"].Tensor)
 
 
@@ -278,8 +278,8 @@ def _in_255(restored: Array, target: Array, data_range: float | None) -> list[Ar
 # --- the value of white -------------------------------------------------------------------------------
 
 WHITE_OF_TYPES = {"uint8": 255.0, "uint16": 65535.0}
-ROUNDING = 1e-3  # by which floats in [0, 1] may exceed 1
-DARKEST = 16.0  # the luma of black; darker floats in [0, 255] are recognised only if they are whole numbers
+ROUNDING = 1e-3  # floats in [0, 1] may exceed 1 by this much
+DARKEST = 16.0  # the luma of black. A darker float image counts as [0, 255] only if its values are whole numbers
 ADVICE = "Pass data_range, the value of white, or convert both images to uint8"
 
 
@@ -287,7 +287,7 @@ def white_of(restored: Array, target: Array, data_range: float | None) -> float:
     """Return the value of white in both arrays.
 
     Raises:
-        ValueError: ``target`` leaves the range open, or ``restored`` seems to have another one.
+        ValueError: The range of ``target`` is ambiguous, or ``restored`` seems to have a different range.
     """
     if data_range is not None:
         return checked_range(data_range)
@@ -329,7 +329,7 @@ def _has_another_range(restored: Array, target: Array, white: float) -> bool:
     if restored.dtype.name in WHITE_OF_TYPES:
         return WHITE_OF_TYPES[restored.dtype.name] != white
     if white == 1:
-        return bool(restored.mean() > OVERSHOOT)  # the mean, as an unstable network has single wild values
+        return bool(restored.mean() > OVERSHOOT)  # the mean, because an unstable network gives a few outliers
     return bool(0 < restored.max() <= OVERSHOOT and target.max() >= DARKEST)
 
 

@@ -68,7 +68,7 @@ def calculate_niqe(
     data_range: float | None = None,
 ) -> float:
     """Return the NIQE of one image, of its luma or OpenCV's grey; lower is better. Images as in ``calculate_psnr``."""
-    from vsr.metrics import niqe  # the others need no PyTorch for arrays
+    from vsr.metrics import niqe  # imported late, because the other metrics need no PyTorch for arrays
 
     metric = niqe.calculate_niqe(crop_border=crop_border, input_order=input_order, convert_to=convert_to)
     return metric(img, data_range=data_range)

@@ -21,7 +21,7 @@ _INCEPTION = (
 
 
 class Judged(DeviceMetric):
-    """The value that a function gives for images (1, 3, h, w) in [0, 1].
+    """A metric that wraps a function of images (1, 3, h, w) in [0, 1].
 
     Args:
         compare: The function; of (restored, target), or of restored alone.
@@ -166,7 +166,7 @@ def calculate_fid(*, weights: str | None = None, crop_border: int = 0, device: s
     """FID between all restored images of a set and their ground truth; lower is better. Needs torchmetrics, torchvision
     and torch-fidelity.
 
-    Sets of less than some thousand images give values that compare only among themselves. Each image is reduced to
+    With fewer than a few thousand images, the value is comparable only between such sets. Each image is resized to
     299 x 299. Source: Heusel et al., NeurIPS 2017.
 
     Args:

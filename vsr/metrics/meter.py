@@ -35,8 +35,8 @@ Pictures = tuple[np.ndarray, np.ndarray | None]  # restored frame and ground tru
 ValueOf = Callable[[Metric, np.ndarray, np.ndarray | None, Mapping[str, Any]], float]  # the last: ``Frame.sample``
 
 MOST_THREADS = 4
-WAITING_FRAMES = 2  # for each thread
-FEWEST_PIXELS = 128 * 128  # a smaller frame is measured sooner than it is handed to a thread
+WAITING_FRAMES = 2  # the length of the queue, in frames per thread
+FEWEST_PIXELS = 128 * 128  # a smaller frame takes less time to measure than to hand to a thread
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -47,12 +47,12 @@ class Frame:
         key: 'CLIP/FRAME', or the name of an image.
         restored: (c, h, w), floats in [0, 1], neither clamped nor rounded.
         target: (c, h, w) on the CPU: uint8, uint16, or floats in [0, 1]. None: there is no GT.
-        is_image: It belongs to no clip.
-        is_after_gap: The frame before it in its clip is missing.
-        is_predicted: It is a forecast, which metrics of whole clips take by itself.
-        has_16_bits: Its LQ has; without GT, that is the depth in which it is saved.
-        sample: What the data set has returned for it, for ``Meter.value_of``.
-        own_values: What the model class has computed for it: the values of each ``OwnMetric``, by name.
+        is_image: The frame belongs to no clip.
+        is_after_gap: The previous frame of its clip is missing.
+        is_predicted: The frame is a prediction. Metrics of whole clips, such as VMAF, treat it as a clip of its own.
+        has_16_bits: Its LQ has 16 bits. Without GT, the frame is then saved with 16 bits, too.
+        sample: The data set's sample for this frame, for ``Meter.value_of``.
+        own_values: The values of each ``OwnMetric`` that the model class has computed for this frame, by name.
     """
 
     key: str
@@ -67,7 +67,7 @@ class Frame:
 
 
 class _Task(NamedTuple):
-    """What the metrics get of one frame. ``before`` is the previous frame, if they may compare the two."""
+    """The input of the metrics for one frame. ``before`` is the previous frame, or None if it must not be used."""
 
     pictures: Pictures
     before: Pictures | None
@@ -89,7 +89,7 @@ class _Task(NamedTuple):
 
 
 class _Pending(NamedTuple):
-    """The record of a frame. It is complete if ``names`` is empty; else a thread may still compute some of those."""
+    """The record of a frame, complete if ``names`` is empty. Otherwise a thread may still be computing some metrics."""
 
     record: Record
     names: list[str]
@@ -115,7 +115,7 @@ class ClipValues:
         self.values: dict[str, dict[str, float]] = {}
 
     def add(self, key: str, restored: Array, target: Array | None, *, first: bool) -> None:
-        """Add a frame, as ``as_measured`` returns it; ``first``: it does not follow the previous one of its clip."""
+        """Add a frame, as ``as_measured`` returns it. ``first`` starts a new sequence, for example after a gap."""
         if not self.starts or target is None:
             return
         if first or not self.keys or self.keys[-1].rpartition("/")[0] != key.rpartition("/")[0]:
@@ -172,7 +172,7 @@ class Meter:
         Args:
             frames: This process's share of a set.
             on_frame: Called with every restored frame of that share, in the caller's thread.
-            lead: The number of first frames that belong to the share before. Metrics only compare others with them.
+            lead: The number of frames at the start that belong to the previous share. They only serve as neighbours.
         """
         clips = ClipValues(self.metrics, bands=self.bands)
         records = []
@@ -263,7 +263,7 @@ class Meter:
         return values
 
     def _complete(self, pending: _Pending) -> Record:
-        """Wait for the values of a frame; return its record, without those values that would spoil a total."""
+        """Wait for the values of a frame, and return its record. Drop NaN values, which would spoil the totals."""
         record = pending.record
         if not pending.names:
             return record
@@ -303,12 +303,12 @@ class Meter:
 
 
 def _is_finite(frame: Tensor) -> bool:
-    extremes = torch.stack(frame.aminmax())  # they keep a NaN, and take a twentieth of the time of ``isfinite``
+    extremes = torch.stack(frame.aminmax())  # aminmax propagates NaN, and is 20 times as fast as ``isfinite``
     return all(map(math.isfinite, extremes.tolist()))
 
 
 def _to_save(frame: Frame, measured: np.ndarray, target: np.ndarray | None, rounding: Rounding) -> np.ndarray:
-    """Return a restored frame in the depth in which it was measured; without GT, in that of LQ."""
+    """Return a restored frame in the bit depth in which it was measured. Without GT, use the bit depth of LQ."""
     if rounding.floats == "unbounded":
         return to_floats(frame.restored, unbounded=True)
     if target is None:
@@ -370,7 +370,7 @@ def _frames(results: Iterator[Tensor], targets: Iterator[Tensor]) -> Iterator[Fr
             )
         if not result.is_floating_point():
             result = result.double() / torch.iinfo(result.dtype).max
-        elif result.mean() > OVERSHOOT:  # the mean, as an unstable network has single wild values
+        elif result.mean() > OVERSHOOT:  # the mean, because an unstable network gives a few outliers
             raise _out_of_range("restored", result)
         if target.is_floating_point() and not UNDERSHOOT <= target.min() <= target.max() <= OVERSHOOT:
             raise _out_of_range("gt", target)

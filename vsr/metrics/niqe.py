@@ -20,11 +20,11 @@ from vsr.registry import METRICS
 from vsr.utils.download import InterruptedTransferError, fetch_once
 
 BLOCK = 96  # side of the blocks that the published model was fitted to
-_SHIFTS = ((0, 1), (1, 0), (1, 1), (1, -1))  # to the neighbours that each pixel is multiplied by
-_PAD = 3  # pixels that both filters read beyond each border. Their taps are divided by their sum.
+_SHIFTS = ((0, 1), (1, 0), (1, 1), (1, -1))  # offsets of the neighbours that each pixel is multiplied by
+_PAD = 3  # both filters read this many pixels beyond each border. Their taps are normalised to sum to 1.
 _WINDOW = tuple(math.exp(-0.5 * (x / (7 / 6)) ** 2) for x in range(-_PAD, _PAD + 1))
 _HALVING = (-3, -9, 29, 111, 111, 29, -9, -3)  # antialiased bicubic
-_ROWS = 16  # that one matrix product filters
+_ROWS = 16  # one matrix product filters this many rows
 # The authors' model of photographs, 36 means and 36 x 36 covariances, as BasicSR (Apache-2.0) publishes it.
 _MODEL = (
     "https://raw.githubusercontent.com/XPixelGroup/BasicSR/8d56e3a045f9fb3e1d8872f92ee4a4f07f886b0a/"
@@ -104,7 +104,7 @@ def _features(image: Tensor, side: int) -> Tensor:
 
 
 def _strips(padded: Tensor) -> list[Tensor]:
-    """Cut a padded image into rows of blocks with their padding, which stay in the cache of a CPU. A GPU takes all."""
+    """Cut a padded image into padded strips, one block high, that fit in the CPU cache. On a GPU, keep it whole."""
     if padded.device.type != "cpu":
         return [padded]
     return [padded[top : top + BLOCK + 2 * _PAD] for top in range(0, len(padded) - 2 * _PAD, BLOCK)]

@@ -19,7 +19,7 @@ _OF_SETS = ("fid", "inception_score")  # parts of the names of metrics that comp
 
 
 class _Remembering:
-    """A metric of pyiqa that keeps its last result: NTIRE's score combines values that other metrics also report."""
+    """Caches the last result of a pyiqa metric, because NTIRE's score reuses values that other metrics also report."""
 
     def __init__(self, network: Any) -> None:
         self.network = network
@@ -35,7 +35,7 @@ class _Remembering:
 
 @functools.cache
 def _measure(name: str, device: str) -> _Remembering:
-    """Build a metric of pyiqa; all users share one instance."""
+    """Build a metric of pyiqa. All callers share one instance."""
     wanted_by = f"metric {name} of pyiqa"
     require_torchvision(wanted_by)
     library = require("pyiqa", wanted_by, "pyiqa")

@@ -20,10 +20,10 @@ class DeviceMetric(ImageMetric):
     Args:
         definition: What the number means, and whose implementation it is; printed beside it.
         needs_gt: Whether the metric needs GT. False: the restored image is measured alone.
-        higher_is_better: Or lower.
+        higher_is_better: False if lower values are better.
         crop_border: Pixels to ignore at each side.
         device: 'cpu', 'cuda:0' ...
-        min_side: Least side of what the crop leaves.
+        min_side: The smallest image side that the metric accepts, after the crop.
         dtype: The type of the images that ``judge`` gets.
         input_order: The order of the axes of the arrays given to a call: 'HWC' or 'CHW'.
     """

@@ -13,10 +13,10 @@ from vsr.interfaces import Metric
 from vsr.media.images import to_uint8
 from vsr.utils.levels import to_levels
 
-TOLERANCE = 1e-6  # in [0, 1]: a few roundings of float32
-OVERSHOOT = 0.25  # beyond [0, 1], which resizing or sharpening may explain
-MEAN_OVERSHOOT = 0.01  # over a frame: those overshoot only at edges
-MANY_LEVELS = 16  # a frame with fewer values, such as a black one, may lie on the grid of 8 bits by chance
+TOLERANCE = 1e-6  # the rounding error of float32 that ``is_on_grid`` allows, for values in [0, 1]
+OVERSHOOT = 0.25  # resizing or sharpening may push GT this far beyond [0, 1]
+MEAN_OVERSHOOT = 0.01  # the same limit for the mean over a frame; it is lower, since only edges overshoot
+MANY_LEVELS = 16  # a frame with fewer distinct values, such as a black one, may lie on the 8-bit grid by chance
 
 
 @dataclass
@@ -26,7 +26,7 @@ class Rounding:
     Attributes:
         floats: The rule for GT of floats. 'by grid': a frame is rounded if its GT lies on the grid of 8 bits.
             'unbounded': it is neither rounded nor clamped.
-        some_rounded, some_unrounded: What is known of the set's frames so far.
+        some_rounded, some_unrounded: Whether any frame of the set so far was rounded, or was not rounded.
     """
 
     floats: Literal["by grid", "rounded", "unrounded", "unbounded"] = "by grid"
@@ -52,7 +52,7 @@ class Rounding:
 
     def describe(self, metric: Metric) -> str:
         """Return the words that a metric's definition needs on this set; '' for the usual 8 bits."""
-        if not self.some_unrounded or "rounded" in metric.definition:  # such a one states it for all sets
+        if not self.some_unrounded or "rounded" in metric.definition:  # that definition already covers all sets
             return ""
         if not metric.any_picture:
             return "rounded to 8 bits"
@@ -70,7 +70,7 @@ class Rounding:
 
 
 def rounding_of(targets: Iterable[Tensor]) -> Rounding:
-    """Return the rounding of a set from the GT of its samples; only the first that is not flat is read."""
+    """Return the rounding of a set from its GT. Reading stops at the first sample that is not nearly flat."""
     for gt in targets:
         if gt.dtype == torch.uint8:
             break
@@ -84,7 +84,7 @@ def rounding_of(targets: Iterable[Tensor]) -> Rounding:
 
 
 def is_on_grid(gt: Tensor) -> bool:
-    """Return whether floats in [0, 1] are the levels of 8 bits divided by 255, as exactly as their type allows."""
+    """Return whether all floats are multiples of 1/255 in [0, 1], within the precision of their type."""
     nearest = (_levels(gt) / 255).to(gt.dtype)
     return bool((gt - nearest).abs().max() <= TOLERANCE)
 

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 Values = TypeVar("Values", Array, "Tensor")
 
 _RADIUS = 5  # of the Gaussian window, 11 x 11 with sigma 1.5
-_ROWS = 32  # of the map computed at once, so that the arrays stay in the cache
+_ROWS = 32  # the SSIM map is computed in strips of this many rows, so that the arrays stay in the cache
 _C1, _C2 = (0.01 * 255) ** 2, (0.03 * 255) ** 2
 
 
@@ -38,9 +38,9 @@ class SSIM(ImageMetric, OnHost):
     """Mean structural similarity; 1 for equal images.
 
     Args:
-        whole_frame: Continue the image by its border pixels and average over all of it; else average
-            over the pixels whose window lies inside.
-        over_channels: Let the window reach over the channels too (3-D).
+        whole_frame: Pad the image by replicating its border, and average over all pixels. Otherwise average only over
+            the pixels whose window lies inside the image.
+        over_channels: Use a 3-D window, which also extends over the channels.
         rest: The arguments of ImageMetric.
     """
 
@@ -81,7 +81,7 @@ class SSIM(ImageMetric, OnHost):
                 blurred = cv2.transform(blurred, mixing)
             return blurred[_RADIUS:-_RADIUS, _RADIUS:-_RADIUS]
 
-        # float32 for 8-bit images: twice as fast; the error is 1e-8, and 5e-6 where bright flat areas lie beside dark
+        # 8-bit images use float32, which is twice as fast. Its error is 1e-8, or 5e-6 where bright flat areas meet dark
         # ones. Variances are small differences of large squares, so the mean is subtracted first.
         precision = np.float32 if restored.dtype == np.uint8 else np.float64
         total, count = 0.0, 0
@@ -97,7 +97,7 @@ class SSIM(ImageMetric, OnHost):
     def compare_bands(self, restored: Array, target: Array) -> float:
         if not self.over_channels:
             return self.mean_of_bands(restored, target)
-        import torch  # images with three channels do without
+        import torch  # imported late, because RGB images do not need it
 
         return self.compare_on_device(*(torch.from_numpy(image / 255).permute(2, 0, 1) for image in (restored, target)))
 
@@ -144,7 +144,7 @@ def similarity_map(restored: Array, target: Array) -> Array:
 
 
 def _similarity(x: Values, y: Values, blur: Callable[[Any], Any], level: float = 0.0) -> Any:
-    """Return the similarity map of x + level and y + level, in [0, 255]; ``blur`` makes it smaller."""
+    """Return the SSIM map of x + level and y + level, in [0, 255]. ``blur`` crops the borders of the map."""
     mean_x, mean_y = blur(x), blur(y)
     covariance = blur(x * y) - mean_x * mean_y
     variances = blur(x * x + y * y) - (mean_x * mean_x + mean_y * mean_y)  # only their sum is needed
@@ -263,7 +263,7 @@ def calculate_skimage_ssim(
     """SSIM as scikit-image's structural_similarity defines it, computed on RGB or on the Y channel (luma). NAFSSR's
     published results use this definition.
 
-    Its window is flat, 7 x 7. The published results of NAFSSR use it; calculate_ssim gives other values.
+    Its window is flat, 7 x 7, so calculate_ssim gives other values.
 
     Args:
         crop_border: Number of border pixels to ignore at each side of the image.

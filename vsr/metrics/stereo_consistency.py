@@ -1,8 +1,8 @@
 """How well the two restored views of a stereo pair fit together: disparity error, bad pixels, warped view.
 
 A disparity d >= 0, in pixels of the target, belongs to a pixel of the left view: column x there shows the same point
-as column x - d of the right view. Both values below compare with a reference: the true disparity if the data set has
-it, otherwise the disparity that the matcher finds between the two views of the target.
+as column x - d of the right view. All metrics below use a reference: the true disparity if the data set has it,
+otherwise the disparity that the matcher finds between the two views of the target.
 
 The matcher is OpenCV's semi-global matching (Hirschmueller, IEEE TPAMI 30, 2008) on 8-bit grey: minDisparity 0,
 blockSize 5, P1 200, P2 800, disp12MaxDiff 1, uniquenessRatio 5, no speckle filter, MODE_SGBM, other parameters at
@@ -32,7 +32,7 @@ from vsr.registry import METRICS
 MOST = 128  # default number of disparities to search, in pixels
 _STEP = 16  # the matcher searches a multiple of this number
 _BLOCK, _SMOOTH = 5, (200, 800)  # blockSize; P1 and P2, 8 and 32 times its area
-_RIGHT = 1.0  # pixels of the left view this close in the right view count as the same place
+_RIGHT = 1.0  # a pixel counts as occluded if another one at its place has a disparity larger by more than this
 
 
 class PairMetric(ImageMetric, OnHost):
@@ -42,7 +42,7 @@ class PairMetric(ImageMetric, OnHost):
         compare: Function that returns the value from: the restored pair and the target, uint8 (h, w, 6); the reference
             disparity of the left view, float32 (h, w), NaN where unknown; the pixels that count, bool (h, w), at least
             one; and the number of disparities to search.
-        what: What the number means; the border is added.
+        what: The definition of the metric. The crop is appended to it.
         unit, crop_border, input_order: The arguments of ImageMetric. The border applies to the left view and only to
             the final value: matching and warping use the whole image.
         higher_is_better: False if lower values are better.
@@ -234,8 +234,8 @@ def calculate_disparity_error(
     """End-point error (EPE) of the disparity, in pixels. Stereo matching finds the disparity between the two restored
     views. Lower is better.
 
-    The reference is the true disparity where the set gives one, else that between the views of the target. Pixels
-    count that both views see, and of which matching finds something: see calculate_bad_disparity for the others.
+    The reference is the true disparity if the set has one, and else the disparity between the views of the target. The
+    mean is over the matched pixels that are visible in both views. calculate_bad_disparity also counts unmatched ones.
 
     Args:
         crop_border: Number of border pixels to ignore at each side of the left view.
@@ -297,7 +297,7 @@ def calculate_warped_psnr(
     """PSNR in dB between a left view and the restored right view, which is first warped to the left view. It is
     computed on RGB, over the pixels that are visible in both views.
 
-    It is warped by the true disparity where the set gives one, else by that between the views of the target.
+    The warp uses the true disparity if the set has one, and else the disparity between the views of the target.
 
     Args:
         against: The left view that the warped right view is compared with. restored: the restored left view, which

@@ -86,7 +86,7 @@ def _checked(restored: Array, target: Array | None, before: tuple[Array, Array] 
 
     Args:
         restored, target, before: The frames, as ``measure`` takes them.
-        name: The metric's, for error messages.
+        name: The name of the metric, for error messages.
 
     Raises:
         ValueError: the frames differ in size or are neither uint8 nor floats (h, w, 3), or the previous is missing.
@@ -109,7 +109,7 @@ def _checked(restored: Array, target: Array | None, before: tuple[Array, Array] 
 
 # --- motion -------------------------------------------------------------------------------------------
 
-_UNIT, _RIM = 32, 16  # compared sides are multiples of the first and exclude at least the second, in pixels
+_UNIT, _RIM = 32, 16  # each side is cropped by at least _RIM pixels, to a multiple of _UNIT
 _FARNEBACK = (0.5, 3, 15, 3, 5, 1.2, 0)  # scale, levels, window, iterations, poly_n, poly_sigma, flags
 
 
@@ -139,7 +139,7 @@ class TOF(FollowingMetric, OnHost):
 
         Args:
             restored, target: The frame as it was restored, and its ground truth.
-            before: The same two of the frame before it; required.
+            before: The previous restored frame and its ground truth; required.
             disparity: Not used.
 
         Raises:
@@ -203,7 +203,7 @@ class WarpingError(FollowingMetric, OnHost):
     ) -> float:
         """Return the value of RGB frames (h, w, 3) in [0, 255]; for the arguments see ``Metric``."""
         frames = _checked(restored, target, before, "warping error")
-        first, second = map(_in_8_bits, frames[-2:])  # DIS flow takes no others
+        first, second = map(_in_8_bits, frames[-2:])  # DIS flow needs uint8
         back, forth = dis_flow(second, first), dis_flow(first, second)
         moved = _moved(frames[0].astype(np.float32), back)
         visible = _meet(back, np.asarray(_moved(forth.transpose(1, 2, 0), back)).transpose(2, 0, 1))
@@ -218,7 +218,7 @@ def _in_8_bits(frame: Array) -> Array:
 
 
 def _moved(image: Array, flow: Flow) -> Array:
-    """Return an image (h, w, c) sampled where the flow points."""
+    """Warp an image (h, w, c) by a flow, with bilinear interpolation."""
     height, width = image.shape[:2]
     x = flow[0] + np.arange(width, dtype=np.float32)
     y = flow[1] + np.arange(height, dtype=np.float32)[:, None]
@@ -226,7 +226,7 @@ def _moved(image: Array, flow: Flow) -> Array:
 
 
 def _meet(flow: Flow, back: Array) -> Array:
-    """Return where a flow and the backward flow at its end point cancel out (h, w).
+    """Return the mask (h, w) of the pixels that pass the forward-backward consistency check of two flows.
 
     Source: Sundaram et al., ECCV 2010, as in the warping error of Lai et al., ECCV 2018.
     """
@@ -235,7 +235,7 @@ def _meet(flow: Flow, back: Array) -> Array:
 
 
 class TLP(FollowingMetric):
-    """How much more or less two restored frames differ than their ground truth does, by LPIPS; x 100.
+    """The absolute difference between the LPIPS of two consecutive restored frames and that of their GT; x 100.
 
     Source: Chu et al., TecoGAN (ACM Trans. Graphics 39, 2020), which names it tLP.
     """

@@ -28,7 +28,7 @@ class VMAF(ImageMetric):
     """VMAF of 8-bit luma (BT.601, 16 to 235), from 0 to 100.
 
     One of its features is the motion of GT to the previous and the next frame, so clips go through ``start_clip``.
-    A call and ``measure`` take a picture as one that stands still.
+    Calling the metric, or ``measure``, treats a picture as a still video without motion.
     """
 
     any_picture = False
@@ -110,7 +110,7 @@ class _Graph:
             self.inputs.pop().push(None)
         self._run()
         del self.graph  # the filter writes its log when it is freed, and PyAV's objects refer to each other
-        for generation in range(3):  # collecting the last one takes a tenth of a second
+        for generation in range(3):  # youngest first, since a full collection takes a tenth of a second
             if not self.log.exists():
                 gc.collect(generation)
         with self.folder:
