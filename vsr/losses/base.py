@@ -24,10 +24,10 @@ def checked_reduction(reduction: Reduction) -> Reduction:
 
 
 def checked_pair(pred: Tensor, target: Tensor) -> tuple[Tensor, Tensor]:
-    """Return both in float32 or float64: half precision would round 1e-12 and small errors to 0.
+    """Return both in float32 or float64, because half precision would round 1e-12 and small errors to 0.
 
     Raises:
-        ValueError: the shapes differ or are not those of images (..., c, h, w), or only one of them has integers.
+        ValueError: the shapes differ or are not (..., c, h, w), or only one of the tensors is uint8 or uint16.
     """
     _check_levels(pred, target)
     if pred.shape != target.shape:
@@ -39,7 +39,7 @@ def checked_pair(pred: Tensor, target: Tensor) -> tuple[Tensor, Tensor]:
 
 
 def _check_levels(pred: Tensor, target: Tensor) -> None:
-    """Notice images as vsr's data sets return them, with values up to 255 or 65535."""
+    """Detect uint8 or uint16 images, as vsr's data sets return them. Raise if one tensor is such, warn if both are."""
     with_levels = [each.dtype for each in (pred, target) if each.dtype in (torch.uint8, torch.uint16)]
     if not with_levels:
         return
@@ -49,16 +49,16 @@ def _check_levels(pred: Tensor, target: Tensor) -> None:
     )
     if len(with_levels) == 1:
         raise ValueError(text)
-    warnings.warn(text, stacklevel=2)  # both have the same scale, so the value has a meaning
+    warnings.warn(text, stacklevel=2)  # both have the same scale, so the loss is still meaningful
 
 
 def as_rgb(images: Tensor) -> Tensor:
-    """Return images or clips (b, ..., c, h, w) as RGB images (n, 3, h, w), for networks that were trained on those.
+    """Reshape images or clips (b, ..., c, h, w) to RGB images (n, 3, h, w), for networks that expect RGB.
 
     A grey image is repeated in all three channels, and a stereo pair becomes its two views.
 
     Raises:
-        ValueError: They have another number of channels.
+        ValueError: The number of channels is not 1, 2, 3 or 6, or there is no batch axis.
     """
     if images.dim() < 4 or images.shape[-3] not in (1, 2, 3, 6):
         raise ValueError(f"pred: expected images (b, 3, h, w), grey ones or stereo pairs, got {tuple(images.shape)}")

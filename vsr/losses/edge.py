@@ -19,13 +19,13 @@ class EdgeLoss(Loss):
     """Edge loss: the smooth L1 distance between the finest levels of the Laplacian pyramids of the output and the
     target, loss_weight * mean sqrt(difference^2 + eps).
 
-    That level is the image minus itself made smaller and larger again: edges and textures, but no flat parts.
+    The finest level is the image minus a copy that was downsampled and upsampled. It holds edges and textures.
     Source: Zamir et al., MPRNet, CVPR 2021, which adds it to Charbonnier's loss with a weight of 0.05.
 
     Args:
         loss_weight: Weight of this loss: the loss is multiplied by this number.
-        eps: Small number that is added to the squared difference. The loss is rounded for differences below about
-            sqrt(eps), in image units. MPRNet calls sqrt(eps) its eps, so its 1e-3 is 1e-6 here.
+        eps: Small number that is added to the squared difference. The loss is quadratic for differences below about
+            sqrt(eps), in image units, and like L1 above that. MPRNet calls sqrt(eps) its eps, so its 1e-3 is 1e-6 here.
     """
 
     def __init__(self, *, loss_weight: float = 1.0, eps: float = 1e-6) -> None:
@@ -42,13 +42,13 @@ class EdgeLoss(Loss):
         """
         pred, target = checked_pair(pred, target)
         height, width = pred.shape[-2:]
-        # all steps are linear: one pyramid of the difference replaces two
+        # All steps are linear, so the pyramid of the difference equals the difference of the two pyramids.
         edges = _finest_level((pred - target).reshape(1, -1, height, width))
         return self.loss_weight * (edges.square() + self.eps).sqrt().mean()
 
 
 def _finest_level(planes: Tensor) -> Tensor:
-    """Return planes (1, n, h, w) minus what remains of them at half their size."""
+    """Return planes (1, n, h, w) minus a copy that was downsampled by 2 and upsampled again."""
     coarse = torch.zeros_like(planes)
     coarse[..., ::2, ::2] = 4 * _blurred(planes)[..., ::2, ::2]
     return planes - _blurred(coarse)

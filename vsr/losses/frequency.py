@@ -15,9 +15,9 @@ class FFTLoss(Loss):
     """Frequency loss: the mean absolute difference between the Fourier spectra of the output and the target. The real
     parts and the imaginary parts are compared separately.
 
-    The spectrum is that of ``torch.fft.rfft2``: what is left of a real image's without its mirrored half.
-    Source: Cho et al., MIMO-UNet, ICCV 2021, which takes the whole one and a weight of 0.1; in
-    super-resolution Sun et al., SAFMN, ICCV 2023, with 0.05.
+    The spectrum comes from ``torch.fft.rfft2``, which omits the redundant, mirrored half.
+    Source: Cho et al., MIMO-UNet, ICCV 2021, which uses the full spectrum and a weight of 0.1. For super-resolution,
+    Sun et al., SAFMN, ICCV 2023, use a weight of 0.05.
 
     Args:
         loss_weight: Weight of this loss: the loss is multiplied by this number.
@@ -47,7 +47,7 @@ class FFTLoss(Loss):
             ValueError: the shapes differ.
         """
         pred, target = checked_pair(pred, target)
-        # the transform is linear: one of the difference replaces two
+        # The FFT is linear, so the FFT of the difference equals the difference of the two FFTs.
         parts = torch.view_as_real(torch.fft.rfft2(pred - target, norm=self.norm)).abs()
         if self.reduction == "none":
             return self.loss_weight * parts

@@ -72,7 +72,7 @@ class GANLoss(Loss):
 
         Args:
             input: The discriminator's outputs, of any shape.
-            target_is_real: Whether the outputs should be those for real images. A generator passes True.
+            target_is_real: Compare the outputs with the label of real images. The generator's loss passes True.
             is_disc: Whether this is the discriminator's loss, not the generator's.
         """
         loss = self._loss(at_least_float32(input), target_is_real, is_disc)
@@ -139,7 +139,7 @@ def r1_penalty(real_pred: Tensor, real_img: Tensor) -> Tensor:
 
     Args:
         real_pred: The discriminator's outputs for ``real_img``.
-        real_img: Images (b, ...) that required a gradient when the outputs were made.
+        real_img: Images (b, ...) that had ``requires_grad`` set when the discriminator ran on them.
     """
     if not real_img.requires_grad:
         raise ValueError("real_img: expected images with requires_grad, got images without. Set it before the call.")
@@ -159,8 +159,8 @@ def gradient_penalty_loss(
     Args:
         discriminator: A network, or a function of images.
         real_data, fake_data: Images of one shape, (b, c, h, w).
-        weight: Factor for each value of the gradient, such as an inpainting mask; its shape must expand to the
-            images'. The result is divided by its mean.
+        weight: Factor for each value of the gradient, such as an inpainting mask. It must broadcast to the shape of the
+            images. The penalty is divided by the mean of ``weight``.
     """
     real, fake = checked_pair(real_data, fake_data)
     share = torch.rand((len(real), *[1] * (real.dim() - 1)), dtype=real.dtype, device=real.device)
@@ -175,8 +175,8 @@ def gradient_penalty_loss(
 def get_refined_artifact_map(img_gt: Tensor, img_output: Tensor, img_ema: Tensor, ksize: int = 7) -> Tensor:
     """Return where details of ``img_output`` are likely to be artifacts: the weight map of LDL's loss.
 
-    This is the local variance of the error times the image's variance to the power of 1/5. It is 0 where the
-    output is closer to the ground truth than the averaged (EMA) network's output. Gradients pass through it.
+    The map is the local variance of the error, times (the error's variance over the whole image) ** (1/5). It is 0
+    where the output is closer to the ground truth than the EMA network's output. Gradients pass through the map.
     Source: Liang et al., Details or Artifacts, CVPR 2022.
 
     Args:
@@ -185,7 +185,7 @@ def get_refined_artifact_map(img_gt: Tensor, img_output: Tensor, img_ema: Tensor
         ksize: Side of the window around a pixel, odd.
 
     Returns:
-        (..., 1, h, w): multiply both images by it before comparing them.
+        The map, (..., 1, h, w). Multiply the output and the ground truth by it before comparing them.
     """
     if ksize < 3 or ksize % 2 == 0:
         raise ValueError(f"ksize: expected an odd number, 3 or more, got {ksize}")

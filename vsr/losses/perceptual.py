@@ -24,21 +24,22 @@ log = logging.getLogger(__name__)
 VggType = Literal["vgg16", "vgg19"]
 Criterion = Literal["l1", "l2", "fro"]
 
-_CONVOLUTIONS = {"vgg16": (2, 2, 3, 3, 3), "vgg19": (2, 2, 4, 4, 4)}  # in each block, which a pooling ends
+# Number of convolutions in each block. A pooling layer follows each block.
+_CONVOLUTIONS = {"vgg16": (2, 2, 3, 3, 3), "vgg19": (2, 2, 4, 4, 4)}
 _CHANNELS = (64, 128, 256, 512, 512)
-# torchvision's files; the digits in their names begin their SHA-256
+# torchvision's weight files. Each name ends in the first digits of the file's SHA-256.
 _FILES = {"vgg16": "vgg16-397923af.pth", "vgg19": "vgg19-dcbb9e9d.pth"}
 _ADDRESS = "https://download.pytorch.org/models/"
 
 
 class VGGFeatures(nn.Module):
-    """The convolutional part of a VGG, as far as the last layer that is wanted, with torchvision's key names.
+    """The convolutional part of a VGG, up to the last requested layer, with torchvision's state_dict keys.
 
     Source: Simonyan and Zisserman, ICLR 2015.
 
     Args:
         vgg_type: 'vgg16' or 'vgg19'.
-        layers: Names of the outputs wanted: convB_N (before its ReLU), reluB_N or poolB of block B, 1 to 5.
+        layers: Names of the layers to return: convB_N (before its ReLU), reluB_N or poolB. B is the block, 1 to 5.
     """
 
     def __init__(self, vgg_type: VggType, layers: Collection[str]) -> None:
@@ -62,7 +63,7 @@ class VGGFeatures(nn.Module):
         self.least_side = 2 ** sum(name[:4] == "pool" for name in self.names)
 
     def forward(self, images: Tensor) -> dict[str, Tensor]:
-        """Return the wanted layers' outputs by name for images (b, 3, h, w), normalised."""
+        """Return the outputs of the requested layers by name, for normalised images (b, 3, h, w)."""
         outputs = {}
         for name, layer in zip(self.names, self.features, strict=True):
             images = layer(images)
@@ -77,12 +78,11 @@ class PerceptualLoss(Loss):
     style loss is the distance between the Gram matrices of these features.
 
     perceptual = perceptual_weight * sum over layers of weight * distance of the features;
-    style = style_weight * the same of their Gram matrices (products of channels, over c h w).
-
-    The call returns the sum; ``parts`` returns the two for a log. The VGG's weights are torchvision's:
-    ``weights``, or vgg19-dcbb9e9d.pth (vgg16-397923af.pth) in $VSR_CACHE/weights, in torch's hub folder, or in
-    experiments/pretrained_models. Nothing is fetched unless ``weights`` is an address. The images' gradient
-    passes through the VGG, which does not learn. It works in float32.
+    style = style_weight * the same sum for the Gram matrices (products of channels, divided by c * h * w).
+    ``forward`` returns the sum of both terms, and ``parts`` returns them separately for logging. The VGG's weights come
+    from ``weights``, or from torchvision's vgg19-dcbb9e9d.pth (vgg16-397923af.pth) in $VSR_CACHE/weights, in torch's
+    hub folder, or in experiments/pretrained_models. Nothing is downloaded unless ``weights`` is a URL. The VGG is
+    frozen and runs in float32. Gradients pass through it to the restored image.
 
     Sources: Johnson et al., ECCV 2016; features before the ReLU: Wang et al., ESRGAN, ECCV workshops 2018.
 
@@ -259,7 +259,7 @@ def _check_digest(path: Path, file: str) -> None:
 
 
 def _fill(vgg: VGGFeatures, path: Path) -> None:
-    """Load the features from a VGG's state_dict; its other entries are not needed."""
+    """Load the needed convolutions from a VGG's state_dict, and ignore its other entries."""
     if not path.is_file():
         raise FileNotFoundError(f"{path}: expected the weights of a VGG (option weights), but the file does not exist.")
     safetensors = require("safetensors.torch", str(path), "safetensors") if path.suffix == ".safetensors" else None
@@ -268,7 +268,7 @@ def _fill(vgg: VGGFeatures, path: Path) -> None:
     except Exception as error:  # damaged or malicious files cause many kinds of errors
         if isinstance(error, MemoryError) or (isinstance(error, OSError) and error.filename is not None):
             raise
-        kind = type(error).__name__  # not the message: some advise to run the code in the file
+        kind = type(error).__name__  # not the message, which may advise an unsafe way to load the file
         raise ValueError(f"{path}: expected the state_dict of a VGG, could not read it ({kind}).") from error
     own = vgg.state_dict()
     found = content if isinstance(content, dict) else {}

@@ -16,7 +16,7 @@ from vsr.registry import LOSSES
 
 
 class _PixelLoss(Loss):
-    """loss_weight * reduction of a loss for each value; a subclass defines it in ``compare``."""
+    """Base class of the pixel losses. A subclass returns the elementwise loss from ``compare``."""
 
     def __init__(self, *, loss_weight: float = 1.0, reduction: Reduction = "mean") -> None:
         super().__init__()
@@ -87,8 +87,8 @@ class CharbonnierLoss(_PixelLoss):
     Args:
         loss_weight: Weight of this loss: the loss is multiplied by this number.
         reduction: How the losses of the pixels are combined: 'mean', 'sum', or 'none', which keeps each value.
-        eps: Small number that is added to the squared error. The loss is rounded for errors below about sqrt(eps), in
-            image units, and is like L1 for larger errors. Other codebases call sqrt(eps) their eps: square their value.
+        eps: Small number that is added to the squared error. The loss is quadratic for errors below about sqrt(eps), in
+            image units, and like L1 above that. Other codebases call sqrt(eps) their eps: square their value.
     """
 
     def __init__(self, *, loss_weight: float = 1.0, reduction: Reduction = "mean", eps: float = 1e-12) -> None:

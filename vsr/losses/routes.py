@@ -1,4 +1,4 @@
-"""Which output of the network a loss compares with which entry of the batch: the keys ``output`` and ``target``."""
+"""Route tensors to a loss: its key ``output`` names an output of the network, ``target`` an entry of the batch."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -9,12 +9,12 @@ from torch import Tensor
 
 from vsr.registry import LOSSES, parameters_of, suggest
 
-ALL = "all"  # as ``output``: every output of the network
+ALL = "all"  # ``output: all`` selects every output of the network
 
 
 @dataclass(frozen=True)
 class Route:
-    """What a loss compares.
+    """The names of the tensors that a loss compares.
 
     Args:
         outputs: Names of outputs of the network. The loss is the sum over them.
@@ -25,7 +25,7 @@ class Route:
     target: str = "gt"
 
     def output_names(self, outputs: Mapping[str, Any], option: str) -> list[str]:
-        """Return the names of the compared outputs; raise ValueError, for ``option``, if the network lacks one."""
+        """Return the names of the compared outputs. If one is missing, raise a ValueError that names ``option``."""
         if self.outputs == (ALL,) and ALL not in outputs:
             return list(outputs)
         for name in self.outputs:
@@ -38,9 +38,9 @@ class Route:
 
 
 def split_route(option: Mapping[str, Any]) -> tuple[dict[str, Any], Route]:
-    """Split the option of a loss into ``type`` with the arguments of its constructor, and its route.
+    """Split a loss's entry in the option file into (``type`` and constructor arguments, route).
 
-    A loss whose constructor has an argument ``output`` or ``target`` gets that key itself.
+    If the loss's constructor has an argument ``output`` or ``target``, that key goes to the constructor instead.
     """
     arguments = dict(option)
     given = arguments.keys() & {"output", "target"}

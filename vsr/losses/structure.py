@@ -9,8 +9,8 @@ from vsr.losses.base import checked_pair, checked_weight, no_autocast
 from vsr.registry import LOSSES
 from vsr.utils.devices import uploaded
 
-_SIDE, _SIGMA = 11, 1.5  # of the Gaussian window
-_C1, _C2 = 0.01**2, 0.03**2  # of images in [0, 1]
+_SIDE, _SIGMA = 11, 1.5  # size and standard deviation of the Gaussian window
+_C1, _C2 = 0.01**2, 0.03**2  # SSIM's stabilising constants, for images in [0, 1]
 _LEVEL_WEIGHTS = (0.0448, 0.2856, 0.3001, 0.2363, 0.1333)  # Wang et al., 2003, finest level first
 
 
@@ -18,8 +18,8 @@ _LEVEL_WEIGHTS = (0.0448, 0.2856, 0.3001, 0.2363, 0.1333)  # Wang et al., 2003, 
 class SSIMLoss(Loss):
     """loss_weight * (1 - SSIM): 0 for equal images, about 1 for unrelated ones.
 
-    SSIM is that of the metric calculate_ssim: window 11 x 11 with sigma 1.5, which lies inside the image,
-    and the mean over the channels. Source: Wang et al., IEEE Trans. Image Processing 13, 2004.
+    SSIM is computed as in the metric calculate_ssim: with an 11 x 11 Gaussian window of sigma 1.5, without padding, and
+    averaged over the channels. Source: Wang et al., IEEE Trans. Image Processing 13, 2004.
 
     Args:
         loss_weight: Weight of this loss: the loss is multiplied by this number.
@@ -44,9 +44,9 @@ class SSIMLoss(Loss):
 class MSSSIMLoss(Loss):
     """loss_weight * (1 - multi-scale SSIM): 0 for equal images.
 
-    The images are compared at several sizes, each half the one before (means of 2 x 2 pixels): a product
-    of powers of their contrast and structure, and of the smallest ones' luminance. It is taken of each
-    channel, and then the mean. A structure below 0 counts as 0, which has no gradient.
+    The images are compared at several scales, each half the size of the previous one (2 x 2 average pooling). MS-SSIM
+    is a product of powers of the contrast and structure terms of all scales, and of the luminance term of the coarsest
+    scale. It is computed for each channel, and then averaged. A negative term counts as 0 and has no gradient.
     Source: Wang, Simoncelli and Bovik, Asilomar 2003.
 
     Args:
@@ -115,5 +115,5 @@ def _window_means(planes: Tensor) -> Tensor:
     window = (-positions.square() / (2 * _SIGMA**2)).exp()
     count, window = len(planes), uploaded(window / window.sum(), planes)
     across, along = window.expand(count, 1, 1, _SIDE), window.view(-1, 1).expand(count, 1, _SIDE, 1)
-    planes = planes.transpose(0, 1)  # many channels of one image: several times faster on CPUs
+    planes = planes.transpose(0, 1)  # on CPUs, one image with many channels is several times faster than a batch
     return F.conv2d(F.conv2d(planes, across, groups=count), along, groups=count).transpose(0, 1)

@@ -15,7 +15,8 @@ from vsr.media.optical_flow import dis_flow
 from vsr.ops.warp import flow_warp
 from vsr.registry import LOSSES
 
-SHARPNESS = 50  # of the confidence: a difference of 0.1 in each channel reduces it to a fifth
+# Decay rate of the confidence: a difference of 0.1 in each channel reduces the confidence to a fifth.
+SHARPNESS = 50
 
 
 @LOSSES.register
@@ -23,10 +24,10 @@ class TemporalLoss(Loss):
     """Temporal consistency loss against flicker. It compares the error of each frame with the error of the previous
     frame, which is first warped by the optical flow.
 
-    mean of c |e_t - w(e_t-1)|, where e = restored - GT, w moves and c = exp(-50 |GT_t - w(GT_t-1)|^2), which is near 0
-    where something was hidden or the flow is wrong. Flow and confidence follow Lai et al., ECCV 2018; errors in the
-    place of frames keep the loss from rewarding blur. For networks of clips, and for those of windows that train on
-    clips.
+    The loss is the mean of c * |e_t - warp(e_t-1)|, with the error e = restored - GT.
+    The confidence c = exp(-50 |GT_t - warp(GT_t-1)|^2) is near 0 at occlusions and where the flow is wrong. Flow and
+    confidence follow Lai et al., ECCV 2018. Comparing errors instead of frames keeps the loss from rewarding blur. Use
+    it for networks that restore whole clips, and for sliding-window networks that train on clips.
 
     Args:
         loss_weight: Weight of this loss: the loss is multiplied by this number.
@@ -53,7 +54,7 @@ class TemporalLoss(Loss):
                 "Use a VideoRecurrent... data set with num_frame: 2 or more."
             )
         with torch.no_grad():
-            picture = gt if gt.shape[2] in (1, 3) else gt.mean(2, keepdim=True)  # of other bands their mean
+            picture = gt if gt.shape[2] in (1, 3) else gt.mean(2, keepdim=True)  # other channel counts: use the mean
             rgb = as_rgb(picture).unflatten(0, gt.shape[:2])  # the flows and the confidence expect three channels
             before = rgb[:, :-1].flatten(0, 1)
             after = rgb[:, 1:].flatten(0, 1)
@@ -72,7 +73,7 @@ def _moved(x: Tensor, flow: Tensor) -> Tensor:
 
 
 def _by_dis(clips: Tensor) -> Tensor:
-    """Return the flows (b * (t - 1), 2, h, w) from each frame to the one before it. Waits for a GPU once."""
+    """Return the flows (b * (t - 1), 2, h, w) from each frame to the previous one. Synchronises with the GPU once."""
     pairs = (pair for clip in clips.cpu() for pair in itertools.pairwise(map(to_uint8, clip)))
     flows = torch.stack([torch.from_numpy(dis_flow(after, before)) for before, after in pairs])
     return flows.to(clips, non_blocking=clips.is_cuda)

@@ -14,7 +14,7 @@ from vsr.registry import LOSSES
 class WeightedTVLoss(Loss):
     """Total variation: loss_weight * (mean |differences along x| + mean |differences along y|).
 
-    It smooths, and compares with nothing: beside a loss that compares it takes a small weight.
+    It smooths the output and ignores the target. Use it with a small weight, together with a loss such as L1.
     Source: Rudin, Osher and Fatemi, Physica D, 1992.
 
     Args:
@@ -35,8 +35,9 @@ class WeightedTVLoss(Loss):
         Args:
             pred: Images (..., c, h, w).
             target: Not used; training passes it to every loss. If given, its shape is checked.
-            weight: Factor for each difference, of the images' shape or with one channel, taken at its left or upper
-                pixel; means are then divided by the sum of the weights. (BasicSR's second argument.)
+            weight: Factor for each difference, of the images' shape or with one channel. A difference uses the weight
+                of its left or upper pixel. Means are then divided by the sum of the weights. In BasicSR, this is the
+                second argument.
 
         Raises:
             ValueError: the shapes do not fit, or a side is 1 pixel.
