@@ -1,4 +1,4 @@
-"""The parameters that an optimiser takes: as in PyTorch, plain ones, or groups with settings of their own."""
+"""Helpers for an optimiser's ``params``: as in PyTorch, either parameters or dicts of parameter groups."""
 
 import functools
 from collections.abc import Callable, Iterable, Mapping
@@ -10,12 +10,12 @@ Groups = Iterable[Any]  # parameters, or a dict for each group
 
 
 def copied_groups(params: Groups) -> list[Any]:
-    """Return parameters or their groups as a list; an optimiser adds its settings to the groups that it gets."""
+    """Return ``params`` as a list. Group dicts are copied, because an optimiser writes its settings into them."""
     return [dict(each) if isinstance(each, Mapping) else each for each in params]
 
 
 def params_first(build: Callable[..., Optimizer]) -> Callable[..., Optimizer]:
-    """Let a function whose signature is the schema of its options take the parameters first, as in PyTorch."""
+    """Let a builder take ``params`` as its first positional argument. Its signature stays the schema of its options."""
 
     @functools.wraps(build)
     def call(params: Groups, **options: Any) -> Optimizer:

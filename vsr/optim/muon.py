@@ -25,10 +25,10 @@ from vsr.utils import torch_private
 
 NEWTON_SCHULZ = (3.4445, -4.7750, 2.0315)  # coefficients of the polynomial that pushes singular values towards 1
 NEWTON_SCHULZ_STEPS = 5
-# The momentum of a layer without a gradient decays. Below 1e-19 its squares underflow, so its norm comes out too small
-# and the iteration overflows. With this floor the update fades before that.
+# The momentum of a layer with zero gradients decays. Below 1e-19 its squares underflow, so its norm comes out too small
+# and the Newton-Schulz iteration overflows. With this floor on the norm, the update goes to 0 before that.
 SMALLEST_NORM = 1e-12
-ADAMW_RMS = 0.2  # typical size of AdamW's update; Muon's is scaled to it, so that both take the same rate
+ADAMW_RMS = 0.2  # typical RMS of AdamW's update; Muon's is scaled to it, so that both can share one learning rate
 WEIGHT_NAMES = ("weight", "weight_orig")  # the second one under spectral normalisation
 
 
@@ -59,7 +59,7 @@ def mixes_channels(name: str, parameter: Tensor) -> bool:
 
 
 class _Muon(Skipping):
-    """Every change of a weight or a moment is a fused kernel of PyTorch, which reads ``found_inf`` on the device."""
+    """Muon with AdamW. All updates use PyTorch's fused kernels, which skip the step on the device if ``found_inf``."""
 
     def __init__(
         self,
@@ -148,7 +148,7 @@ class _Muon(Skipping):
 
 
 def _orthogonal_updates(weights: Sequence[Tensor], directions: Sequence[Tensor]) -> list[Tensor]:
-    """Return the update of each weight. Those of one shape are computed together, which saves kernel launches."""
+    """Return the update of each weight. Weights of equal shape are batched, which saves kernel launches."""
     by_shape = defaultdict[torch.Size, list[int]](list)
     for index, weight in enumerate(weights):
         by_shape[weight.shape].append(index)

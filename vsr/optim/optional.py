@@ -1,4 +1,4 @@
-"""Lion; and from the package pytorch-optimizer (Apache-2.0) schedule-free AdamW, Adan and SOAP."""
+"""Optimisers: Lion, and schedule-free AdamW, Adan and SOAP from the package pytorch-optimizer (Apache-2.0)."""
 
 from collections.abc import Callable, Sequence
 from functools import partial
@@ -18,12 +18,12 @@ from vsr.utils.optional import require
 class Skipping(torch.optim.Optimizer):
     """Makes an optimiser from another library skip steps whose gradient is not finite.
 
-    It reads ``found_inf`` on the CPU, and so waits for the device: the library counts its steps there.
+    It reads ``found_inf`` on the CPU, which synchronises with the device, because the library counts steps on the CPU.
     """
 
     found_inf: Tensor | None = None
     moments: tuple[str, ...]  # state that a step needs for each parameter
-    counters = ("step", "weight_sum", "lr_max")  # of a group; they are saved in the state
+    counters = ("step", "weight_sum", "lr_max")  # entries of a parameter group that are restored on resume
 
     def moments_of(self, parameter: Tensor) -> tuple[str, ...]:
         """Return the names of the state that a step needs for a parameter."""
@@ -60,7 +60,7 @@ class _Lion(Skipping):
 
 
 class ScheduleFree(Skipping):
-    """An optimiser that averages the weights itself: the average is for inference, training uses other weights."""
+    """An optimiser that averages the weights itself. Inference uses the average, and training the raw weights."""
 
     @torch.no_grad()
     def averaged(self, parameters: Sequence[Tensor]) -> list[Tensor]:
