@@ -2,8 +2,8 @@
 
 - Operators: read ``deform_conv.py`` first. ``warp.py``, ``dynamic_filter.py`` and ``window_attention.py`` are others.
 - Compiled kernels: ``library.py`` finds, caches and loads them, and ``build.py`` compiles them.
-- Faster forms of a network: ``fast_paths.py`` puts them on, ``replaceable.py`` and ``comparison.py`` check that they
-  compute the same, and ``twins.py`` keeps the user's network unchanged.
+- Fast paths (faster implementations of a module's methods): ``fast_paths.py`` installs them, ``replaceable.py`` and
+  ``comparison.py`` check that they give the same results, and ``twins.py`` keeps the user's network unchanged.
 - ``graph_rules.py`` decides which code a CUDA graph may replay.
 
 The package may import ``processes``, ``interfaces``, ``utils`` and ``registry``.

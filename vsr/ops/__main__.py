@@ -47,10 +47,10 @@ def main(arguments: list[str] | None = None) -> int:
 
 
 def _build(recipe: Recipe, output: Path | None, force: bool) -> str:
-    """Compile a library; return a text with its path and the time it took, or that it exists already.
+    """Compile a library. Return a message with its path and the build time, or that it exists already.
 
-    It is written to the cache or, if a library was installed with the package, replaces that one: installed libraries
-    are searched first.
+    The library goes into the cache. If one was installed with the package, the new library replaces it instead, because
+    installed libraries are searched first.
     """
     packaged = library.PACKAGED / recipe.file_name
     if output is None and packaged.is_file():

@@ -1,7 +1,7 @@
 """Compiles csrc/ into one library for CPUs and one for NVIDIA GPUs.
 
-``vsr.ops.library`` finds and loads the result. setup.py uses this file, too, where torch may be missing: it and
-the modules that it imports need only the standard library, and import torch inside functions.
+``vsr.ops.library`` finds and loads the result. setup.py uses this file, too, and torch may be missing there. So this
+file and the modules that it imports need only the standard library, and import torch only inside functions.
 
 The sources use LibTorch's stable ABI: one library works with every Python version and with every torch from
 ``OLDEST_TORCH`` on.
@@ -33,7 +33,7 @@ from vsr.ops.toolchain import torch_version as torch_version
 from vsr.utils.resources import processors
 
 OLDEST_TORCH = (2, 10)
-REPORT_SECONDS = 10.0  # between two lines on the progress
+REPORT_SECONDS = 10.0  # time between two progress lines in the log
 COMPILE_SECONDS = 900  # time limit for one call of a compiler
 _HERE = Path(__file__).resolve()
 SOURCES = next((p for p in (_HERE.parents[1] / "csrc", _HERE.parents[2] / "csrc") if p.is_dir()), _HERE.parents[2])
@@ -51,7 +51,7 @@ INSTRUCTION_SETS = {
 
 
 OLDEST_GPU = (7, 5)  # the oldest that CUDA 13 compiles for
-EVERY_GPU = ("7.5", "8.0", "9.0+PTX")  # all supported ones: 8.0 covers all 8.x, PTX everything after 9.0
+EVERY_GPU = ("7.5", "8.0", "9.0+PTX")  # covers all supported GPUs: 8.0 runs on 8.x, and PTX on everything after 9.0
 JETSON = (8, 7)
 NAMED_GPUS = {  # the names used by torch.utils.cpp_extension and CMake's select_compute_arch
     **dict.fromkeys(("common", "all"), EVERY_GPU),
@@ -71,8 +71,8 @@ class Recipe:
 
     Args:
         kind: "cpu" or "cuda".
-        units: Source, name of the object file, and flags of every call of the compiler.
-        architectures: Target GPUs: "8.0", or "9.0+PTX" if newer ones can translate it.
+        units: One (source file, name of the object file, flags) for each call of the compiler.
+        architectures: Target GPUs, such as "8.0", or "9.0+PTX" to include PTX code for newer GPUs.
         gpus: Compute capabilities of the GPUs in this machine that are new enough.
         sources: Hash of the sources.
     """
@@ -90,7 +90,7 @@ class Recipe:
 
     @property
     def key(self) -> str:
-        """Hash of what decides whether a library compiled elsewhere is usable, but for its compiler and its GPUs."""
+        """Cache key of the library: a hash of platform, torch, flags and sources, without compiler and target GPUs."""
         system = (platform.system(), platform.machine(), *platform.libc_ver())
         torch = (*torch_version(self.torch.version), self.torch.cuda if self.kind == "cuda" else None)
         flags = [[name, *(f for f in flags if not f.startswith("-gencode"))] for _, name, flags in self.units]
@@ -108,7 +108,7 @@ def present_gpus() -> tuple[str, ...]:
 
 
 def recipe(kind: str, torch: Torch) -> Recipe | None:
-    """Return how to compile the library of a kind for a torch; None if it has no sources."""
+    """Return the recipe of the "cpu" or "cuda" library for this torch, or None if there are no sources."""
     if torch_version(torch.version) < OLDEST_TORCH:
         oldest = ".".join(map(str, OLDEST_TORCH))
         raise BuildError(f"torch: expected {oldest} or newer for the compiled kernels, got {torch.version}")
@@ -141,8 +141,8 @@ def recipe(kind: str, torch: Torch) -> Recipe | None:
 def gpu_architectures(present: tuple[str, ...]) -> tuple[str, ...]:
     """Return the target GPUs: $TORCH_CUDA_ARCH_LIST, or the GPUs in this machine, or all from 7.5 on.
 
-    The list has the format of torch.utils.cpp_extension: '7.5 8.0;9.0+PTX', 'Ampere;Hopper', 'native'. GPUs that are
-    too old for the kernels are left out; if they had PTX for newer GPUs, the oldest remaining one gets it instead.
+    The list has the format of torch.utils.cpp_extension: '7.5 8.0;9.0+PTX', 'Ampere;Hopper', 'native'. Entries that are
+    too old for the kernels are dropped. If such an entry asks for PTX, as '7.0+PTX' does, it becomes '7.5+PTX'.
     """
     default = present or EVERY_GPU
     found: dict[str, bool] = {}  # number -> whether to add PTX for newer GPUs
@@ -188,9 +188,9 @@ def capability(number: str) -> tuple[int, int]:
 def serves(architectures: Sequence[str], gpu: str) -> bool:
     """Whether code for ``architectures`` runs on a GPU of compute capability ``gpu``.
 
-    Machine code runs on GPUs of the same generation with the same or a higher number; on Jetsons, and code built for
-    them, only with the same number. PTX is translated for all newer GPUs. '9.0a' runs only on 9.0, '10.0f' on its
-    generation.
+    Machine code runs on GPUs with the same major version and the same or a higher minor version. If the GPU or the
+    target is a Jetson, both versions must be equal. PTX runs on all newer GPUs. '9.0a' runs only on 9.0, and '10.0f'
+    only on 10.x.
     Source: CUDA C++ Programming Guide, Compute capabilities, and torch.cuda.DEVICE_REQUIREMENT.
     """
     device = capability(gpu)
@@ -241,10 +241,10 @@ def compile_library(
 
     Args:
         log: File for every command and the compiler's output, including warnings.
-        report: Called every REPORT_SECONDS with the number of compiled files, and of all.
+        report: Called every REPORT_SECONDS with the number of compiled files and the total number.
 
     Raises:
-        BuildError: the first error, and the log's path.
+        BuildError: compiling or linking fails. The message holds the first error and the log's path.
     """
     start = time.monotonic()
     architectures = _known(recipe, compiler)

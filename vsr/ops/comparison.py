@@ -1,7 +1,8 @@
-"""The one rule for shortcuts: they run only if they compute what the written code computes.
+"""Check that a shortcut computes the same as the written code. A shortcut may run only if it does.
 
-A fast path, or a way around ``forward``, is compared with that code on a small input, on a copy of the module that is
-on the CPU and has random weights. Real weights would hide edits: many start at zero.
+The "written" code is a method as it stands in the network's file, with the user's edits. A shortcut is a fast path, or
+other code that bypasses ``forward``. Both run on a small input, on a CPU copy of the module with random weights. Real
+weights could hide an edit, because many layers are initialised to zero.
 """
 
 import copy
@@ -26,7 +27,7 @@ from vsr.utils.breakpoints import skipping_breakpoints
 
 log = logging.getLogger(__name__)
 
-TOLERANCES = {torch.float32: 1e-4, torch.float64: 1e-9}  # of the difference, as a share of the result
+TOLERANCES = {torch.float32: 1e-4, torch.float64: 1e-9}  # largest relative error, in the L2 norm
 _PLAIN_VALUES = (bool, int, float, str, type(None))
 _HOOKS = ("_forward_hooks", "_forward_pre_hooks", "_backward_hooks", "_backward_pre_hooks")
 _this_thread = threading.local()
@@ -34,15 +35,15 @@ _this_thread = threading.local()
 
 @dataclass(frozen=True)
 class _Range:
-    """Factors of the examples and of the weights."""
+    """Factors that scale the example inputs and the weights."""
 
     inputs: float = 1.0
     weights: float = 1.0
 
 
 _EXTREMES = (
-    _Range(inputs=1e-3),  # shows another epsilon
-    _Range(inputs=300.0, weights=8.0),  # shows a clamp; the last one, because the weights stay multiplied
+    _Range(inputs=1e-3),  # detects a changed epsilon
+    _Range(inputs=300.0, weights=8.0),  # detects a clamp; must come last, because the weights stay multiplied
 )
 
 
@@ -66,19 +67,19 @@ def agree(
 
     Args:
         module: The module, on any device.
-        examples: Arguments, with small tensors on the CPU, see ``noise``.
+        examples: Tuples of arguments, with small CPU tensors such as those from ``noise``.
         training: Compare in train mode instead of eval mode.
         gradients: Also compare the gradients of the weights and the examples.
         dtype: The type of the weights and the examples. In float64 rounding cannot flip the gradient of a ReLU.
-        extremes: Also compare with tiny and with huge values. Rounding errors of a deep network would explode.
+        extremes: Also compare with tiny and huge values. Avoid it for deep networks, whose rounding errors explode.
         kept: Parameters that keep their values, and get no gradient.
 
     Returns:
-        None if that cannot be known: the module cannot be copied, or the written code refuses an example.
+        None if the result is unknown: the module cannot be copied, or the written code raises on an example.
     """
     try:
         trial, arguments = _copy_to_cpu(module, [tuple(example) for example in examples], dtype, kept)
-    except (TypeError, RuntimeError) as error:  # it holds a lock or an open file, or its buffers have no values
+    except (TypeError, RuntimeError) as error:  # it holds a lock, an open file, or buffers without data
         log.debug("%s cannot be copied: %s", type(module).__name__, error)
         return None
 
@@ -89,7 +90,7 @@ def agree(
     def compare() -> bool | None:
         _this_thread.compares = True
         for layer in trial.modules():
-            layer.training = training  # an own ``train`` may need layers that ``reduced`` has removed
+            layer.training = training  # not ``train()``: an override may need layers that ``reduced`` removed
         for factors in ranges:
             with torch.no_grad():
                 for weight in trial.parameters():
@@ -102,13 +103,13 @@ def agree(
                     return verdict
         return True
 
-    # A new thread has none of this one's modes, and neither a profiler nor activation checkpointing sees it.
+    # A new thread escapes thread-local state: autocast, inference mode, profilers and activation checkpointing.
     with skipping_breakpoints(), ThreadPoolExecutor(1) as thread:
         return thread.submit(compare).result()
 
 
 def is_running() -> bool:
-    """Return whether this is a call within ``agree``. A shortcut that works in parts then takes tiny ones."""
+    """Return whether this thread runs a comparison of ``agree``. Shortcuts that work in tiles then use tiny tiles."""
     return getattr(_this_thread, "compares", False)
 
 
@@ -119,7 +120,7 @@ def noise(*shape: int, seed: int = 0) -> Tensor:
 
 
 def reduced(module: nn.Module, parts: Collection[str] | None) -> nn.Module:
-    """Return a module with only these of its layers, which is quicker to copy; None: with all."""
+    """Return a shallow copy with only the child layers in ``parts``, which is faster to deep-copy. None keeps all."""
     if parts is None:
         return module
     smaller = copy.copy(module)
@@ -129,7 +130,7 @@ def reduced(module: nn.Module, parts: Collection[str] | None) -> nn.Module:
 
 
 def _with_tensors(example: Sequence[Any], convert: Callable[[Tensor], Tensor]) -> Sequence[Any]:
-    """Return arguments with converted tensors, and the same layers."""
+    """Copy the arguments, with ``convert`` applied to each tensor. Layers among them are shared, not copied."""
     replaced: dict[int, Any] = {}
     for leaf in _leaves(example):
         replaced[id(leaf)] = convert(leaf) if isinstance(leaf, Tensor) else leaf
@@ -143,7 +144,7 @@ def _times(factor: float, x: Tensor) -> Tensor:
 def _copy_to_cpu(
     module: nn.Module, examples: list[tuple[Any, ...]], dtype: torch.dtype, kept: Sequence[Tensor]
 ) -> tuple[nn.Module, list[tuple[Any, ...]]]:
-    """Copy a module and the examples, which may hold layers too; their floats get random values."""
+    """Copy a module and the examples to the CPU. All layers, also those in the examples, get random weights."""
 
     def moved(tensor: Tensor) -> Tensor:
         return tensor.detach().to("cpu", dtype if tensor.is_floating_point() else tensor.dtype, copy=True)
@@ -181,7 +182,7 @@ def _like(tensor: Tensor, dtype: torch.dtype, seed: int) -> Tensor:
 
 @dataclass(frozen=True)
 class _Outcome:
-    """All that a call did."""
+    """The results and side effects of one call."""
 
     values: list[Any]  # the results, and the gradients
     changed: set[tuple[str, str]]  # (layer, name) of the attributes and buffers
@@ -226,7 +227,7 @@ def _call(function: Callable[..., Any], module: nn.Module, example: Sequence[Any
 
 
 def _trained(things: list[Any]) -> list[Tensor]:
-    """Return the tensors, and the parameters of the modules, that get a gradient."""
+    """Return the tensors that require a gradient, among these tensors and the parameters of these modules."""
     tensors: list[Tensor] = []
     for thing in things:
         if isinstance(thing, nn.Module):
@@ -237,7 +238,10 @@ def _trained(things: list[Any]) -> list[Tensor]:
 
 
 def _gradient(results: list[Any], sources: list[Tensor]) -> Tensor:
-    """Return the gradients of a random mix of the results as one vector, since some are zero but for rounding."""
+    """Return the gradients of a random weighted sum of the results, concatenated into one vector.
+
+    A single gradient may be pure rounding noise, and would then fail a relative tolerance of its own.
+    """
     outputs = [result for result in results if isinstance(result, Tensor) and result.requires_grad]
     mix = [noise(*output.shape, seed=99).to(output.dtype) for output in outputs]
     gradients = torch.autograd.grad(outputs, sources, mix, materialize_grads=True)
@@ -254,7 +258,7 @@ def _is_close(found: Any, wanted: Any, limit: float) -> bool:
 
 
 def _leaves(value: Any) -> list[Any]:
-    """Return all that nested lists, tuples and dicts contain, in their order."""
+    """Flatten nested lists, tuples and dicts into a list of their values, in order."""
     if isinstance(value, Mapping):
         value = list(value.values())
     if isinstance(value, list | tuple):
@@ -264,7 +268,7 @@ def _leaves(value: Any) -> list[Any]:
 
 @dataclass(frozen=True)
 class _Seen:
-    """An attribute at one moment."""
+    """A snapshot of an attribute, to detect whether a call changes it."""
 
     value: Any
     stage: int  # grows when a tensor is written to, or a list gets another entry
@@ -338,7 +342,7 @@ def settings_of(layer: nn.Module) -> Hashable:
 
 
 def code_of(function: Any, kind: type) -> tuple[Hashable, ...]:
-    """Return the code of a method of ``kind``, and of the functions, methods and constants that it names in turn."""
+    """Return the code of a method of ``kind`` and, recursively, the functions, methods and constants that it uses."""
     found: list[Hashable] = []
     waiting = [function]
     seen = set()
@@ -362,19 +366,19 @@ def code_of(function: Any, kind: type) -> tuple[Hashable, ...]:
 
 
 def code_object(function: Any) -> object:
-    """Return what changes when a function is replaced, also by reloading its file."""
+    """Return a function's code object, which changes if the function is replaced or its file is reloaded."""
     return getattr(function, "__code__", function)
 
 
 def attributes_in(code: tuple[Hashable, ...], module: nn.Module) -> set[str]:
-    """Return the attributes that the result of ``code_of`` may read from a module, also those that it lacks so far."""
+    """Return the names of the attributes that ``code`` (from ``code_of``) may read, even if they are not set yet."""
     names = {name for entry in code if isinstance(entry, CodeType) for name in _names_in(entry)}
     return names - module._modules.keys() - module._parameters.keys()
 
 
 @functools.cache
 def _names_in(code: CodeType) -> tuple[str, ...]:
-    """Return the names that code uses, also in its comprehensions and as text for ``getattr``."""
+    """Return the names that code uses, including those in comprehensions and in strings, as for ``getattr``."""
     names = list(code.co_names)
     for constant in code.co_consts:
         if isinstance(constant, CodeType):

@@ -1,7 +1,7 @@
 """Compile the repeated blocks of a network with torch.compile, for training and for inference.
 
-Blocks of one class and size share their code. So a network compiles in the time of a few blocks, for nearly the gain
-of compiling it as a whole.
+Blocks of one class and size share their compiled code. So only a few blocks have to be compiled, and the speed-up is
+nearly the same as from compiling the whole network.
 """
 
 import os
@@ -19,14 +19,18 @@ from vsr.utils.files import cache_root
 from vsr.utils.torch_private import compiler_settings
 
 CACHE_VARIABLE = "TORCHINDUCTOR_CACHE_DIR"
-MOST_GRAPHS = 256  # of all blocks: for each class, size and frozen set
+# Limit for all blocks together. Each class, input size and set of frozen parameters needs its own graph.
+MOST_GRAPHS = 256
 CONTAINERS = (nn.Sequential, nn.ModuleList, nn.ModuleDict)
-# The modes that would let Inductor record CUDA graphs of each block, and what they do apart from that.
+# Maps each torch.compile mode that uses CUDA graphs to the same mode without them.
 WITHOUT_GRAPHS = {"reduce-overhead": "default", "max-autotune": "max-autotune-no-cudagraphs"}
 
 
 def blocks_of(network: nn.Module) -> list[nn.Module]:
-    """Return the outermost modules of the classes in ``checkpointed``; else of those that repeat; else the network."""
+    """Return the blocks to compile: the outermost modules whose class is in ``network.checkpointed``.
+
+    If that is missing or empty, use the classes that occur more than once. If there is no block, return the network.
+    """
     kinds = tuple(getattr(network, "checkpointed", ()))
     if not kinds:
         with_layers = [module for module in network.modules() if any(module.children())]
@@ -44,11 +48,11 @@ def _outermost(module: nn.Module, kinds: tuple[type, ...]) -> Iterator[nn.Module
 
 
 def compile_blocks(twin: nn.Module, network: nn.Module | None, mode: str = "default", *, may_fail: bool = False) -> int:
-    """Compile the blocks of a network's twin at their first call; return their number.
+    """Compile the blocks of ``twin``, a copy of the network, at their first call. Return the number of blocks.
 
     Args:
-        network: It stays as it is, and so do the modules that the twin shares with it, such as those with hooks.
-            None: ``twin`` is the network itself, which may be changed.
+        network: The original. Blocks that ``twin`` shares with it, such as those with hooks, are not compiled. None:
+            ``twin`` is the network itself, which may be changed.
         mode: A mode of torch.compile.
         may_fail: A block that cannot be compiled runs eagerly, instead of raising the compiler's error.
     """
@@ -63,7 +67,7 @@ def compile_blocks(twin: nn.Module, network: nn.Module | None, mode: str = "defa
 
 
 def _call(forward: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
-    """The compiler begins only in a function that is not PyTorch's own, which that of ``nn.Sequential`` is."""
+    """Call ``forward``. torch.compile does not start tracing in PyTorch's own code, such as ``nn.Sequential``."""
     return forward(*args, **kwargs)
 
 
@@ -81,7 +85,7 @@ class _CompiledForward:
 
 
 def _use_cache() -> None:
-    """Keep compiled code in vsr's cache, unless the user names a place: PyTorch's own one is emptied at a reboot."""
+    """Keep compiled code in vsr's cache, unless the user sets a folder. PyTorch's default is emptied at a reboot."""
     place = os.environ.get(CACHE_VARIABLE)
     if place is None or Path(place).name.startswith("torchinductor_"):  # importing the compiler sets its default
         os.environ[CACHE_VARIABLE] = str(cache_root() / "compiled" / __version__)

@@ -1,7 +1,8 @@
 """Choose the deformable convolution for a GPU: the fastest implementation that gives right results on it.
 
-Each pass has its own choice, so that inference depends on the speed of the forward pass alone.
-At the first use on a kind of GPU a child process runs ``deform_trial``. Its verdict is cached in ``$VSR_CACHE/ops``.
+The forward and the backward pass are chosen separately, so that only the forward speed counts for inference.
+At the first use on a GPU model, a child process runs ``deform_trial``, which checks and times each implementation. Its
+results (the verdict) are cached in ``$VSR_CACHE/ops``.
 """
 
 import contextlib
@@ -34,15 +35,16 @@ log = logging.getLogger(__name__)
 
 Verdict = dict[str, dict[str, Result]]  # by implementation and precision
 Work = tuple[str, str]  # a pass and a precision
-Rankings = dict[Work, list[str]]  # the right implementations, the fastest first
+Rankings = dict[Work, list[str]]  # the correct implementations, fastest first
 
 TRIAL = (sys.executable, "-P", "-c", "import sys; from vsr.ops.deform_trial import main; main(*sys.argv[1:])")
-SECONDS = 150.0  # after which a trial counts as hung; a driver may need a minute to translate the kernels
-HANG_SECONDS = 24 * 3600.0  # for which a hang is remembered: a suspended or overloaded machine looks the same
+SECONDS = 150.0  # timeout of a trial; the driver may need a minute to JIT-compile the kernels
+# A timeout is cached only this long, because a suspended or overloaded machine causes timeouts, too.
+HANG_SECONDS = 24 * 3600.0
 INTERRUPTED = "it was interrupted"
 HUNG = "it did not finish"
 BEYOND_LIMITS = "vsr deformable convolution: expected"  # the kernel refuses a layer that is valid, but too large
-# With these signals a program ends itself. All others come from a user, a scheduler or the system.
+# These signals mean that the program crashed. All others come from a user, a scheduler or the system.
 CRASHES = ("SIGABRT", "SIGBUS", "SIGFPE", "SIGILL", "SIGSEGV", "SIGTRAP")
 WINDOWS_CTRL_C = 0xC000013A  # an exit status
 
@@ -75,19 +77,19 @@ def _run(direction: str, x: Tensor, *arguments: Any) -> Any:
 
 
 def _is_on_other_stream(device: torch.device) -> bool:
-    """Return whether work goes to another stream than the default one, which torchvision's kernels always take."""
+    """Return whether the current CUDA stream is not the default one. torchvision's kernels always use the default."""
     return device.type == "cuda" and torch.cuda.current_stream(device) != torch.cuda.default_stream(device)
 
 
 @functools.cache
 def rankings(device: torch.device) -> Rankings:
-    """Return for each pass and precision the right implementations on a device, the fastest first, and log the choice.
+    """Return the correct implementations for each pass and precision on a device, fastest first. Log the choice.
 
     Raises:
         LibraryError: VSR_OPS=require, and the compiled kernel is missing or wrong on an NVIDIA GPU.
     """
     found, required = verdict(device), library.mode() == "require" and device.type == "cuda"
-    # Machines with their own caches may time differently: all follow the first process, but only to what is right here.
+    # Timings differ between machines. All ranks use the order of rank 0, without the implementations that fail here.
     first = json.loads(dist.agree(f"deform/{_name(device)}/{list(found)}", json.dumps(found)))
     here = rankings_of(found)
     ranked = {work: [name for name in names if name in here[work]] for work, names in rankings_of(first).items()}
@@ -104,7 +106,7 @@ def rankings(device: torch.device) -> Rankings:
 
 
 def rankings_of(found: Verdict) -> Rankings:
-    """Return the implementations that are right for each work, the fastest first; the definition always is."""
+    """Return the correct implementations for each pass and precision, fastest first. 'definition' is always one."""
     ranked = {}
     for direction, precision in itertools.product(PASSES, PRECISIONS):
         results = {name: of_name.get(precision) for name, of_name in found.items()}
@@ -130,7 +132,7 @@ def faults(found: Verdict) -> list[str]:
 
 
 def verdict(device: torch.device, *, again: bool = False) -> Verdict:
-    """Return the verdict for a kind of GPU, from the cache or, if it is missing or with ``again``, from a new trial."""
+    """Return the cached verdict for a GPU model. Run a new trial if there is none, or if ``again`` is set."""
     names = ["definition", *(["torchvision"] if installed_version("torchvision") else []), *_kernels(device)]
     if names == ["definition"]:
         return {"definition": {}}
@@ -160,7 +162,7 @@ def _remembered(file: Path) -> Verdict | None:
 
 
 def _is_conclusive(found: Verdict) -> bool:
-    """Return whether each failure is the implementation's own, so that another trial would end the same way."""
+    """Return whether the verdict may be cached: no failure has a temporary cause, such as running out of memory."""
     if isinstance(found["definition"].get("float32"), str):  # the GPU is full, or admits one process only
         return False
     passing = (INTERRUPTED, "out of memory", "MemoryError", "ALLOC_FAILED")
@@ -168,7 +170,7 @@ def _is_conclusive(found: Verdict) -> bool:
 
 
 def _trial(device: torch.device, names: list[str]) -> Verdict:
-    """Try implementations in a child process; after one has ended it, a new child tries the rest."""
+    """Try the implementations in a child process. If one crashes or hangs, a new child tries the remaining ones."""
     if not names:
         return {}
     path = library.find(device.type).library if "kernel" in names[-1] else None
@@ -213,7 +215,7 @@ def _name(device: torch.device) -> str:
 
 
 def _key(device: torch.device, names: list[str]) -> str:
-    """Return a hash of all that a verdict depends on. With the trial's code in it, no older cache is used."""
+    """Return the cache key of a verdict. It includes the trial's source code, so an edit invalidates the cache."""
     path = library.find(device.type).library if "kernel" in names else None
     sources = [Path(__file__).with_name(name) for name in ("deform_trial.py", "deform_columns.py")]
     code = [sha256(Path(file)) for file in (path, *sources) if file]

@@ -1,4 +1,4 @@
-"""The deformable convolution on NVIDIA GPUs as columns times weights: compiled kernels sample, and cuBLAS multiplies.
+"""The deformable convolution on NVIDIA GPUs by im2col: compiled kernels sample the columns, cuBLAS multiplies them.
 
 The columns exist for one slice of the output at a time. Shapes: n pixels of a slice, g groups, k taps times input
 channels of a group, o output channels of a group.
@@ -32,7 +32,7 @@ class Slice(NamedTuple):
 
 
 def slices(x: Tensor, weight: Tensor, height: int, width: int) -> Iterator[Slice]:
-    """Cut an output into slices of about SLICE_BYTES of columns at most, and into two if it is smaller."""
+    """Split the output into slices with at most about SLICE_BYTES of columns each. Small outputs get two slices."""
     length = x.shape[1] * weight.shape[2] * weight.shape[3]
     bands_of_image = math.ceil(height / TILE_ROWS)
     bands, band_bytes = len(x) * bands_of_image, TILE_ROWS * width * length * x.itemsize
@@ -93,7 +93,7 @@ def backward(grad: Tensor, x: Tensor, offset: Tensor, mask: Tensor | None, weigh
     for part in slices(x, weight, *grad.shape[2:]):
         grad_of_slice, columns = _by_group(grad_by_pixel[part.pixels], groups), _by_group(part.columns, groups)
         torch.bmm(grad_of_slice, matrices, out=columns)
-        # The kernel reads the gradient of the columns, and leaves the columns in its place.
+        # The kernel reads the gradient from ``columns``, and overwrites it with the sampled columns.
         torch.ops.vsr.deform_scatter_cuda(*inputs, part.first_row, part.columns, of_x, of_offset, of_mask)
         of_matrices += torch.bmm(grad_of_slice.mT, columns, out=product)
     of_weight = of_matrices.view(weight.permute(0, 2, 3, 1).shape).permute(0, 3, 1, 2)

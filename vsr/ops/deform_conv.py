@@ -187,8 +187,8 @@ class ModulatedDeformConv2d(nn.Module):
         deform_groups: Number of channel groups with separate offsets.
     """
 
-    # To measure the offsets, put zeros (2,) here. Each training call then adds the mean |offset| in pixels, and 1 for
-    # the count; the values stay on the device and are not part of the state_dict.
+    # To measure the offsets, set this to ``torch.zeros(2)``. Each call in train mode then adds the mean |offset| in
+    # pixels to [0], and 1 to [1]. The tensor stays on the device and is not part of the state_dict.
     offset_sum: Tensor | None = None
 
     def __init__(
@@ -219,7 +219,7 @@ class ModulatedDeformConv2d(nn.Module):
         nn.init.uniform_(self.weight, -bound, bound)
 
     def forward(self, x: Tensor, offset: Tensor, mask: Tensor | None, flow: Tensor | None = None) -> Tensor:
-        """Convolve x; a flow (b, 2, y, x), x then y, moves all taps further, and does not count in ``offset_sum``."""
+        """Convolve x. ``flow`` (b, 2, y, x), with dx first, is added to all offsets. ``offset_sum`` excludes it."""
         if self.offset_sum is not None and self.training:
             exact = torch.promote_types(offset.dtype, torch.float32)
             mean = torch.linalg.vector_norm(offset.detach(), 1, dtype=exact) / offset.numel()
@@ -292,7 +292,7 @@ class ModulatedDeformConv2dPack(ModulatedDeformConv2d):
 
         Args:
             feature: Input for the offsets, same shape as x (EDVR compares two frames here); None: x itself.
-            flow: (b, 2, y, x), x then y, in pixels; the offsets of all taps are added to it.
+            flow: (b, 2, y, x), dx then dy, in pixels. It is added to the offsets of all taps.
         """
         found = self.conv_offset(x if feature is None else feature)
         offset, mask = found.split([found.shape[1] // 3 * 2, found.shape[1] // 3], dim=1)

@@ -10,14 +10,14 @@ from torch import Tensor
 
 from vsr.ops.warp import sampling_device
 
-# Size of the columns that the definition holds at a time. On a CPU they should fit into the cache (larger blocks
-# take twice the time); on a GPU every block costs kernel launches.
+# Bytes of im2col columns that ``definition`` holds at a time. On a CPU they should fit into the cache (larger blocks
+# take twice the time). On a GPU every block costs kernel launches.
 BLOCK_BYTES = {"cpu": 2**24, "cuda": 2**29}
 ARGUMENTS = "int[] stride, int[] padding, int[] dilation, int groups, int deform_groups"
 FORWARD = f"Tensor x, Tensor offset, Tensor? mask, Tensor weight, Tensor? bias, {ARGUMENTS}"
 BACKWARD = f"Tensor grad, Tensor x, Tensor offset, Tensor? mask, Tensor weight, {ARGUMENTS}"
 
-Gradients = tuple[Tensor, Tensor, Tensor, Tensor]  # of x, offset, mask and weight
+Gradients = tuple[Tensor, Tensor, Tensor, Tensor]  # gradients of x, offset, mask and weight
 
 
 class Settings(NamedTuple):
@@ -145,7 +145,7 @@ def definition(
 
 
 def by_grid_sample(x: Tensor, offset: Tensor, mask: Tensor | None, weight: Tensor, bias: Any, *others: Any) -> Tensor:
-    """Compute ``definition`` in one piece and without conditions on the size, for runtimes without this operator."""
+    """Compute ``definition`` without blocks or branches on the size, for export to runtimes without this operator."""
     stride, padding, dilation, groups, deform_groups = others
     kernel, size, dtype = weight.shape[2:], offset.shape[2:], torch.promote_types(x.dtype, torch.float32)
     taps, places = torch.cartesian_prod(*(torch.arange(side, device=x.device) for side in kernel)), []

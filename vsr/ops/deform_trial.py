@@ -19,7 +19,7 @@ from vsr.ops import deform_columns
 from vsr.ops.deform_definition import BACKWARD, FORWARD, Gradients, Settings, definition, definition_backward, format_of
 from vsr.utils.precision import set_tf32
 
-# The type of x, and the accepted error as a share of the largest value.
+# For each precision: the dtype of x, and the largest accepted error relative to the largest value.
 PRECISIONS = {
     "float32": (torch.float32, 1e-4),
     "tf32": (torch.float32, 5e-3),
@@ -28,9 +28,9 @@ PRECISIONS = {
 }
 PASSES = ("forward", "backward")
 ROUNDS = 10
-SMOOTHNESS = 16  # pixels over which the offsets of the timed samples change, as those of moving objects do
+SMOOTHNESS = 16  # the offsets of the timed samples vary smoothly over this many pixels, like real motion
 
-Result = dict[str, float] | str  # the milliseconds of each pass, or what is wrong
+Result = dict[str, float] | str  # the milliseconds of each pass, or an error message
 
 # csrc/deform_conv_cuda.cu implements these.
 torch.library.define("vsr::modulated_deform_conv2d_cuda", f"({FORWARD}, bool compact) -> Tensor")
@@ -118,21 +118,21 @@ class Sample(NamedTuple):
         return [*self.forward(implementation), *self.backward(implementation)]
 
     def smooth(self) -> "Sample":
-        """Return it with offsets like real ones. Random offsets find more faults, but scatter the reads from memory."""
+        """Return a copy with smooth, realistic offsets for timing. Random ones find more bugs, but scatter reads."""
         x, offset, mask, weight = self.tensors
         coarse = offset[..., ::SMOOTHNESS, ::SMOOTHNESS]
         smooth = F.interpolate(coarse, offset.shape[2:], mode="bilinear").contiguous()
         return self._replace(tensors=(x, smooth, mask, weight))
 
     def cast(self, dtype: torch.dtype) -> "Sample":
-        """Return it as under autocast, where offsets and mask stay float32."""
+        """Return a copy with the dtypes of autocast: offsets and mask stay float32."""
         x, offset, mask, weight = self.tensors
         tensors = (x.to(dtype), offset, mask, weight.to(dtype))
         return Sample(tensors, self.bias.to(dtype), self.grad.to(dtype), self.settings)
 
 
 def samples(device: torch.device) -> list[Sample]:
-    """Return layers of EDVR-M and BasicVSR++ in training, and odd ones: together they use every tiling."""
+    """Return the layer shapes of EDVR-M and BasicVSR++ in training, and unusual ones, to cover every kernel tiling."""
     rng = torch.Generator().manual_seed(0)
 
     def sample(b: int, c: int, o: int, h: int, w: int, settings: Settings, *, masked: bool = True) -> Sample:
@@ -140,14 +140,14 @@ def samples(device: torch.device) -> list[Sample]:
             return torch.randn(shape, generator=rng).to(device)
 
         size, taps = settings.output_size((h, w), (3, 3)), 9 * settings.deform_groups
-        # No position is a whole number, where the derivative jumps and rounding would decide.
+        # Avoid integer positions: the derivative jumps there, so rounding would change the gradient.
         offset = random(b, 2 * taps, *size).mul(16).round().add(0.5).div(8)
         x, mask = random(b, c, h, w), random(b, taps, *size).sigmoid() if masked else None
         x = x.contiguous(memory_format=torch.channels_last) if b == 1 else x
         weight = random(o, c // settings.groups, 3, 3) / c**0.5
         return Sample((x, offset, mask, weight), random(o), random(b, o, *size), settings)
 
-    side, one = 4 if device.type == "cpu" else 64, (1, 1)  # a CPU only imitates a GPU, in tests
+    side, one = 4 if device.type == "cpu" else 64, (1, 1)  # only tests run the trial on a CPU
     return [
         sample(8, 64, 64, side, side, Settings(one, one, one, 1, 8)),
         sample(1, 128, 64, side, side, Settings(one, one, one, 1, 16)),
@@ -157,7 +157,7 @@ def samples(device: torch.device) -> list[Sample]:
 
 
 def examine(name: str, precision: str, given: list[Sample]) -> Result:
-    """Return the milliseconds that each pass of an implementation takes for the samples, or what is wrong."""
+    """Check and time an implementation. Return the milliseconds of each pass, or a message if results are wrong."""
     (dtype, tolerance), implementation = PRECISIONS[precision], IMPLEMENTATIONS[name]
     given = [sample.cast(dtype) for sample in given]
     for sample in given if name != "definition" else ():
@@ -177,11 +177,11 @@ def examine(name: str, precision: str, given: list[Sample]) -> Result:
 
 
 def _examine_or_fault(name: str, precision: str, given: list[Sample]) -> Result:
-    """Return ``examine``'s result, or its error: a GPU may lack one precision, and be good at the others."""
+    """Return ``examine``'s result, or its error as text. A GPU may lack one precision and support the others."""
     try:
         return examine(name, precision, given)
     except Exception as error:
-        given[0].bias.sum().item()  # raises if the error has broken the GPU: a new process then tries the other names
+        given[0].bias.sum().item()  # raises if the GPU is unusable now; a new process then tries the other names
         first_line = str(error).strip().partition("\n")[0]
         return f"in {precision} it raised {type(error).__name__}: {first_line}"
 

@@ -3,8 +3,8 @@
 Shapes: b batch, c channels, t frames, h w size of the small image, k side of a kernel, s stride or scale. A clip is
 (b, c, t, h, w).
 
-Written with ``unfold``, a filter holds k * k / (s * s) copies of its clip, and several times that in the backward pass.
-The operators here take one channel, or one pixel of each enlarged cell, at a time, and keep only their inputs.
+An implementation with ``unfold`` stores k * k / (s * s) copies of the clip, and several times that in the backward
+pass. The operators here process one channel, or one of the s x s sub-pixels, at a time, and save only their inputs.
 """
 
 from typing import Any
@@ -66,7 +66,7 @@ def up_filter(frames: Tensor, kernels: Tensor, *, kernel_size: int, scale: int, 
             pixel within its cell of s x s, then row and column of the window.
         kernel_size: k, odd.
         scale: s.
-        rows: The rows of the frames to enlarge, for which the kernels are; None: all h.
+        rows: The rows of the frames to upscale. ``kernels`` then covers only these rows. None: all h rows.
 
     Returns:
         (b, c, s*h, s*w), same type as the frames.
@@ -87,14 +87,14 @@ def up_filter(frames: Tensor, kernels: Tensor, *, kernel_size: int, scale: int, 
             f"got {tuple(kernels.shape)}."
         )
     padded = _padded(frames, kernel_size // 2)[:, :, :, first : last + kernel_size - 1]
-    # readers of an exported graph know the operators of PyTorch or ONNX, but not vsr's
+    # Runtimes that load an exported graph know the operators of PyTorch or ONNX, but not vsr's.
     filtered = _up_filtered if torch.compiler.is_exporting() else up_filter_op
     out = filtered(padded, kernels, kernel_size, scale)
     return F.pixel_shuffle(out.flatten(1, 2), scale).to(frames.dtype)
 
 
 def image_warp(images: Tensor, flow: Tensor, scale: int = 1) -> tuple[Tensor, Tensor]:
-    """Warp frames by a flow that may have a lower resolution, and mask what it cannot see.
+    """Warp frames by a flow that may have a lower resolution, and multiply them by the flow's occlusion mask.
 
     The flow is enlarged in float32 or float64: half precision is too coarse for positions in a large image.
 
@@ -175,7 +175,7 @@ def _windows(clip: Tensor, kernel_size: int, stride: int) -> Tensor:
 
 def _overlaid(windows: Tensor, clip: Tensor, kernel_size: int, stride: int) -> Tensor:
     """Add up windows (b, n, k, k, h, w) to images with the size of a padded clip: the gradient of ``_windows``."""
-    out = windows.new_empty(*windows.shape[:2], *clip.shape[3:])  # F.fold's would have the storage of the windows
+    out = windows.new_empty(*windows.shape[:2], *clip.shape[3:])  # F.fold's result would keep a too large buffer
     settings = [kernel_size] * 2, [1, 1], [0, 0], [stride] * 2
     torch.ops.aten.col2im.out(windows.flatten(1, 3).flatten(2), clip.shape[3:], *settings, out=out)
     return out
@@ -236,10 +236,10 @@ def up_filter_op(padded: Tensor, kernels: Tensor, kernel_size: int, scale: int) 
 
 
 def _up_filtered(padded: Tensor, kernels: Tensor, kernel_size: int, scale: int) -> Tensor:
-    """The mean is subtracted from the windows, which gives the same as subtracting it from the larger kernels."""
+    """Compute ``up_filter_op``. It subtracts the mean from the windows, not the larger kernels: the result is equal."""
     windows, mean = _centered(padded.to(_precise(padded, kernels)), kernel_size)
     cells = kernels.unflatten(1, (scale**2, -1))
-    if cells.is_cuda:  # fewer launches; a CPU needs the smaller products, which stay in its cache
+    if cells.is_cuda:  # fewer kernel launches; on a CPU, smaller products are faster because they fit the cache
         return torch.stack([(cells * channel[:, None]).sum((2, 3)) for channel in windows.unbind(1)], 1) + mean[:, :, 0]
     return torch.stack([(windows * cell[:, None]).sum((2, 3)) for cell in cells.unbind(1)], 2) + mean[:, :, 0]
 

@@ -1,8 +1,9 @@
-"""Fast paths, put on a network from outside: the fast convolution, and the methods in ``vsr.archs.fast``.
+"""Add fast paths to a network without editing its code: the fast convolution, and the methods in ``vsr.archs.fast``.
 
-``accelerate`` gives a module a subclass whose methods try the fast paths. The class in the network file stays as it is.
-A fast path runs only if it computes what is written: each call checks the layers and their hooks (``when``), and the
-first one compares both ways (``vsr.ops.comparison``). Otherwise the written method runs.
+A fast path is a faster implementation of a method. The method in the network's file is called the "written" method.
+``accelerate`` changes a module's class to a subclass whose methods try the fast paths first. The original class is not
+modified. A fast path runs only if it computes the same as the written method. Each call checks the layers and their
+hooks (``when``), and the first call compares both results (``vsr.ops.comparison``). Otherwise the written method runs.
 """
 
 import functools
@@ -34,13 +35,13 @@ Fast = TypeVar("Fast", bound=Method)
 
 
 def accelerate(network: T) -> T:
-    """Make any network faster, in place, and return it. Its keys stay, and within rounding its results.
+    """Speed up any network in place, and return it. Its state_dict keys and, up to rounding, its outputs do not change.
 
     Every ``nn.Conv2d`` becomes a ``vsr.ops.Conv2d``, and vsr's own modules get their fast paths. In a network with
     ``channels_last = True`` the features on a CPU are in that memory format. Calling it again does no harm.
 
-    Tools that look layers up by their exact class, such as thop, no longer find them. ``accelerated`` leaves the
-    network as it is.
+    Tools that look layers up by their exact class, such as thop, no longer find them. To keep the network unchanged,
+    use ``accelerated`` instead.
     """
     if isinstance(network, nn.Module):
         accelerate_modules(list(network.modules()))
@@ -48,7 +49,7 @@ def accelerate(network: T) -> T:
 
 
 def accelerate_modules(modules: Sequence[nn.Module]) -> None:
-    """Give their fast paths to exactly these modules, in place."""
+    """Add the fast paths to these modules in place, but not to children that are missing from the list."""
     for module in modules:
         kind: type = type(module)
         fast_class = _fast_class(kind)
@@ -69,11 +70,11 @@ class Example:
     """How a fast path is compared with the written method.
 
     Attributes:
-        arguments: Maps the module and the arguments of a real call to small ones, see ``comparison.noise``.
-        dtype: float32 for compiled kernels.
-        parts: The layers that a method of a whole network uses. None: all.
-        extremes: Also with tiny and huge values; False if the fast path calls the written layers, only in parts.
-        kept: Maps the module to the parameters whose real values the fast path relies on.
+        arguments: Takes the module and the arguments of a real call, and returns small ones (see ``comparison.noise``).
+        dtype: The dtype of the comparison. Compiled kernels need float32.
+        parts: Names of the child layers that the method uses. Only these are copied for the comparison. None: all.
+        extremes: Also compare with tiny and huge values. Use False if the fast path only runs the layers in chunks.
+        kept: Takes the module, and returns the parameters that must keep their real values instead of random ones.
     """
 
     arguments: Callable[..., tuple[Any, ...]]
@@ -91,14 +92,14 @@ def small_images(_: nn.Module, *images: Tensor) -> tuple[Tensor, ...]:
 def replaces(
     kind: type, name: str, *, when: Callable[..., object], example: Example | None = None
 ) -> Callable[[Fast], Fast]:
-    """Decorate ``fast(written, module, *args)``, which accelerated modules of a class then run for a method.
+    """Register the decorated ``fast(written, module, *args)`` as a fast path for the method ``name`` of ``kind``.
 
-    Whatever is compiled or traced runs the written method. Of several fast paths for a method, the first one that
-    applies runs.
+    Under torch.compile or tracing, the written method always runs. If a method has several fast paths, the first one
+    that applies runs.
 
     Args:
         kind, name: The class and its method, which ``fast`` gets as ``written``.
-        when: ``when(module, *args)`` returns whether the fast path is worth it, and knows these layers.
+        when: ``when(module, *args)`` returns whether the fast path supports these layers and is faster for this input.
         example: The example for the comparison; None only if ``fast`` runs the written method on the whole input, so
             that every edit takes effect.
     """
@@ -113,7 +114,7 @@ def replaces(
 
 @dataclass(frozen=True)
 class _Verdict:
-    """The result of the comparison for one module, and what it was made for."""
+    """The cached result of the comparison for one module, with the code and settings for which it is valid."""
 
     agrees: bool
     code: tuple[Hashable, ...]
@@ -125,7 +126,7 @@ class _Verdict:
             return False
         if any(comparison.code_object(kind.forward) is not seen for kind, seen in self.layer_code.items()):
             return False
-        if not self.agrees:  # a counter that the edit reads would cause a new comparison at each step
+        if not self.agrees:  # ignore settings: edited code may read a counter, which changes at each step
             return True
         attributes = vars(module)
         return all(attributes.get(name) is value for name, value in self.settings.items())
@@ -156,7 +157,7 @@ class FastPath:
             return False
 
     def _agrees(self, example: Example, written: Method, module: nn.Module, args: tuple[Any, ...]) -> bool:
-        if comparison.is_running():  # of an outer module: its layers get their own comparison
+        if comparison.is_running():  # an outer module is being compared; its layers get their own comparison later
             return False
         given_layers = tuple(arg for arg in args if isinstance(arg, nn.Module))
         situation = (module.training, torch.is_grad_enabled(), given_layers)
@@ -167,7 +168,7 @@ class FastPath:
         return verdicts[situation].agrees
 
     def _judge(self, example: Example, written: Method, module: nn.Module, args: tuple[Any, ...]) -> _Verdict:
-        """Compare both ways, unless that was done for a module that differs only in its weights."""
+        """Compare the fast path with the written method. Modules that differ only in their weights share the result."""
         code = comparison.code_of(written, written_class(module))
         layers = [comparison.fingerprint(arg) for arg in args if isinstance(arg, nn.Module)]
         fingerprint = comparison.fingerprint(module, example.parts)
@@ -202,14 +203,14 @@ _FAST_PATHS: dict[type, dict[str, list[FastPath]]] = defaultdict(lambda: default
 
 @functools.cache
 def _fast_class(kind: type) -> type:
-    """Return the class that modules of this class have when they are accelerated; itself if nothing is faster."""
+    """Return the subclass of ``kind`` that has the fast paths, or ``kind`` itself if there are none."""
     if kind is nn.Conv2d:
         return winograd.Conv2d
     if hasattr(kind, replaceable.WRITTEN_CLASS):
         return kind
     for ancestor in kind.__mro__:
         _load_fast_paths(ancestor)
-    # Each of these comes directly before its written class, so that ``super().forward`` finds the fast path too.
+    # In the MRO, each fast class precedes its written class, so that ``super().forward`` finds the fast path too.
     fast_ancestors = [_fast_class(ancestor) for ancestor in kind.__mro__[1:] if ancestor in _FAST_PATHS]
     if not fast_ancestors and kind not in _FAST_PATHS:
         return kind
@@ -246,7 +247,7 @@ def _choosing_method(kind: type, name: str, paths: list[FastPath]) -> Method:
 
 
 def _reduce(module: nn.Module, _: int) -> tuple[Any, ...]:
-    """Let ``copy`` and ``torch.save`` handle a module whose class no file contains."""
+    """Let ``copy`` and ``torch.save`` handle a module whose class was created at run time and cannot be imported."""
     return _new_module, (written_class(module),), module.__getstate__()
 
 

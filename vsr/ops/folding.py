@@ -1,4 +1,4 @@
-"""Convolutions that are trained in another form than they run in: those of SPAN, ECBSR, NanoVSR and DO-Conv."""
+"""Structural reparameterization: fold branches into one convolution, for SPAN, ECBSR, NanoVSR and DO-Conv."""
 
 from collections.abc import Callable
 from typing import TypeVar
@@ -17,7 +17,7 @@ T = TypeVar("T")
 
 
 class Reparameterized(nn.Module):
-    """Linear branches that add up to one 3x3 convolution. It runs as that one, whose weights each call computes."""
+    """Linear branches that equal one 3x3 convolution. Each call fuses their weights and runs that convolution."""
 
     def __init__(self, groups: int = 1) -> None:
         super().__init__()
@@ -32,7 +32,7 @@ class Reparameterized(nn.Module):
         return True
 
     def uses_batch(self) -> bool:
-        """Whether a norm now takes its statistics from the batch, so that ``branches`` runs; ``fused`` never does."""
+        """Whether a batch norm currently uses batch statistics. ``fused`` cannot do that, so ``branches`` runs."""
         return False
 
     def branches(self, x: Tensor) -> Tensor:
@@ -89,7 +89,7 @@ def _convolve(_: Callable[..., Tensor], __: Reparameterized, x: Tensor, weight: 
 def fold(network: nn.Module) -> nn.Module:
     """Replace, in place, every reparameterized convolution by an ordinary one; return the network.
 
-    Its outputs in eval mode stay within rounding. A NAFNet gets the keys of one with ``depthwise: conv``.
+    Its outputs in eval mode change only by rounding. A NAFNet gets the state_dict keys of ``depthwise: conv``.
     """
     for parent, name, layer in _foldable(network):
         setattr(parent, name, layer.folded())
@@ -106,9 +106,10 @@ def _foldable(network: nn.Module) -> list[tuple[nn.Module, str, Reparameterized]
 
 
 def folded(network: T) -> T:
-    """Return a network for inference or export: itself, or if there is something to ``fold`` a folded copy.
+    """Return a folded copy of a network for inference or export, or the network itself if there is nothing to fold.
 
-    The copy shares all other weights. Hooks would get the copied layers, so a network with any is not copied.
+    The copy shares all weights that are not folded. A network with hooks is returned unchanged, because its hooks would
+    receive the copied layers instead of the originals.
     """
     if not isinstance(network, nn.Module):
         return network

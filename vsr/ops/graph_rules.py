@@ -1,8 +1,8 @@
 """Decide which code a CUDA graph may replay, in training and in inference.
 
-A replay runs no Python, so it would skip a line such as ``if step > 50000``, and a short trial would not notice. So
-only vsr's own, unedited code is replayed, and classes that state ``replayable = True``. That attribute also covers the
-modules within the class.
+A replay runs no Python, so it would skip a line such as ``if step > 50000``, and a short trial would not detect that.
+So only vsr's own, unedited code is replayed, and classes that set ``replayable = True``. That attribute also covers all
+submodules.
 """
 
 import functools
@@ -21,13 +21,13 @@ RELEASED = Path(__file__).with_name("replayable.json")  # written by scripts/mar
 
 
 def obstacle_in(module: nn.Module, *, hooks_are_known: bool = False) -> str | None:
-    """Return why a module must stay eager; None if it need not."""
+    """Return why a module cannot be replayed from a CUDA graph, or None if it can."""
     unknown = unknown_module(module, hooks_are_known=hooks_are_known)
     return None if unknown is None else advice(written_class(unknown), hooked=_is_patched(unknown))
 
 
 def unknown_module(module: nn.Module, *, hooks_are_known: bool = False) -> nn.Module | None:
-    """Return the first module whose code is neither that of PyTorch and vsr, nor said to be ``replayable``."""
+    """Return the first module that is not unedited code of PyTorch or vsr, and is not marked ``replayable``."""
     kind = written_class(module)
     if says_so(kind):
         return None
@@ -38,7 +38,7 @@ def unknown_module(module: nn.Module, *, hooks_are_known: bool = False) -> nn.Mo
 
 
 def says_so(kind: type) -> bool:
-    """Return whether a class itself says ``replayable = True``."""
+    """Return whether a class sets ``replayable = True`` in its own body."""
     return vars(kind).get(ATTRIBUTE) is True  # not inherited: a subclass has code of its own
 
 
@@ -76,5 +76,5 @@ def _are_unedited(modules: tuple[str, ...]) -> bool:
 
 
 def digest_of(text: str) -> str:
-    """Return the digest of a file of vsr, whatever its line ends are."""
+    """Return the hash of a source file's text, independent of its line endings."""
     return short_digest("\n".join(text.splitlines()).encode())

@@ -7,11 +7,11 @@ Search order:
 3. otherwise one process compiles them into the cache while the others wait. If the cache is not writable, a private
    temporary folder is used.
 
-Compiling takes most of a minute, so a ``job`` on the CPU compiles only if it announces enough work to gain by it.
-That depends on no clock, and the job waits for the build, so its results do not depend on how long that takes.
-A resumed training computes as it began, whatever was compiled or deleted since.
+Compiling takes most of a minute, so a ``job`` on the CPU compiles only if its announced work is large enough to pay
+off. The decision uses an estimate of multiply-adds, not a clock, and the job waits for the build. So its results do not
+depend on timing. A resumed training uses the kernels if it started with them, even if the cache has changed since.
 
-If all this fails, the PyTorch definitions are used, after one warning with the cause and what to do.
+If no library can be loaded, the PyTorch definitions are used, after one warning with the cause and what to do.
 ``VSR_OPS=require`` raises an error instead; ``VSR_OPS=off`` always uses the definitions.
 """
 
@@ -48,10 +48,11 @@ log = logging.getLogger(__name__)
 
 PACKAGED = Path(__file__).parent / "compiled"
 DISPATCH_KEYS = {"cpu": "CPU", "cuda": "CUDA"}
-# Multiply-adds for which PyTorch's own code takes twice as long as the compiler does. The kernels save half or more.
+# Compiling pays off from this many multiply-adds. PyTorch's own code then takes twice as long as the build, and the
+# kernels save half of that time or more.
 WORTH_BUILDING = 3e12
 
-WAIT_SECONDS = 1200.0  # for another process that is compiling
+WAIT_SECONDS = 1200.0  # how long to wait for another process that is compiling
 REBUILD = "rebuild with `python -m vsr.ops build --force`"
 
 
@@ -71,16 +72,16 @@ class State:
 
 @dataclass
 class _Job:
-    """What is known of the length of the running ``job``."""
+    """The size of the running ``job``, as far as it is known."""
 
     parts: int = 1  # photos, clips or samples
     is_long: bool = False
     is_settled: bool = False
-    began_without: bool = False  # it resumes a training that had no kernels
+    began_without: bool = False  # the job resumes a training that started without the kernels
 
 
 _job: _Job | None = None
-_announced = 0.0  # multiply-adds of all jobs of this process: a program's loop over small ones is long, too
+_announced = 0.0  # multiply-adds of all jobs of this process, so that a loop over many small jobs counts as long
 _states: dict[str, State] = {}
 _lock = threading.Lock()  # backward passes run in other threads
 _this_thread = threading.local()
@@ -121,7 +122,7 @@ def load(device_type: str, op: str) -> bool:
 
 @contextlib.contextmanager
 def without_building() -> Iterator[None]:
-    """In this block and thread, use only kernels that are loaded: a run on a GPU must not compile those for a CPU."""
+    """Use only already loaded kernels in this block and thread, so that a GPU run does not compile the CPU kernels."""
     _this_thread.without_building = True
     try:
         yield
@@ -130,7 +131,7 @@ def without_building() -> Iterator[None]:
 
 
 def may_load(device_type: str) -> bool:
-    """Return whether to look for a library now: not within ``without_building``, and not if a short job would wait."""
+    """Return whether to load a library now. False inside ``without_building``, or if a short job would compile it."""
     if device_type in _states:
         return True
     if getattr(_this_thread, "without_building", False):
@@ -140,7 +141,7 @@ def may_load(device_type: str) -> bool:
 
 @contextlib.contextmanager
 def job() -> Iterator[None]:
-    """Run a training, a test or a restoration in this block; one within another is part of that."""
+    """Mark this block as one job: a training, a test or a restoration. A nested job is part of the outer one."""
     global _job
     outer = _job
     _job = outer or _Job()
@@ -152,17 +153,20 @@ def job() -> Iterator[None]:
 
 
 def is_undecided(device: torch.device) -> bool:
-    """Return whether the length of the running job still decides about the kernels, so that it has to be estimated."""
+    """Return whether the running job must still ``announce`` its work, to decide whether the kernels are compiled."""
     return device.type == "cpu" and _job is not None and not _job.is_settled and _lacks_kernels(_job)
 
 
 def takes_kernels(device: torch.device) -> bool | None:
-    """Return whether the running job takes the CPU kernels, for ``resume``; None on another device."""
+    """Return whether the running job uses the CPU kernels, or None on other devices. ``resume`` takes this value."""
     return mode() != "off" and may_load("cpu") if device.type == "cpu" else None
 
 
 def resume(device: torch.device, *, took_kernels: bool | None) -> None:
-    """Let the running job round as its earlier part did. One that has become long takes the kernels all the same."""
+    """Make a resumed job use the CPU kernels only if it did before, so that its rounding stays the same.
+
+    A job that now announces enough work uses the kernels even if it started without them.
+    """
     if _job is None or took_kernels is None or device.type != "cpu":
         return
     _job.is_long = took_kernels
@@ -172,18 +176,18 @@ def resume(device: torch.device, *, took_kernels: bool | None) -> None:
 
 
 def announce_parts(count: int) -> None:
-    """Announce that the running job has so many photos, clips or samples."""
+    """Set the number of photos, clips or samples in the running job."""
     if _job:
         _job.parts = count
 
 
 def announce(macs: float, *, times: int = 1, settles: bool = False) -> None:
-    """Announce work of a job that ``is_undecided``. Call it between two passes of a network.
+    """Report upcoming work of a job that ``is_undecided``. Call it between two passes of a network.
 
     Args:
-        macs: The multiply-adds that follow now; infinite: unknown.
-        times: How often the present part of the job does as much.
-        settles: It is the whole job, which must compute in one way from its start to its end.
+        macs: Number of multiply-adds that are about to run. Infinite: unknown.
+        times: How often this work repeats in the current photo, clip or sample.
+        settles: This is the whole job's work. The decision is final, so that the job never switches kernels midway.
     """
     global _announced
     assert _job is not None
@@ -197,12 +201,12 @@ def announce(macs: float, *, times: int = 1, settles: bool = False) -> None:
 
 
 def _lacks_kernels(running: _Job) -> bool:
-    """Return whether a job does without CPU kernels so far: they would have to be compiled, or it began so."""
+    """Return whether a short job skips the CPU kernels, because they are not compiled or it started without them."""
     may_compile = mode() == "auto" and sys.platform != "win32" and "cpu" not in _states
     return may_compile and not running.is_long and (running.began_without or not _was_built())
 
 
-@functools.cache  # no job may depend on when another process ends its build
+@functools.cache  # so that a job's results do not depend on when another process finishes its build
 def _was_built() -> bool:
     """Return whether the package or the cache had a library for the CPU when this process first asked."""
     try:
@@ -211,7 +215,7 @@ def _was_built() -> bool:
             return False
         cached = cache_root().glob(f"ops/cpu-{recipe.key}-*/{recipe.file_name}")
         return any(not refusal(library, recipe) for library in (PACKAGED / recipe.file_name, *cached))
-    except (OSError, RuntimeError):  # a long job reports it
+    except (OSError, RuntimeError):  # a long job will try to build, and report the error then
         return False
 
 
@@ -226,7 +230,7 @@ def find(device_type: str) -> State:
     """Load the library for a kind of device, building it if needed, and return its state. The result is cached."""
     with _lock:
         if device_type not in _states:
-            with logs.muted(logging.NOTSET, exactly=True):  # it happens once, and often in a silent trial
+            with logs.muted(logging.NOTSET, exactly=True):  # this logs only once, often during a muted trial
                 _states[device_type] = _first_use(device_type)
         return _states[device_type]
 
@@ -375,7 +379,7 @@ def architectures_of(library: Path) -> list[str]:
 
 
 def found_in(root: Path, recipe: Recipe, compiler: Compiler | BuildError, refused: list[str]) -> Path | None:
-    """Return a complete library from a cache. For GPUs, or without a compiler, any compiler's is accepted."""
+    """Return a complete library from a cache. For GPUs, or if no compiler exists, accept a build by any compiler."""
     last = "*" if isinstance(compiler, BuildError) or recipe.kind == "cuda" else compiler.key
     for library in sorted(root.glob(f"{recipe.kind}-{recipe.key}-{last}/{recipe.file_name}")):
         why = refusal(library, recipe)
@@ -451,7 +455,7 @@ def built(root: Path, recipe: Recipe, compiler: Compiler, *, force: bool = False
 
 
 def _wait_for(lock: BaseFileLock) -> None:
-    """Acquire the lock of a process that compiles; raise Timeout after WAIT_SECONDS. Waiting for it is no hang."""
+    """Acquire the build lock, or raise Timeout after WAIT_SECONDS. Report progress, so that no hang is assumed."""
     began = time.monotonic()
     while True:
         left = WAIT_SECONDS - (time.monotonic() - began)
@@ -476,7 +480,7 @@ def _failed_since(began: float, failure: Path) -> str:
 
 def _compile(recipe: Recipe, compiler: Compiler, folder: Path) -> None:
     for left in folder.parent.glob(f".{folder.name}-*"):
-        # from killed processes; younger ones may belong to a machine whose locks are not visible here
+        # Remove leftovers of killed processes. A recent folder may belong to a machine whose locks are invisible here.
         if time.time() - left.stat().st_mtime > build.COMPILE_SECONDS:
             shutil.rmtree(left, ignore_errors=True)
     log.info("compiling the %s kernels (once) with %s; this may take a few minutes", recipe.kind, compiler.version)

@@ -1,8 +1,8 @@
 """Memory reads: every pixel of a query attends to similar keys in the slots (frames) of a memory.
 
-End-to-end memory networks (Sukhbaatar et al., NIPS 2015, arXiv:1503.08895) with frames as sentences and pixels as
-words; space-time memory (Oh et al., ICCV 2019, arXiv:1904.00607) is the search of all positions. Three reads, each
-``(q, k, v) -> (o, weights)``, from the coarsest to the finest weights:
+This follows end-to-end memory networks (Sukhbaatar et al., NIPS 2015, arXiv:1503.08895), with frames as sentences and
+pixels as words. The search of all positions is a space-time memory (Oh et al., ICCV 2019, arXiv:1904.00607). There are
+three reads, each ``(q, k, v) -> (o, weights)``. From the coarsest to the finest weights:
 
     read_similarity     pixsim        one weight a slot, from the mean over all pixels; weights (b, m)
     read_neighbourhood  pixwise       a weight for each slot and each of crop x crop positions; (b, m, crop^2, h, w)
@@ -96,7 +96,7 @@ def read_everywhere(
         per_sentence: Search each slot (a sentence) separately, then weigh the results by the slots' keys at
             the pixel itself, as in ``read_neighbourhood``; q and k must then have the same size.
         chunk: Pixels to process at a time, which limits the memory; 0: all. The result does not depend on it.
-        key_stride: Only search every such position of each row and column.
+        key_stride: Subsample keys and values with this stride along both axes.
     """
     _check_read(q, k, v, mask)
     if chunk < 0 or key_stride < 1:
@@ -114,7 +114,7 @@ def read_everywhere(
     else:
         found, totals = _search(*tensors, chunk)
     logits = torch.stack([(q * slot).sum(1).flatten(1) for slot in k.unbind(1)], 1) if per_sentence else totals
-    # the softmax over the slots' sums of exponentials equals that over all positions
+    # A softmax over the slots' log-sum-exp values gives the same result as one softmax over all positions.
     weights = _masked(logits, mask).softmax(1)  # (b, m, h * w)
     out = (weights.unsqueeze(2) * found).sum(1)
     return out.unflatten(2, size).to(v.dtype), weights.unflatten(2, size)
@@ -159,8 +159,7 @@ def _look_around(q: Tensor, k: Tensor, v: Tensor, crop: int, mask: Tensor | None
 
 
 def _taps(crop: int, height: int, width: int) -> Iterator[tuple[int, tuple[slice, slice], tuple[slice, slice]]]:
-    """Yield for each position around a pixel its number, the pixels for which it is inside the image, and its
-    pixels."""
+    """Yield (index, here, there) for each shift: the slices of the pixels and of their neighbours in the image."""
     for number in range(crop**2):
         dy, dx = number // crop - crop // 2, number % crop - crop // 2
         if abs(dy) < height and abs(dx) < width:
@@ -237,8 +236,9 @@ class _Search(torch.autograd.Function):
 
 
 def _search(q: Tensor, k: Tensor, v: Tensor, chunk: int) -> tuple[Tensor, Tensor]:
-    """Search each slot separately: q (b, d, n), k (b, m, d, l), v (b, m, dv, l) -> the results (b, m, dv, n), and the
-    logarithms of the logits' sums of exponentials (b, m, n).
+    """Attend to each slot separately, with q (b, d, n), k (b, m, d, l) and v (b, m, dv, l).
+
+    Return the results (b, m, dv, n), and the log-sum-exp of the logits (b, m, n).
     """
     (batch, slots, channels), pixels = v.shape[:3], q.shape[2]
     found, totals = q.new_empty((batch, slots, channels, pixels)), q.new_empty((batch, slots, pixels))

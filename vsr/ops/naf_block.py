@@ -1,10 +1,9 @@
-"""NAFNet's block for float32 on the CPU: its two halves as operators whose backward pass stores little; and the
-upsampling between levels.
+"""Fused float32 CPU operators for NAFNet: the two halves of its block, and the upsampling between levels.
 
 Shapes: b batch, c channels, h w image; between norm and gate there are 2c channels.
 
-The Python functions are the definition. A compiled library registers kernels that compute a whole half while the image
-stays in the cache, which makes them fast. ``usable`` returns whether they are worthwhile.
+The Python functions define the results. The compiled kernels are fast because they compute a whole half while the image
+stays in the CPU cache. They also save few activations for the backward pass. ``usable`` returns whether to use them.
 """
 
 import functools
@@ -122,12 +121,12 @@ def _gate(x: Tensor) -> Tensor:
 
 
 def _pulled_back(function: Callable[..., Tensor], grad: Tensor, *inputs: Tensor) -> list[Tensor]:
-    """Return the gradients of a function's inputs for that of its output."""
+    """Backpropagate ``grad`` through ``function``, and return the gradients of its inputs."""
     return [x.clone(memory_format=torch.contiguous_format) for x in torch.func.vjp(function, *inputs)[1](grad)]
 
 
 def _widened_gradients(grad: Tensor, x: Tensor, norm: Norm, weight: Tensor) -> list[Tensor]:
-    """Return the gradients of x, of a norm's weight and bias, (2, c), and of those of a 1x1 convolution after it."""
+    """Backpropagate through a norm and a 1x1 conv. Return the gradients of x, the norm (2, c), weight and bias."""
 
     def widened(x: Tensor, both: Tensor, weight: Tensor, bias: Tensor) -> Tensor:
         return F.conv2d(_norm(x, both[0], both[1], norm[2]), weight, bias)
@@ -250,9 +249,9 @@ def feed_backward_op(
     total: Tensor,
     between: Tensor,
 ) -> tuple[Tensor, ...]:
-    """Return the gradients of x, mixed, scale (empty, if there is none), the weights in the order of ``feed``'s.
+    """Return the gradients of x, mixed, scale (empty if it is None) and the weights, in the order of ``feed``.
 
-    Those of the norm's weight and bias are one tensor, (2, c).
+    The gradients of the norm's weight and bias are stacked into one tensor, (2, c).
     """
     grad_between, *lasts = _pulled_back(
         lambda x, w, b, factor: F.conv2d(_gate(x), w, b) * factor, grad, between, last_weight, last_bias, gamma

@@ -1,4 +1,4 @@
-"""Average pooling with padding, whose gradient CUDA computes wrongly in channels-last format before torch 2.14.
+"""Work around a bug before torch 2.14: on CUDA, padded average pooling has a wrong gradient in channels-last format.
 
 Source: pytorch/pytorch, issue 188344.
 """
@@ -18,7 +18,7 @@ _MENDED = torch.__version__ >= "2.14"  # TorchVersion compares as a version, not
 
 
 def is_affected(device: torch.device) -> bool:
-    """Return whether this PyTorch has the fault on a device."""
+    """Return whether this PyTorch has the bug on a device."""
     return device.type == "cuda" and not _MENDED
 
 
@@ -30,7 +30,7 @@ def padded_avg_pool(x: Tensor, side: Sides, stride: int, padding: Sides, *, coun
 
 
 def on_wrong_gradient(loss: Tensor, report: Callable[[], None]) -> None:
-    """Let the backward pass of ``loss`` call ``report`` at each pooling that has the fault."""
+    """Make the backward pass of ``loss`` call ``report`` at each pooling that the bug affects."""
 
     def look(gradients: tuple[Tensor | None, ...], _: object) -> None:
         # The gradient has the format of the input. Reading the saved input would repeat a checkpointed forward pass.

@@ -1,4 +1,4 @@
-"""Trade time for memory in training: compute activations again in the backward pass."""
+"""Activation checkpointing: save memory in training by recomputing activations in the backward pass."""
 
 from collections.abc import Callable
 from functools import partial
@@ -16,9 +16,10 @@ from vsr.utils.cuda_graphs import is_capturing
 
 
 def checkpoint_activations(network: nn.Module) -> None:
-    """Let ``network`` keep, while it trains, only the inputs of its ``checkpointed`` modules, not what is inside them.
+    """Turn on activation checkpointing for the modules whose class is in ``network.checkpointed``.
 
-    The backward pass computes the rest again: about a third more time for a fraction of the memory.
+    Training then stores only their inputs, and the backward pass recomputes the rest. That takes about a third more
+    time, and a fraction of the memory.
     """
     kinds: tuple[type[nn.Module], ...] = network.checkpointed  # type: ignore[assignment]
     for module in network.modules():
@@ -27,34 +28,34 @@ def checkpoint_activations(network: nn.Module) -> None:
         if isinstance(module, kinds) and not isinstance(module.forward, partial):
             if "forward" in vars(module):
                 module.forward = partial(recomputed, module.forward)
-            else:  # a twin can bind this to itself
+            else:  # a twin (see twins.py) can rebind this form to its own copy of the module
                 module.forward = partial(recomputed_forward, module)
 
 
 def recomputed_forward(module: nn.Module, *args: Any, **kwargs: Any) -> Any:
-    """Call the ``forward`` of a module's class by ``recomputed``."""
+    """Call the ``forward`` of a module's class with activation checkpointing."""
     return recomputed(type(module).forward, module, *args, **kwargs)
 
 
 def recomputed(forward: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
-    """Call ``forward`` and keep, for the backward pass, only its arguments: it is called again there."""
+    """Call ``forward`` with activation checkpointing: store only its arguments, and rerun it in the backward pass."""
     if not torch.is_grad_enabled() or torch.compiler.is_exporting():
         return forward(*args, **kwargs)
-    # A capture cannot ask for the state of the generator. Its comparison notices a block that needs that.
+    # A CUDA graph capture cannot read the RNG state. The check of the graph's results detects blocks that need it.
     keeps_draws = torch.compiler.is_compiling() or not is_capturing()
     return checkpoint(forward, *args, use_reentrant=False, preserve_rng_state=keeps_draws, **kwargs)
 
 
 def may_recompute_on_cpu(block: nn.Module, x: Tensor, *_: Any) -> bool:
     """Whether a block trains on a CPU, and no hook and no batch norm would notice a second call."""
-    already = "forward" in vars(block)  # by ``checkpoint_activations``
+    already = "forward" in vars(block)  # ``checkpoint_activations`` has wrapped the block
     if not (x.is_cpu and torch.is_grad_enabled()) or already:
         return False
     return not any(is_hooked(part) or isinstance(part, torch_private.BatchNorm) for part in block.modules())
 
 
 def recomputed_on_cpu(written: Callable[..., Any], block: nn.Module, x: Tensor, first: Any, second: Any) -> Any:
-    """A fast path for blocks that take most of the memory of training and little of its time."""
+    """Fast path that checkpoints a block. It suits blocks that take most of training's memory but little time."""
     return recomputed(written, block, x, first, second)
 
 
@@ -64,12 +65,12 @@ def is_in_backward_pass() -> bool:
 
 
 class _Once:
-    """A batch norm whose running statistics count a batch once, where its activations are computed twice."""
+    """Mixin for batch norms: do not update the running statistics again when the activations are recomputed."""
 
     def forward(self, x: Tensor) -> Tensor:
         norm: Any = self
         if norm.training and not torch.compiler.is_compiling() and is_in_backward_pass():
-            mean, var = norm.running_mean, norm.running_var  # which stay with momentum 0
+            mean, var = norm.running_mean, norm.running_var  # momentum 0 leaves them unchanged
             return F.batch_norm(x, mean, var, norm.weight, norm.bias, training=True, momentum=0.0, eps=norm.eps)
         return super().forward(x)  # type: ignore[misc, no-any-return]
 

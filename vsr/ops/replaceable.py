@@ -7,7 +7,7 @@ from torch import nn
 
 from vsr.utils import torch_private
 
-WRITTEN_CLASS = "_written_class"  # the attribute by which a class with fast paths names the one without
+WRITTEN_CLASS = "_written_class"  # the attribute of an accelerated subclass that holds the original class
 
 
 def runs_eagerly_on_cpu(x: torch.Tensor) -> bool:
@@ -25,9 +25,9 @@ def runs_eagerly_on_cpu(x: torch.Tensor) -> bool:
 
 
 def is_plain(layer: object, *kinds: type) -> bool:
-    """Whether a layer is of exactly one of these classes and nothing would notice if it were not called.
+    """Whether a layer has exactly one of these classes, and a fast path may safely bypass its ``forward``.
 
-    Hooks, parametrizations, and a ``forward`` that was set on the layer or on one of torch's classes would.
+    It may not if the layer has hooks or parametrizations, or if ``forward`` was patched on the layer or its class.
     """
     if not isinstance(layer, nn.Module):
         return False
@@ -39,7 +39,7 @@ def is_plain(layer: object, *kinds: type) -> bool:
 
 
 def written_class(module: nn.Module) -> type[nn.Module]:
-    """Return the class of a module as its file has it, without the subclass that ``accelerate`` may have added."""
+    """Return a module's original class, without the subclass that ``accelerate`` may have added."""
     kind = type(module)
     return vars(kind).get(WRITTEN_CLASS, kind)  # type: ignore[no-any-return]
 

@@ -1,4 +1,4 @@
-"""Finds the installed torch and the compilers for ``build``; like that, it can be imported without torch."""
+"""Find the installed torch and the compilers for ``build.py``. Both modules can be imported without torch."""
 
 import hashlib
 import importlib.metadata
@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 STANDARD = "-std=c++20"
-OLDEST_GCC = 10  # the first with that flag
+OLDEST_GCC = 10  # the first version that supports -std=c++20
 HOST_FAULTS = {  # what nvcc prints -> what is wrong with its C++ compiler
     "unsupported GNU version": "a newer GCC",
     "unsupported clang version": "a version of clang that it does not support",
@@ -117,7 +117,7 @@ def _cuda_compiler(torch: Torch | None) -> Compiler:
 
 
 def _check_packages(nvcc: Path) -> None:
-    """Raise BuildError if this is pip's nvcc, and its part nvvm is newer: it writes code that nvcc cannot assemble."""
+    """Raise BuildError if pip's nvidia-nvvm is newer than pip's nvcc, which then cannot assemble nvvm's output."""
     if not nvcc.match("nvidia/cu*/bin/nvcc"):
         return
     installed = {each.name: each.version for each in importlib.metadata.distributions(path=[str(nvcc.parents[3])])}
@@ -128,9 +128,10 @@ def _check_packages(nvcc: Path) -> None:
 
 
 def _preprocess_empty_file(nvcc: Compiler) -> subprocess.CompletedProcess[str]:
-    """Return the headers and macros that nvcc puts before every source, and its complaints; takes under a second.
+    """Run nvcc's preprocessor on an empty file, to get its implicit headers, macros and errors. Takes under a second.
 
-    So the toolkit's own limits decide, and nvcc's own variables count: NVCC_APPEND_FLAGS=-allow-unsupported-compiler.
+    This way nvcc itself decides which compilers it supports, and its environment variables apply, such as
+    NVCC_APPEND_FLAGS=-allow-unsupported-compiler.
     """
     command = [*nvcc.command, STANDARD, "-E", "-Xcompiler=-dD", "-x", "cu", os.devnull]
     try:
@@ -206,7 +207,7 @@ def _how_to_get_nvcc(cuda: str | None) -> str:
         return "Install the CUDA toolkit, or set its folder in CUDA_HOME"
     if torch_version(cuda) < (13, 0):  # pip's packages for these lack the program
         return f"Install nvcc {cuda}: conda install -c conda-forge cuda-nvcc={cuda}"
-    # Before cuda-toolkit 13.0.3, nvcc alone brings the newest crt and nvvm, which do not fit it.
+    # Before cuda-toolkit 13.0.3, installing only nvcc pulls in the newest crt and nvvm, which do not match it.
     return f"Install nvcc {cuda}: pip install 'cuda-toolkit[nvcc,crt,nvvm,cccl]=={cuda}.*'"
 
 

@@ -1,4 +1,4 @@
-"""Run a network with the fast paths, without changing it: a twin has the fast paths and shares the weights."""
+"""Run a network with fast paths without changing it. A twin is a copy that has fast paths and shares the weights."""
 
 import contextlib
 import copy
@@ -26,10 +26,9 @@ def accelerated(network: T) -> T:
     """Return a twin of a network that has the fast paths of ``accelerate``. The network stays as it is.
 
     The twin shares parameters and buffers, also after ``to`` and ``load_state_dict``, so training it trains the
-    network. Other attributes, such as ``training``, are those of this moment: see ``synchronized``.
-
-    A module with hooks or with a ``forward`` of its own is not copied, because these know only the original. It runs
-    as written, with all its layers. If that is the network itself, or no module at all, it is returned.
+    network. Other attributes, such as ``training``, are copied only once. Use ``synchronized`` to update them.
+    A module with hooks or a patched ``forward`` is not copied, because those refer to the original. That module and its
+    layers run without fast paths. If it is the whole network, or ``network`` is no nn.Module, ``network`` is returned.
     """
     if not isinstance(network, nn.Module):
         return network
@@ -68,7 +67,7 @@ def _is_recomputed(module: nn.Module) -> bool:
 
 
 def with_weights(network: nn.Module, convert: Callable[[Tensor], Tensor]) -> nn.Module:
-    """Return a copy of a network, also of one with hooks, whose parameters and buffers went through ``convert``.
+    """Return a copy of a network with ``convert`` applied to each parameter and buffer. The network may have hooks.
 
     ``lambda weight: weight`` shares them, and ``lambda weight: weight.to(device)`` gives a copy on that device.
 
@@ -88,10 +87,10 @@ def with_weights(network: nn.Module, convert: Callable[[Tensor], Tensor]) -> nn.
 
 @contextlib.contextmanager
 def synchronized(twin: object, network: object) -> Iterator[None]:
-    """Let ``twin``, from ``accelerated(network)``, behave in this block as the network would.
+    """Keep ``twin``, from ``accelerated(network)``, and the network in sync around this block.
 
-    At the start the twin gets the network's present mode (train or eval), attributes and layers. At the end the
-    network gets the attributes and layers that were set in the block, such as a map that ``forward`` keeps.
+    On entry, the twin gets the network's current mode (train or eval), attributes and layers. On exit, the network gets
+    the attributes and layers that were set on the twin, such as a feature map that ``forward`` stores.
     """
     pairs: list[_Pair] = []
     if isinstance(twin, nn.Module) and isinstance(network, nn.Module):

@@ -1,4 +1,4 @@
-"""Backward warping: moving an image or features by an optical flow; and the flows between the frames of a clip."""
+"""Backward warping of images and features by optical flow, and the flows between the frames of a clip."""
 
 import functools
 import logging
@@ -15,11 +15,11 @@ log = logging.getLogger(__name__)
 
 MODES = ("bilinear", "nearest", "bicubic")
 PADDINGS = ("zeros", "border", "reflection")
-# Of a clip, no more pairs are computed at once than have so many pixels together: on a CPU their features shall stay
-# in the cache (all at once takes three times as long), on a GPU every batch costs launches.
+# Flows are estimated in batches of frame pairs with at most this many pixels in total. On a CPU, the features should
+# fit into the cache (a whole clip at once takes three times as long). On a GPU, every batch costs kernel launches.
 PAIR_PIXELS = {"cpu": 2**16, "cuda": 2**20}
 INCOMPLETE = ("mps",)  # kinds of device on which some versions of PyTorch lack modes of grid_sample
-Estimator = Callable[[Tensor, Tensor], Tensor]  # two images to the flow that warps the second onto the first
+Estimator = Callable[[Tensor, Tensor], Tensor]  # maps two images to the flow that warps the second onto the first
 
 
 def flow_warp(x: Tensor, flow: Tensor, interp_mode: str = "bilinear", padding_mode: str = "zeros") -> Tensor:
@@ -53,20 +53,20 @@ def flow_warp(x: Tensor, flow: Tensor, interp_mode: str = "bilinear", padding_mo
         return x.new_empty(x.shape)
     height, width = x.shape[2:]
     dtype = torch.promote_types(torch.promote_types(x.dtype, flow.dtype), torch.float32)
-    at_corners = padding_mode == "reflection"  # the only mode for which grid_sample's two scales really differ
+    at_corners = padding_mode == "reflection"  # align_corners changes the result only in this padding mode
     in_graph = torch.compiler.is_compiling() or torch.jit.is_tracing() or is_fake(flow)  # type: ignore[attr-defined]
     grid, step = (_grid if in_graph else _kept_grid)(height, width, at_corners, dtype, x.device)
     places = torch.addcmul(grid, flow.to(dtype), step).permute(0, 2, 3, 1)
     is_trained = torch.is_grad_enabled() and (x.requires_grad or places.requires_grad)
     device = x.device if in_graph else sampling_device(x.device, interp_mode, padding_mode, backward=is_trained)
     if is_trained and device.type == "cpu" and padding_mode != "zeros":
-        places = places.nan_to_num()  # PyTorch's backward pass would crash, and the step could not be skipped
+        places = places.nan_to_num()  # NaN would crash PyTorch's backward pass before the step can be skipped
     warped = F.grid_sample(x.to(device, dtype), places.to(device), interp_mode, padding_mode, at_corners)
     return warped.to(x.device, x.dtype)
 
 
 def sampling_device(device: torch.device, interp_mode: str, padding_mode: str, *, backward: bool) -> torch.device:
-    """Return where ``grid_sample`` runs for tensors on a device: there, or on the CPU if PyTorch lacks it there.
+    """Return the device on which to run ``grid_sample``: ``device``, or the CPU if ``device`` lacks this mode.
 
     On Apple's GPUs, PyTorch 2.10 and 2.11 have no border padding, no bicubic interpolation and no backward pass.
     """
@@ -85,7 +85,7 @@ def _can_sample(device: torch.device, interp_mode: str, padding_mode: str, backw
         if backward:
             torch.ops.aten.grid_sampler_2d_backward(image, image, grid, *modes, False, [True, True])
     except RuntimeError as error:
-        if "out of memory" in str(error):  # which must not be remembered
+        if "out of memory" in str(error):  # a temporary error, which must not be cached
             raise
         log.info(
             "PyTorch %s cannot warp on %s (%s, %s%s): the CPU does it. A newer PyTorch is faster",
@@ -105,7 +105,7 @@ def _grid(height: int, width: int, at_corners: bool, dtype: torch.dtype, device:
     return torch.stack((axes[0].expand(height, width), axes[1][:, None].expand(height, width))), torch.stack(steps)
 
 
-@cached_constants(16)  # the levels of SpyNet, and the features, in training and validation
+@cached_constants(16)  # enough for SpyNet's levels and the features, at the sizes of training and validation
 def _kept_grid(
     height: int, width: int, at_corners: bool, dtype: torch.dtype, device: torch.device
 ) -> tuple[Tensor, Tensor]:
@@ -119,8 +119,8 @@ def flows_between(estimate: Estimator, ref: Tensor, supp: Tensor) -> Tensor:
     if t == 0:
         return ref.new_zeros(b, 0, 2, h, w, dtype=torch.promote_types(ref.dtype, torch.float32))
     fitting = PAIR_PIXELS.get(ref.device.type, PAIR_PIXELS["cuda"]) // (b * h * w)
-    step = max(1, fitting) if isinstance(fitting, int) else 1  # an export for any batch does not know it
-    step = step if isinstance(h, int) else t  # in an export for any size each call takes half a minute to trace
+    step = max(1, fitting) if isinstance(fitting, int) else 1  # the batch size is symbolic in a dynamic export
+    step = step if isinstance(h, int) else t  # with dynamic sizes, each call takes half a minute to export
     pairs = ((ref[:, i : i + step].flatten(0, 1), supp[:, i : i + step].flatten(0, 1)) for i in range(0, t, step))
     return torch.cat([estimate(*pair).unflatten(0, (b, -1)) for pair in pairs], 1)
 
@@ -128,7 +128,7 @@ def flows_between(estimate: Estimator, ref: Tensor, supp: Tensor) -> Tensor:
 def flows_along(estimate: Estimator, clip: Tensor) -> tuple[Tensor, Tensor]:
     """Return the flows (b, t - 1, 2, h, w) that warp each frame of clips onto the next one, and the reverse ones."""
     b, t, _, h, w = clip.shape
-    if _is_mirrored(clip):  # the second half sees the first half's flows again, the other way round
+    if _is_mirrored(clip):  # the second half reuses the first half's flows, in the opposite direction
         there, back = flows_along(estimate, clip[:, : t // 2 + 1])
         return torch.cat((there, back[:, :-1].flip(1)), 1), torch.cat((back, there[:, :-1].flip(1)), 1)
     earlier, later = clip[:, :-1], clip[:, 1:]
@@ -139,9 +139,9 @@ def flows_along(estimate: Estimator, clip: Tensor) -> tuple[Tensor, Tensor]:
 
 
 def _is_mirrored(clip: Tensor) -> bool:
-    """Whether the clip's second half is its first in reverse, as training on short clips extends them.
+    """Whether the clip's second half is its first half in reverse, as when training mirrors short clips.
 
-    Only asked on a CPU, and not in a graph that is to serve any clip: elsewhere more is computed, with the same result.
+    It returns False on GPUs and in compiled or exported graphs. All flows are then computed, with the same result.
     """
     half = clip.shape[1] // 2
     if clip.shape[1] % 2 or half < 2 or torch.compiler.is_compiling() or clip.device.type != "cpu":

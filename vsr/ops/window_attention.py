@@ -1,7 +1,7 @@
 """Multi-head attention within the windows of an image, with a bias that all windows share (Swin, arXiv:2103.14030).
 
-On a CPU a compiled kernel reads each window where it is, and keeps no attention weights for the backward pass.
-Elsewhere the windows are copied for PyTorch's fused attention; that code also defines the kernel's results.
+On a CPU, a compiled kernel reads the windows without copying them, and saves no attention weights for the backward
+pass. Other devices copy the windows for PyTorch's fused attention. That code is also the reference for the kernel.
 
 Shapes: b batch, h w sides of the image, s side of a window, m windows, c channels of all heads. A pixel has t tokens
 as queries and u as keys: 1 in an image, one per frame in a video. A window's p queries and n keys are in the order
@@ -21,7 +21,7 @@ from vsr.ops import library, replaceable
 from vsr.utils.cuda_graphs import cached_constants
 from vsr.utils.torch_private import is_fake
 
-MOST_BIASES = 2**26  # values of a bias with a mask for each window, which is as large as the attention weights
+MOST_BIASES = 2**26  # largest bias tensor with a mask for each window, in elements; it is as large as the attention
 Projection = Callable[[Tensor], Sequence[Tensor]]
 
 
@@ -71,7 +71,7 @@ def position_bias(table: Tensor, index: Tensor) -> Tensor:
 def usable(x: Tensor, bias: Tensor) -> bool:
     """Whether the compiled kernel, which computes in float32, is the fastest way.
 
-    With 16 bits it is only for a trained bias: PyTorch has no fused attention for that on a CPU.
+    In 16 bits, that holds only if the bias needs a gradient, for which PyTorch has no fused attention on a CPU.
     """
     if not replaceable.runs_eagerly_on_cpu(x) or x.dtype == torch.float64 or x.numel() == 0:
         return False
@@ -125,7 +125,7 @@ def _in_copies(
             q, k, v = project(part)
             q, k, v = _overlapping(q, size, 0), _overlapping(k, size, margin), _overlapping(v, size, margin)
         else:
-            q, k, v = project(to_windows(part, size))  # a third of the copies that projecting first would take
+            q, k, v = project(to_windows(part, size))  # one copy; projecting first would need three
         t, u, c = q.shape[2], k.shape[2], q.shape[3]
         masked = bias
         if mask is not None:  # ([m,] s * s, s * s), the same for all heads and tokens

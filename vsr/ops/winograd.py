@@ -17,9 +17,12 @@ from torch.jit import is_scripting  # type: ignore[attr-defined]
 from vsr.ops import library, replaceable
 from vsr.utils import torch_private
 
-LEAST_PIXELS = 256  # per image, so that its result does not depend on the batch; below, transforming weights costs more
-LEAST_CHANNELS = 48  # in and out, if both change their memory format for the kernel; below, that costs more
-SIDES = (3, 5, 7)  # of the kernels of layers
+# Below this many pixels per image, transforming the weights costs more than it saves. The limit ignores the batch size,
+# so that an image's result does not depend on its batch.
+LEAST_PIXELS = 256
+# Below this many input or output channels, converting to channels last and back costs more than it saves.
+LEAST_CHANNELS = 48
+SIDES = (3, 5, 7)  # kernel sizes for which ``Conv2d`` uses the compiled kernel
 _OF_PYTORCH = torch_private.methods_of_convolution(nn.Conv2d)  # to detect a patch
 
 _OF_PYTORCH_3D = torch_private.methods_of_convolution(nn.Conv3d)  # to detect a patch
@@ -28,7 +31,7 @@ _OF_PYTORCH_3D = torch_private.methods_of_convolution(nn.Conv3d)  # to detect a 
 def usable(x: Tensor, weight: Tensor) -> bool:
     """Whether the compiled kernel is the fastest way to convolve images (b, c, h, w) with a weight (k, c, s, s)."""
     return (
-        replaceable.runs_eagerly_on_cpu(x)  # first, so that a trace meets no condition on a dynamic size
+        replaceable.runs_eagerly_on_cpu(x)  # first, so that tracing never reaches a condition on a dynamic size
         and x.dtype == weight.dtype == torch.float32
         and type(weight) in (Tensor, nn.Parameter)
         and x.dim() == 4
@@ -47,7 +50,7 @@ def _have_kernel() -> bool:
 
 
 def conv2d(x: Tensor, weight: Tensor, bias: Tensor | None, *, slope: float = 1.0, add: Tensor | None = None) -> Tensor:
-    """Convolve images with a border of zeros, which keeps their size.
+    """Convolve images with zero padding that keeps their size.
 
     Args:
         x: (b, c, h, w); fastest with its channels last.
@@ -67,7 +70,7 @@ def conv2d(x: Tensor, weight: Tensor, bias: Tensor | None, *, slope: float = 1.0
 
 
 def has_settings(layer: nn.Conv2d, side: int, groups: int = 1, padded: bool = True) -> bool:
-    """Whether a layer has side x side weights, no stride or dilation, and if ``padded`` zeros that keep the size."""
+    """Whether a layer has a side x side kernel, no stride or dilation, and 'same' zero padding (if ``padded``)."""
     return (
         layer.weight.shape[2:] == (side, side)
         and layer.stride == layer.dilation == (1, 1)
@@ -97,12 +100,12 @@ class Conv2d(nn.Conv2d):
 
     def _by_kernel(self, x: Tensor, slope: float, add: Tensor | None, shuffle: int) -> Tensor | None:
         if type(x) is not Tensor or not replaceable.runs_eagerly_on_cpu(x) or type(self) is not Conv2d:
-            return None  # a subclass may have another ``_conv_forward``, or compute its weight anew at each reading
+            return None  # a subclass may override ``_conv_forward``, or recompute its weight at each access
         weight, bias = self.weight, self.bias
         if not (usable(x, weight) and weight.shape[2] in SIDES and has_settings(self, weight.shape[2])):
             return None
         if x.shape[1] != weight.shape[1] or (bias is not None and bias.dtype != x.dtype):
-            return None  # PyTorch has the message
+            return None  # let PyTorch raise its own error
         last = self.channels_last or _is_last(x) or _is_last(weight)
         if not last and min(weight.shape[:2]) < LEAST_CHANNELS:
             return None
@@ -123,12 +126,12 @@ def _is_last(x: Tensor) -> bool:
 
 
 def fuses(layer: nn.Module) -> bool:
-    """Whether a layer may apply the steps after it, too."""
+    """Whether a layer can fuse the following pixel shuffle, activation and sum into its convolution."""
     return replaceable.is_plain(layer, Conv2d)
 
 
 def convolve(layer: nn.Module, x: Tensor, slope: float = 1.0, add: Tensor | None = None, shuffle: int = 1) -> Tensor:
-    """Apply a layer and the steps after it, see ``Conv2d.forward``; any other module gets ``x`` alone."""
+    """Apply a layer, then the steps of ``Conv2d.forward``. They are fused if the layer supports that."""
     out: Tensor = layer(x, slope, add, shuffle) if fuses(layer) else _finish(layer(x), slope, add, shuffle)
     return out
 
@@ -148,19 +151,19 @@ def _conv_and_shuffle(x: Tensor, weight: Tensor, bias: Tensor | None, slope: flo
     b, h, w, _ = out.shape
     out = out.view(b, h, w, factor, -1).transpose(2, 3).contiguous()
     if slope != 1:
-        out = F.leaky_relu_(out, slope)  # after the copy, so that the backward pass keeps only that
+        out = F.leaky_relu_(out, slope)  # after the copy, so that autograd saves only the copy
     return out.view(b, factor * h, factor * w, -1).permute(0, 3, 1, 2)  # type: ignore[no-any-return]
 
 
 def last_in_eval(x: Tensor, network: nn.Module) -> Tensor:
-    """On a CPU in eval mode, return images with channels last: then the layout of the weights changes no bit."""
+    """On a CPU in eval mode, convert images to channels last, so that the weights' format cannot affect the result."""
     if network.training or x.device.type != "cpu":
         return x
     return x.clone(memory_format=torch.channels_last)  # contiguous() would leave one channel as it is
 
 
 def in_layout_of(x: Tensor, out: Tensor) -> Tensor:
-    """Return ``out`` contiguous if the input ``x`` is so on a CPU, as ``nn.Conv2d`` does: callers may ``view`` it."""
+    """Make ``out`` contiguous if ``x`` is a contiguous CPU tensor, as ``nn.Conv2d`` does. Callers may ``view`` it."""
     return out.contiguous() if replaceable.runs_eagerly_on_cpu(x) and x.is_contiguous() else out
 
 
@@ -207,7 +210,7 @@ def _context(ctx: Any, inputs: tuple[Any, ...], output: Tensor) -> None:
 
 
 def _back(grad: Tensor, weight: Tensor) -> Tensor:
-    """Return the gradient of the input: the same convolution, with the weights turned round."""
+    """Return the gradient of the input: the same convolution, with flipped and transposed weights."""
     out: Tensor = conv_op(grad, weight.flip(2, 3).transpose(0, 1), None, None, 1.0)
     return out
 
@@ -248,7 +251,7 @@ weight_gradient_op.register_autograd(_weight_gradients, setup_context=_weight_co
 
 
 class Conv3d(nn.Conv3d):
-    """``nn.Conv3d`` by 2D convolutions: for a clip of one frame, or a 3x3x3 kernel on a CPU. They return channels last.
+    """``nn.Conv3d`` that uses 2D convolutions for one-frame clips, and for 3x3x3 kernels on a CPU (channels last).
 
     ``accelerate`` gives this class to the 3D convolutions within a module that has ``channels_last = True``.
     """
@@ -291,7 +294,7 @@ class Conv3d(nn.Conv3d):
 
 
 def keeps_size(conv: nn.Conv3d, *sides: int) -> bool:
-    """Whether a 3D convolution has a kernel of these sides, and no other setting than zeros that keep the size."""
+    """Whether a 3D convolution has this kernel size, 'same' zero padding, and no stride, dilation or groups."""
     return (
         conv.weight.shape[2:] == sides
         and conv.padding == tuple(side // 2 for side in sides)
