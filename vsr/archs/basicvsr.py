@@ -1,8 +1,8 @@
 """BasicVSR and IconVSR: recurrent video super-resolution (Chan et al., CVPR 2021, arXiv:2012.02181).
 
 Shapes: b batch, t frames of the clip, c feature channels, h w size of a frame. Features are propagated through the
-clip backward, then forward; at every step they are warped to the next frame by the optical flow. The loop
-over the frames, which calls ``update`` and ``decode``, is that of every ``RecurrentNetwork``.
+clip backward, then forward. At every step they are warped to the next frame by the optical flow. The base class
+``RecurrentNetwork`` has the loop over the frames, which calls ``update`` and ``decode``.
 """
 
 from collections.abc import Iterator
@@ -53,7 +53,7 @@ class BasicVSR(FlowGuidedNetwork):
         cpu_cache_length: Clips with more frames than this keep features and output in CPU memory.
         scale: Output size / input size: 2, 3 or 4.
         num_in_ch: Channels of a frame: 1 for grey. The optical flow uses the first three, or the first one.
-        num_out_ch: Channels of the output, which adds detail to the first ones of the input; None: num_in_ch.
+        num_out_ch: Output channels; None: num_in_ch. The global skip connection adds the first input channels.
     """
 
     branches = ("backward", "forward")
@@ -103,7 +103,7 @@ class EDVRFeatureExtractor(AlignedFeatures):
     Args:
         num_input_frame: Frames of the window; odd.
         num_feat: c, a multiple of 8.
-        load_path: A checkpoint of this part, of EDVR, or of a network that has it as ``edvr``; None: random weights.
+        load_path: A checkpoint of this module, of EDVR, or of a network that has it as ``edvr``. None: random weights.
         num_in_ch: Channels of a frame.
     """
 
@@ -168,7 +168,7 @@ class IconVSR(FlowGuidedNetwork):
             raise ValueError(f"num_feat: expected a multiple of 8, EDVR's deformable groups, got {num_feat}.")
         self.num_feat, self.cpu_cache_length = num_feat, cpu_cache_length
         self.keyframe_stride, self.temporal_padding = keyframe_stride, temporal_padding
-        self.context = max(1, 2 * temporal_padding)  # at least one, which shows whether a frame is the last one
+        self.context = max(1, 2 * temporal_padding)  # at least 1, to detect whether a frame is the clip's last
         self.edvr = EDVRFeatureExtractor(
             num_input_frame=2 * temporal_padding + 1, num_feat=num_feat, load_path=edvr_path, num_in_ch=num_in_ch
         )
@@ -219,8 +219,8 @@ def _padded(x: Tensor) -> Tensor:
 def window_frames(total: int, padding: int) -> list[int]:
     """Return the indices of a clip's frames, padded by ``padding`` at both ends, so that every frame has a full window.
 
-    The padding mirrors the frames at the other side of the end frame's window: with 2 the clip starts with
-    4 3 0 1 2. Clips that are too short for this repeat their end frames.
+    The padding uses the nearest frames outside the first and last window. With padding 2, the list starts with
+    4 3 0 1 2. Clips that are too short for this repeat their first and last frames.
     """
     if total > 2 * padding:
         before, after = range(2 * padding, padding, -1), range(total - padding - 2, total - 2 * padding - 2, -1)

@@ -52,8 +52,8 @@ class SecondOrderDeformableAlignment(ModulatedDeformConv2d):
 
         Args:
             x: (b, 2c, h, w), unaligned features of the nearer and of the farther frame.
-            condition: (b, 3c, h, w), input for the residue: the warped nearer features, those of the current
-                frame, the warped farther ones.
+            condition: (b, 3c, h, w), the input for the residual offsets. It concatenates the features of the warped
+                nearer frame, of the current frame, and of the warped farther frame.
             near, far: (b, 2, h, w), the flows to the two frames.
         """
         found = self.conv_offset(torch.cat((condition, near.to(condition.dtype), far.to(condition.dtype)), 1))
@@ -78,7 +78,7 @@ class BasicVSRPlusPlus(FlowGuidedNetwork):
         cpu_cache_length: Clips with more frames than this keep features and output in CPU memory.
         scale: Output size / input size: 2, 3 or 4; None: 4, or 1 without is_low_res_input.
         num_in_ch: Channels of a frame: 1 for grey. The optical flow uses the first three, or the first one.
-        num_out_ch: Channels of the output, which adds detail to the first ones of the input; None: num_in_ch.
+        num_out_ch: Output channels; None: num_in_ch. The global skip connection adds the first input channels.
     """
 
     branches = BRANCHES

@@ -1,8 +1,8 @@
 """ConvLSTM: LSTM cells whose gates are convolutions, for frame prediction (Shi et al., NIPS 2015, arXiv:1506.04214).
 
-This is the form that tables quote today, with the names of OpenSTL (Tan et al., arXiv:2306.11249): one stack of cells,
-without peepholes or biases, reads the frames and then its own predictions. OpenSTL's cells also hold two convolutions
-that they never run; loading a checkpoint drops them.
+This is the variant that current benchmarks report, with the parameter names of OpenSTL (Tan et al., arXiv:2306.11249).
+One stack of cells, without peepholes or biases, reads the frames and then its own predictions. OpenSTL's cells also
+hold two unused convolutions, which are dropped when a checkpoint is loaded.
 """
 
 import itertools
@@ -23,7 +23,7 @@ STATE_SIDE = 4  # in a symmetric cell, each STATE_SIDE^2 channels form a square,
 
 
 class ConvLSTMCell(nn.Module):
-    """One layer at one time: maps its input (b, into, h, w) and its previous state, or None, to the new state."""
+    """One layer at one time step. Maps its input (b, into, h, w) and its previous state, or None, to the new state."""
 
     def __init__(self, into: int, num_hidden: int, filter_size: int) -> None:
         super().__init__()
@@ -63,9 +63,9 @@ class ConvLSTM(Network):
         input_size: Number of input frames.
         num_hidden: Channels of each cell.
         filter_size: Side of the kernels of the cells; odd.
-        patch_size: Squares of this side become the channels of one position.
-        symmetric: Whether the network learns all flips and rotations of a sequence at once. It suits motion that
-            prefers no direction, and needs multiples of 16 in ``num_hidden``.
+        patch_size: Each patch of patch_size x patch_size pixels is folded into the channels, as in a pixel unshuffle.
+        symmetric: Make the network equivariant to flips and 90-degree rotations (see ``vsr.archs.symmetry``). It suits
+            motion without a preferred direction, and needs multiples of 16 in ``num_hidden``.
     """
 
     kind, temporal, scale = "prediction", "window", 1
@@ -114,10 +114,10 @@ class ConvLSTM(Network):
 
         Args:
             x: Frames in [0, 1].
-            with_weights: Also return the weights of the memories; there are none.
+            with_weights: Also return an empty dict, where MemoryPrediction returns its attention weights.
             frames_ahead: Number of frames to predict.
-            feed: Maps the index of a predicted frame, and that frame, to the next input; None: the frame itself.
-            with_inputs: The result begins with the predictions of x[:, 1:].
+            feed: ``feed(index, predicted_frame)`` returns the next input frame. None: feed the prediction back.
+            with_inputs: Prepend the predictions of the input frames x[:, 1:] to the result.
         """
         check_sequences(self, x)
         keep_symmetric(self)
@@ -138,7 +138,7 @@ class ConvLSTM(Network):
         return (out, {}) if with_weights else out
 
     def _to_patches(self, frame: Tensor) -> Tensor:
-        """Map (b, c, h, w) to (b, p*p*c, h/p, w/p). Unlike in ``pixel_unshuffle``, a pixel's colours are neighbours."""
+        """Map (b, c, h, w) to (b, p*p*c, h/p, w/p). Unlike in ``pixel_unshuffle``, the colour index varies fastest."""
         side = self.patch_size
         squares = frame.unflatten(3, (-1, side)).unflatten(2, (-1, side))  # (b, c, h/p, p, w/p, p)
         return squares.permute(0, 3, 5, 1, 2, 4).flatten(1, 3)

@@ -84,7 +84,7 @@ class SpectralConv2d(nn.Module):
 
     @torch.no_grad()
     def _improve(self) -> tuple[Tensor, Tensor]:
-        """Run one power iteration; return copies that stay unchanged until the backward pass."""
+        """Run one power iteration. Return copies of u and v, so that later calls cannot change what autograd saved."""
         matrix = self.weight_orig.flatten(1)
         v = F.normalize(matrix.T.mv(self.weight_u), dim=0, eps=1e-12)
         u = F.normalize(matrix.mv(v), dim=0, eps=1e-12)

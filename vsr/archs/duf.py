@@ -11,7 +11,7 @@ from vsr.interfaces import Network
 from vsr.registry import NETWORKS
 
 WIDTH, SIDE, FRAMES = 64, 5, 7  # initial channels; side of a filter; frames, which are reduced to one
-BLOCKS = {16: (3, 32), 28: (9, 16), 52: (21, 16)}  # by layers: dense blocks before the temporal reduction, growth
+BLOCKS = {16: (3, 32), 28: (9, 16), 52: (21, 16)}  # num_layer -> (blocks before the temporal reduction, growth)
 
 
 class DenseLayer(nn.Sequential):

@@ -2,9 +2,8 @@
 
 Shapes: b batch, t frames of the window, c feature channels, h w size of the features at level 1.
 A pyramid is a list of three levels: (h, w), (h/2, w/2), (h/4, w/4).
-With ``flow_guided``, the frames themselves follow these levels in the list, because PCD finds the flow in them.
-
-The way of a window begins in ``EDVR.forward``, near the end of this file.
+With ``flow_guided``, the list has the frames as a fourth entry, because PCD estimates the flow from them.
+Start reading at ``EDVR.forward``, near the end of this file.
 """
 
 from collections.abc import Sequence
@@ -48,11 +47,11 @@ def chosen_scale(scale: int | None, *, keeps_size: str = "", kept: bool = False)
     """Return output size / input size: ``scale``, or the default for None.
 
     Args:
-        keeps_size: The option with which a network's output has the size of the input.
+        keeps_size: The option that turns upscaling off, such as 'hr_in: true', for error messages.
         kept: Whether that option is set.
 
     Raises:
-        ValueError: the network cannot enlarge so.
+        ValueError: the network does not support this scale.
     """
     if kept and scale not in (1, None):
         raise ValueError(f"scale: expected 1 with {keeps_size}, got {scale}. Leave it out.")
@@ -65,10 +64,10 @@ def chosen_scale(scale: int | None, *, keeps_size: str = "", kept: bool = False)
 
 
 class PCDAlignment(nn.Module):
-    """Pyramid, cascading and deformable alignment: moves a neighbour's features onto the reference's.
+    """Pyramid, cascading and deformable (PCD) alignment of a neighbour's features to the reference frame.
 
-    From the coarsest level to the finest, offsets are found in both frames' features and in the
-    offsets of the level before; a last deformable convolution refines the result.
+    From the coarsest level to the finest, the offsets are predicted from both frames' features and from the offsets of
+    the coarser level. A last deformable convolution refines the result.
 
     Args:
         num_feat: c, the same at every level.
@@ -98,7 +97,7 @@ class PCDAlignment(nn.Module):
     def forward(
         self, neighbour: Sequence[Tensor], reference: Sequence[Tensor], flows: Sequence[Tensor | None] = (None,) * 3
     ) -> Tensor:
-        """Return the neighbour's features, aligned: (b, c, h, w) from two pyramids of it.
+        """Return the neighbour's aligned features (b, c, h, w), given the feature pyramids of both frames.
 
         Args:
             flows: For each level, a flow to which its offsets are added. The paper has none; see GuidedPCDAlignment.
@@ -108,7 +107,7 @@ class PCDAlignment(nn.Module):
         aligned = lrelu(self._deform("l3", neighbour[2], offset, flows[2]))
 
         for level, i in (("l2", 1), ("l1", 0)):
-            coarse_offset = upsample(offset) * 2  # a pixel of the coarse level is two of this one
+            coarse_offset = upsample(offset) * 2  # offsets are in pixels, so they double with the size
             offset = lrelu(self.offset_conv1[level](_pair(neighbour[i], reference[i], flows[i])))
             offset = lrelu(self.offset_conv2[level](torch.cat((offset, coarse_offset), 1)))
             offset = lrelu(self.offset_conv3[level](offset))
@@ -130,16 +129,16 @@ class PCDAlignment(nn.Module):
 
 
 def _pair(neighbour: Tensor, reference: Tensor, flow: Tensor | None) -> Tensor:
-    """Return the features of both frames at one level, in which PCD finds the offsets: (b, 2c, h, w)."""
-    if flow is not None:  # the offsets correct the flow, so they are found in features that it has moved already
+    """Concatenate both frames' features at one level to (b, 2c, h, w), the input of the offset prediction."""
+    if flow is not None:  # the offsets only correct the flow, so they are predicted from the warped features
         neighbour = flow_warp(neighbour, flow)
     return torch.cat((neighbour, reference), 1)
 
 
 class GuidedPCDAlignment(PCDAlignment):
-    """PCD that aligns before any training: its offsets are added to an optical flow, and it starts as the identity.
+    """PCD that aligns even before training: it adds its offsets to an optical flow, and starts as the identity.
 
-    It is not in the paper. The idea is BasicVSR++'s (arXiv:2104.13371), here with a flow that has no weights.
+    It is not in the EDVR paper. The idea is from BasicVSR++ (arXiv:2104.13371), but this flow has no learned weights.
 
     Args:
         reduction: Size of the frames / size of the features at level 1.
@@ -148,14 +147,14 @@ class GuidedPCDAlignment(PCDAlignment):
     def __init__(self, *, num_feat: int = 64, deformable_groups: int = 8, reduction: int = 1) -> None:
         super().__init__(num_feat=num_feat, deformable_groups=deformable_groups)
         self.reduction = reduction
-        self.register_buffer("flow_guided", torch.ones(1))  # marks checkpoints: all other tensors are those of PCD
+        self.register_buffer("flow_guided", torch.ones(1))  # the only key that plain PCD's checkpoints lack
         for layer in (*self.dcn_pack.values(), self.cas_dcnpack):
             _start_as_identity(layer, gain=2)  # the mask starts at 1/2
         for layer in self.feat_conv.values():
             _start_as_identity(layer, gain=1)
 
     def forward(self, neighbour: Sequence[Tensor], reference: Sequence[Tensor]) -> Tensor:  # type: ignore[override]
-        """Return the neighbour's features, aligned: (b, c, h, w) from two pyramids, each followed by its frames."""
+        """Return the neighbour's aligned features (b, c, h, w). Each pyramid has the frames as its fourth entry."""
         neighbour_levels, neighbour_frames = neighbour[:3], neighbour[3]
         reference_levels, reference_frames = reference[:3], reference[3]
         flow = matching_flow(
@@ -167,7 +166,7 @@ class GuidedPCDAlignment(PCDAlignment):
 
 @torch.no_grad()
 def _start_as_identity(layer: Any, gain: float) -> None:
-    """Let a 3x3 convolution pass on its first input channels, times ``gain``, and only a little of the rest."""
+    """Initialise a 3x3 convolution near ``gain`` times the identity of its first input channels."""
     layer.weight.mul_(0.1)
     layer.weight[:, :, 1, 1].diagonal().add_(gain)
     layer.bias.zero_()
@@ -215,7 +214,7 @@ class TSAFusion(nn.Module):
         attention = lrelu(self.spatial_attn3(attention)) + level
         attention = self.spatial_attn5(upsample(lrelu(self.spatial_attn4(attention))))
         added = self.spatial_attn_add2(lrelu(self.spatial_attn_add1(attention)))
-        return fused * torch.sigmoid(attention) * 2 + added  # twice: the sigmoid of 0 must change nothing
+        return fused * torch.sigmoid(attention) * 2 + added  # times 2, so that an attention of 0 gives the factor 1
 
     @staticmethod
     def _pool(x: Tensor) -> Tensor:
@@ -259,9 +258,9 @@ class PredeblurModule(nn.Module):
 
 
 class AlignedFeatures(nn.Module):
-    """What EDVR and its part in IconVSR share: the features of all frames at three levels, and their alignment.
+    """The feature pyramid and the PCD alignment, which EDVR shares with the feature extractor of IconVSR.
 
-    A base class, because official checkpoints have these modules at the top level.
+    It is a base class, not a submodule, because official checkpoints have these modules at the top level.
     """
 
     center_frame_idx: int
@@ -283,7 +282,7 @@ class AlignedFeatures(nn.Module):
 
     # Fast path: _align in fast/edvr.py
     def _align(self, pyramid: Sequence[Tensor]) -> Tensor:
-        """Move all frames of a window's pyramid of (b, t, c, ...) levels onto the centre: (b, t, c, h, w)."""
+        """Align all frames of a pyramid of (b, t, c, ...) levels to the centre frame. Return (b, t, c, h, w)."""
         # All frames form one batch, in which each has a copy of the centre frame as its reference.
         neighbours = [level.flatten(0, 1) for level in pyramid]
         centers = [level[:, self.center_frame_idx, None].expand_as(level) for level in pyramid]
@@ -309,8 +308,8 @@ class EDVR(AlignedFeatures, OutputLayers, AdjustableLevels, WindowNetwork):
         with_predeblur: Deblur each frame separately before the alignment.
         with_tsa: Fuse the frames by temporal and spatial attention (TSA); false: by one 1x1 convolution.
         scale: Output size / input size: 2, 3 or 4; None: 4, or 1 with hr_in.
-        flow_guided: Add PCD's offsets to an optical flow that has no weights, so that it aligns from the first step of
-            training. Weights fit only the value with which they were trained.
+        flow_guided: Add PCD's offsets to an optical flow without learned weights, so that PCD aligns from the first
+            iteration. A checkpoint only works with the setting that it was trained with.
     """
 
     checkpointed: tuple[type[nn.Module], ...] = (ResidualBlockNoBN, PCDAlignment)
@@ -355,7 +354,7 @@ class EDVR(AlignedFeatures, OutputLayers, AdjustableLevels, WindowNetwork):
             self.conv_first = conv(num_in_ch, num_feat)
         self._add_features(num_feat, num_extract_block, deformable_groups)
         if flow_guided:
-            self.flow_guided = True  # otherwise the value of the class stays, which a subclass may set
+            self.flow_guided = True  # do not assign False: a subclass may set True as a class attribute
             self.pcd_align = GuidedPCDAlignment(
                 num_feat=num_feat, deformable_groups=deformable_groups, reduction=4 if hr_in else 1
             )
@@ -367,12 +366,12 @@ class EDVR(AlignedFeatures, OutputLayers, AdjustableLevels, WindowNetwork):
         self.reconstruction = residual_blocks(num_reconstruct_block, num_feat)
         self.add_output_layers(num_feat, 4 if hr_in else self.scale, num_out_ch)
 
-    # ``forward`` runs for every window. In a video, ``extract`` runs only for the frames that the last window lacked.
+    # ``forward`` runs for every window. In a video, ``extract`` is cached, and runs only on each window's new frames.
     @cacheable
     def forward(self, x: Tensor, **extras: Any) -> Tensor:
         """Map windows (b, t, num_in_ch, H, W) to their restored centre frames (b, num_out_ch, scale*H, scale*W)."""
         check_windows(self, x)
-        # Both are empty for EDVR. A subclass may give its two steps further inputs, such as a mask.
+        # Both are empty for EDVR. A subclass may pass extra inputs, such as a mask, to ``extract`` or ``reconstruct``.
         for_extract, for_reconstruct = split_extras(self, x, extras)
 
         levels = self.extract(x.flatten(0, 1), **for_extract)
@@ -385,7 +384,7 @@ class EDVR(AlignedFeatures, OutputLayers, AdjustableLevels, WindowNetwork):
         levels = self._pyramid(self._first_features(frames))
         pyramid = [self.adjust_level(level, index) for index, level in enumerate(levels)]
         if self.flow_guided:
-            return [*pyramid, frames]  # the frames are no level: GuidedPCDAlignment finds its flow in them
+            return [*pyramid, frames]  # GuidedPCDAlignment estimates its flow from the frames
         return pyramid
 
     def adjust_level(self, level: Tensor, index: int) -> Tensor:
@@ -404,13 +403,13 @@ class EDVR(AlignedFeatures, OutputLayers, AdjustableLevels, WindowNetwork):
         return lrelu(self.conv_first(frames))
 
     def _fuse(self, aligned: Tensor) -> Tensor:
-        """Make one feature map (b, c, h, w) of those of all frames (b, t, c, h, w)."""
+        """Fuse the features of all frames (b, t, c, h, w) into one feature map (b, c, h, w)."""
         if isinstance(self.fusion, TSAFusion):
             return self.fusion(aligned)
         return self.fusion(aligned.flatten(1, 2))
 
     def _enlarge(self, fused: Tensor, center: Tensor) -> Tensor:
-        """Turn fused features (b, c, h, w) into what is added to the centre frame (b, num_in_ch, H, W), and add it."""
+        """Predict the residual from fused features (b, c, h, w), and add it to the upscaled centre frame."""
         features = self.reconstruction(fused)
         detail = self.upsample(features)  # the sub-pixel convolutions of OutputLayers in head.py, not bilinear
         return detail + bilinear_base(center, self.num_out_ch, self.scale)

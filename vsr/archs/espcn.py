@@ -10,7 +10,8 @@ from vsr.interfaces import Network
 from vsr.registry import NETWORKS
 
 ACTIVATIONS = {"tanh": nn.Tanh, "relu": nn.ReLU}
-FIRST_STD = 0.6  # of the first filters: with small ones tanh is linear, and so is the whole network
+# Initial standard deviation of the first filters. With small weights, tanh and the whole network would be linear.
+FIRST_STD = 0.6
 MID_GREY = 0.45
 
 
@@ -58,7 +59,7 @@ class ESPCN(Network):
 
 
 def _first_conv(inputs: int, outputs: int) -> nn.Conv2d:
-    """Return a 5x5 convolution with large weights that answers mid grey with 0, where tanh is steep."""
+    """Return a 5x5 convolution with large weights. Its bias maps mid grey to 0, where tanh is steepest."""
     conv = nn.Conv2d(inputs, outputs, 5, padding=2)
     nn.init.normal_(conv.weight, std=FIRST_STD)
     conv.bias = nn.Parameter(-MID_GREY * conv.weight.detach().sum((1, 2, 3)))

@@ -1,6 +1,6 @@
 """FastDVDnet: video denoising without optical flow (Tassano et al., CVPR 2020, arXiv:1907.01361).
 
-It is also the example of a network with an extra input: it states ``extra_inputs``, and needs no model class.
+It is also the example of a network with an extra input. It declares ``extra_inputs``, and needs no model class.
 
 Shapes: b batch, c channels of a frame, h w size of a frame.
 """
@@ -81,10 +81,10 @@ class FastDVDnet(Network):
         num_in_ch: Channels of a frame, and of the output.
         num_feat: Feature channels at the full size; they double at each of the two smaller ones.
         num_frame_feat: Feature channels of each frame, before the frames are merged.
-        default_noise: Standard deviation of the noise, of 255, where there is no ``noise_map``: in `vsr restore`, and
-            in training and tests on samples without one.
-        init_scale: Factor of the initial weights of the layers that return the noise. The authors' is 1; with a small
-            one, training starts at the noisy frame, which suits short runs.
+        default_noise: Standard deviation of the noise, on a scale of 0 to 255. It is used without a ``noise_map``: in
+            `vsr restore`, and in training and tests on samples that have none.
+        init_scale: Factor on the initial weights of the layers that predict the noise. The authors use 1. With a small
+            factor the untrained network returns almost its input, which suits short runs.
     """
 
     temporal = "window"

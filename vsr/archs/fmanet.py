@@ -1,11 +1,11 @@
 """FMA-Net: joint deblurring and super-resolution of video by flow-guided dynamic filters (Youk et al., CVPR 2024).
 
-Source: arXiv:2401.03707. Net^D learns the degradation from the sharp, large video to the blurred, small one; Net^R
-restores it.
+Source: arXiv:2401.03707. The degradation network (Net^D) learns how the sharp, large video became the blurred, small
+one. The restoration network (Net^R) undoes that degradation.
 
 Shapes: b batch, t frames of the window, c = dim feature channels, h w size of the small frames, s scale. A clip is
-(b, channels, t, h, w), as in the official code; inside, frames are images (b*t, channels, h, w). f are flows with
-masks, (b, 3 * num_flow, t, h, w): dx, dy in pixels and a logit each.
+(b, channels, t, h, w), as in the official code. Inside, the frames are folded into the batch: (b*t, channels, h, w). f
+has the shape (b, 3 * num_flow, t, h, w). Each of its flows has dx and dy in pixels, and the logit of its mask.
 """
 # ruff: noqa: N803 - the official names of arguments
 
@@ -47,7 +47,7 @@ def to_clip(frames: Tensor, t: int) -> Tensor:
 
 
 def channels_first(extras: Mapping[str, Any], x: Tensor) -> dict[str, Any]:
-    """Lay out the extra inputs that have the frames of x (b, t, channels, h, w) as FMA-Net's clips are."""
+    """Transpose per-frame extra inputs from the layout of x, (b, t, channels, h, w), to (b, channels, t, h, w)."""
     return {
         name: entry.transpose(1, 2) if has_frames(entry, x, batched=True) else entry for name, entry in extras.items()
     }
@@ -237,7 +237,7 @@ class NetR(_Net):
 class FMANet(Network):
     """FMA-Net: joint video super-resolution and deblurring of the centre frame of a clip.
 
-    A subclass with ``extra_inputs`` takes them in ``forward``, after y; those with frames are (b, channels, t, h, w).
+    A subclass takes its ``extra_inputs`` in ``forward``, after y. Per-frame inputs are (b, channels, t, h, w).
 
     Args:
         in_channels: Channels of a frame.

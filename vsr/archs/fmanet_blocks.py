@@ -1,8 +1,9 @@
 """The blocks of FMA-Net (arXiv:2401.03707): dense features of frames, attention, and their iterative refinement.
 
-Shapes: b batch, t frames of a clip, c = dim feature channels, h w size of the small frames. Frames are images here,
-(b*t, channels, h, w): only the 1x1 convolutions that fuse a clip combine several of them. f are flows with masks,
-(b*t, 3 * num_flow, h, w): dx, dy in pixels and a logit each.
+Shapes: b batch, t frames of a clip, c = dim feature channels, h w size of the small frames. The frames are folded into
+the batch axis, (b*t, channels, h, w). Only the 1x1 fusion convolutions mix frames. f has the shape
+(b*t, 3 * num_flow, h, w). Each of its flows has dx and dy in pixels, and the logit of its mask. Net^D is the
+degradation network, and Net^R the restoration network.
 """
 # ruff: noqa: N803 - the official names of arguments
 
@@ -66,7 +67,7 @@ class RDB(nn.Module):
 
 
 class RRDB(nn.Module):
-    """``num_RDB`` residual dense blocks in a row; all their outputs, reduced, are added to the input."""
+    """``num_RDB`` residual dense blocks. Their outputs are concatenated, reduced to dim, and added to the input."""
 
     def __init__(self, dim: int, num_RDB: int, growth_rate: int, num_dense_layer: int, bias: bool) -> None:
         super().__init__()
@@ -138,7 +139,10 @@ class CrossAttention(nn.Module):
 
 
 class MultiAttentionBlock(nn.Module):
-    """Attention guided by the centre frame and, in Net^R, by the degradation; after each a feed-forward network."""
+    """Attention with queries from the centre frame, followed by a feed-forward network.
+
+    In Net^R, a second attention and feed-forward network follow, with queries from the degradation features.
+    """
 
     def __init__(
         self,
@@ -172,7 +176,7 @@ class MultiAttentionBlock(nn.Module):
 
 
 class FRMABlock(nn.Module):
-    """Iterative feature refinement with multi-attention: refines features, flows, and what they fuse to.
+    """Feature refinement with multi-attention. Refines each frame's features, the flows, and the fused features.
 
     Args:
         first_flow: Whether there are no input flows yet: the first block of Net^D.
@@ -254,7 +258,10 @@ class FRMABlock(nn.Module):
 
 
 class Upsampler(nn.Module):
-    """Sub-pixel convolutions, with LeakyReLU before each shuffle, and one more: (b, c, h, w) -> (b, c, s*h, s*w)."""
+    """Upsample (b, c, h, w) to (b, c, s*h, s*w) by stages of convolution, LeakyReLU and pixel shuffle.
+
+    A last convolution with LeakyReLU follows.
+    """
 
     def __init__(self, dim: int, scale: int, bias: bool) -> None:
         super().__init__()

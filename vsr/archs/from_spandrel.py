@@ -81,7 +81,7 @@ _NOT_PLAIN = frozenset(
     ("CodeFormer", "DDColor", "GFPGANv1Clean", "IPT", "LaMa", "MAT", "RestoreFormer", "UnetUpsampler")
 )
 _BLOCK = 8  # side of the blocks in which noise is measured
-_FLAT = (0.1 / 255) ** 2  # a block with less variance hides the noise, as black bars and blown highlights do
+_FLAT = (0.1 / 255) ** 2  # blocks with less variance are ignored: black bars and blown highlights show no noise
 _SPREAD = 1.5  # the variances of blocks that show only noise stay below this multiple of their mean
 _ROUNDS = 8
 
@@ -105,7 +105,7 @@ def library() -> Any:
 
 def _registry() -> Any:
     """Return spandrel's architectures, with those of the extra package if it is installed."""
-    registry = library().MAIN_REGISTRY.copy()  # the original is the user's, too
+    registry = library().MAIN_REGISTRY.copy()  # do not modify spandrel's global registry
     if has_extra_package():
         try:
             extra = importlib.import_module(EXTRA_PACKAGE)
@@ -157,8 +157,8 @@ def Spandrel(  # noqa: N802  (a type)
     Args:
         arch: A key of ``PUBLISHED`` or of ``EXTRA``, or the name of another class of spandrel.
         arguments: Arguments of the class; they override those in these two tables.
-        noise_level: The standard deviation of the noise, of 255, that DRUNet and FDnCNN get with each image. None:
-            it is measured in the image, as their published weights need. A training may use any constant.
+        noise_level: Standard deviation of the noise, on a scale of 0 to 255, that DRUNet and FDnCNN get with each
+            image. None: estimate it from the image, which their published weights need. Training may use any constant.
 
     Raises:
         ValueError: The network is unknown, does not accept these arguments, or spandrel is not installed.
@@ -196,7 +196,7 @@ def _check_plain(arch: str, *, square: bool = False) -> None:
 
 
 def _make_plain(network: Any) -> None:
-    """Make a network map an image to an image, like spandrel's own call, and train all parameters that it uses."""
+    """Make a network map an image to an image, as spandrel's wrapper does. Freeze parameters without a gradient."""
     name = type(network).__name__
     if name in ("FBCNN", "MMRRDBNet_test"):
         network.register_forward_hook(_take_first)

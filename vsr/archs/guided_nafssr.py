@@ -1,6 +1,7 @@
-"""NAFSSR whose views exchange features along a disparity that needs no weights, instead of by attention.
+"""NAFSSR whose views exchange features along a block-matching disparity, instead of by attention.
 
-SCAM must first learn to match the views, and gains nothing in a short run. Here the match is there from the first step.
+NAFSSR's attention (SCAM) must first learn to match the views, so it gains nothing in a short run. Block matching has no
+learned weights, and works from the first iteration.
 Shapes: b batch, c width, h w input size, s scale. Between the blocks the views are concatenated along the batch,
 (2 * b, c, h, w): all left ones first.
 """
@@ -20,8 +21,8 @@ from vsr.archs.nafssr import NAFNetSR
 from vsr.ops.warp import flow_warp
 from vsr.registry import NETWORKS
 
-FINER = 4  # columns of the grid on which features are moved, for each pixel
-LEAST_TRUST = 0.2  # the trust is a rough guess, so the learned gate keeps some say everywhere
+FINER = 4  # features are warped on a grid with this many columns per pixel
+LEAST_TRUST = 0.2  # floor of the matching confidence, which is rough; it keeps the learned gate effective everywhere
 
 
 def fine_warp(features: Tensor, disparity: Tensor) -> Tensor:
@@ -36,7 +37,7 @@ def fine_warp(features: Tensor, disparity: Tensor) -> Tensor:
 
 
 class GuidedFusion(nn.Module):
-    """Add to each view what the other one shows differently at the matching place."""
+    """Warp the other view's features to each view, and add their gated difference from the view's own features."""
 
     def __init__(self, channels: int) -> None:
         super().__init__()
@@ -63,7 +64,7 @@ class GuidedNAFSSR(NAFNetSR):
 
     Args:
         fusion_after: The blocks, from 0, after which the views exchange features.
-        max_disparity: How far the views are searched to either side, in input pixels. You may change it after training.
+        max_disparity: Search range of the matching to either side, in input pixels. You may change it after training.
         train_size: Shape of the training input, [b, c, h, w]; only height and width count.
         width: Feature channels (c); a multiple of 4.
         up_scale, num_blks, img_channel, drop_path_rate, drop_path_per_sample, extraction_block: See ``NAFNetSR``.

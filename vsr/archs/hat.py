@@ -59,7 +59,7 @@ class WindowAttention(nn.Module):
         self.proj_drop = nn.Dropout(proj_drop)
 
     def attend(self, x: Tensor, index: Tensor, size: int, *, shift: int = 0, margin: int = 0) -> Tensor:
-        """Map (b, h, w, c) to the same shape; ``index``: relative positions; the others: see ``window_attention``."""
+        """Map (b, h, w, c) to the same shape. ``index`` holds relative positions. See also ``window_attention``."""
         bias = position_bias(self.relative_position_bias_table, index)
         drop = self.attn_drop if self.training else 0.0
         out = window_attention(
@@ -210,8 +210,8 @@ class HAT(Network):
         depths: Hybrid attention blocks of each group.
         num_heads: Attention heads of each group; they divide embed_dim.
         window_size: Side of the attention windows in pixels (s).
-        compress_ratio, squeeze_factor: embed_dim / channels between the convolutions of a block, and in the hidden
-            layer of its channel attention.
+        compress_ratio, squeeze_factor: Channel reduction in a block's convolutional branch. It has embed_dim /
+            compress_ratio channels between its convolutions, and embed_dim / squeeze_factor in its channel attention.
         conv_scale: Factor on the output of these convolutions.
         overlap_ratio: Overlapping attention: windows of keys and values are larger by this share of window_size.
         mlp_ratio: Hidden channels of the MLPs / embed_dim.

@@ -1,7 +1,8 @@
 """IART: video super-resolution with transformers and learned resampling (Xu et al., CVPR 2024, arXiv:2305.00163).
 
 Shapes: b batch, t frames of the clip, c = embed_dim, h w size of a frame, s = side of a window. Transformer blocks work
-on (b, h, w, 3, c): the current frame between the two previous ones, which are aligned with it.
+on (b, h, w, 3, c). The axis of size 3 holds the previous frame, the current frame, and the frame before the previous
+one. Both earlier frames are aligned to the current frame.
 """
 
 import math
@@ -198,7 +199,8 @@ class ImplicitWarp(nn.Module):
         first = torch.arange(b * h * w, device=flow.device)[:, None] // (h * w) * (h * w)  # first pixel of each clip
         near, table = first + y.clamp(0, h - 1) * w + x.clamp(0, w - 1), self.position_bias.to(present.dtype)
 
-        def sampled(layer: nn.Linear) -> Tensor:  # linear, so it runs once per pixel instead of once per sample
+        # The layer is linear, so it can run once on all pixels, before the four neighbours are gathered.
+        def sampled(layer: nn.Linear) -> Tensor:
             return (F.embedding(near, layer(pixels)) + F.linear(table, layer.weight)).unflatten(2, heads)
 
         logits = (query[:, None] * sampled(self.k)).sum(3, keepdim=True) * heads[1] ** -0.5  # (b * h * w, 4, heads, 1)
@@ -340,7 +342,7 @@ class IART(TransformerVSR):
 
     def _next(self, branch: str, present: Tensor, state: SecondOrder | None, flow: Tensor | None) -> Tensor:
         """Return a frame's features of one branch from its own and those of the two previous frames."""
-        near = far = present  # the first frame replaces all three
+        near = far = present  # the first frame has no previous frames, so its own features fill all three places
         if state is not None and flow is not None:
             last, before, further = state
             near = self.implicit_warp(last, present, flow)

@@ -26,8 +26,8 @@ class LocalAvgPool2d(nn.Module):
 
     Args:
         window: Height and width of the window, in pixels of the features.
-        max_stride: The maximum step of the fast approximation along each axis: it only evaluates every such pixel, at
-            the first of 5, 4, 3, 2 that divides the side, and repeats the means. None: compute the exact mean.
+        max_stride: Largest stride of the fast approximation along each axis. It subsamples an axis by the first of 5,
+            4, 3, 2, 1 that divides its length, capped at this value, and repeats the means. None: the exact mean.
     """
 
     def __init__(self, *, window: tuple[int, int], max_stride: tuple[int, int] | None = None) -> None:
@@ -71,8 +71,8 @@ class LocalAvgPool2d(nn.Module):
 def _sliding_mean(x: Tensor, axis: int, length: int) -> Tensor:
     """Return the mean of ``length`` neighbours along an axis, which becomes length - 1 shorter.
 
-    Processing each axis separately keeps the running sums, and so the rounding errors of their differences, small; in
-    half precision they would still be too large.
+    Processing each axis separately keeps the running sums small, and with them the rounding errors. The sums use at
+    least float32, because the errors would still be too large in half precision.
     """
     sums = F.pad(
         x.cumsum(axis, dtype=torch.promote_types(x.dtype, torch.float32)), (1, 0) if axis == 3 else (0, 0, 1, 0)

@@ -13,13 +13,13 @@ from torch import Tensor
 from vsr.archs.matching_flow import box_mean, shifted_copies
 from vsr.ops.warp import flow_warp
 
-WINDOWS = (3, 9, 15)  # sides of the means that the search takes one after another; it adds up all their results
-SHARPNESS = 100  # a shift whose difference is 1% larger is e times less likely
+WINDOWS = (3, 9, 15)  # sizes of the box filters that smooth the matching cost in sequence; all results are added
+SHARPNESS = 100  # in the softmax over shifts, a 1% higher cost divides the weight by e
 REFINEMENTS = 3
 NEIGHBOURS = 7  # side of the window of a refinement
-DAMPING = 0.3  # how firmly a pixel keeps its disparity, in 1 / pixels^2
+DAMPING = 0.3  # regularisation towards the previous disparity, in 1 / pixels^2
 TOLERANCE = 0.3  # the trust is 1/2 where the views differ by this share of their contrast
-FLOOR = 1e-5  # of a squared difference: about one level of 8 bits
+FLOOR = 1e-5  # lower bound of a squared difference: about one 8-bit level, squared
 
 
 class Match(NamedTuple):
@@ -36,9 +36,9 @@ class Match(NamedTuple):
 
 def match_views(views: Tensor, reach: int) -> Match:
     """Match views (2 * b, c, h, w) in [0, 1], up to ``reach`` pixels to either side; in float32 or float64."""
-    exact = torch.promote_types(views.dtype, torch.float32)  # autocast lowers none of the operations here
+    exact = torch.promote_types(views.dtype, torch.float32)  # autocast casts none of these operations down
     grey = views.detach().to(exact).mean(1, keepdim=True)
-    detail = grey - _mean(grey, 5)  # two cameras differ in brightness
+    detail = grey - _mean(grey, 5)  # remove the local mean, because two cameras differ in brightness
     disparity = _search(detail, reach)
     for _ in range(REFINEMENTS):
         disparity = _refined(disparity, detail)
@@ -63,17 +63,17 @@ def along_rows(disparity: Tensor) -> Tensor:
 def _search(detail: Tensor, reach: int) -> Tensor:
     """Return the disparity within about a pixel."""
     padded = F.pad(detail, (1, 1, 0, 0), mode="replicate")
-    smooth = (padded[..., 2:] + 2 * detail + padded[..., :-2]) / 4  # so that shifts between two pixels match too
+    smooth = (padded[..., 2:] + 2 * detail + padded[..., :-2]) / 4  # blur, so that sub-pixel shifts match too
     shifted = shifted_copies(other_views(smooth), 0, reach)
     difference = (shifted - smooth).abs().contiguous(memory_format=torch.channels_last)  # (2 * b, s, h, w)
 
-    # The small window follows objects, and the large ones decide where it is ambiguous.
+    # The small window follows object edges, and the large windows resolve ambiguous matches.
     cost = torch.full_like(difference, FLOOR)
     for side in WINDOWS:
         difference = box_mean(difference, side)
         cost = cost + difference
 
-    # A weighted mean, unlike the best shift, does not jump with rounding.
+    # Use a soft argmin: with a hard argmin, rounding errors could make the result jump.
     shifts = torch.arange(-reach, reach + 1, dtype=detail.dtype, device=detail.device).reshape(-1, 1, 1)
     return (torch.softmax(-SHARPNESS * torch.log(cost), 1) * shifts).sum(1, keepdim=True)
 
@@ -88,7 +88,7 @@ def _refined(disparity: Tensor, detail: Tensor) -> Tensor:
     dx = (mean[..., 2:] - mean[..., :-2]) / 2
     dt = detail - other
 
-    # A pixel counts less where the views differ, and for neighbours at another depth.
+    # A pixel gets less weight where the views differ, and if its depth differs from that of the window's centre.
     weight = dx / (_mean(dt * dt, 3) + FLOOR)
     same_depth = 1 / (1 + (_around(disparity) - disparity).square()).square()
     xx = (same_depth * _around(weight * dx)).sum(1, keepdim=True)

@@ -1,7 +1,8 @@
-"""Optical flow without weights that holds in noise and in small crops: block matching, refined by Lucas-Kanade.
+"""Optical flow without learned weights, robust to noise and small crops: block matching, refined by Lucas-Kanade.
 
-A pyramid, as in LKVSR, reaches far only if its coarsest level has enough pixels, and a training crop leaves it 4 x 4.
-So every shift is tried instead. Shapes: b batch, h w size of a frame, s shifts. Flows are x then y, in pixels.
+A pyramid, as in LKVSR, finds large motion only if its coarsest level has enough pixels. For a training crop, that level
+has only 4 x 4. So this search tries every shift instead.
+Shapes: b batch, h w size of a frame, s shifts. Flows are x then y, in pixels.
 """
 
 import torch
@@ -10,11 +11,11 @@ from torch import Tensor
 
 from vsr.ops.warp import flow_warp
 
-REACH = 14  # pixels along each axis; even, as the search runs at half the size
-SHARPNESS = 30  # a shift whose difference is 1/30 larger is e times less likely
-MOTION_COST = 0.01  # a pixel of motion counts as a difference that is 1% larger: flat areas stand still
-UNSEEN = 0.1  # weight of the prior in a window: a shift must not win by the few pixels that it leaves in the frame
-DAMPING = 0.03  # how firmly a pixel keeps its flow, in 1 / pixels^2
+REACH = 14  # search radius in pixels along each axis; even, because the search runs at half the size
+SHARPNESS = 30  # in the softmax over shifts, a difference that is 1/30 larger divides the weight by e
+MOTION_COST = 0.01  # each pixel of motion adds 1% to the difference, so that flat areas get zero flow
+UNSEEN = 0.1  # weight of a prior, so that a shift cannot win on the few pixels that it leaves inside the frame
+DAMPING = 0.03  # regularisation towards the previous flow, in 1 / pixels^2
 REFINEMENTS = 3
 
 
@@ -24,7 +25,7 @@ def matching_flow(reference: Tensor, other: Tensor) -> Tensor:
     Args:
         reference, other: (b, c, h, w) with any number of channels, in [0, 1]; h and w are multiples of 4.
     """
-    exact = torch.promote_types(reference.dtype, torch.float32)  # autocast lowers none of the operations here
+    exact = torch.promote_types(reference.dtype, torch.float32)  # autocast casts none of these operations down
     reference, other = (frame.detach().to(exact).mean(1, keepdim=True) for frame in (reference, other))
     flow = _search(_halved(reference), _halved(other))
     for _ in range(REFINEMENTS):
@@ -35,7 +36,7 @@ def matching_flow(reference: Tensor, other: Tensor) -> Tensor:
 def far_flow(reference: Tensor, other: Tensor, *, search: bool = True) -> Tensor:
     """Return a flow like ``matching_flow`` that reaches four times as far, and is faster. Frames may have any size.
 
-    Without ``search`` it reaches about three pixels, and cannot take a cell that lights up for one that moves.
+    Without ``search`` it reaches about three pixels. It then cannot mistake a flashing object for a moving one.
     """
     height, width = reference.shape[2:]
     exact = torch.promote_types(reference.dtype, torch.float32)
@@ -65,13 +66,13 @@ def _search(reference: Tensor, other: Tensor) -> Tensor:
     difference = F.avg_pool2d((shifted - reference).abs() * inside, 2)  # (b, s, h/4, w/4)
     inside = F.avg_pool2d(inside, 2)
 
-    # The window of 36 pixels overcomes the noise; that of 12 follows objects.
+    # The 36-pixel window averages out the noise, and the 12-pixel window follows object edges.
     wide_difference, wide_inside = box_mean(difference, 9), box_mean(inside, 9)
     typical = wide_difference.sum(1, keepdim=True) / wide_inside.sum(1, keepdim=True)
     wide = (wide_difference + UNSEEN * typical) / (wide_inside + UNSEEN)
     narrow = (box_mean(difference, 3) + UNSEEN * wide) / (box_mean(inside, 3) + UNSEEN)
 
-    # Ratios of differences need no noise level. A weighted mean, unlike the best shift, does not jump with rounding.
+    # Ratios of differences need no noise level. A soft argmin, unlike a hard one, does not jump with rounding errors.
     steps = 2 * torch.arange(-radius, radius + 1, dtype=other.dtype, device=other.device)
     x, y = (axis.reshape(-1, 1, 1) for axis in torch.meshgrid(steps, steps, indexing="xy"))
     cost = torch.log(narrow + wide + 1e-4) + MOTION_COST * (x * x + y * y).sqrt()
@@ -104,7 +105,7 @@ def _refined(flow: Tensor, reference: Tensor, other: Tensor) -> Tensor:
 
 
 def shifted_copies(image: Tensor, rows: int, columns: int) -> Tensor:
-    """Map (b, 1, h, w) to its copies (b, s, h, w) for all shifts up to these numbers, row by row; zeros enter.
+    """Map (b, 1, h, w) to its zero-padded shifted copies (b, s, h, w), for all shifts up to these, row by row.
 
     ``F.unfold`` gives the same, but on a GPU it launches a kernel for each sample.
     """
@@ -129,5 +130,5 @@ def box_mean(x: Tensor, side: int) -> Tensor:
 
 
 def local_mean(x: Tensor, side: int) -> Tensor:
-    """Return the means in squares of an odd side, of their pixels within the image."""
+    """Return the means in squares of an odd side, counting only the pixels inside the image."""
     return box_mean(x, side) / box_mean(torch.ones_like(x[:1, :1]), side)

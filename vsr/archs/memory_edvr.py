@@ -1,7 +1,7 @@
 """EDVR with a memory: its fused features are extended by those read from the frames of the window.
 
-There is no publication of this network, and no weights: its variants are those of a comparison of memories of which the
-names and sizes are known. The mathematics is an interpretation, after end-to-end memory networks
+This network has no publication and no weights. Its variants come from a comparison of memories, of which only the names
+and sizes are known. The mathematics is vsr's interpretation, based on end-to-end memory networks
 (``vsr.ops.memory_reads``): the query is the centre frame's features at level 1, the slots are the frames' features,
 aligned by PCD if it is used, and the result is fused with the features before the reconstruction.
 
@@ -114,7 +114,7 @@ class EDVR_PixSim(MemoryEDVR):  # noqa: N801
 
 @NETWORKS.register
 class EDVR_PixWise(MemoryEDVR):  # noqa: N801
-    """MemoryEDVR of 64 channels with weights for each pixel, of the same place in each frame."""
+    """MemoryEDVR of 64 channels in which each pixel attends to the same position in each frame."""
 
     variant = _variant(64, type="pixwise", crop=0)
 

@@ -1,8 +1,8 @@
 """A memory module for networks: embeddings, one or more reads (hops), and fusion with the features.
 
 The types ``pixsim``, ``pixwise`` and ``pixsentence`` differ in their read (``vsr.ops.memory_reads``). They are
-registered in ``vsr.registry.MEMORIES``: an option file names one with its arguments. The network adds the arguments
-that it knows: channels, slots and the slot of the centre.
+registered in ``vsr.registry.MEMORIES``, and an option file selects one by name, with its arguments. The network itself
+passes the arguments ``channels``, ``slots`` and ``center``.
 """
 
 import math
@@ -23,21 +23,21 @@ Fusion = Literal["add", "concat"]
 
 
 class Memory(nn.Module):
-    """Extends features (b, c, h, w) by what a query reads from the features (b, m, c, h, w) of all slots.
+    """Attend from a query to the features (b, m, c, h, w) of all slots, and fuse the result into features (b, c, h, w).
 
-    Query, keys and values are 1x1 convolutions, shared by all slots. The result of the read goes into ``out``, a 1x1
-    convolution whose weights for it start at zero: initially the memory has no effect. The embeddings of query and keys
-    start with equal weights; memory networks tie them permanently (Sukhbaatar et al., 2.2).
+    Query, keys and values come from 1x1 convolutions, shared by all slots. The result goes through ``out``, a 1x1
+    convolution. Its weights for that result start at zero, so the memory has no effect at first. The embeddings of
+    query and keys start with equal weights, whereas memory networks tie them permanently (Sukhbaatar et al., 2.2).
 
     Args:
         channels: c.
         slots: m.
         center: The slot of the query's own frame.
-        read: One of the reads, with its arguments.
+        read: A read function of ``vsr.ops.memory_reads``, with its arguments bound.
         mem_dim: Channels of keys and values; None: c.
         norm: Compare by cosine similarity, times a learned factor from 1 to 100, initially 10.
-        fusion: add: out(o) + features; concat: out([features, o]), at first the features.
-        hops: Reads; each adds what it read to the query of the next.
+        fusion: How the read result o is fused. 'add': out(o) + features. 'concat': out([features, o]).
+        hops: Number of successive reads. Each adds its result to the query of the next.
         exclude_center: Do not read the query's own frame.
         temporal_encoding: Add a learned encoding to the keys and values of each slot, so that the position of a frame
             in the window counts, too.

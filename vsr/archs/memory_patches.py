@@ -14,16 +14,16 @@ from vsr.archs.blocks import check_positive
 from vsr.ops.pooling import padded_avg_pool
 from vsr.registry import MEMORIES
 
-EQUAL = 1e-12  # added to squared distances: equal patches have no logarithm
+EQUAL = 1e-12  # added to squared distances, so that equal patches do not give log(0)
 
 
 @MEMORIES.register
 class pixpatch(nn.Module):  # noqa: N801
     """Local attention by patch distance: each pixel attends to crop x crop positions around it in each other frame.
 
-    A weight is proportional to the mean squared distance of two patches of keys, to the power of minus a learned
-    sharpness. So only ratios of distances count, and not how large the features are. As the other memories, it has no
-    effect at first.
+    A position's weight is proportional to distance ** -sharpness. The distance is the mean squared difference of two
+    patches of keys, and the sharpness is learned. So only ratios of distances matter, not the scale of the features.
+    Like the other memories, it has no effect before training.
 
     Args:
         channels: c.
@@ -32,7 +32,7 @@ class pixpatch(nn.Module):  # noqa: N801
         mem_dim: d.
         crop: Side of the square of positions; odd. The memory follows motion of up to crop // 2 pixels.
         patch: Side of the patches that are compared; odd.
-        sharpness: The initial power.
+        sharpness: Initial value of the learned exponent.
 
     Raises:
         ValueError: An argument is out of range, or the window has only one frame.
@@ -61,7 +61,7 @@ class pixpatch(nn.Module):  # noqa: N801
             raise ValueError("num_frame: expected 3 or more, as pixpatch reads only other frames, got 1.")
         self.crop = crop
         self.patch = patch
-        self.embed = nn.Conv2d(channels, mem_dim, 1, bias=False)  # of the query and the keys: a bias would cancel
+        self.embed = nn.Conv2d(channels, mem_dim, 1, bias=False)  # embeds query and keys; a bias would cancel out
         self.log_sharpness = nn.Parameter(torch.tensor(math.log(sharpness)))
         self.out = nn.Conv2d(len(self.slots) * channels, channels, 1, bias=False)
         nn.init.zeros_(self.out.weight)
@@ -76,8 +76,8 @@ class pixpatch(nn.Module):  # noqa: N801
         """Read for a query (b, c, h, w) from all frames of the window (b, t, c, h, w).
 
         Returns:
-            The other frames, moved onto the query (b, m, c, h, w), and the weights (b, m, crop^2, h, w). Positions are
-            ordered row by row from the upper left; those of one frame sum to 1.
+            The other frames, aligned to the query (b, m, c, h, w), and the weights (b, m, crop^2, h, w). Positions are
+            ordered row by row from the upper left. The weights of one frame sum to 1.
         """
         values = torch.stack([slots[:, slot] for slot in self.slots], 1)
         keys = self.embed(values.flatten(0, 1)).unflatten(0, values.shape[:2])
@@ -97,7 +97,7 @@ class pixpatch(nn.Module):  # noqa: N801
         return logits.softmax(2)
 
     def _moved(self, frames: Tensor) -> Iterator[Tensor]:
-        """Yield, for each position of the square, what the frames (b, m, c, h, w) have there. Borders repeat."""
+        """Yield the frames (b, m, c, h, w) shifted by each of the crop x crop offsets, with replicate padding."""
         height, width = frames.shape[-2:]
         padded = F.pad(frames.flatten(0, 1), [self.crop // 2] * 4, mode="replicate").unflatten(0, frames.shape[:2])
         for top in range(self.crop):

@@ -1,9 +1,9 @@
 """Predict the next frame from the last one and a static memory of the previous ones: encoder, memory, decoder.
 
-End-to-end memory networks (Sukhbaatar et al., NIPS 2015, arXiv:1503.08895) with frames as sentences: an encoder turns
-all frames into features, a memory stores those of the sentences, the query (the last sentence) reads from it, and a
-decoder makes a picture from the result. There is no publication of this network, and no weights; names and defaults
-are those of the original experiments, the mathematics is an interpretation:
+It is an end-to-end memory network (Sukhbaatar et al., NIPS 2015, arXiv:1503.08895), whose "sentences" are frames. An
+encoder turns all frames into features, and a memory stores them. The query (the last frame) reads from the memory, and
+a decoder turns the result into a picture. This network has no publication and no weights. Names and defaults come from
+the original experiments, and the mathematics is vsr's interpretation:
 
 * Levels 1 ... L have channels[1] ... channels[L]; the encoder halves the sides at each. The *bottleneck* always has a
   memory; if noskip[l - 1] is false, the decoder gets the query's features of level l and, with ``multi``,
@@ -74,7 +74,7 @@ class UNetDown(nn.Module):
 
 
 def _steps_up(channels: Sequence[int]) -> list[tuple[int, int]]:
-    """Return for each level of a decoder the channels that it gets from below, and its own."""
+    """Return (input channels from the coarser level, output channels) for each level of a decoder."""
     levels = channels[1:]
     below = [*levels[1:], levels[-1]]  # the bottleneck has the channels of the last level
     return list(zip(below, levels, strict=True))
@@ -96,7 +96,7 @@ class UNetUp(nn.Module):
         self.last = nn.Conv2d(channels[1], num_out_ch, 3, padding=1)
 
     def forward(self, x: Tensor, skips: Sequence[Sequence[Tensor]]) -> Tensor:
-        """Decode the bottleneck (b, channels[-1], h, w) with what the skip connection of each level brings."""
+        """Decode the bottleneck (b, channels[-1], h, w), given the skip connections of each level."""
         for index in reversed(range(len(self.levels))):
             x = F.interpolate(x, scale_factor=2, mode="nearest")
             x = F.relu(self.enlargements[index](x))
@@ -256,7 +256,7 @@ class MemoryPrediction(Network):
     Args:
         encoder: 'unet_conv' or 'resnet', and the decoder that belongs to it. The ResNet has no skips.
         channels: Channels of a frame, then of each level.
-        noskip: Whether each level runs without skip connection and memory.
+        noskip: One flag for each level. True: the level has no skip connection and no memory.
         input_size: Input frames ('sentences'); the last one is the query.
         memory_size: Memory slots; if there are more sentences, the last ones are kept.
         embed_size: Channels of the memory at the bottleneck.
@@ -336,7 +336,7 @@ class MemoryPrediction(Network):
             StaticMemory, memory_size=memory_size, hops=hops, read=read, embedding=embedding, pad=pad, flat2d=flat2d
         )
         self.mem_net = nn.ModuleDict()
-        skip_channels = []  # what the skip connection of each level adds to the decoder's features
+        skip_channels = []  # channels that the skip connection of each level adds to the decoder's features
         for index, width in enumerate(channels[1:]):
             if noskip[index]:
                 skip_channels.append(0)
@@ -441,7 +441,7 @@ def _level_name(index: int) -> str:
 
 
 def _check_frames(motion: float, hops: int, has_query_encoder: bool, stack_frames: bool) -> None:
-    """Raise ValueError for invalid choices of what the encoder gets."""
+    """Raise ValueError for invalid options of the encoder's input."""
     if not 0 <= motion < float("inf"):
         raise ValueError(f"motion: expected a factor from 0 up, got {motion}.")
     if has_query_encoder and not hops:

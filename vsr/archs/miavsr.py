@@ -23,7 +23,7 @@ from vsr.ops.window_attention import position_bias
 from vsr.registry import NETWORKS
 
 PATCH = 8  # side in pixels of the patches that are moved as a whole to align frames
-TEMPERATURE = 2 / 3  # of the soft decisions in training
+TEMPERATURE = 2 / 3  # temperature of the Gumbel-sigmoid mask in training
 # A SecondOrder state, followed by each block's ``Kept`` as a plain tuple.
 State = tuple[Tensor, Tensor | None, Tensor | None, list[tuple[Tensor, ...]]]
 
@@ -270,7 +270,7 @@ class MIAVSR(TransformerVSR):
         scale: Output size / input size: 2, 3 or 4.
     """
 
-    checkpointed = (MaskSwinBlock, BasicModule)  # not all of ``update``, which would list its masks twice
+    checkpointed = (MaskSwinBlock, BasicModule)  # not all of ``update``: its rerun would append the masks twice
 
     def __init__(
         self,
@@ -309,7 +309,7 @@ class MIAVSR(TransformerVSR):
             {b: Backbone(embed_dim, depths, num_heads, window_size[-1], use_mask=use_mask) for b in BRANCHES}
         )
         self.add_output_layers(mid_channels, scale, in_channels)
-        self.masks: list[Tensor] = []  # of the last forward pass, for the loss that limits the computed share
+        self.masks: list[Tensor] = []  # masks of the last forward pass, for MaskLoss
 
     def propagate(self, x: Tensor, chunk: Chunk | None = None) -> Iterator[Tensor]:
         self.masks = []
@@ -320,7 +320,7 @@ class MIAVSR(TransformerVSR):
     ) -> tuple[Features, State]:
         backbone, present = self.patch_align[branch], features["feature"]
         last, before, further, kept = state or (None, None, None, [])
-        near = far = present  # the first frame replaces the two previous ones, the second frame has the first twice
+        near = far = present  # the first frame uses itself as both neighbours; the second uses the first twice
         if last is not None and flow is not None:
             near = far = moved_by_patches(last, flow)
             if before is not None and further is not None:
@@ -331,5 +331,5 @@ class MIAVSR(TransformerVSR):
         return {"feature": feature}, (feature, last, flow, [tuple(block) for block in kept])
 
     def compact_state(self, state: State) -> State:
-        """Return a state without the data of the blocks, which are then computed once for all pixels."""
+        """Drop the blocks' cached data from a state. The next frame then computes all pixels, without masks."""
         return *state[:3], []

@@ -301,7 +301,7 @@ class NAFNet(UNet):
 def _block_of(option: Mapping[str, Any], channels: int) -> nn.Module:
     context: dict[str, Any] = {"channels": channels}
     rate = parameters_of(BLOCKS.get(option["type"])).get("drop_out_rate")
-    if rate is not None and rate.default is rate.empty:  # a block that was written for NAFSSR, which supplies it
+    if rate is not None and rate.default is rate.empty:  # a block written for NAFSSR may require this argument
         context["drop_out_rate"] = 0.0
     block: nn.Module = BLOCKS.build(option, **context)
     return block

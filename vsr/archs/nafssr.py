@@ -63,8 +63,8 @@ class SCAM(nn.Module):
                 self.r_proj2(right),
             )
         )
-        # The scores are scaled by c ** -0.5, the default of torch. Those of one view are the other's, transposed: the
-        # official code computes them once and stores them, and here each view computes them again.
+        # The scores are scaled by c ** -0.5, the default of torch. The scores of one view are the transpose of the
+        # other view's. The official code computes them once and stores them, but here each view computes its own.
         found_left = F.scaled_dot_product_attention(query_left, query_right, value_right).permute(0, 3, 1, 2)
         found_right = F.scaled_dot_product_attention(query_right, query_left, value_left).permute(0, 3, 1, 2)
         return left + found_left * self.beta, right + found_right * self.gamma
@@ -97,7 +97,7 @@ class StochasticDepth(nn.Module):
     """Randomly drop a residual block in training, and scale up its output otherwise.
 
     Stochastic depth (Huang et al., ECCV 2016), drawn once for the whole batch, as in the official code. A dropped block
-    still runs: its parameters then get a gradient of 0, as they do there, and the host never waits for the draw.
+    still runs. So its parameters get a gradient of 0, as in that code, and the CPU never waits for the GPU's draw.
 
     Args:
         module: The block.
@@ -215,7 +215,7 @@ class NAFNetSR(Network):
         return torch.cat(detail.chunk(self.views), 1) + base
 
     def repeated_macs(self, height: int, width: int) -> int:
-        """Return the multiply-adds for one pair of this size that the official code saves; see ``SCAM.exchange``."""
+        """Return the extra multiply-adds over the official code, for one pair of this size (see ``SCAM.exchange``)."""
         channels = [fusion.beta.numel() for fusion in self.modules() if type(fusion) is SCAM]
         return height * width * width * sum(channels)
 

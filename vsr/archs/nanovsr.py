@@ -1,7 +1,7 @@
 """NanoVSR: real-time video super-resolution on edge devices (Pawlicki et al., ECCV 2026, arXiv:2607.10495).
 
 Shapes: b batch, t frames of the clip, c feature channels, h w size of a frame. Each direction adds its state to the
-features of the next frame, without alignment. The loop over the frames is that of every ``RecurrentNetwork``.
+features of the next frame, without alignment. The base class ``RecurrentNetwork`` has the loop over the frames.
 """
 
 from collections import OrderedDict
@@ -26,7 +26,7 @@ SLOPE = 0.1  # of the leaky ReLU after each block
 class RepVGGBlock(Reparameterized):
     """The sum of a 3x3 convolution, a 1x1 convolution and the input, each with a batch norm (Ding et al., CVPR 2021).
 
-    In eval mode that is one 3x3 convolution. The activation is the caller's.
+    In eval mode that equals one 3x3 convolution. The caller applies the activation.
     """
 
     def __init__(self, channels_in: int, channels_out: int) -> None:
@@ -96,7 +96,7 @@ class NanoVSR(RecurrentNetwork):
         deploy: Each block is a single convolution, also in training: for files that were saved after folding.
         scale: Output size / input size: 1 to 4. The authors' is 4; the others have one upsampling step instead of two.
         num_in_ch: Channels of a frame: 1 for grey.
-        num_out_ch: Channels of the output, which adds detail to the first ones of the input; None: num_in_ch.
+        num_out_ch: Output channels; None: num_in_ch. The global skip connection adds the first input channels.
     """
 
     branches = ("backward", "forward")

@@ -1,4 +1,4 @@
-"""The check of the input that the networks for frame prediction share."""
+"""The input check that all networks for frame prediction share."""
 
 from torch import Tensor
 

@@ -76,8 +76,8 @@ class ResidualGroup(nn.Module):
 class RCAN(Network):
     """Image super-resolution by residual groups with channel attention, followed by sub-pixel convolutions.
 
-    The attention is global: what tiles give differs a little from what the whole image gives, and whole images differ
-    from the crops that the network was trained on; ``local`` removes both.
+    The channel attention pools globally. So tiled inference differs a little from whole-image inference, and whole
+    images have other statistics than the training crops. The option ``local`` removes both differences.
 
     Args:
         num_in_ch: Channels of the input.

@@ -1,6 +1,6 @@
 """RealBasicVSR: BasicVSR behind a network that cleans its input (Chan et al., CVPR 2022, arXiv:2111.12704).
 
-Noise and blocks of real videos would travel along with the features and grow. Shapes: b batch, t frames, h w size.
+Without cleaning, the propagation would amplify noise and blocking artefacts. Shapes: b batch, t frames, h w size.
 """
 
 import re
@@ -19,7 +19,7 @@ from vsr.archs.spynet import LEVELS, BasicModule, SpyNet
 from vsr.interfaces import Chunk, RecurrentNetwork
 from vsr.registry import NETWORKS
 
-MAX_PASSES = 3  # of the cleaning
+MAX_PASSES = 3  # most passes of the cleaning module
 ONE_PASS = 255  # the threshold with which the cleaning runs once, as in training
 
 
@@ -49,11 +49,11 @@ class _SpyNet(SpyNet):
         if load_path is not None:
             load_part(self, load_path, prefix="spynet.", rename=_openmmlab_name)
             return
-        for parameter in self.last_layers():  # never trained: random weights would shift all features at every frame
+        for parameter in self.last_layers():  # SpyNet is frozen, so start with zero flow instead of a random one
             nn.init.zeros_(parameter)
 
     def last_layers(self) -> list[nn.Parameter]:
-        """Return weights and biases of what each level ends in."""
+        """Return the weights and biases of the last convolution of each level."""
         return [parameter for name, parameter in self.named_parameters() if ".basic_module.4." in name]
 
 
@@ -103,7 +103,7 @@ class _BasicVSR(BasicVSR):
 
 
 class Cleaning(nn.Sequential):
-    """Map frames (n, 3, h, w) to what removes their noise and blocks when it is added."""
+    """Map frames (n, 3, h, w) to the residual that removes their noise and blocking artefacts."""
 
 
 @NETWORKS.register
@@ -111,14 +111,14 @@ class RealBasicVSRNet(RecurrentNetwork):
     """Real-world video super-resolution: cleans each frame, then enlarges the clip.
 
     The cleaning repeats up to three times, until it changes a clip by less than ``dynamic_refine_thres`` on average.
-    The official code takes that average over all clips of a batch; here each clip counts for itself.
+    The official code averages over all clips of a batch. Here, each clip has its own average.
 
     Args:
         mid_channels: Feature channels.
         num_propagation_blocks: Residual blocks of each direction.
         num_cleaning_blocks: Residual blocks of the cleaning module.
-        dynamic_refine_thres: Clean repeatedly until the mean absolute change, of 255, is below this; 255: once, as in
-            training. 5 is published for tests of the GAN model, 1.5 for the one without GAN.
+        dynamic_refine_thres: Clean repeatedly until the mean absolute change, on a scale of 0 to 255, is below this.
+            255: clean once, as in training. The published tests use 5 for the GAN model, and 1.5 without GAN.
         spynet_pretrained: Pretrained weights of the optical flow network; None: zero flow, until a checkpoint of
             the whole network is loaded.
         is_fix_cleaning: Freeze the cleaning module.
@@ -173,7 +173,7 @@ class RealBasicVSRNet(RecurrentNetwork):
             scale=scale,
             num_in_ch=num_in_ch,
         )
-        self.cleaned: Tensor | None = None  # clips of the last forward pass in training, for their own loss
+        self.cleaned: Tensor | None = None  # cleaned clips of the last training pass, for CleaningLoss
 
     def forward(self, x: Tensor, return_lqs: bool = False) -> Tensor | tuple[Tensor, Tensor]:  # type: ignore[override]
         """Map clips (b, t, 3, h, w), RGB in [0, 1], to (b, t, 3, s*h, s*w).
@@ -209,7 +209,7 @@ class RealBasicVSRNet(RecurrentNetwork):
 
         Args:
             x: The clips.
-            passes: Take so many passes; None: until the change is below the threshold.
+            passes: Number of passes for each clip. None: repeat until the change is below the threshold.
         """
         if self.threshold == 1:
             return x + self._residue(x), torch.ones(x.shape[0], device=x.device)

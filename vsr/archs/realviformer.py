@@ -129,9 +129,9 @@ class CrossAttention(nn.Module):
 
 
 class Merge(nn.Module):
-    """Fuse the current frame's features with those that its channels retrieve from the warped previous ones.
+    """Fuse the current frame's features with the result of their cross-attention to the warped previous features.
 
-    The normalised features are concatenated; with ``squeeze`` the original ones.
+    The result is concatenated with the current features: the normalised ones, or with ``squeeze`` > 1 the raw ones.
     """
 
     def __init__(self, dim: int, num_heads: int, squeeze: int) -> None:
@@ -166,7 +166,7 @@ class Merge(nn.Module):
 class NarrowSpyNet(SpyNet):
     """SpyNet that skips its finest level for frames of up to 32 columns, like the official one.
 
-    In training all levels are used, as data parallelism requires.
+    Training uses all levels, because DistributedDataParallel needs a gradient for every parameter.
     """
 
     def _levels(self, width: int) -> int:
@@ -200,7 +200,7 @@ class RealViformer(FlowGuidedNetwork):
         cpu_cache_length: Clips with more frames than this keep their output in CPU memory.
         scale: Output size / input size: 2, 3 or 4.
         num_in_ch: Channels of a frame: 1 for grey. The optical flow uses the first three, or the first one.
-        num_out_ch: Channels of the output, which adds detail to the first ones of the input; None: num_in_ch.
+        num_out_ch: Output channels; None: num_in_ch. The global skip connection adds the first input channels.
     """
 
     branches = ("forward",)

@@ -1,15 +1,15 @@
 """RelayLKVSR: a GatedLKVSR that feeds its features back, but only for a limited number of frames.
 
-Features that are fed back give a better picture than the running mean of ``stable``, but they can amplify an error
-from frame to frame. So each branch starts anew in every period, and the new pass takes over from the one before:
+Features that are fed back give a better picture than the running mean of ``stable``, but they can amplify an error from
+frame to frame. So each branch starts a new pass every ``period`` frames, and cross-fades from the old pass to it:
 
     frame         0        10        20        30        40
     first pass    ==========>>>>>>>>>>
     second pass             <<<<<<<<<<>>>>>>>>>>                < its share rises, > its share falls
     third pass                        <<<<<<<<<<>>>>>>>>>>
 
-No pass reads another one of its branch, so an error has at most two periods to grow in each branch. A training with
-samples of that length covers the whole life of a pass.
+The passes of one branch do not read each other, so an error can grow for at most two periods in each branch. Training
+clips of two periods therefore cover the whole length of a pass.
 """
 
 from typing import Any
@@ -31,14 +31,14 @@ class RelayLKVSR(GatedLKVSR):
         num_feat: Number of feature channels: a multiple of 16.
         num_block: Number of residual blocks in each direction.
         num_decoder_block: Number of residual blocks after the two directions.
-        period: Frames from one start to the next. End the training with samples of twice as many frames.
+        period: Number of frames between the starts of two passes. Finish the training with clips of 2 * period frames.
         scale: Output size / input size: any whole number from 1 up.
         num_in_ch: Number of channels of a frame, and of the output: 1 for grey.
-        symmetric: Whether the network learns all flips and rotations of a picture at once.
+        symmetric: Make the network equivariant to flips and 90-degree rotations.
     """
 
     fade = 0.0
-    shares: Tensor  # of the younger pass, by its age
+    shares: Tensor  # blend weight of the newer pass, indexed by the frames since its start
 
     def __init__(
         self,
@@ -62,11 +62,11 @@ class RelayLKVSR(GatedLKVSR):
         check_positive(period=period)
         self.period = period
         self.frames_of_a_pass = 2 * period  # `vsr recipes new` trains on samples of this length
-        # A sudden change of passes would show in still scenes. Checkpoints hold the shares, and so the period.
+        # Cross-fade, because a hard switch would show in static scenes. The buffer also puts the period in checkpoints.
         self.register_buffer("shares", (torch.arange(period) + 0.5) / period)
 
     def update(self, branch: str, features: Features, state: Any, flow: Tensor | None) -> tuple[Features, Any]:
-        """The state has the features of both passes, their frame, and the number of frames that the branch has seen."""
+        """Advance both passes by a frame. The state is (features of both passes, their frame, frames seen so far)."""
         older, younger, seen = None, None, 0
         if state is not None:
             both, neighbour, seen = state
@@ -82,5 +82,5 @@ class RelayLKVSR(GatedLKVSR):
             _, (of_younger, _) = super().update(branch, features, younger, flow)
             mixed = of_older + self.shares[age] * (of_younger - of_older)
 
-        both = torch.cat((of_older, of_younger), 1)  # one tensor, so that a fade reaches both
+        both = torch.cat((of_older, of_younger), 1)  # one tensor, so that fading the state affects both passes
         return {branch: mixed}, (both, frame, seen + 1)

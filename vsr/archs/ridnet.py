@@ -60,7 +60,7 @@ class EAM(nn.Module):
 class RIDNet(Network):
     """Image denoising by residual blocks with channel attention.
 
-    The attention is global: what tiles give differs a little from what the whole image gives.
+    The channel attention pools globally, so tiled inference differs a little from whole-image inference.
 
     Args:
         in_channels, out_channels: Channels of the input and of the output, the same number.

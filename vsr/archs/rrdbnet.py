@@ -79,8 +79,7 @@ class RRDB(nn.Module):
 class RRDBNet(Network):
     """Image super-resolution by residual-in-residual dense blocks, the network of ESRGAN.
 
-    For scale 1 and 2 the input is first folded to a quarter or to half of its size, pixels to channels: its sides
-    are multiples of 4 or 2.
+    For scales 1 and 2, the input is first pixel-unshuffled by 4 or 2. Its sides must be multiples of that factor.
 
     Args:
         num_in_ch: Channels of the input.

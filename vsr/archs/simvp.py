@@ -1,8 +1,8 @@
 """SimVP: frame prediction by convolutions alone (Gao et al., CVPR 2022, arXiv:2206.05099).
 
 An encoder reduces each frame, a translator of Inception blocks maps the features of all frames to those of as many
-following ones, and a decoder enlarges each. This is the form and these are the names of OpenSTL (Tan et al.,
-arXiv:2306.11249), where it is called SimVP+IncepU.
+future frames, and a decoder upsamples each. The structure and the parameter names follow OpenSTL (Tan et al.,
+arXiv:2306.11249), which calls this network SimVP+IncepU.
 """
 
 from collections import OrderedDict
@@ -17,7 +17,7 @@ from vsr.interfaces import Network
 from vsr.registry import NETWORKS
 
 INCEPTION_KERNELS = (3, 5, 7, 11)
-GROUPS = 8  # of the translator's convolutions and norms
+GROUPS = 8  # groups of the translator's convolutions and norms
 
 
 class SpatialBlock(nn.Sequential):
@@ -30,7 +30,7 @@ class SpatialBlock(nn.Sequential):
         nn.init.zeros_(conv.bias)
         resample = nn.Sequential(conv, nn.PixelShuffle(2)) if up else conv
         layers = nn.Sequential(OrderedDict(conv=resample, norm=nn.GroupNorm(2, out), act=nn.SiLU()))
-        super().__init__(OrderedDict(conv=layers))  # nested as the names in checkpoints are
+        super().__init__(OrderedDict(conv=layers))  # nested to match the keys of OpenSTL's checkpoints
 
 
 class Inception(nn.Module):
@@ -166,7 +166,7 @@ class SimVP(Network):
 
         Args:
             x: Frames in [0, 1].
-            with_weights: Also return the weights of the memories; there are none.
+            with_weights: Also return an empty dict, where MemoryPrediction returns its attention weights.
             frames_ahead: If fewer frames are needed, only these are decoded.
         """
         check_sequences(self, x)

@@ -33,9 +33,9 @@ class FusedConv(nn.Module):
 class Conv3XC(Reparameterized):
     """A 3x3 convolution that is trained as three consecutive convolutions in parallel with a fourth, and runs as one.
 
-    The three (1x1 to twice the channels, 3x3, 1x1) have no activation in between, so they are equivalent to a single
-    convolution, through whose weights the four get their gradients. ``eval_conv`` holds these weights for checkpoints:
-    ``eval()`` updates it, and so does loading or saving a state_dict.
+    The three (1x1 to twice the channels, 3x3, 1x1) have no activation in between, so all four fold into one
+    convolution. Gradients flow through its fused weights to the four layers. ``eval_conv`` stores the fused weights for
+    checkpoints. It is updated by ``eval()``, and when a state_dict is loaded or saved.
 
     Args:
         channels_in, channels_out: Channels of the input and of the output.
@@ -66,7 +66,7 @@ class Conv3XC(Reparameterized):
 
     # Fast path: _fused in fast/span.py
     def fused(self, least: torch.dtype = torch.float32) -> tuple[Tensor, Tensor]:
-        """Return the weight and the bias of the equivalent convolution, computed in ``least`` or more bits."""
+        """Return the weight and the bias of the equivalent convolution, computed in the dtype ``least`` or wider."""
         dtype = self.sk.weight.dtype
         weight, bias = merged(*(tensor.to(torch.promote_types(dtype, least)) for tensor in self.trained()))
         return weight.to(dtype), bias.to(dtype)
@@ -83,7 +83,7 @@ class Conv3XC(Reparameterized):
 
 
 def merged(*trained: Tensor) -> tuple[Tensor, Tensor]:
-    """Return the weight and the bias of one convolution that computes what those of ``Conv3XC.trained`` do."""
+    """Fold the weights and biases from ``Conv3XC.trained`` into the weight and bias of one convolution."""
     w1, b1, w2, b2, w3, b3, skip, b4 = trained
     narrow, widen = w3[:, :, 0, 0], w1[:, :, 0, 0]
     weight = torch.einsum("onyx,ni->oiyx", torch.einsum("om,mnyx->onyx", narrow, w2), widen)
@@ -101,9 +101,9 @@ def _fuse(conv: Any, *_: Any) -> None:
 
 
 def with_branches(weights: Mapping[str, Tensor]) -> dict[str, Tensor]:
-    """Complete a checkpoint that has only ``eval_conv``, as those of the NTIRE challenges, by equivalent branches.
+    """Add equivalent branch weights to a checkpoint that has only ``eval_conv``, as those of the NTIRE challenges do.
 
-    Its kernel becomes a part of the 3x3 convolution, between two that pass channels on. So it can also be fine-tuned.
+    The fused kernel goes into the 3x3 convolution, between two identity 1x1 convolutions, so that it can be fine-tuned.
     """
     complete = dict(weights)
     for name, weight in weights.items():
@@ -155,8 +155,8 @@ class SPAN(Network):
         num_out_ch: Channels of the output, which may be more or fewer than num_in_ch.
         feature_channels: Feature channels: 48 as published; 26 to 32 are usual for video.
         upscale: Output size / input size: any whole number from 1 up.
-        norm: Subtract ``rgb_mean`` from the image and work in [0, img_range]. Without it the network sees pixels as
-            they are, as many networks of neosr and traiNNer-redux do; their files hold the mark ``no_norm``.
+        norm: Subtract ``rgb_mean`` from the image, and multiply by img_range. False: use the pixels unchanged, as many
+            networks of neosr and traiNNer-redux do. Their checkpoints have the key ``no_norm``.
         img_range, rgb_mean: Range of the pixels, and the mean colour in [0, 1]: one value per channel, or one for all.
     """
 
@@ -211,9 +211,10 @@ class SPAN(Network):
 
 
 def _in_float32(layer: nn.Module, x: Tensor) -> Tensor:
-    """Call a layer that carries the picture itself, as SPAN has no sum with its input, in float32 if a GPU trains it.
+    """Call a layer in float32, even under autocast, when it is trained on a GPU.
 
-    In bfloat16 these layers shift the colours, and the gradient of trained weights then points elsewhere.
+    SPAN has no global skip connection, so these layers carry the whole image. In bfloat16 they shift the colours, which
+    changes the direction of a trained network's gradient.
     """
     if not (layer.training and x.is_cuda and torch.is_autocast_enabled("cuda")):
         return layer(x)  # type: ignore[no-any-return]

@@ -14,7 +14,7 @@ from vsr.registry import NETWORKS
 class SRVGGNetCompact(Network):
     """Fast image super-resolution by plain convolutions, added to the nearest-neighbour enlarged image.
 
-    Nothing is calculated at the output's size but the last shuffle.
+    All convolutions run at the input's size. A final pixel shuffle does the upscaling.
 
     Args:
         num_in_ch: Channels of the input.

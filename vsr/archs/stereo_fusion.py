@@ -1,8 +1,8 @@
 """Feature exchange between the views of a stereo pair, for NAFSSR's option ``fusion_block``.
 
 A fusion module is constructed with ``channels`` and maps the left and the right view, (b, c, h, w) each, to two
-of the same shape. It is registered in ``vsr.registry.FUSIONS``, in the table there or, outside of vsr, by the decorator
-and ``imports: [my_lab.fusion]`` in the option file.
+of the same shape. Register it in ``vsr.registry.FUSIONS``. Inside vsr, add it to the table there. Outside vsr, use
+``@FUSIONS.register``, and add ``imports: [my_lab.fusion]`` to the option file.
 """
 
 from collections.abc import Callable
@@ -28,13 +28,13 @@ def in_rows(exchange: Callable[[Tensor, Tensor], Views], left: Tensor, right: Te
 
 @FUSIONS.register
 class BiPAM(nn.Module):
-    """Parallax attention with occlusion handling: a pixel uses only what both views see.
+    """Parallax attention with occlusion handling: a pixel uses the other view only if it is visible in both.
 
-    After the bi-directional module of iPASSR (Wang et al., CVPRW 2021, arXiv:2011.03802). One score for two pixels of a
-    row serves both directions. A pixel counts as seen in both views as far as attention to the other view and back
-    comes home, give or take ``relax`` pixels; where it does not, it keeps its own features. Other than there both views
-    are projected alike, so that mirrored and exchanged views give mirrored and exchanged results, and what is found is
-    added by a factor that begins at zero, as in SCAM.
+    It follows the bi-directional module of iPASSR (Wang et al., CVPRW 2021, arXiv:2011.03802). Both directions share
+    one score for each pair of pixels in a row. A pixel counts as visible if attention to the other view and back
+    returns to it, within ``relax`` pixels. An occluded pixel keeps its own features. Unlike in iPASSR, both views share
+    one projection, so mirroring and swapping the views mirrors and swaps the results. As in SCAM, the result is added
+    with a learned factor that starts at zero.
 
     Args:
         channels: c.

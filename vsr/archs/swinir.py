@@ -157,7 +157,7 @@ class RSTB(nn.Module):
 
 
 def connection(dim: int, kind: str) -> nn.Module:
-    """Return the convolution after transformer blocks: a 3x3 one, or three around a quarter of the channels."""
+    """Return the convolution after a group of blocks: one 3x3, or three with a bottleneck of dim // 4 channels."""
     if kind == "1conv":
         return nn.Conv2d(dim, dim, 3, padding=1)
     return nn.Sequential(

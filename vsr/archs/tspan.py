@@ -49,8 +49,8 @@ class TSPANv2(WindowNetwork):
         upscale: Output size / input size: any whole number from 1 up.
         residual: Add a convolution of the centre frame's features to the merged ones.
         img_range, rgb_mean: Range of the pixels, and the mean colour in [0, 1]: one value per channel, or one for all.
-        pad_multiple: Frames are mirrored on all sides to multiples of it, as in the author's code. This only changes
-            pixels near the border; 1 saves the work, which for patches of 32 is three quarters of all.
+        pad_multiple: Frames are reflect-padded on all sides to multiples of this, as in the author's code. That only
+            changes pixels near the border. 1 turns it off, which saves three quarters of the work for 32-pixel crops.
     """
 
     checkpointed = (SPAB,)
@@ -78,7 +78,7 @@ class TSPANv2(WindowNetwork):
         if not 1 <= num_blocks <= 6:
             raise ValueError(f"num_blocks: expected 1 to 6, got {num_blocks}. The author's code skips further blocks.")
         self.num_in_ch, self.num_frame, self.scale, self.img_range = in_nc, clip_size, upscale, img_range
-        self.pad_multiple, self.min_size = pad_multiple, (pad_multiple + 4) // 3  # longer than its mirrored margins
+        self.pad_multiple, self.min_size = pad_multiple, (pad_multiple + 4) // 3  # must exceed the reflect padding
         self.register_buffer("mean", channel_mean(rgb_mean, in_nc), persistent=False)
         self.m_head = nn.Conv2d(in_nc, dim, 3, padding=1, bias=False)
         self.m_layers = nn.ModuleList(TemporalSPANBlock(dim, num_blocks) for _ in range(clip_size // 2))

@@ -1,7 +1,7 @@
-"""What makes the networks fast: ``fast/NAME.py`` has the fast paths of ``vsr/archs/NAME.py``.
+"""Fast paths, which are faster implementations of methods: ``fast/NAME.py`` has those of ``vsr/archs/NAME.py``.
 
-No network file imports this package. ``accelerate`` puts the fast paths on, and each steps back by itself if a layer, a
-hook or the result differs from what it replaces: see ``vsr.ops.fast_paths``.
+No network file imports this package. ``accelerate`` installs the fast paths. Each falls back to the original method if
+a layer was changed, a hook is registered, or its result differs. See ``vsr.ops.fast_paths``.
 """
 
 from vsr.ops.fast_paths import accelerate

@@ -1,4 +1,4 @@
-"""Shared blocks: on a CPU, the convolution's kernel also applies the step after it."""
+"""Fast paths of the shared blocks. On a CPU, a convolution is fused with the activation, sum or shuffle after it."""
 
 from collections.abc import Callable
 from typing import Any
@@ -47,7 +47,7 @@ def _is_plain_feed_forward(block: blocks.FeedForward, _: Tensor) -> bool:
 
 @replaces(blocks.FeedForward, "forward", when=_is_plain_feed_forward, example=Example(small_images))
 def _feed_forward(written: Callable[..., Tensor], block: blocks.FeedForward, x: Tensor) -> Tensor:
-    """One kernel for the depthwise convolution and the gate; in tiles, as there are five times the channels inside."""
+    """Fuse the depthwise convolution and the gate. Run in tiles, because the hidden channels are five times as many."""
 
     def run(part: Tensor) -> Tensor:
         out: Tensor = block.project_out(gated_depthwise(block.dwconv, block.project_in(part)))

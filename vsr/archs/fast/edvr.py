@@ -1,4 +1,4 @@
-"""EDVR's alignment frame by frame where one batch of all frames is slower (on a CPU) or takes gigabytes."""
+"""Run EDVR's alignment frame by frame, if one batch of all frames would be slower (on a CPU) or take gigabytes."""
 
 from collections.abc import Callable, Sequence
 from typing import Any
@@ -12,8 +12,8 @@ from vsr.ops.deform_conv import ModulatedDeformConv2dPack
 from vsr.ops.fast_paths import Example, is_plain, replaces
 from vsr.ops.winograd import Conv2d
 
-BATCH_PIXELS = 2**20  # a GPU is busy with so many; their offsets and masks take 0.9 GB a tensor
-# These treat each frame by itself.
+BATCH_PIXELS = 2**20  # this many pixels saturate a GPU, and their offsets and masks take 0.9 GB per tensor
+# These layers process each frame independently.
 LAYERS = edvr.PCDAlignment, edvr.GuidedPCDAlignment, nn.ModuleDict, Conv2d, ModulatedDeformConv2dPack
 
 
@@ -26,7 +26,7 @@ def _is_better_by_frames(network: Any, pyramid: Sequence[Tensor]) -> bool:
 
 
 def _small_pyramid(_: Any, pyramid: Sequence[Tensor]) -> tuple[list[Tensor]]:
-    sides = [4 * level.shape[-1] // pyramid[0].shape[-1] for level in pyramid]  # 4, 2, 1, and that of guiding frames
+    sides = [4 * level.shape[-1] // pyramid[0].shape[-1] for level in pyramid]  # 4, 2, 1; then the side of the frames
     return ([noise(1, *level.shape[1:3], side, side) for level, side in zip(pyramid, sides, strict=True)],)
 
 

@@ -1,4 +1,4 @@
-"""FMA-Net in inference: what takes 5 KB per pixel or more runs in parts."""
+"""Fast paths of FMA-Net. In inference, steps that need 5 KB per pixel or more run frame by frame or in tiles."""
 
 from collections.abc import Callable
 from functools import partial
@@ -38,13 +38,13 @@ def _infers_on_gpu(block: Any, x: Tensor) -> bool:
 
 @replaces(RDB, "forward", when=_infers_on_gpu, example=Example(_two_frames))
 def _dense_block(written: Callable[..., Tensor], block: Any, x: Tensor) -> Tensor:
-    """Each layer writes behind the channels of the earlier ones, instead of copying them all."""
+    """Write each layer's output into one preallocated buffer, instead of copying all channels with ``torch.cat``."""
     n, c, _, h, w = x.shape
 
     def frames(image: Tensor) -> Tensor:
         return image[0].unflatten(1, (n, h + 1))[:, :, :h].transpose(0, 1)
 
-    # The frames are one image, with a row of zeros after each: only so are the first channels contiguous.
+    # Stack the frames into one tall image, with a row of zeros after each, so that ``image[:, :c]`` is contiguous.
     image = x.new_empty(1, block.conv.in_channels, n * (h + 1), w)
     image[:, :, h :: h + 1].zero_()
     frames(image)[:, :c] = x.squeeze(2)

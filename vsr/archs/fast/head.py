@@ -1,4 +1,4 @@
-"""The output layers in tiles. They have 64 channels at the output's size: 2 GB a tensor for a 4K frame."""
+"""Run the output layers in tiles. They have 64 channels at the output's size, which is 2 GB per tensor for 4K."""
 
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -12,7 +12,7 @@ from vsr.ops.comparison import noise
 from vsr.ops.fast_paths import Example, is_conv, replaces
 from vsr.ops.winograd import convolve
 
-TILE = 64  # largest side in pixels of the features on a CPU; four times enlarged, a tile takes 19 MB
+TILE = 64  # largest side of a tile of features on a CPU, in pixels; upscaled x4, a tile takes 19 MB
 LAYERS = ("upconv1", "upconv2", "conv_hr", "conv_last", "upsample1", "upsample2")  # the last two in RealBasicVSR
 
 
@@ -58,6 +58,6 @@ def _upsample(written: Callable[..., Tensor], network: Any, x: Tensor) -> Tensor
 
 @replaces(head.OutputLayers, "upsample", when=lambda *_: True)
 def _contiguous(written: Callable[..., Tensor], network: Any, x: Tensor) -> Tensor:
-    """The fast convolutions leave the channels last, but callers may ``view`` the picture."""
+    """Make the output contiguous. The fast convolutions return channels last, but callers may ``view`` it."""
     out = written(network, x)
     return out.contiguous() if isinstance(out, Tensor) else out

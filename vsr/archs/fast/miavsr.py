@@ -1,4 +1,4 @@
-"""Training MIA-VSR on a CPU: its blocks are computed twice, for a quarter of the memory."""
+"""Train MIA-VSR on a CPU with activation checkpointing of its blocks, which needs a quarter of the memory."""
 
 from vsr.archs.miavsr import MaskSwinBlock
 from vsr.ops.fast_paths import replaces

@@ -115,7 +115,7 @@ def on_a_cpu(written: Callable[..., Tensor], network: nn.Module, x: Tensor) -> T
 
 
 def laid_out(x: Tensor) -> Tensor:
-    """Convert images (b, c, h, w) to the blocks' fastest memory format on a CPU: channels last for plain layers."""
+    """On a CPU, convert images (b, c, h, w) to channels last, unless the compiled NAF kernels will run."""
     return x if x.device.type != "cpu" or naf_block.usable(x) else x.contiguous(memory_format=torch.channels_last)
 
 
@@ -137,7 +137,7 @@ def avoid_emulation(forward: Callable[[Any, Tensor], Tensor]) -> Callable[[Any, 
             if not converted:
                 return forward(network, x)
             weights = (*network.parameters(), *network.buffers())
-            # a copy of the modules, but not of their weights: other threads may use these at the same time
+            # copy the modules instead of casting them in place, because other threads may be using them
             exact = copy.deepcopy(network, {id(weight): weight.float() for weight in weights})
             return forward(exact, x.float()).to(x.dtype)
 

@@ -1,4 +1,4 @@
-"""NAFSSR's attention in rows. CUDA's fused attention stores no weights, and takes whole views."""
+"""Run NAFSSR's attention a few rows at a time. CUDA does not need this: its fused attention stores no weights."""
 
 from collections.abc import Callable
 from functools import partial

@@ -1,4 +1,4 @@
-"""RealBasicVSR without the weights of SpyNet: its flow is zero, which takes no time on a CPU."""
+"""Skip RealBasicVSR's SpyNet on a CPU if it has no pretrained weights, because its flow is then always zero."""
 
 from collections.abc import Callable
 from typing import Any

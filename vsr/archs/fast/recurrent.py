@@ -1,6 +1,6 @@
-"""Training on a CPU: the output layers of all frames would hold half of the memory, so they are computed twice.
+"""Activation checkpointing of the output layers for CPU training. Those of all frames would take half of the memory.
 
-The fast convolution leaves the time for that. On a GPU ``train.checkpoint_activations`` decides.
+The fast convolution makes up for the extra time. On a GPU, ``train.checkpoint_activations`` decides.
 """
 
 from collections.abc import Callable
@@ -13,7 +13,7 @@ from vsr.ops.recompute import recomputed
 
 
 def _is_kept_on_cpu(network: FlowGuidedNetwork, feature: Tensor, _: Tensor) -> bool:
-    is_recomputed = "forward" in vars(network.run_step)  # with all of ``decode``
+    is_recomputed = "forward" in vars(network.run_step)  # all of ``decode`` is checkpointed already
     return feature.is_cpu and not is_recomputed
 
 

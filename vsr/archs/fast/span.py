@@ -1,4 +1,4 @@
-"""SPAN: a GPU fuses all convolutions of one shape at once; inference on a CPU only compares weights with the last."""
+"""Fast paths of SPAN. A GPU fuses all convolutions of one shape in a batch. CPU inference caches fused weights."""
 
 from collections.abc import Callable, Hashable
 from dataclasses import dataclass
@@ -39,7 +39,7 @@ def _infers_on_cpu(conv: span.Conv3XC) -> bool:
 @replaces(span.Conv3XC, "fused", when=_infers_on_cpu, example=Example(lambda _: (), torch.float32))
 def _fused(written: Callable[..., Pair], conv: span.Conv3XC) -> Pair:
     tensors = (*conv.parameters(), *conv.buffers(recurse=False))
-    values = [tensor.detach().numpy().ravel("K").data for tensor in tensors]  # versions would miss ``.data``
+    values = [tensor.detach().numpy().ravel("K").data for tensor in tensors]  # ``_version`` misses ``.data`` edits
     settings = settings_of(conv)
     last = _last.get(conv)
     # startswith compares without a copy
@@ -51,7 +51,7 @@ def _fused(written: Callable[..., Pair], conv: span.Conv3XC) -> Pair:
 
 @replaces(span.Conv3XC, "exact_weights", when=lambda conv: conv in _ready)
 def _fused_before(written: Callable[..., Pair], conv: span.Conv3XC) -> Pair:
-    """A part of ``fused_at_once``, and compared with it."""
+    """Return the weights from ``fused_at_once``. The comparison of that fast path covers this one, too."""
     return _ready[conv]
 
 
@@ -73,7 +73,7 @@ def tiny_image(_: nn.Module, x: Tensor) -> tuple[Tensor]:
 
 @replaces(span.SPAN, "forward", when=is_on_gpu, example=Example(tiny_image, extremes=False))
 def fused_at_once(written: Callable[..., Tensor], network: nn.Module, x: Tensor) -> Tensor:
-    """One by one, fusing takes twice the launches of running the branches."""
+    """Fuse all Conv3XC in one batch. Fusing them one by one takes twice the kernel launches of not fusing."""
     convs = _convs_of(network)
     trained = [conv.trained() for conv in convs]
     shapes = {tuple(tensor.shape for tensor in own) for own in trained}

@@ -14,11 +14,11 @@ from vsr.ops import comparison
 from vsr.ops.fast_paths import Example, is_conv, is_plain, replaces, small_images
 
 WEIGHTS, GPU_WEIGHTS = 2**24, 2**28  # most attention weights in memory: 64 MiB on a CPU, 1 GiB elsewhere
-BIPAM_COPIES = 6  # at its memory peak: scores, weights both ways, derived tensors
+BIPAM_COPIES = 6  # tensors of that size at BiPAM's memory peak: scores, weights of both directions, derived tensors
 
 
 def rows_at_once(view: Tensor, *, copies: int = 1) -> int:
-    """Return the rows of a view (b, c, h, w) whose weights fit ``copies`` times; all, if gradients keep them anyway."""
+    """Return how many rows of (b, c, h, w) fit the limit with ``copies`` attention maps each; h with autograd on."""
     b, _, h, w = view.shape
     if torch.is_grad_enabled() or view.is_meta:
         return h

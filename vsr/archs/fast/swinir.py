@@ -1,4 +1,4 @@
-"""Swin blocks: attention that reads the windows where they are."""
+"""Fast path of the Swin blocks: attention that reads the windows in place, without copying them."""
 
 from collections.abc import Callable
 from typing import Any
@@ -17,7 +17,7 @@ def _has_plain_attention(block: Any, _: Tensor) -> bool:
         return False
     if not all(is_plain(layer, nn.Linear, nn.Dropout) for layer in attn.children()):
         return False
-    # Outside the windows, dropout would hit other pixels.
+    # In the image layout, the same seed would drop other values than in the window layout.
     return not (attn.training and (attn.attn_drop or attn.proj_drop.p))
 
 

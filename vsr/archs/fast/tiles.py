@@ -9,11 +9,11 @@ from torch import Tensor
 from vsr.ops import comparison
 
 TINY_TILE = 4  # side in pixels while a fast path is compared with the written code
-GPU_TILE = 384  # side in pixels of the largest tile on other devices than CPUs; it keeps them busy
+GPU_TILE = 384  # largest side of a tile on a GPU, in pixels; large enough to saturate it
 
 
 def needs_tiles(images: Tensor, *, cpu_tile: int) -> bool:
-    """Whether images (..., h, w) are larger than a tile, and no gradients keep all their features anyway."""
+    """Whether images (..., h, w) exceed one tile. False with autograd on, which keeps all activations anyway."""
     if torch.is_grad_enabled() or images.is_meta:
         return False
     return images.shape[-2] * images.shape[-1] > _side(images, cpu_tile) ** 2
@@ -26,12 +26,12 @@ def _side(images: Tensor, cpu_tile: int) -> int:
 
 
 def tiled(run: Callable[..., Tensor], *images: Tensor, cpu_tile: int, reach: int, scale: int) -> Tensor:
-    """Map images (..., h, w) to one (..., scale*h, scale*w), in tiles if ``needs_tiles``.
+    """Apply ``run`` to images (..., h, w) and return (..., scale*h, scale*w). Work in tiles if ``needs_tiles``.
 
     Args:
-        run: Does that for a part of each image.
+        run: Takes one tile of each image, and returns the output tile.
         cpu_tile: Side in pixels of the largest tile on a CPU.
-        reach: Pixels of the images that ``run`` sees around each one.
+        reach: Radius of the receptive field of ``run``, in input pixels.
     """
     if not needs_tiles(images[0], cpu_tile=cpu_tile):
         return run(*images)
