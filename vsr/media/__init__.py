@@ -1,9 +1,9 @@
 """Read and write images, arrays and videos.
 
-- Images: read ``images.py`` first, which reads training images through ``image_headers.py`` and ``image_decoding.py``.
+- Images: start with ``images.py``. It reads training images through ``image_headers.py`` and ``image_decoding.py``.
   ``photo_files.py`` reads and writes photos with their metadata.
-- Arrays, which are .npy files and TIFFs with any bands: ``arrays.py`` reads them, and ``array_writing.py`` writes them.
-- Videos, by PyAV: ``reader.py`` reads training data, ``source.py`` inputs to restore, and ``encoding/`` writes results.
+- Arrays (.npy and TIFF, with any number of bands): ``arrays.py`` reads them, and ``array_writing.py`` writes them.
+- Videos (PyAV): ``reader.py`` reads training data, ``source.py`` reads a video to restore, ``encoding/`` writes it.
 
 The package may import ``processes``, ``interfaces``, ``utils`` and ``registry``.
 """

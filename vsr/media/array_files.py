@@ -1,6 +1,6 @@
-"""Array files as they are stored: their suffixes, the interface of their readers, and the reader of .npy.
+"""Low-level access to array files: their suffixes, the interface of their readers, and the .npy reader.
 
-``array_tiff`` has the reader of TIFF. ``arrays`` chooses between the two, and makes pictures of what they read.
+``array_tiff`` has the TIFF reader. ``arrays`` chooses a reader, and converts the stored values to pictures.
 """
 
 import contextlib
@@ -24,7 +24,7 @@ _NIFTI = f"NIfTI. Read it with nibabel.load(FILE).get_fdata(), {_SLICES}"
 _HDF5 = "HDF5. Read it with h5py.File(FILE)[NAME][...], and save each picture with numpy.save"
 _NPZ = "an archive of arrays. Read it with numpy.load(FILE)[NAME], and save each picture with numpy.save"
 _MATLAB = "a MATLAB file. Read it with scipy.io.loadmat(FILE)[NAME], and save each picture with numpy.save"
-UNREAD_ARRAY_SUFFIXES: Mapping[str, str] = {  # the format, and how to convert it
+UNREAD_ARRAY_SUFFIXES: Mapping[str, str] = {  # suffix -> the format's name and how to convert it
     ".dcm": _DICOM, ".dicom": _DICOM, ".nii": _NIFTI, ".nii.gz": _NIFTI,
     ".h5": _HDF5, ".hdf5": _HDF5, ".npz": _NPZ, ".mat": _MATLAB,
 }  # fmt: skip
@@ -68,7 +68,7 @@ class Content:
         return self.file.read(count)
 
     def mapped(self, offset: int, shape: tuple[int, ...], dtype: np.dtype[Any]) -> Array:
-        """Return the array at ``offset`` without reading it."""
+        """Return the array at ``offset`` as a memory map, without reading it."""
         count = math.prod(shape)
         self.check_reaches(offset + count * dtype.itemsize)
         return np.asarray(np.memmap(self.file, dtype, "r", offset, count)).reshape(shape)
@@ -79,7 +79,7 @@ class ArrayFile(Protocol):
 
     shape: tuple[int, ...]
     dtype: np.dtype[Any]
-    axes: str  # what the file states, in tifffile's letters; Q: nothing
+    axes: str  # the axes that the file states, in tifffile's letters; Q marks an unnamed axis
     marks: TiffMarks
 
     def read(self, box: Sequence[slice]) -> Array:
@@ -87,14 +87,14 @@ class ArrayFile(Protocol):
 
 
 def map_npy(path: str | Path) -> Array:
-    """Return the array of a .npy file without reading it. Unlike ``numpy.load``, this is safe in any thread."""
+    """Memory-map the array of a .npy file. Unlike ``numpy.load``, this is thread-safe."""
     with Path(path).open("rb") as file:
         array = NpyFile(Content(path, file))
         return array.read([slice(0, side) for side in array.shape])
 
 
 def unread_array_format(path: str | Path) -> str:
-    """Name the format of a file such as DICOM by its suffix, and how to convert it; '' for other files."""
+    """Return the name of an unsupported format, such as DICOM, and how to convert it; '' for other suffixes."""
     name = str(path).lower()
     return next((kind for suffix, kind in UNREAD_ARRAY_SUFFIXES.items() if name.endswith(suffix)), "")
 
@@ -139,7 +139,7 @@ class NpyFile:
 
 
 def _npy_header(file: BinaryIO) -> tuple[tuple[int, ...], bool, np.dtype[Any] | None]:
-    """Read up to the first value; return the shape, whether the order is Fortran's, and the type (None: records).
+    """Read the header. Return the shape, whether the array is in Fortran order, and the dtype (None: structured).
 
     NumPy parses the header with the module ``ast``. In some releases of Python 3.11, that raises SystemError if
     any other thread parses Python at the same time, which a lock around NumPy's call would not prevent.

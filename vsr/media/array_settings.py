@@ -1,4 +1,4 @@
-"""The bands, axes and range of values with which a network was trained, which its weights do not show.
+"""The bands, axes and value range of a network's training data. The weights alone do not record them.
 
 `vsr restore` and `vsr test` read and write files by these settings, and refuse values that are far from that range.
 """
@@ -19,7 +19,7 @@ from vsr.utils.levels import in_unit_range
 class ArraySettings:
     """The options ``color: bands``, ``arrays`` and ``val.show_bands``.
 
-    ``vsr.load_network`` gives them to a network as its attribute ``array_settings``, unless they are the defaults.
+    ``vsr.load_network`` stores the settings as ``network.array_settings``, unless they are the defaults.
 
     Raises:
         ValueError: A range or the axes are invalid.
@@ -37,7 +37,7 @@ class ArraySettings:
     def __post_init__(self) -> None:
         if self.axes not in (None, *get_args(Axes)):
             raise ValueError(f"axes: expected hwc, chw or thw, got {self.axes!r}.")
-        self._rules(self.range, "--range")  # checks them
+        self._rules(self.range, "--range")  # raises ValueError for an invalid range
         self._rules(self.lq_range, "--lq-range")
 
     @property
@@ -62,21 +62,21 @@ def range_text(ends: tuple[float, ...] | None) -> str:
 
 
 def array_settings_of(network: object) -> ArraySettings:
-    """Return the settings with which a network was trained, as far as it knows them."""
+    """Return ``network.array_settings``, or the defaults if the network has no such attribute."""
     settings = getattr(network, "array_settings", None)
     return settings if isinstance(settings, ArraySettings) else ArraySettings()
 
 
 # --- values that are far from the range ---------------------------------------------------------------
 
-SAMPLED = 5  # frames whose values are compared with the range
-_MOST_VALUES = 100_000  # of each of them
-# In widths of the range:
-_FARTHEST = 10  # from the range to the median
-_WIDEST = 5  # of the middle 80 % of the values
-_NARROWEST = 0.01  # of nearly all values of a recording
-_ONE_GREY = 1 / 255  # of all its values
-_NORMALISED = 2  # the largest size of floats that were scaled to 1
+SAMPLED = 5  # number of frames whose values are compared with the range
+_MOST_VALUES = 100_000  # values sampled from each frame
+# The next four limits are multiples of the range's width.
+_FARTHEST = 10  # largest distance of the median from the middle of the range
+_WIDEST = 5  # largest spread of the middle 80 % of the values
+_NARROWEST = 0.01  # smallest spread of the middle 99.8 % of the values, with ``unbounded``
+_ONE_GREY = 1 / 255  # smallest spread of all values, without ``unbounded``
+_NORMALISED = 2  # floats up to this magnitude count as normalised to about [0, 1]
 
 
 def check_values(
@@ -88,12 +88,12 @@ def check_values(
     noise: float = 0,
     may_be_flat: bool = False,
 ) -> None:
-    """Raise ValueError if values are in other units than the range of the rules, which is that of a training.
+    """Raise ValueError if the values seem to be in other units than the training range, ``rules.range``.
 
     Args:
         pictures: One picture, or some frames from all over a clip, as the network would get them.
         dtype: The type of the stored values, if it is known.
-        noise: The weakest noise of the training, in widths of the range.
+        noise: The lowest noise level in training, as a fraction of the range's width.
         may_be_flat: Accept several frames whose values hardly differ.
     """
     if rules.range is None:
@@ -118,12 +118,13 @@ def check_values(
         return
 
     low, high = start + least * width, start + most * width
-    has_fractions = len(np.unique(unit_values.clip(least, most))) > high - low + 2  # more than whole numbers fit there
+    # True if there are more distinct values than integers between low and high.
+    has_fractions = len(np.unique(unit_values.clip(least, most))) > high - low + 2
     is_normalised = has_fractions and max(-low, high) <= _NORMALISED and width * _NARROWEST >= 1
     is_far = abs(median - 0.5) > _FARTHEST or upper - lower > _WIDEST
     if rules.unbounded:
         is_flat = most - least < max(_NARROWEST, noise)
-    else:  # a few bright spots make it a dark recording, and the advised range has to hold them
+    else:  # Use the extremes: a dark recording may have a few bright spots, and the advised range must include them.
         is_flat = max(extremes) - min(extremes) < _ONE_GREY
         low, high = start + min(extremes) * width, start + max(extremes) * width
     is_flat = is_flat and len(samples) > 1 and not may_be_flat  # a single picture may be an empty tile

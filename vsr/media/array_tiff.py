@@ -1,4 +1,4 @@
-"""Read parts of the array in a TIFF file: only the pages, strips and tiles that a part touches.
+"""Read a crop of the array in a TIFF file, decoding only the pages, strips and tiles that the crop overlaps.
 
 ``index_of`` finds the shape and the axes of the array, and the place of each page in the file. The tags of the file
 decide whether it is a picture or an array; its codec does not.
@@ -25,7 +25,7 @@ from vsr.media.images import checked_header
 from vsr.media.tiff_marks import TiffMarks, marks_of, upright_marks
 from vsr.media.tiff_recordings import KIND, channels_in_turn, joined_frames, long_axes_of_ome, recording_in
 
-MISSING = -1  # the byte count of each piece of a page that the file lacks
+MISSING = -1  # the byte count of the strips or tiles of a missing page
 
 
 @dataclass(frozen=True)
@@ -35,10 +35,10 @@ class TiffIndex:
     Attributes:
         axes: The axes, in tifffile's letters.
         dtype: The type of the values, with the byte order of the file.
-        keyframe: The number of the page that describes all pages.
+        keyframe: The number of the page whose tags apply to all pages.
         block: The offset of the values, if they are one uncompressed block. Then there are no ``pieces``.
         pieces: The offset and the byte count of each strip or tile, as (pages, 2, strips or tiles of a page).
-        elsewhere: For each page that is stored in another file, the path of that file by the page's number.
+        elsewhere: Maps the number of each page that is stored in another file to the path of that file.
         needs_picture_reader: The file is a picture that needs ``image_decoding``, such as a rotated one.
         palette: (256, 3) of uint8, if the values of a stack are indices into these colours, and not intensities.
     """
@@ -78,7 +78,7 @@ class PaletteStack:
 
 
 class TiffPicture:
-    """A picture as it is meant to look: upright, and in grey or RGB. It may have a palette, or JPEG as its codec."""
+    """A single picture, read as a viewer shows it: upright, in grey or RGB. It may use a palette or JPEG."""
 
     def __init__(self, content: Content, index: TiffIndex) -> None:
         self._name = content.name
@@ -104,7 +104,7 @@ class TiffArray:
 
     @functools.cached_property
     def page(self) -> Any:
-        """The page of tifffile that describes all pages."""
+        """The ``tifffile.TiffPage`` whose tags apply to all pages."""
         self._content.file.seek(0)
         with library_errors(self._content.name):
             return open_tiff(self._content.file).pages[self._index.keyframe]
@@ -113,7 +113,7 @@ class TiffArray:
         if self._index.block is not None:
             return self._content.mapped(self._index.block, self.shape, self.dtype)[tuple(box)]
 
-        # The last axes are those of a page, and the others number the pages. Axes of length 1 may be anywhere.
+        # The last axes lie within a page, and the leading axes select the page. Axes of length 1 may be anywhere.
         planes, _, height, width, samples = self.page.shaped
         axes = [(length, part) for length, part in zip(self.shape, box, strict=True) if length > 1]
         within = [axes.pop()[1] if length > 1 else slice(0, 1) for length in (samples, width, height, planes)][::-1]
@@ -140,11 +140,11 @@ class TiffArray:
             yield Content(path, file)
 
     def _read_page(self, content: Content, page: Array, box: Sequence[slice], target: Array) -> None:
-        """Fill ``target`` with the part (planes, rows, columns, samples) of a page of ``TiffIndex.pieces``."""
+        """Read ``box`` (planes, rows, columns, samples) into ``target``. ``page`` is from ``TiffIndex.pieces``."""
         form = self.page
         planes, rows, columns, samples = box
         plane_count, _, height, width, sample_count = form.shaped
-        if form.is_final and page.shape[1] == 1:  # one strip may be the whole of a large page
+        if form.is_final and page.shape[1] == 1:  # memory-map it, since one strip may hold a whole large page
             shape = (plane_count, height, width, sample_count)
             target[...] = content.mapped(int(page[0, 0]), shape, self.dtype)[tuple(box)]
             return
@@ -175,7 +175,7 @@ def _length(part: slice) -> int:
 
 
 def _overlaps(part: slice, step: int) -> Iterator[tuple[int, slice, slice]]:
-    """Yield each piece of length ``step`` that ``part`` touches: its number, and the overlap in it and in ``part``."""
+    """Yield (number, slice in the piece, slice in ``part``) for each ``step``-long piece that overlaps ``part``."""
     for number in range(part.start // step, math.ceil(part.stop / step)):
         origin = number * step
         start, stop = max(part.start, origin), min(part.stop, origin + step)
@@ -185,22 +185,23 @@ def _overlaps(part: slice, step: int) -> Iterator[tuple[int, slice, slice]]:
 # --- what a file holds, and where its pages lie -------------------------------------------------------
 
 _UNSIGNED = 1  # a value of the tag SampleFormat
-_MANY_PAGES = 16  # a file with fewer is parsed each time that it is opened
-_MOST_KEPT = 4096  # indexes of one process
-_SMOOTH = 0.05  # of black to white: the mean step between the colours of a table for intensities is smaller
+_MANY_PAGES = 16  # the index of a file with fewer pages is not cached
+_MOST_KEPT = 4096  # indexes in the cache of one process
+_SMOOTH = 0.05  # a colour table is smooth if adjacent entries differ by less than this on average (black to white is 1)
 _kept: dict[tuple[Any, ...], "TiffIndex"] = {}
 
 
 def open_tiff(file: str | Path | IO[bytes]) -> Any:
-    """Return a ``TiffFile`` of this file alone: OME and Micro-Manager describe the pages of other files, too."""
+    """Open only this file as a ``TiffFile``, even if its OME or Micro-Manager metadata refer to other files."""
     opened: Any = tifffile.TiffFile(file, _multifile=False, is_mmstack=False, is_scanimage=False)
-    # Set after opening: else tifffile computes the offsets of the pages of an older ScanImage, and misses the last.
+    # Set this after opening. Otherwise tifffile extrapolates the page offsets of older ScanImage files, and misses the
+    # last page.
     opened.is_scanimage = bool(opened.pages) and opened.pages.first.is_scanimage
     return opened
 
 
 def is_picture(series: Any) -> bool:
-    """Return whether a series of tifffile is one picture of 8 or 16 bits, or fewer: in grey or colours, and alpha."""
+    """Return whether a tifffile series is one grey or colour picture, with optional alpha, of 1 to 8 or 16 bits."""
     page = series.keyframe
     if page.sampleformat != _UNSIGNED or not (page.bitspersample <= 8 or page.bitspersample == 16):
         return False
@@ -219,7 +220,7 @@ def holds_one_picture(file: Any, *, as_stored: bool) -> bool:
         as_stored: The options state a range, bands or axes, so a single picture is read as an array, too. The result
             is then True only for several pages of colours, such as CMYK, which the reader of pictures refuses.
     """
-    if file.pages.is_multipage:  # spare the search for all pages of a long stack
+    if file.pages.is_multipage:  # avoid scanning all pages of a long stack
         first = file.pages.first
         is_stack = first.photometric == GREY and file.pages[1].hash == first.hash
         if is_stack or file.is_micromanager or file.is_scanimage:
@@ -229,7 +230,7 @@ def holds_one_picture(file: Any, *, as_stored: bool) -> bool:
 
 
 def _may_be_intensities(page: Any) -> bool:
-    """Return whether a page has one value for each pixel, which a viewer only shows in other colours."""
+    """Return whether a page holds one intensity per pixel, which a viewer inverts or shows in false colours."""
     is_plain = page.samplesperpixel == 1 and page.bitspersample >= 8
     return bool(is_plain and (page.photometric == WHITE_IS_ZERO or _colour_table(page) is not None))
 
@@ -265,7 +266,7 @@ def library_errors(name: str | Path) -> Iterator[None]:
         yield
     except MemoryError:
         raise
-    except Exception as error:  # damaged files cause many kinds
+    except Exception as error:  # damaged files raise many kinds of exception
         raise ValueError(
             f"{name}: expected a TIFF that tifffile can read, got: {error}. It is truncated or damaged; copy it again"
         ) from error
@@ -370,11 +371,11 @@ def _check_complete(content: Content, file: Any, series: Any, block: int | None)
     size, page = math.prod(series.shape), series.keyframe
     if block is not None:
         content.check_reaches(block + size * page.dtype.itemsize)
-        if size > page.size and series.kind in ("shaped", "imagej", "ome"):  # these state their pages
+        if size > page.size and series.kind in ("shaped", "imagej", "ome"):  # these formats state their number of pages
             return
     with library_errors(content.name):
-        link = file.pages.next_page_offset  # where the last page that was found names the next one
-    ends = [0, content.size] if file.is_scanimage else [0]  # it links the next page before that is recorded
+        link = file.pages.next_page_offset  # file position of the last page's pointer to the next page
+    ends = [0, content.size] if file.is_scanimage else [0]  # ScanImage writes that pointer before the next page
     order: Literal["little", "big"] = "little" if file.byteorder == "<" else "big"
     if link is None or int.from_bytes(content.read(link, file.tiff.offsetsize), order) not in ends:
         raise ValueError(
@@ -382,7 +383,7 @@ def _check_complete(content: Content, file: Any, series: Any, block: int | None)
             "The file is truncated; copy it again"
         )
     stated_pages = 1 if series.kind == KIND else (file.imagej_metadata or {}).get("images", 1)
-    if stated_pages * page.size > size:  # ImageJ may link no further pages
+    if stated_pages * page.size > size:  # ImageJ may write a header for the first page only
         raise ValueError(f"{content.name}: expected all pages of ImageJ, got fewer. Copy the file again")
 
 

@@ -19,7 +19,7 @@ _MOST_TIFF_BYTES = 2**32 - 2**25  # larger data need BigTIFF
 
 
 def result_type(dtype: np.dtype[Any], of_input: ArrayRules, of_result: ArrayRules) -> np.dtype[Any]:
-    """Return the dtype of a result: that of its input, or float32 if that cannot hold the result's range."""
+    """Return the dtype of a result: the input's dtype, or float32 if that dtype cannot hold the result's range."""
     if of_result.floats:
         return np.dtype(np.float32)
     if of_input.range == of_result.range:
@@ -66,7 +66,7 @@ def result_form(like: ArrayHeader, of_input: ArrayRules, of_result: ArrayRules) 
 def from_unit_range(picture: Array, dtype: np.dtype[Any], rules: ArrayRules) -> Array:
     """Map floats in [0, 1] to the values of a file of this type, rounded for integers.
 
-    They are clamped to the range; with ``rules.unbounded`` only to what the type holds.
+    The values are clamped to the range. With ``rules.unbounded``, they are only clamped to the limits of the dtype.
     """
     low, high = rules.range_of(dtype)
     values = picture.astype(np.float64)
@@ -86,10 +86,10 @@ def from_unit_range(picture: Array, dtype: np.dtype[Any], rules: ArrayRules) -> 
 
 
 def with_no_data(values: Array, missing: Array | None, no_data: float | None) -> Array:
-    """Return the values (h, w, c) of a result with the mark ``no_data`` exactly where its input lacks data.
+    """Return the result's values (h, w, c), set to ``no_data`` exactly where the input has no data.
 
     Args:
-        missing: As ``missing_values`` returns it for the input, which may have another size and other bands.
+        missing: The input's mask from ``missing_values``. Its size and number of bands may differ from the result's.
     """
     if no_data is None:
         return values
@@ -101,7 +101,7 @@ def with_no_data(values: Array, missing: Array | None, no_data: float | None) ->
 
 
 def _without_mark(values: Array, no_data: float) -> Array:
-    """Move each value that happens to equal the mark by one step. If the mark is 0, a black shadow becomes 1."""
+    """Move valid values that equal ``no_data`` by one step. If ``no_data`` is 0, a black shadow becomes 1."""
     is_mark = missing_values(values, no_data)
     if is_mark is None:
         return values
@@ -114,7 +114,7 @@ def _without_mark(values: Array, no_data: float) -> Array:
 
 
 def _resized_mask(mask: Array, shape: tuple[int, ...]) -> Array:
-    """Resize a mask (h, w, c) by nearest neighbours. For another number of bands it becomes one mask for all."""
+    """Resize a mask (h, w, c) by nearest neighbours. If the number of bands differs, merge the bands into one."""
     if mask.shape[2] != shape[2]:
         mask = np.asarray(mask.any(2, keepdims=True))
     for axis in (0, 1):
@@ -138,7 +138,7 @@ def write_array(
 
 
 def write_stored(path: str | Path, frames: Iterable[Array], count: int | None, like: ArrayHeader) -> None:
-    """Write frames (h, w, c) of file values with the axes of ``like``: a clip of ``count``, or for None one picture."""
+    """Write raw frames (h, w, c) with the axes of ``like``. ``count`` is the clip's length; None: one picture."""
     with atomic_write(Path(path)) as file:
         write_into(file, path, frames, count, like)
 
@@ -155,7 +155,7 @@ def write_into(
     """Like ``write_stored`` for an open, empty file. The suffix of ``name`` decides the format.
 
     Args:
-        same_area: The frames show exactly what ``like`` shows, so that a TIFF keeps its ``TiffMarks``.
+        same_area: The frames cover the same area as ``like``, so a TIFF keeps the ``TiffMarks`` of ``like``.
     """
     suffix = Path(name).suffix
     if suffix.lower() not in ARRAY_SUFFIXES:
@@ -192,7 +192,7 @@ def write_into(
 
 
 def _layout(like: ArrayHeader, bands: int, *, is_clip: bool, is_npy: bool) -> str:
-    """Return the axes of the new file, such as 'thwc': those of ``like``, as far as they suit the frames."""
+    """Return the axes of the new file, such as 'thwc'. They follow ``like.layout`` where the frames allow it."""
     may_begin_with_bands = is_clip and not is_npy and like.marks.dialect != "imagej"  # ImageJ has only one order
     if like.layout == "cthw" and may_begin_with_bands:
         return like.layout
@@ -208,7 +208,7 @@ def _layout(like: ArrayHeader, bands: int, *, is_clip: bool, is_npy: bool) -> st
 
 
 def _tiff_axes(like: ArrayHeader, layout: str) -> str:
-    """Return tifffile's letters for a layout. Bands stay one per page (C) if they were; else they are samples (S)."""
+    """Return tifffile's letters for a layout. Bands are C if ``like`` has a page per band, else samples (S)."""
     letters = "".join(_TIFF_LETTERS[axis] for axis in layout)
     if "Z" in like.tiff_axes:  # frames that Fiji has saved as slices
         letters = letters.replace("T", "Z")
@@ -219,7 +219,7 @@ def _tiff_axes(like: ArrayHeader, layout: str) -> str:
 
 
 def _start_tiff(file: IO[bytes], shape: tuple[int, ...], dtype: np.dtype[Any], axes: str, marks: TiffMarks) -> None:
-    """Write an uncompressed TIFF without its values, and move to where they belong."""
+    """Write the header of an uncompressed TIFF, and seek to the start of its pixel data."""
     import tifffile  # takes 0.1 s
 
     is_rgb = "S" in axes and shape[axes.index("S")] == 3 and dtype in (np.uint8, np.uint16)
@@ -230,7 +230,7 @@ def _start_tiff(file: IO[bytes], shape: tuple[int, ...], dtype: np.dtype[Any], a
 
     is_large = bool(np.prod(shape) * dtype.itemsize > _MOST_TIFF_BYTES)
     if arguments.get("imagej"):
-        # ImageJ has no BigTIFF. Of a large stack it stores the header of the first page, and then all values.
+        # ImageJ has no BigTIFF. For a large stack, it stores only the first page's header, followed by all values.
         arguments["truncate"] = is_large
     else:
         arguments["bigtiff"] = is_large

@@ -36,12 +36,12 @@ MOST_COLOURS = 4  # RGB and alpha: a last axis of up to this length is never the
 
 Axes = Literal["hwc", "chw", "thw"]
 
-_LARGEST_MARK = 1e38  # the limit of float32 is a usual mark for missing data, which programs round differently
+_LARGEST_MARK = 1e38  # The limit of float32 is a common no-data value, and programs round it differently.
 _CHANNEL_IN_NAME = re.compile(r"(?<![a-z])(c|ch|chan|channel)_?\d+(?=.*\.tiff?$)", re.IGNORECASE)
-_MOST_OUTLIERS = 0.1  # of the values of a picture: to clip more of them would destroy it
-_NAMED = 3  # clipped pictures that a process names
+_MOST_OUTLIERS = 0.1  # largest share of a picture's values for which an error advises clipping
+_NAMED = 3  # a process logs the names of this many clipped pictures
 
-_counts: dict[str, int] = {}  # of clipped values, by picture, which may be read several times
+_counts: dict[str, int] = {}  # picture -> number of clipped values; a picture may be read several times
 
 
 @dataclass(frozen=True)
@@ -52,9 +52,9 @@ class ArrayRules:
         range: The file values that become 0 and 1. None: uint8 and uint16 span their type, and other values must lie
             in [0, 1].
         axes: The order of axes in files that do not state it. None: (h, w, c), unless the shape makes that doubtful.
-            'thw': a stack is a clip, also if a TIFF calls its pages slices, or more than four unnamed channels.
-        clip: Whether values outside the range become its ends; else they are an error.
-        unbounded: The range only scales: values outside it are neither an error nor clipped, in inputs and results.
+            'thw': read a stack as a clip, even if a TIFF labels its pages as slices or as 5 or more unnamed channels.
+        clip: Clamp values outside the range. Otherwise they raise an error.
+        unbounded: Use the range only for scaling. Inputs and results may exceed it, and are not clipped.
         floats: Results are float32, whatever the type of their input.
         range_option, axes_option, clip_option: The option or flag that errors name.
     """
@@ -76,12 +76,12 @@ class ArrayRules:
 
     @property
     def describes_pictures(self) -> bool:
-        """Whether the rules change what a TIFF in grey or RGB means, which then has to be read as an array."""
+        """Whether the rules also affect an ordinary grey or RGB TIFF, which must then be read as an array."""
         return self.range is not None or self.axes == "thw"
 
     @property
     def keeps_outliers(self) -> bool:
-        """Whether values outside the range pass. A stated ``clip`` wins."""
+        """Whether values outside the range are kept unchanged. ``clip`` overrides ``unbounded``."""
         return self.unbounded and not self.clip
 
     def range_of(self, dtype: np.dtype[Any]) -> tuple[float, float]:
@@ -93,14 +93,14 @@ class ArrayRules:
 
 @dataclass(frozen=True)
 class ArrayHeader:
-    """What an array file holds, and in which form.
+    """The size, dtype, layout and metadata of an array file.
 
     Attributes:
         frames: The number of frames; None for a single picture.
         dtype: The type of the values, in native byte order.
         layout: The stored axes: hw, hwc, chw, thw, thwc, tchw or cthw.
         tiff_axes: tifffile's letters for them; '' for .npy.
-        marks: The place of a GeoTIFF, and the size of the pixels.
+        marks: The TIFF metadata that a result keeps, such as the georeferencing and the pixel size.
     """
 
     height: int
@@ -137,7 +137,7 @@ class ArrayHeader:
 
 
 class ShapeError(ValueError):
-    """An array is readable, but the options do not make a picture or a clip of its shape."""
+    """An array is readable, but its shape is neither a picture nor a clip under the given options."""
 
 
 class Crop(NamedTuple):
@@ -154,7 +154,7 @@ def array_header(path: str | Path, rules: ArrayRules) -> ArrayHeader:
 
     Raises:
         FileNotFoundError: The file does not exist.
-        ValueError: It is truncated, of another format, no picture or clip of real numbers, or its axes are unclear.
+        ValueError: The file is truncated, has another format or unclear axes, or holds no real-valued picture or clip.
     """
     with open_array(path) as file:
         return _header(path, file, rules)
@@ -222,7 +222,7 @@ def to_unit_range(values: Array, name: str | Path, rules: ArrayRules, *, no_data
     """Map file values to float32 in [0, 1]. uint8 and uint16 that span their type are returned as they are.
 
     Args:
-        no_data: The file's mark for missing data, for the advice in an error.
+        no_data: The file's no-data value. It only affects the advice in an error.
 
     Raises:
         ValueError: A value is NaN, infinite, or outside the range without ``rules.clip`` or ``rules.unbounded``.
@@ -251,7 +251,7 @@ def to_unit_range(values: Array, name: str | Path, rules: ArrayRules, *, no_data
 
 
 def missing_values(values: Array, no_data: float | None) -> Array | None:
-    """Return where file values have GDAL's mark for missing data; None if nowhere."""
+    """Return a mask of the values that equal GDAL's no-data value; None if there are no such values."""
     if no_data is None:
         return None
     if math.isnan(no_data):
@@ -264,7 +264,7 @@ def missing_values(values: Array, no_data: float | None) -> Array | None:
 
 
 def with_black_gaps(values: Array, name: str | Path, rules: ArrayRules, missing: Array | None) -> Array:
-    """Like ``to_unit_range``, but ``missing`` values become 0, whatever their mark is."""
+    """Like ``to_unit_range``, but return 0 where the mask ``missing`` is true."""
     if missing is None:
         return to_unit_range(values, name, rules)
     picture = np.zeros(values.shape, values.dtype if spans_type(values.dtype, rules) else np.float32)
@@ -274,7 +274,7 @@ def with_black_gaps(values: Array, name: str | Path, rules: ArrayRules, missing:
 
 
 def spans_type(dtype: np.dtype[Any], rules: ArrayRules) -> bool:
-    """Return whether the range is that of uint8 or uint16, so that no value needs to be checked or mapped."""
+    """Return whether the range is the full range of uint8 or uint16, so that no value needs checking or mapping."""
     return dtype in (np.uint8, np.uint16) and rules.range_of(dtype) == (0, np.iinfo(dtype).max)
 
 
@@ -285,7 +285,7 @@ def count_outside(values: Array, rules: ArrayRules) -> int:
 
 
 def _accepted(dtype: np.dtype[Any], rules: ArrayRules) -> tuple[float, float]:
-    """Return the lowest and the highest value within the range: a file cannot hold an end such as 0.3 exactly."""
+    """Return the ends of the range, widened by the rounding of ``dtype``: float32 cannot hold 0.3 exactly."""
     ends = list(rules.range_of(dtype))
     if dtype.kind == "f":
         with np.errstate(over="ignore"):
@@ -294,7 +294,7 @@ def _accepted(dtype: np.dtype[Any], rules: ArrayRules) -> tuple[float, float]:
 
 
 def not_finite_text(name: str | Path, count: int, rules: ArrayRules) -> str:
-    """Return the error for a picture with so many values that are NaN or infinite."""
+    """Return the error message for a picture with ``count`` NaN or infinite values."""
     return (
         f"{name}: expected finite values, got {count} that are NaN or infinite. "
         f"Replace them by values within {rules.range_option}, for example with numpy.nan_to_num"
@@ -334,9 +334,10 @@ def outside_text(
 
 
 def advice_on_units(low: float, high: float, rules: ArrayRules, *, is_whole: bool) -> str:
-    """Return the advice for data in other units than the range, of which values from ``low`` to ``high`` were seen."""
+    """Return advice on the range to state for data in other units, whose values span ``low`` to ``high``."""
     ends: tuple[float, float]
-    if is_whole and 0 <= round(low) < high / 2:  # a sensor's counts: its whole bit depth also fits unseen frames
+    # Sensor counts: advise the full bit depth, which also fits the frames that were not sampled.
+    if is_whole and 0 <= round(low) < high / 2:
         ends = 0, 2 ** round(high).bit_length() - 1
     else:
         digits = 1 - math.floor(math.log10(high - low or abs(high) or 1))
@@ -350,7 +351,7 @@ def advice_on_units(low: float, high: float, rules: ArrayRules, *, is_whole: boo
 
 
 def _parts(path: str | Path, header: ArrayHeader, frame: int | None, crop: Crop) -> dict[str, slice]:
-    """Return the part to read of each axis."""
+    """Return the slice to read along each axis."""
     if frame is None and header.frames not in (None, 1):
         raise ValueError(
             f"{path}: expected one picture, got a clip or volume of {header.frames} frames. "
@@ -396,7 +397,7 @@ def _header(path: str | Path, file: ArrayFile, rules: ArrayRules) -> ArrayHeader
 
 
 def _layout(path: str | Path, file: ArrayFile, rules: ArrayRules) -> str:
-    """Name the axes of a file: as it states them, or else as the rules do."""
+    """Return the layout of a file, such as 'hwc', from its own axis labels or else from the rules."""
     if len(file.shape) == 2 and "Z" not in file.axes:
         return "hw"
     stated = "".join(_TIFF_LETTERS.get(letter, "?") for letter in file.axes)
@@ -423,7 +424,7 @@ def _layout(path: str | Path, file: ArrayFile, rules: ArrayRules) -> str:
         return time + rules.axes
     first, second, last = file.shape[-3:]
     has_bands_last = last < min(first, second) or first == second != last
-    may_be_recording = rules.unbounded and last > MOST_COLOURS  # of many small frames
+    may_be_recording = rules.unbounded and last > MOST_COLOURS  # (t, h, w) with many small frames
     if has_bands_last and "I" not in file.axes and not may_be_recording:  # I: plain pages, each of which is a picture
         return time + "hwc"
     if time:
@@ -442,19 +443,19 @@ def _is_stack(file: ArrayFile) -> bool:
     """Return whether the pages of a file can be frames."""
     if len(file.shape) == 4:
         return "Z" in file.axes[:2]
-    if file.axes.startswith("C"):  # tifffile calls any pages channels, unless it is given their axes
+    if file.axes.startswith("C"):  # by default, tifffile labels pages as channels
         return file.shape[0] > MOST_COLOURS and "Channel" not in file.marks.calibration
     return file.axes.endswith("YX") or (set(file.axes) == {"Q"} and file.shape[-1] > MOST_COLOURS)
 
 
 def check_one_channel(folder: Path, names: Sequence[str]) -> None:
-    """Raise ValueError if the sorted TIFF files of a clip are several channels, as microscopes and Fiji name them."""
+    """Raise ValueError if the sorted names of a clip's TIFFs show several channels, as t1_ch1.tif and t1_ch2.tif do."""
     parts = {name: _CHANNEL_IN_NAME.split(name, maxsplit=1) for name in names}  # before, the word, after
     frames = {name: (part[0], part[-1]) for name, part in parts.items() if len(part) > 1}
     in_order = [name for name in names if name in frames]
-    # Files that are not neighbours in the order count as channels only if named ch or channel: c01 may be a cell.
+    # Files that are not adjacent in the order count as channels only if named ch or channel, since c01 may be a cell.
     by_frame = sorted((name for name in frames if len(parts[name][1]) > 1), key=frames.__getitem__)
-    if len(set(frames.values())) < 2:  # the number counts the frames
+    if len(set(frames.values())) < 2:  # the number after c is the frame number
         return
     for name, other in itertools.chain(itertools.pairwise(in_order), itertools.pairwise(by_frame)):
         if frames[name] == frames[other]:
@@ -468,7 +469,7 @@ def check_one_channel(folder: Path, names: Sequence[str]) -> None:
 
 
 def _note_clipped(name: str | Path, count: int, size: int, ends: str) -> None:
-    """Record that ``count`` of the ``size`` values that were read of a picture lay outside the range."""
+    """Record that ``count`` of the ``size`` values read from a picture were clipped, and warn for the first few."""
     is_new = str(name) not in _counts
     _counts[str(name)] = max(count, _counts.get(str(name), 0))
     if is_new and len(_counts) <= _NAMED:
@@ -478,7 +479,7 @@ def _note_clipped(name: str | Path, count: int, size: int, ends: str) -> None:
 
 @contextlib.contextmanager
 def counting_clipped() -> Iterator[None]:
-    """Count from zero in this block, and then log the total of this process if several pictures were clipped."""
+    """Count the values that this process clips in the block, and log the total if they are in several pictures."""
     _counts.clear()
     yield
     if len(_counts) > 1:

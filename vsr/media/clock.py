@@ -1,4 +1,4 @@
-"""Put all tracks of a recording on one clock, although its stored times start again, jump or are damaged."""
+"""Keep the tracks of a recording in sync, even if its timestamps restart, jump or are damaged."""
 
 import bisect
 import itertools
@@ -7,19 +7,19 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from fractions import Fraction
 
-LONGEST_GAP = 10  # seconds; in a recording a longer one without sound is a jump of the times, as for ffmpeg
-_LOOK_AHEAD = 32  # packets within which times return to their course after damage
+LONGEST_GAP = 10  # seconds; as in ffmpeg, a longer gap without sound counts as a timestamp jump in a recording
+_LOOK_AHEAD = 32  # timestamps count as outliers if they return to normal within this many packets
 _APART = 3.0  # seconds by which neighbouring packets of two tracks may differ
-_CONTINUES = 0.5  # seconds by which a packet may miss its expected time, and still continue its track
+_CONTINUES = 0.5  # a packet continues its track if it is within this many seconds of its expected time
 
 
 @dataclass(frozen=True)
 class Clock:
-    """The jumps in the times of a video; all values are in seconds.
+    """The timestamp jumps of a video, in seconds. The "steady time" is the stored time with these jumps removed.
 
     Args:
         jumps: The steady time of the first frame after each jump.
-        shifts: Steady time - stored time: before the first jump, and after each.
+        shifts: The steady time minus the stored time. There is one value before the first jump, and one after each.
         packets, times: The numbers of the frames' packets and the frames' steady times, both ascending.
     """
 
@@ -31,7 +31,7 @@ class Clock:
     def steady(self, time: float, after: int, expected: float | None) -> float:
         """Return the steady time of a packet of sound or subtitles.
 
-        Near a jump, the packet's place in the file does not show on which side it belongs.
+        Near a jump, the packet's position in the file does not show whether it belongs before or after the jump.
 
         Args:
             time: The stored time of the packet.
@@ -49,7 +49,7 @@ class Clock:
 
 
 def has_long_gap(times: Sequence[int], unit: Fraction) -> bool:
-    """Return whether two of these ascending times, in units of ``unit`` seconds, are far apart."""
+    """Return whether these ascending times, in units of ``unit`` seconds, have a gap above ``LONGEST_GAP``."""
     return max((later - time for time, later in itertools.pairwise(times)), default=0) * unit > LONGEST_GAP
 
 
@@ -58,7 +58,7 @@ def mended_times(times: Sequence[float | None], lengths: Sequence[float], tolera
 
     Args:
         lengths: The duration of each packet.
-        tolerance: The largest deviation that is no outlier.
+        tolerance: A time that deviates by more than this may be an outlier.
     """
 
     def returns(number: int, expected: float) -> bool:
@@ -88,7 +88,7 @@ def steady_times(
 ) -> tuple[tuple[int, ...], Clock]:  # fmt: skip
     """Return strictly ascending times of frames, and the clock that keeps the other tracks in step with them.
 
-    After a jump, the frames continue at once, or when the sound before it has ended.
+    After a jump, the next frame follows at once, or as soon as the sound from before the jump has ended.
 
     Args:
         times, packets, heard: See ``FrameIndex``.
@@ -121,7 +121,7 @@ def steady_times(
                 time = jumps[-1]
         moved.append(time)
         last = max(last, time)
-    nudge = max(1, round(step / 2))  # a frame that comes too early follows the one before by this time
+    nudge = max(1, round(step / 2))  # a frame that is not later than the previous frame is placed this far after it
     result = tuple(itertools.accumulate(moved, lambda before, time: time if time > before else before + nudge))
     if not jumps:
         return result, Clock()

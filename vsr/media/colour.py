@@ -96,7 +96,7 @@ def is_grey(picture: NDArray[np.uint8] | NDArray[np.uint16]) -> bool:
 
 
 def _largest_spread(picture: NDArray[np.uint8] | NDArray[np.uint16]) -> int:
-    """Return the largest difference between the channels of a pixel; np.ptp is slow along so short an axis."""
+    """Return the largest difference between the channels of a pixel. np.ptp is slow along an axis of length 3."""
     planes = list(np.moveaxis(picture, 2, 0))
     return int((functools.reduce(np.maximum, planes) - functools.reduce(np.minimum, planes)).max())
 

@@ -1,4 +1,4 @@
-"""Detect files that are not videos, and incomplete videos by the sizes in their headers.
+"""Detect files that are not videos, and detect truncated videos from the sizes in their headers.
 
 An unfinished download or copy may have its full size, but zeros in place of its end.
 Sources: ISO/IEC 14496-12 (boxes of MP4); RIFF, for AVI; RFC 8794 and RFC 9559 (EBML, Matroska).
@@ -25,15 +25,15 @@ _OTHER_FILES = {  # by their first bytes
     (b"#extm3u", b"mpls0"): "a playlist. Name the video itself",
     (b"%pdf",): "a PDF document. Name a video",
 }
-SLACK = 16  # bytes by which writers may be off, and zeros with which any data may end
+SLACK = 16  # tolerance in bytes, for slightly wrong sizes in headers and for trailing zeros in valid data
 _MOST_READ = 1 << 22  # bytes at once
 _PARENT_BOXES = (b"moov", b"trak", b"mdia", b"minf", b"stbl")
-_OFFSET_TABLES = (b"stco", b"co64", b"idx1")  # no frame lies at offset 0
+_OFFSET_TABLES = (b"stco", b"co64", b"idx1")  # zeros in these tables are damage: no frame lies at offset 0
 _PARENT_ELEMENTS = (_SEGMENT, b"\x1f\x43\xb6\x75", b"\x1c\x53\xbb\x6b")  # Segment, Cluster, Cues
 
 
 def other_kind(path: Path) -> str | None:
-    """Return what a file is, and what to do, if it is plainly not a video."""
+    """Return the kind of a file that is clearly not a video, such as an archive, with advice; otherwise None."""
     if path.is_dir():
         return "a folder. Name a video in it"
     if not path.is_file():
@@ -59,7 +59,7 @@ def lacks_index(path: Path) -> bool:
 
 
 def unread_files(path: Path) -> int:
-    """Return how many appended files ffmpeg ignores: it reads one MP4, or two Matroska files."""
+    """Return how many concatenated files ffmpeg would ignore. It reads only one MP4, or two Matroska files."""
     with path.open("rb") as file:
         if file.read(4) != _EBML:
             return max(0, _box_names(file, path.stat().st_size).count(b"moov") - 1)
@@ -80,7 +80,7 @@ class Extent(NamedTuple):
     Args:
         total: Its size.
         written: Its size without the zeros at its end.
-        stated: The least size that its headers state; 0: none, as in a recording, which may end anywhere.
+        stated: The minimum size according to its headers; 0: no size is stated, as in a recording.
         hollow: Whether parts that the headers announce are zeros, or missing.
     """
 
@@ -101,7 +101,7 @@ class Extent(NamedTuple):
 
 
 def extent(path: Path) -> Extent:
-    """Return the sizes of a file. They are kept until it changes, because gigabytes may be zeros."""
+    """Return the sizes of a file. They are cached until it changes, since scanning gigabytes of zeros is slow."""
     return _extent(path, file_version(path))
 
 
@@ -124,7 +124,7 @@ def _extent_of(file: IO[bytes]) -> Extent:
         stated, part_of = max(_boxes(file, size.total), default=0), box
     elif head == _ASF[:12]:
         stated, packet = _asf(file)
-        lacks_packet = stated - size.written > packet  # zeros may fill the rest of the last one
+        lacks_packet = stated - size.written > packet  # the last packet may be padded with zeros
         hollow = lacks_packet or lacks_part(file, asf_object, 0, stated, size.written)
         return size._replace(stated=stated, hollow=hollow)
     else:
@@ -133,7 +133,7 @@ def _extent_of(file: IO[bytes]) -> Extent:
 
 
 def _is_fragmented(file: IO[bytes], total: int) -> bool:
-    """Return whether an MP4 is written in fragments, as by a recorder; a download has one index of all of them."""
+    """Return whether an MP4 is fragmented, as by a recorder. A download with one index (sidx) does not count."""
     names = _box_names(file, total)
     return b"moof" in names and names.count(b"sidx") != 1
 
@@ -145,14 +145,15 @@ def _boxes(file: IO[bytes], total: int) -> Iterator[int]:
         file.seek(start)
         head = file.read(16)
         part = box(head)
-        if part is None or not all(32 <= byte < 127 or byte == 0xA9 for byte in head[4:8]):  # to the end, or no box
+        # Stop at a box that extends to the end of the file, or at bytes that are not a box.
+        if part is None or not all(32 <= byte < 127 or byte == 0xA9 for byte in head[4:8]):
             return
         start += part.header + part.content
         yield start
 
 
 def _riff(file: IO[bytes], total: int) -> Iterator[int]:
-    """Yield the end of each RIFF list of an AVI, which has several above 1 GB."""
+    """Yield the end of each RIFF list of an AVI. A file above 1 GB has several lists."""
     start = 0
     while start + 12 <= total:
         file.seek(start)
@@ -193,7 +194,7 @@ def _asf(file: IO[bytes]) -> tuple[int, int]:
 
 
 class Part(NamedTuple):
-    """A box, chunk or element of a file: the bytes of its header, and of its content."""
+    """A box, chunk or element of a file. ``header`` and ``content`` are sizes in bytes."""
 
     header: int
     content: int
@@ -216,12 +217,12 @@ def written_bytes(file: IO[bytes]) -> int:
 
 
 def lacks_part(file: IO[bytes], part_of: Callable[[bytes], Part | None], start: int, end: int, written: int) -> bool:
-    """Return whether zeros stand where the header of another part must follow, between ``start`` and ``end``.
+    """Return whether the trailing zeros have replaced the header of a part between ``start`` and ``end``.
 
     Zeros within the last part do not count: they may be silence, black or padding.
 
     Args:
-        part_of: Reads the first 24 bytes of a part; None: they are not one.
+        part_of: Parses the first 24 bytes of a part. It returns None if they are not a valid header.
         written: See ``written_bytes``.
     """
     while start < written < end - SLACK:

@@ -24,13 +24,13 @@ from vsr.media.timeline import Timeline, whole_packets
 log = logging.getLogger(__name__)
 
 _MOST_MISSING = 64  # consecutive frames that a decoder may lose after a seek
-_FAR = 240  # frames after a key frame, from which a decoder is kept for the next read
-_MOST_KEPT = 128  # frames that such a read may go back
+_FAR = 240  # a read that starts this many frames after a key frame keeps its decoder for the next read
+_MOST_KEPT = 128  # a kept decoder caches up to this many recent frames
 _KEPT_PIXELS = 1 << 28
 
 
 class _Place(NamedTuple):
-    """Where a packet is: its byte (None: it shares one with the packet before), its size and its time."""
+    """A packet's byte offset, size and time. The offset is None if the packet shares it with the previous packet."""
 
     byte: int | None
     size: int
@@ -38,13 +38,13 @@ class _Place(NamedTuple):
 
 
 class FrameIndex:
-    """Decodes a video once, damaged frames included; then reads any frames from the key frame before them.
+    """Decodes a video once to index its frames, even damaged ones. Later reads start at the preceding key frame.
 
     Attributes:
         packets: The number of each frame's packet, in display order.
         times: The stored time of each frame, in units of the stream's time base; None: unknown.
         length: The stored duration of the last packet, in the same units; 0: unknown.
-        heard: The length and the latest end of the sound between each packet and the one before, in seconds.
+        heard: For each video packet, the duration and end time in seconds of the sound since the previous packet.
 
     Raises:
         ValueError: The file is not a video, or no frame can be decoded.
@@ -76,7 +76,7 @@ class FrameIndex:
             raise ValueError(f"{path}: expected a video, but no frame can be decoded. Copy the file again.")
         keys = [self.times[key] or 0 for key in self._keys]
         by_time = not recording and keys == sorted(keys)
-        self._ways = ("time", "byte", "") if by_time else ("byte", "")  # of seeking; the last reads from the start
+        self._ways = ("time", "byte", "") if by_time else ("byte", "")  # seek methods to try; '' reads from the start
 
     def _noted(self, container: InputContainer, stream: VideoStream) -> Iterator["Packet[VideoStream]"]:
         length = 0.0
@@ -101,7 +101,7 @@ class FrameIndex:
         return self._keys[bisect.bisect_right(self._keys, number) - 1]
 
     def frames(self, start: int, stop: int | None, hardware: HWAccel | None = None) -> Generator[VideoFrame]:
-        """Yield the frames from number ``start`` up to ``stop``; one that the decoder loses repeats the one before."""
+        """Yield the frames from ``start`` up to ``stop``. A lost frame is replaced by the previous frame."""
         stop = len(self.packets) if stop is None else min(stop, len(self.packets))
         key = self.key_before(start)
         for first, seek in [*((key, way) for way in self._ways if key), (0, "")]:
@@ -124,7 +124,7 @@ class FrameIndex:
             coming = self.packets[number : number + _MOST_MISSING]
             if frame is not None and frame.pts in coming:
                 missing = coming.index(frame.pts)
-                if missing and latest is None and number:  # this key frame needs earlier ones after all
+                if missing and latest is None and number:  # decoding from this key frame needs earlier frames
                     return
                 yield from [latest or frame] * missing
                 latest = frame
@@ -134,12 +134,12 @@ class FrameIndex:
     def _from(
         self, container: InputContainer, stream: VideoStream, first: int, seek: str
     ) -> Iterator[tuple[int, "Packet[VideoStream]"]]:
-        """Yield the packets from number ``first`` with their numbers; none if this way of seeking misses it."""
+        """Yield (number, packet) from packet ``first`` on. Yield nothing if the method ``seek`` misses that packet."""
         packets = whole_packets(self.path, stream, packets_of(container, [stream]))
         if not seek:
             yield from itertools.islice(enumerate(packets), first, None)
             return
-        # The first packets after a seek may be incomplete, so it starts some packets earlier.
+        # The first packets after a seek may be incomplete, so seek to a few packets earlier.
         located = list(itertools.islice((n for n in range(first, -1, -1) if self._places[n].byte is not None), 4))
         if not located:
             return
@@ -185,12 +185,12 @@ def warn_of_damage(path: Path, number: int) -> None:
 @dataclass
 class _Decoder:
     frames: Generator[VideoFrame]
-    number: int  # of its next frame
+    number: int  # the number of the next frame that it will yield
     recent: deque[VideoFrame] = field(default_factory=deque)
 
 
 class Bookmark:
-    """Keeps a decoder between reads where key frames are rare, so that no read starts at the beginning again."""
+    """Keeps a decoder open between reads if key frames are rare, so that a read can continue where the last ended."""
 
     def __init__(self) -> None:
         self._idle: deque[_Decoder] = deque(maxlen=1)
@@ -228,7 +228,7 @@ class Bookmark:
 
 
 def _decoded_despite_damage(path: Path, key_time: int) -> Generator[VideoFrame]:
-    """Yield all frames that the decoder returns from the key frame with this time on, also those with damaged parts."""
+    """Yield all frames that the decoder returns from the key frame at ``key_time`` on, including damaged frames."""
     with open_stream(path) as (container, stream):
         stream.codec_context.options = {}  # remove the option that makes some decoders stop at damage
         container.seek(key_time, stream=stream)

@@ -31,7 +31,7 @@ def decode_pixels(data: bytes, name: str | Path, header: Header) -> Array:
             pixels = _DECODERS[header.decoder](data)
     except MemoryError:
         raise
-    except Exception as error:  # damaged files cause many kinds
+    except Exception as error:  # damaged files raise many kinds of exception
         raise ValueError(
             f"{name}: expected an image, but its {len(data)} bytes cannot be decoded ({str(error).strip()}). "
             "The file is damaged, or has a rare form; copy it again, or convert it to PNG"
@@ -61,7 +61,7 @@ def upright(image: Array, orientation: int) -> Array:
 
 
 def _as_it_looks(pixels: Array, name: str | Path, header: Header) -> Array:
-    """Apply what the header states about the values, and the decoder has ignored."""
+    """Apply the header fields that the decoder ignores, such as the white level and premultiplied alpha."""
     most, channels = 2**header.bits - 1, pixels.shape[2]
     if header.grey and channels > 2:
         pixels = pixels[..., [0, 3] if channels == 4 else [0]]
@@ -81,7 +81,7 @@ def _as_it_looks(pixels: Array, name: str | Path, header: Header) -> Array:
 
 
 def _scaled(values: Array, white: Array | int, most: int) -> Array:
-    """Return ``values`` from 0 to ``white`` as values from 0 to ``most``, rounded."""
+    """Rescale ``values`` from [0, white] to [0, most], with rounding."""
     return np.minimum((values.astype(np.uint32) * most + white // 2) // white, most).astype(values.dtype)
 
 
@@ -128,7 +128,7 @@ _HEIC = rb"....ftyp(hei|hev|mif1|msf1)"
 
 @functools.cache
 def more_suffixes() -> tuple[str, ...]:
-    """Return the suffixes of photos that vsr can only restore: those of MPO, AVIF and, with pillow-heif, HEIC."""
+    """Return the suffixes that vsr can restore but not train on: MPO, AVIF and, with pillow-heif, HEIC."""
     suffixes = [".mpo", *([".avif"] if features.check("avif") else [])]
     with contextlib.suppress(ImportError):
         importlib.import_module("pillow_heif").register_heif_opener()
@@ -146,9 +146,10 @@ def more_header(data: bytes) -> Header | None:
     if any(re.match(kind, data, re.DOTALL) for suffix, kind in kinds.items() if suffix in more_suffixes()):
         image = opened(data)
         orientation = image.getexif().get(ExifTags.Base.Orientation, 1)
-        frames = getattr(image, "n_frames", 1) if image.format == "AVIF" else 1  # a HEIC's others are previews
+        frames = getattr(image, "n_frames", 1) if image.format == "AVIF" else 1  # a HEIC's further frames are previews
         trouble = f"{frames} frames" if frames > 1 else ""
-        exif_has_zeros = (image.info.get("exif") or b"").endswith(bytes(8))  # it may follow the pixels
+        # Exif may follow the pixels, and end in zeros
+        exif_has_zeros = (image.info.get("exif") or b"").endswith(bytes(8))
         return Header(
             image.height, image.width, trouble, orientation,
             alpha=image.has_transparency_data, decoder="pillow", coded_end=0 if exif_has_zeros else len(data),
@@ -164,7 +165,7 @@ def opened(data: bytes) -> Image.Image:
     with without_limit():
         try:
             return Image.open(io.BytesIO(data))
-        except UnidentifiedImageError as error:  # whose message has a memory address
+        except UnidentifiedImageError as error:  # Pillow's message contains a memory address
             raise ValueError("Pillow does not know its form") from error
 
 

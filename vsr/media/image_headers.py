@@ -1,7 +1,7 @@
 """Read the headers of image files: format, size, orientation, and properties that vsr cannot keep.
 
-Pillow reads those of JPEG, BMP and PNM, and tifffile those of TIFF. The others are read here: Pillow needs all of a
-WebP, decodes a PNG to find its Exif, and reports neither the bits nor the colours of a JPEG 2000.
+Pillow reads the headers of JPEG, BMP and PNM, and tifffile reads TIFF headers. This module parses the other formats,
+because Pillow needs a whole WebP, decodes a PNG to find its Exif, and reports neither bits nor colours of a JPEG 2000.
 
 Sources: PNG, third edition (W3C 2025); WebP container (Google); ITU-T T.800 (JPEG 2000), annexes A and I.
 """
@@ -34,7 +34,7 @@ _JPEG = b"\xff\xd8"
 _JP2 = b"\0\0\0\x0cjP  \r\n\x87\n"
 _JPEG_2000 = b"\xff\x4f\xff\x51"  # start of a codestream: alone in a file, or in a box of a JP2
 _RAW_EXIF = b"Raw profile type exif\0"  # the keyword under which ImageMagick 6 stores Exif as a text of a PNG
-_END_MARK = b"\xff\xd9"  # of JPEG and JPEG 2000; it never occurs within their coded pixels
+_END_MARK = b"\xff\xd9"  # ends a JPEG or JPEG 2000, and never occurs within the compressed pixels
 _ZEROS = bytes(32)  # an unfinished download or copy has its full size, and ends in these
 _DAMAGED = (struct.error, SyntaxError, OSError, ValueError)  # raised by struct and Pillow
 _CONVERT = ". Convert it to PNG"
@@ -70,13 +70,13 @@ class Header(NamedTuple):
         trouble: Description of what vsr would lose by reading the file, except for alpha and bit depth; '': nothing.
         orientation: Exif orientation, 1 to 8: how to rotate or flip the stored pixels.
         needed: Minimum size of the complete file in bytes.
-        coded_end: Where compressed pixels end, which they never do in zeros; 0: unknown, or not compressed.
+        coded_end: The offset where the compressed pixels end; 0: unknown or uncompressed. They never end in zeros.
         turned: The decoder always returns the upright picture, whatever its flags and version.
         alpha: Whether it has an alpha channel, which may be opaque everywhere.
-        bits: The bits per channel; 8 for fewer that can be decoded.
+        bits: The bits per channel. It is 8 for lower depths that the decoder expands to 8 bits.
         grey: Whether it is stored as grey; OpenCV returns grey with alpha as colours.
         decoder: The library that reads this form correctly: opencv, pillow or tifffile.
-        white: The decoder's value for white, if it is not the largest of its type; 0: that one is black.
+        white: The decoded value of white, if it is not the dtype's maximum. 0 means that the values are inverted.
         transparent: The grey value that marks transparent pixels, which the decoder ignores.
         extra: 'premultiplied': the decoder's colours are multiplied by alpha. 'band': the last channel has no stated
             meaning, and is only accepted as padding.
@@ -116,7 +116,7 @@ def most_pixels() -> int:
 def read_header(data: bytes, *, whole: bool) -> Header | None:
     """Read the header from a whole file or its beginning; None if ``data`` is too short, damaged or of another format.
 
-    The beginning of a TIFF is too short: see ``tiff_header``. See ``has_late_exif`` for what that of a PNG may lack.
+    A TIFF needs the whole file, or ``tiff_header``. The beginning of a PNG may lack its Exif: see ``has_late_exif``.
     """
     try:
         if data.startswith(PNG):
@@ -144,7 +144,7 @@ def other_kind(data: bytes) -> str:
 
 
 def is_truncated(data: bytes, header: Header) -> bool:
-    """Return whether a complete file ends too early, or in zeros: decoders fill the missing part with grey."""
+    """Return whether the data of a whole file end too early or in zeros. Decoders would fill the rest with grey."""
     return len(data) < header.needed or (data.endswith(_ZEROS) and data.endswith(_ZEROS, 0, header.coded_end))
 
 
@@ -160,12 +160,12 @@ def png_exif(data: bytes) -> bytes:
 
 
 def _several(count: int, what: str) -> str:
-    """Return the trouble of a file with several frames or pages."""
+    """Return ``Header.trouble`` for a file with several frames or pages, such as '3 pages'."""
     return f"{count} {what}" if count > 1 else ""
 
 
 def _orientation(block: bytes) -> int:
-    """Return the orientation in an Exif block, or 1. ``getexif`` would also take that of XMP, which viewers ignore."""
+    """Return the orientation in an Exif block, or 1. ``getexif`` would also use XMP's, which viewers ignore."""
     if not block:
         return 1
     exif = Image.Exif()
@@ -177,12 +177,12 @@ def _orientation(block: bytes) -> int:
 
 
 def _valid_orientation(value: Any) -> int:
-    """Return the value of the tag Orientation; 1 if it is none."""
+    """Return the value of the tag Orientation, or 1 if it is missing or invalid."""
     return int(value) if value in range(1, 9) else 1
 
 
 def _size_with_end_mark(data: bytes, start: int) -> int:
-    """Return the bytes up to the first end mark behind ``start``; more than ``data`` has if it is missing."""
+    """Return the offset just after the first end mark from ``start`` on; over ``len(data)`` if there is no mark."""
     at = data.find(_END_MARK, start)
     return (at if at >= 0 else len(data)) + len(_END_MARK)
 
@@ -191,7 +191,7 @@ def _size_with_end_mark(data: bytes, start: int) -> int:
 
 
 def png_chunks(data: bytes, last: bytes = b"IEND") -> Iterator[tuple[bytes, int, int]]:
-    """Yield the type, and the start and end of the content, of all chunks but the pixels, up to ``last`` or zeros."""
+    """Yield (type, content start, content end) of each chunk except IDAT. Stop after ``last``, or at zeros."""
     at = len(PNG)
     kind = b""
     while at + 8 <= len(data) and kind not in (last, bytes(4)):
@@ -263,7 +263,7 @@ def _jpeg(data: bytes, whole: bool) -> Header:
         with without_limit():
             return _jpeg(data, whole)
     orientation = _orientation(image.info.get("exif", b""))
-    first_pixel = file.tell()  # a preview before it has an end mark, too
+    first_pixel = file.tell()  # skip an embedded thumbnail, which has its own end mark
     needed = _size_with_end_mark(data, first_pixel) if whole else 0
     trouble = CMYK if image.mode == "CMYK" else ""
     return Header(image.height, image.width, trouble, orientation, needed)
@@ -297,7 +297,7 @@ def _webp(data: bytes, whole: bool) -> Header | None:
     (flags,) = struct.unpack_from("B", data, 20)
     width, height = (struct.unpack("<I", data[at : at + 3] + b"\0")[0] + 1 for at in (24, 27))
     is_animated = bool(flags & 2)
-    lacks_exif = bool(flags & 8)  # it is announced, and not found yet
+    lacks_exif = bool(flags & 8)  # the flags announce Exif, but its chunk has not been found yet
     orientation = 1
     frames = 0
     coded_end = 0
@@ -331,7 +331,7 @@ def _pnm(data: bytes) -> Header:
 
 
 def _jpeg_2000(data: bytes) -> Header | None:
-    """Read boxes of length, type and content, one of which has the codestream; or the codestream alone."""
+    """Read the header of a bare codestream, or of a JP2 file, which holds the codestream in one of its boxes."""
     at = data.find(_JPEG_2000)
     if at < 0 or data[at + 40 : at + 42] == b"\0\0":
         return None
@@ -360,7 +360,7 @@ def _jpeg_2000(data: bytes) -> Header | None:
 # --- TIFF: which forms vsr reads, and with which library ----------------------------------------------
 
 _TIFF_NUMBERS = {2: "signed values", 3: "floating-point values", **dict.fromkeys((5, 6), "complex values")}
-_TIFF_COLOURS = {  # '': read
+_TIFF_COLOURS = {  # '': vsr can read this kind
     **dict.fromkeys((0, 1, 2, 3, 6), ""), 5: CMYK, **dict.fromkeys((8, 9, 10), "Lab colours"),
     **dict.fromkeys((32803, 34892), "the raw data of a sensor"),
 }  # fmt: skip
@@ -375,7 +375,7 @@ def tiff_header(file: BinaryIO) -> Header | None:
     try:
         with tifffile.TiffFile(file, offset=0) as tiff:
             return _tiff(tiff)
-    except Exception:  # damaged files cause many kinds
+    except Exception:  # damaged files raise many kinds of exception
         return None
 
 
@@ -383,8 +383,8 @@ class _TiffForm(NamedTuple):
     """How a page stores its pixels."""
 
     kind: int  # such as GREY or RGB
-    samples: int  # of a pixel
-    colours: int  # the samples that its kind has
+    samples: int  # samples per pixel
+    colours: int  # how many of the samples are colours
     bits: int
     extra: str  # the meaning of a further sample: alpha, or as in ``Header``; '': there is none
     in_planes: bool
@@ -458,7 +458,7 @@ def _tiff_decoder(page: Any, form: _TiffForm) -> str:
     if page.compression not in _USUAL_CODECS or form.in_planes or form.kind == WHITE_IS_ZERO:
         return "tifffile"
     is_rgba = form.kind == RGB and form.bits == 8 and form.extra in ("alpha", "premultiplied")
-    if is_rgba and not page.parent.is_bigtiff:  # Pillow lacks the big-endian one
+    if is_rgba and not page.parent.is_bigtiff:  # Pillow cannot read big-endian BigTIFF
         return "pillow"
     has_unknown_tags = page.is_geotiff or "IJMetadata" in page.tags  # OpenCV prints a warning for each
     return "tifffile" if form.extra or page.is_tiled or has_unknown_tags else "opencv"

@@ -42,7 +42,7 @@ RAW_SUFFIXES = (
     ".3fr", ".arw", ".cr2", ".cr3", ".crw", ".dcr", ".dng", ".erf", ".fff", ".gpr", ".iiq", ".kdc", ".mef",
     ".mos", ".mrw", ".nef", ".nrw", ".orf", ".pef", ".raf", ".rw2", ".rwl", ".sr2", ".srf", ".srw", ".x3f",
 )  # fmt: skip
-OPENCV_CHANNELS = 4  # the most that all of OpenCV's functions take
+OPENCV_CHANNELS = 4  # the largest number of channels that every OpenCV function accepts
 _CONVERT = "Convert them to PNG."
 _HEIC = (
     "Convert them to JPEG or PNG, for example with heif-convert. "
@@ -58,7 +58,8 @@ UNREAD_IMAGE_SUFFIXES: Mapping[str, str] = {  # advice for pictures in unsupport
 }  # fmt: skip
 VIDEO_SUFFIXES = (".mp4", ".mkv", ".mov", ".avi", ".webm", ".m4v", ".mpg", ".mpeg", ".flv", ".wmv")
 DEEP_SUFFIXES = (".png", ".tif", ".tiff", ".ppm")  # formats with up to 16 bits per channel
-END_BYTES = HEADER_BYTES + (1 << 14)  # of a PNG, to find Exif behind the pixels: a block of a JPEG, and texts after it
+# The last bytes of a PNG that are searched for Exif. They cover a JPEG's Exif block (64 kB) and text chunks after it.
+END_BYTES = HEADER_BYTES + (1 << 14)
 MOST_BYTES = 8  # limit for a file's bytes per pixel
 _NO_ALPHA = (
     "`vsr restore` keeps transparency. To train on the picture, put it on a background: "
@@ -89,8 +90,8 @@ def decode_image(data: bytes, name: str | Path, *, most_bits: int = 8) -> Frame:
     """Decode the content of an image file as ``read_image`` does.
 
     Raises:
-        ValueError: The file is empty, truncated, damaged, no image or several; it has more bits per channel,
-            transparent pixels or CMYK colours, which would be lost; or it has more pixels than ``most_pixels`` allows.
+        ValueError: The file is empty, truncated or damaged, or is not exactly one image. Or reading would lose bits,
+            transparency or CMYK colours. Or the image has more pixels than ``most_pixels`` allows.
     """
     header = checked_header(data, name, most_bits=most_bits)
     image = decode_pixels(data, name, header)
@@ -102,9 +103,9 @@ def decode_image(data: bytes, name: str | Path, *, most_bits: int = 8) -> Frame:
 
 
 def decode_crop(data: bytes, name: str, region: tuple[int, int, int, int]) -> Frame:
-    """Return the region (top, left, height, width) of an image file; a PNG is not decoded whole for it.
+    """Return the region (top, left, height, width) of an image file. For a PNG, only a part is decoded.
 
-    The pixels (h, w, 3) and the errors are those of ``decode_image`` with 16 bits.
+    The pixels (h, w, 3) and the errors are the same as for ``decode_image`` with ``most_bits=16``.
     """
     header = checked_header(data, name, most_bits=16) if data.startswith(PNG) else None
     is_plain = header is not None and header.orientation == 1 and not header.alpha
@@ -144,7 +145,7 @@ def quick_header(path: str | Path, *, any_size: bool = False) -> Header | None:
 def encoded_size(start: bytes, name: str | Path, *, most_bits: int = 8, end: bytes = b"") -> tuple[int, int] | None:
     """Return (height, width) from the first HEADER_BYTES of an image file; None if they are not sufficient.
 
-    ``end`` has its last END_BYTES, where a PNG may have its orientation. The rest is as in ``image_size``.
+    ``end`` holds the file's last END_BYTES, where a PNG may store its orientation. Otherwise see ``image_size``.
     """
     header = read_header(start, whole=False)
     if header is None or has_late_exif(end):
@@ -214,7 +215,7 @@ def to_8_bits(pixels: Array) -> npt.NDArray[np.uint8]:
 
 
 def in_groups(work: Callable[[Array], Any], image: Array) -> Array:
-    """Apply an OpenCV function that treats all channels alike; the result has the channels of ``image``."""
+    """Apply a per-channel OpenCV function to an image with any number of channels, in groups of four."""
     bands = image.shape[2]
     if bands > OPENCV_CHANNELS:
         groups = (image[..., first : first + OPENCV_CHANNELS] for first in range(0, bands, OPENCV_CHANNELS))
@@ -224,7 +225,7 @@ def in_groups(work: Callable[[Array], Any], image: Array) -> Array:
 
 
 def as_rgb8(frame: Array, bands: Sequence[int] = ()) -> Frame:
-    """Return three bands of a frame as uint8, by default the first; of fewer than three the first, as grey.
+    """Return three bands of a frame as uint8. The default is the first three, or band 0 as grey if there are fewer.
 
     Args:
         frame: uint8, uint16, or floats with white at 1.
@@ -240,7 +241,7 @@ def as_rgb8(frame: Array, bands: Sequence[int] = ()) -> Frame:
 
 
 def read_bytes(path: str | Path, *, any_size: bool = False) -> bytes:
-    """Return the content of a file; ``any_size``: do not refuse it for its size."""
+    """Return the content of a file. ``any_size`` disables the limit on the file size."""
     with _opened(path, any_size) as file:
         return file.read()
 

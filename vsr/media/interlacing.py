@@ -23,25 +23,25 @@ NTSC_FIELD = Fraction(1001, 60000)  # seconds
 
 _SAMPLES = 12
 _SAMPLE_FRAMES = 22
-_FAR = 50  # a sample starts at the key frame before it if that is further away than this
-_HEIGHTS = range(48, 1089)  # in which unmarked video is examined; smaller frames give too few lines for a verdict
+_FAR = 50  # move a sample's start back to the previous key frame if that is more than this many frames away
+_HEIGHTS = range(48, 1089)  # unmarked video is examined only at these heights; smaller frames have too few lines
 _ORDERS = {"tff": ", top field first", "bff": ", bottom field first"}
 
-# Kinds of video, in the words of the log
+# Kinds of video, as the log names them
 _WHOLE = "no combing"
 _VIDEO = "interlacing"
 _PARTLY = "combing in some scenes"
 _PULLDOWN = "film with 3:2 pulldown"
 _SHIFTED = "film with shifted fields"
 
-_NOISE = 4  # levels of 255 in a pixel
-_MOTION = 0.002  # levels above the noise, on average
+_NOISE = 4  # differences up to this many 8-bit levels count as noise
+_MOTION = 0.002  # a frame has motion if its mean difference above the noise exceeds this many levels
 _BLOCK = (4, 4)
 # The "gain" is how much less combing a top field has with a neighbouring frame's bottom field than with its own.
 # The "lean" is the gain of the previous frame minus that of the next one. Its sign gives the order of the fields.
-_FITS = 0.5  # the gain from which two fields belong together
-_CLEAR = 0.25  # the lean from which combed fields have a clear order
-_PLAIN = 0.35  # the lean that proves interlacing by itself
+_FITS = 0.5  # above this gain, two fields belong to the same picture
+_CLEAR = 0.25  # above this lean, combed fields have a clear order
+_PLAIN = 0.35  # this lean alone proves interlacing
 
 
 @dataclass(frozen=True)
@@ -51,7 +51,7 @@ class Treatment:
     Args:
         deinterlace, match: See ``Pictures``.
         doubled: Each field becomes a frame.
-        pulldown: One of five frames is dropped, where they have the rate of NTSC.
+        pulldown: Drop one frame in five, in the parts of the video that have the NTSC frame rate.
         note: What was found and done; '': nothing.
     """
 
@@ -65,13 +65,13 @@ class Treatment:
 class _Sample(NamedTuple):
     """The findings in some consecutive frames."""
 
-    kind: str  # in the words of the log; '': nothing moves
-    marked: bool  # as interlaced
+    kind: str  # one of the kinds of video above; '': nothing moves
+    marked: bool  # whether a frame is flagged as interlaced
     lean: float = 0  # above 0: the top field is first
 
 
 def sample_starts(frames: int, key_before: Callable[[int], int]) -> list[int]:
-    """Return the first frames of the samples by which a video is judged."""
+    """Return the first frame of each short run of frames (a sample) that is examined for interlacing."""
     count = min(_SAMPLES, max(1, frames // _SAMPLE_FRAMES))
     starts = (number * frames // count for number in range(count))
     return sorted({key_before(start) if start - key_before(start) > _FAR else start for start in starts})
@@ -144,7 +144,7 @@ def _verdict(samples: Sequence[_Sample], *, marked: bool) -> str:
     """Return the kind of a video."""
     kinds: Counter[str] = Counter()
     for sample in (sample for sample in samples if sample.kind):
-        may_be_noise = not marked and abs(sample.lean) <= _CLEAR  # it looks like combing, but has no order of fields
+        may_be_noise = not marked and abs(sample.lean) <= _CLEAR  # noise looks like combing, but has no field order
         kinds[_WHOLE if may_be_noise else sample.kind] += 1
     needed_share = 0.9 if marked else 0.5
     if kinds[_WHOLE] >= needed_share * kinds.total():
@@ -155,13 +155,13 @@ def _verdict(samples: Sequence[_Sample], *, marked: bool) -> str:
 
 
 def _examine(frames: Iterable[VideoFrame]) -> _Sample:
-    """Judge frames by whether each top field fits its own bottom field best, or that of a neighbour, or none.
+    """Classify frames by whether each top field best fits its own bottom field, a neighbour's, or neither.
 
-    ffmpeg's ``idet`` cannot do this: it takes film for interlaced video, and so some progressive graphics.
+    ffmpeg's ``idet`` cannot do this. It mistakes film, and some progressive graphics, for interlaced video.
     """
     window = list(frames)
     marked = any(frame.interlaced_frame for frame in window)
-    if len(window) < CYCLE:  # too few to contradict the marks
+    if len(window) < CYCLE:  # too few frames to overrule the interlacing flags
         return _Sample(_VIDEO, marked)
     fits = _measure_fits(window)
     gains = fits.gains
@@ -170,12 +170,12 @@ def _examine(frames: Iterable[VideoFrame]) -> _Sample:
         return _Sample("", marked)
     leans_agree = abs(sum(fits.leans)) > 0.8 * sum(map(abs, fits.leans))
     lean = sum(fits.leans) / len(fits.leans) if leans_agree else 0
-    # Fine detail in a slow pan fits no field well, but has no order of fields. Doubled lines have one, but no detail.
+    # Fine detail in a slow pan fits no field well, but has no field order. Doubled lines have an order, but no detail.
     least_combing = 0.1 if abs(lean) > _CLEAR else 0.7
     if fits.in_frames < least_combing * fits.in_fields:
         return _Sample(_WHOLE, marked)
 
-    # The shares of frames whose own field fits best, and of those that a neighbour's field fits better
+    # whole: the share of frames whose own field fits best. matched: the share where a neighbour's field fits better.
     whole = sum(gain < -_FITS for gain in gains.values()) / len(gains)
     phases = Counter(number % CYCLE for number, gain in gains.items() if gain > _FITS)
     matched = phases.total() / len(gains)
@@ -193,8 +193,8 @@ class _Fits:
     """How the top fields of consecutive frames fit the bottom fields.
 
     Args:
-        gains: The ``_gain`` of the better neighbour, by the number of each frame in which something moves.
-        leans: The gain of the earlier neighbour minus that of the later one, for the same frames.
+        gains: Maps the number of each frame with motion to the ``_gain`` of its better neighbour.
+        leans: For the same frames, the gain of the previous frame minus the gain of the next frame.
         in_frames, in_fields: The sum of the combing within the frames, and for comparison within single fields.
     """
 
@@ -241,7 +241,7 @@ def _gain(own: NDArray[np.float32], other: NDArray[np.float32]) -> float | None:
 def film_times(times: Sequence[int], end: int, unit: Fraction) -> tuple[list[int], int, list[int]]:
     """Return the times of the frames that remain without pulldown.
 
-    Cycles of another rate than NTSC's keep their frames: DVDs mix telecined frames with frames of film.
+    A cycle that is not at the NTSC rate keeps all its frames, since DVDs mix telecined frames with film frames.
 
     Args:
         times, end: The times and the end of the stored frames, in units of ``unit`` seconds.
@@ -271,7 +271,7 @@ def film_times(times: Sequence[int], end: int, unit: Fraction) -> tuple[list[int
 
 
 def without_repeats(pictures: Iterator[Picture], counts: Iterable[int], before: Picture | None) -> Iterator[Picture]:
-    """Yield the pictures of cycles, without the one in each that differs least from the picture before it.
+    """Yield the pictures, but drop the repeat in each cycle: the picture that differs least from its predecessor.
 
     ffmpeg's ``decimate`` cannot skip a cycle, and would lose its count where the size of the frames changes.
 
@@ -290,7 +290,7 @@ def without_repeats(pictures: Iterator[Picture], counts: Iterable[int], before: 
 
 
 def _change(one: Picture | None, other: Picture | None) -> float:
-    """Return the largest mean difference of two pictures in blocks of 32 pixels, so that a small motion counts."""
+    """Return the mean difference of two pictures in their most different 32 x 32 block, so small motion counts."""
     if one is None or other is None:
         return float("inf")
     blocks = max(1, one.shape[1] // 32), max(1, one.shape[0] // 32)
@@ -299,7 +299,7 @@ def _change(one: Picture | None, other: Picture | None) -> float:
 
 
 def even_film_times(times: Sequence[int], unit: Fraction) -> tuple[int, ...] | None:
-    """Return even times for film whose frames are shown for three and two fields in turn; None for other video."""
+    """Return evenly spaced times for soft-telecined film, whose frames last 3 and 2 fields in turn; else None."""
     field = float(NTSC_FIELD / unit)
     fields = [round((later - time) / field, 1) for time, later in itertools.pairwise(times)]
     late = {n for n in range(1, len(fields)) if abs(fields[n - 1] - 3) < 0.15 and abs(fields[n] - 2) < 0.15}

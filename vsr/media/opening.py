@@ -28,11 +28,11 @@ _RECORDINGS = ("mpegts", "mpeg", "mpegvideo", "h264", "hevc", "dv")
 _SEARCH_ALL = {"probesize": str(1 << 60), "analyzeduration": str(1 << 60), "fflags": "+nobuffer"}
 _PROGRESSIVE = (0, 1)  # AVFieldOrder: unknown, progressive
 _MOST_GAPS = 1 << 20  # pieces of 64 kB in which ffmpeg finds no packet of a transport stream
-_MOST_ERRORS = 100  # in a row, after which the rest of a file counts as unreadable
+_MOST_ERRORS = 100  # after this many errors in a row, the rest of a file counts as unreadable
 
 
 def open_media(path: Path, hardware: HWAccel | None = None, *, late_tracks: bool = False) -> InputContainer:
-    """Open a file for reading, whatever its name; pass its metadata through ``readable``.
+    """Open a file for reading, even if ffmpeg would misread its name. Callers pass its metadata through ``readable``.
 
     Args:
         late_tracks: Read an MPEG program or transport stream to its end, to find tracks that begin late.
@@ -53,7 +53,7 @@ def open_pipe(stream: IO[bytes]) -> InputContainer:
 
 
 def is_recording(container: InputContainer) -> bool:
-    """Return whether a file's format has no header: it may start anywhere, and change in the middle."""
+    """Return whether a file is a "recording", such as MPEG-TS: it has no header, and may start or change anywhere."""
     return container.format.name in _RECORDINGS
 
 
@@ -70,7 +70,7 @@ def demuxed(container: InputContainer, streams: Sequence[Stream]) -> Iterator["P
             yield from container.demux(list(streams))
         except av.error.BlockingIOError:  # ffmpeg asks to be called again, such as after a stretch of zeros
             continue
-        except IndexError:  # at the end, PyAV 18 looks for the streams that began after it had opened the file
+        except IndexError:  # at the end, PyAV 18 fails on streams that appeared after it opened the file
             pass
         return
 
@@ -136,7 +136,7 @@ def _webp_as_video(path: Path, version: tuple[int, ...]) -> bytes:
 
 
 def create_media(path: Path, container: str, options: Mapping[str, str] | None = None) -> OutputContainer:
-    """Open a file for writing, whatever its name.
+    """Open a file for writing, even if ffmpeg would misread its name.
 
     Args:
         container: ffmpeg's name of the format.

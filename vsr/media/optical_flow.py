@@ -9,7 +9,7 @@ from vsr.utils.text import require_known
 
 Flow = npt.NDArray[np.float32]  # (2, h, w), x then y, pixels: neighbour(p + flow(p)) is centre(p)
 
-RAFT_ITERATIONS = 12  # of its refinement, as in the official code; see tools/prepare/raft.py
+RAFT_ITERATIONS = 12  # RAFT's refinement iterations, as in the official code; see tools/prepare/raft.py
 PRESETS = {
     "ultrafast": cv2.DISOPTICAL_FLOW_PRESET_ULTRAFAST,
     "fast": cv2.DISOPTICAL_FLOW_PRESET_FAST,

@@ -84,12 +84,12 @@ class Photo:
 
     Args:
         pixels: uint8 or uint16 (h, w, c), upright: grey, grey and alpha, RGB, or RGB and alpha.
-        icc_profile: Colour profile, also for the colour chunks of a PNG (``PngProfile``); None or empty: sRGB.
+        icc_profile: The colour profile, or a ``PngProfile`` for the colour chunks of a PNG. None or empty: sRGB.
         exif: EXIF block without orientation and thumbnail; empty: none.
         dpi: Pixels per inch, horizontally and vertically; None: unknown.
-        array: The form of its file if the channels are bands: then the pixels are as ``read_array`` returns them.
-        marks: The place on Earth or the calibration of an ordinary picture, which a TIFF keeps.
-        missing: Where its file has GDAL's mark for missing data, as from ``missing_values``.
+        array: The file's header if it was read as an array of bands. The pixels then come from ``read_array``.
+        marks: The georeferencing or calibration of an ordinary picture. A TIFF result keeps them.
+        missing: The mask of GDAL's no-data pixels, from ``missing_values``.
     """
 
     pixels: Pixels
@@ -122,7 +122,7 @@ def read_photo(path: str | Path, *, limit: bool = True) -> Photo:
 
     Raises:
         FileNotFoundError: The file does not exist.
-        ValueError: The file is damaged, no image or several, or has other colours or more bits.
+        ValueError: The file is damaged, is not exactly one image, or has an unsupported colour space or bit depth.
     """
     _refuse_raw(path)
     data = read_bytes(path, any_size=not limit)
@@ -140,7 +140,7 @@ def read_photo(path: str | Path, *, limit: bool = True) -> Photo:
 
 
 def photo_header(path: str | Path, *, limit: bool = True) -> Header:
-    """Return the header of a photo; raise the errors of ``read_photo`` that it reveals."""
+    """Return the header of a photo. Raise the errors of ``read_photo`` that the header alone reveals."""
     _refuse_raw(path)
     header = quick_header(path, any_size=not limit)
     if header is None or header.trouble:
@@ -237,7 +237,7 @@ def over_white(pixels: Pixels) -> Pixels:
 
 
 def _refuse_raw(path: str | Path) -> None:
-    """Raise ValueError for raw photos: as images, most of them only contain a small preview."""
+    """Raise ValueError for a camera's raw file. An image decoder would usually return only its small preview."""
     if Path(path).suffix.lower() in RAW_SUFFIXES:
         raise ValueError(f"{path}: expected an image, got a raw photo. Develop it and save it as 16-bit TIFF")
 
@@ -288,7 +288,7 @@ def _tags(data: bytes) -> Image.Exif:
 
 
 def _exif(data: bytes, path: str | Path) -> bytes:
-    """Return the EXIF data about the photo, without those about the file: orientation, sizes, thumbnail."""
+    """Return a photo's EXIF data without the tags that describe the file: orientation, sizes and thumbnail."""
     try:
         found = _tags(data)
         kept = Image.Exif()
@@ -385,7 +385,7 @@ def _with_chunks(png: bytes, photo: Photo, exif: Image.Exif, colours: Mapping[by
 
 
 def _with_tags(tiff: bytes, photo: Photo, exif: Image.Exif) -> bytes:
-    """Put a new directory before a TIFF, with all tags of the old one plus profile, resolution, place and EXIF."""
+    """Prepend a new tag directory to a TIFF, with the old tags plus profile, resolution, georeferencing and EXIF."""
     tags = cast(TiffImagePlugin.TiffImageFile, opened(tiff)).tag_v2
     dict(tags)  # Pillow only writes tags that have been read
     for tag, value in exif.items():
@@ -395,7 +395,7 @@ def _with_tags(tiff: bytes, photo: Photo, exif: Image.Exif) -> bytes:
         tags[ExifTags.Base.InterColorProfile] = photo.icc_profile
     marks = photo.marks or TiffMarks()
     resolution, unit = marks.resolution_for(*photo.pixels.shape[:2]), marks.resolution_unit
-    if photo.dpi and (unit == INCH or not resolution):  # a setting for printing, and no size of what is shown
+    if photo.dpi and (unit == INCH or not resolution):  # dpi is a print setting, not a physical pixel size
         resolution, unit = photo.dpi, INCH
     if resolution:
         tags[ExifTags.Base.XResolution], tags[ExifTags.Base.YResolution] = resolution

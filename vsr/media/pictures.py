@@ -26,7 +26,7 @@ log = logging.getLogger(__name__)
 
 Picture = NDArray[np.uint8] | NDArray[np.uint16]
 
-# These decoders mark each interlaced frame; for others the stream's field order is used as well.
+# These decoders flag each interlaced frame. For other decoders, the stream's field order is used as well.
 _MARKING = ("h264", "mpeg1video", "mpeg2video", "mpeg4", "vc1", "wmv3", "dvvideo", "prores", "dnxhd")
 # HEVC has no interlaced frames: each field is stored as a picture of half the height.
 _NEVER_INTERLACED = ("hevc", "vp8", "vp9", "av1", "gif", "png", "apng", "webp")
@@ -36,8 +36,8 @@ _MOST_IDLE = 4
 _BYTES_A_PIXEL = 20  # memory of a graph's frames
 _MOST_GARBAGE = 1 << 28  # bytes
 
-_idle: dict[str, Graph] = {}  # unused graphs by their arguments
-_dropped: list[weakref.ref[Graph]] = []  # those that wait for the garbage collector
+_idle: dict[str, Graph] = {}  # unused ffmpeg filter graphs, by their arguments
+_dropped: list[weakref.ref[Graph]] = []  # dropped graphs that the garbage collector has not freed yet
 _made = 0  # bytes of the graphs created since the last release
 
 
@@ -55,11 +55,11 @@ def _free_graphs() -> None:
 
 
 def _free_dropped() -> None:
-    """Free the graphs that were dropped, and so end their threads: a set may have thousands of videos."""
+    """Free the dropped graphs, which ends their threads. Otherwise thousands of videos would pile up threads."""
     while _dropped:
         with contextlib.suppress(IndexError):  # another thread has taken the last one
             graph = _dropped.pop()
-            for generation in range(3):  # collecting the last one takes a tenth of a second
+            for generation in range(3):  # young generations first: a full collection takes 0.1 s
                 if graph() is not None:
                     gc.collect(generation)
 
@@ -82,7 +82,7 @@ def deinterlacer(stream: VideoStream) -> str | None:
 
 
 def _matching_filters(order: str) -> list[tuple[str, str]]:
-    """Return the filters that join the fields of film to whole frames, and mark those that stay combed.
+    """Return the filters that match the fields of film into whole frames, and flag the frames that stay combed.
 
     Args:
         order: Which field is first: tff, bff, or auto for the frames' marks.
@@ -113,8 +113,8 @@ class Pictures:
         pixels: ffmpeg's pixel format of the output: bgr24, rgb24, or rgb48le for uint16.
         keep_hdr: Keep transfer curve and primaries; False: convert HDR and wide gamuts to BT.709.
         quiet: Do not log that conversion.
-        match: Match the fields of film before deinterlacing; the first is tff, bff or auto. None: do not.
-        shape: The shape of the video's first frame; None: that of the first one given.
+        match: The field order (tff, bff or auto) for matching the fields of film before deinterlacing. None: skip it.
+        shape: The shape of the video's first frame. None: use the first frame that ``convert`` gets.
     """
 
     def __init__(
@@ -180,7 +180,7 @@ class Pictures:
             yield from _pulled(graph, self._pixels)
 
     def _release(self, graph: Graph, key: str) -> None:
-        """Keep a graph for reuse, unless it deinterlaces: then it remembers frames."""
+        """Keep a graph for reuse. Drop a deinterlacing graph, because it holds earlier frames."""
         if self._deinterlace:
             _dropped.append(weakref.ref(graph))
         else:

@@ -1,4 +1,4 @@
-"""The colours that a PNG states in its chunks, as a profile; and the conversion of any photo to sRGB.
+"""Convert the colour chunks of a PNG to an ICC profile, and convert any photo to sRGB.
 
 Sources: PNG, third edition (W3C 2025), sections 4.3 and 11.3.2; ITU-T H.273, tables 2 and 3; ITU-R BT.2100.
 """
@@ -19,10 +19,10 @@ Array = npt.NDArray[Any]
 Primaries = tuple[float, ...]  # x and y of white, red, green and blue
 
 SRGB_PRIMARIES = (0.3127, 0.3290, 0.64, 0.33, 0.30, 0.60, 0.15, 0.06)
-VALUES = np.linspace(0, 1, 1024)  # at which a curve is given
+VALUES = np.linspace(0, 1, 1024)  # the points at which a transfer curve is sampled
 _DATE = struct.pack(">6H", 2026, 1, 1, 0, 0, 0)  # fixed, so that equal jobs write equal files
 _SIZES = {b"cICP": 4, b"mDCV": 24, b"cLLI": 8, b"sRGB": 1, b"gAMA": 4, b"cHRM": 32}  # of the chunks, in bytes
-_UNIT = 100000  # of gAMA and cHRM
+_UNIT = 100000  # gAMA and cHRM store their values multiplied by this
 _D65, _C = SRGB_PRIMARIES[:2], (0.310, 0.316)
 _NTSC = (*_D65, 0.630, 0.340, 0.310, 0.595, 0.155, 0.070)
 _P3 = (0.680, 0.320, 0.265, 0.690, 0.150, 0.060)
@@ -39,7 +39,7 @@ _PRIMARIES: dict[int, Primaries] = {  # by code point
     12: (*_D65, *_P3),
     22: (*_D65, 0.630, 0.340, 0.295, 0.605, 0.155, 0.077),
 }
-# Curves by code point. Those of SDR video count as sRGB, as they do when vsr reads a video.
+# Transfer curves by code point. The curves of SDR video count as sRGB, as they do when vsr reads a video.
 _CURVES: dict[int, float | str] = {
     **dict.fromkeys((1, 6, 7, 13, 14, 15), "sRGB"),
     4: 2.2,
@@ -64,7 +64,7 @@ class _Space(NamedTuple):
     narrow: bool = False
 
     def light(self, values: Array) -> Array:
-        """Return the light of values from 0 to 1; HDR is clipped at the white of SDR."""
+        """Convert values in [0, 1] to linear light. HDR is clipped at SDR white."""
         if self.narrow:
             values = ((255 * values - 16) / 219).clip(0, 1)
         if self.curve == "PQ":
@@ -81,7 +81,7 @@ class _Space(NamedTuple):
 
 
 class PngProfile(bytes):
-    """The ICC profile that equals the colour chunks of a PNG; empty for sRGB. A new PNG gets the chunks themselves.
+    """An ICC profile equivalent to a PNG's colour chunks; empty for sRGB. A PNG result gets the chunks instead.
 
     Attributes:
         chunks: Their contents by name, without iCCP.
@@ -93,7 +93,7 @@ class PngProfile(bytes):
 
 
 def png_profile(data: bytes, embedded: bytes | None, *, grey: bool) -> bytes | None:
-    """Return the profile of a PNG. The first of these counts: cICP, iCCP (``embedded``), sRGB, gAMA with cHRM."""
+    """Return the profile of a PNG. The order of precedence is cICP, iCCP (``embedded``), sRGB, gAMA with cHRM."""
     before_pixels = png_chunks(data, last=b"IDAT")
     chunks = {kind: data[at:end] for kind, at, end in before_pixels if end - at == _SIZES.get(kind)}
     if not chunks:
@@ -135,7 +135,7 @@ def _measured_space(chunks: Mapping[bytes, bytes]) -> _Space:
 
 
 def to_srgb(pixels: Array, profile: bytes | None) -> Array:
-    """Return a picture (h, w, 1 or 3), uint8 or uint16, with the values that look the same without its profile."""
+    """Convert a picture (h, w, 1 or 3), uint8 or uint16, from its colour profile to sRGB."""
     if not profile:
         return pixels
     if pixels.shape[2] == 1:
@@ -151,7 +151,7 @@ def to_srgb(pixels: Array, profile: bytes | None) -> Array:
 
 
 def _tone_mapped(rgb: Array, colour: Colour) -> Array:
-    """Convert HDR as the frames of a video are."""
+    """Tone-map an HDR picture in the same way as the frames of a video."""
     pixels = "rgb24" if rgb.dtype == np.uint8 else "rgb48le"
     frame = VideoFrame.from_ndarray(np.ascontiguousarray(rgb), format=pixels)
     frame.colorspace, frame.color_range, frame.color_trc, frame.color_primaries = colour
@@ -163,7 +163,7 @@ def _tone_mapped(rgb: Array, colour: Colour) -> Array:
 
 
 def build_profile(primaries: Primaries, light: Array, *, grey: bool = False) -> bytes:
-    """Return a profile, from the light, 0 to 1, of evenly spaced values such as ``VALUES``."""
+    """Return an ICC profile. ``light`` is the linear light, 0 to 1, at evenly spaced values such as ``VALUES``."""
     from imagecodecs import cms_profile
 
     white, *colours = ([x, y, 1.0] for x, y in np.reshape(primaries, (4, 2)))

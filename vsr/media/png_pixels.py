@@ -1,8 +1,8 @@
 """Encode and decode the pixels of the usual forms of PNG, with libdeflate: it is twice as fast as OpenCV's zlib.
 
 A PNG is one compressed stream of rows, and each value is stored as its difference from values to its left and above
-(W3C, Portable Network Graphics, sections 9 and 10). libpng undoes these differences. For a crop it needs no row below
-it and no column to its right.
+(W3C, Portable Network Graphics, sections 9 and 10). libpng undoes these differences. To decode a crop, it needs neither
+the rows below the crop nor the columns to its right.
 """
 
 import struct

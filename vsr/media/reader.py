@@ -1,6 +1,6 @@
 """Read exact frames of video files as pictures, on the CPU or with the hardware decoder that $VSR_HWACCEL names.
 
-All functions raise ValueError for a file that is not a video, and those that read frames for a damaged one, too.
+All functions raise ValueError if the file is not a video. Functions that read frames also raise it for a damaged video.
 """
 
 import contextlib
@@ -37,7 +37,7 @@ DECODING = 1
 _STRICT = ("mjpeg", "ffv1")  # by default these decoders only log errors
 _COVERS = Disposition.attached_pic | Disposition.timed_thumbnails
 _Take = Callable[[int, int | None], Generator[VideoFrame]]
-_MOST_HEADERS = 1 << 16  # that are kept; Vimeo-90K has 64612 training clips
+_MOST_HEADERS = 1 << 16  # size of the header cache; Vimeo-90K has 64612 training clips
 
 _cpu_only: set[Path] = set()  # videos on which the hardware decoder has failed
 EXACT_CODECS = ("h264", "hevc", "vp9")  # their standards define each bit of a frame, so all decoders agree
@@ -54,7 +54,7 @@ def read_pictures(
 
     Args:
         first: Number of the first frame, from 0.
-        last: Number of the last frame, inclusive; None: that of the video.
+        last: Number of the last frame, inclusive; None: read to the end.
         deep: Return uint16 for videos with more than 8 bits per channel; False: always uint8.
     """
     check_whole(path)
@@ -89,14 +89,14 @@ def convert_frames(
 
 
 def count_frames(path: Path) -> int:
-    """Return the exact number of frames of a video; they are only decoded if the packets do not show it."""
+    """Return the exact number of frames of a video. It is decoded only if counting its packets is not enough."""
     check_whole(path)
     timeline = _timeline(path)
     return len(timeline.times) if timeline else sum(1 for _ in decode(path))
 
 
 def promised_frames(path: Path) -> int | None:
-    """Return the number of frames in a video's header; None if it has no exact one."""
+    """Return the number of frames in a video's header; None if the header has no exact count."""
     return read_header(path).promised
 
 
@@ -118,7 +118,7 @@ class Header(NamedTuple):
 
 
 def read_header(path: Path) -> Header:
-    """Return the header of a video. It is kept until the file changes, because ffmpeg decodes a frame to open one."""
+    """Return the header of a video. It is cached until the file changes, since opening a video decodes a frame."""
     return _header(path, read_again(lambda: file_version(path), path))
 
 
@@ -187,11 +187,11 @@ def open_stream(path: Path, hardware: HWAccel | None = None) -> Iterator[tuple[I
         streams = [stream for stream in videos if stream.codec_context is not None]
         if videos and not streams:
             raise ValueError(f"{path}: expected a video that ffmpeg decodes, got an unknown codec. Convert it first.")
-        if not streams or container.format.name == "tty":  # ffmpeg would draw a text file
+        if not streams or container.format.name == "tty":  # ffmpeg would render a text file as a video
             kind = " (it has only sound)" if container.streams.audio else ""
             raise ValueError(f"{path}: expected a video, got a file without one{kind}. Remove it, or name another.")
         stream = max(streams, key=_rank)
-        # hardware has few buffers, and each thread takes one
+        # A hardware decoder has few buffers, and each thread would take one.
         stream.codec_context.thread_type = "NONE" if hardware else "AUTO"
         if stream.codec_context.name in _STRICT:
             stream.codec_context.options = {"err_detect": "explode"}
@@ -222,7 +222,7 @@ def frames_between(path: Path, start: int, stop: int | None, timeline: Timeline 
 def with_hardware(
     path: Path, start: int, take: Callable[[int, HWAccel | None], Iterator[VideoFrame]]
 ) -> Generator[VideoFrame]:
-    """Yield the frames that ``take`` returns from a number on: from the hardware decoder, if any, until it fails."""
+    """Yield the frames of ``take`` from ``start`` on. Use the hardware decoder, if any, and the CPU once it fails."""
     hardware = _hardware_for(path)
     if hardware:
         try:
@@ -348,7 +348,7 @@ def _until_flushed(path: Path, container: InputContainer, stream: VideoStream) -
 
 
 def _decode(packet: "Packet[VideoStream]") -> tuple[list[VideoFrame], bool]:
-    """Return the undamaged frames of a packet, and whether there were no others."""
+    """Return the undamaged frames of a packet, and whether the packet and all its frames were undamaged."""
     try:
         frames = packet.decode()
     except (av.error.FFmpegError, MemoryError):  # dav1d reports damaged data as MemoryError
@@ -363,7 +363,7 @@ HARDWARE_VARIABLE = "VSR_HWACCEL"
 
 
 def hardware_decoder() -> HWAccel | None:
-    """Return the decoder that $VSR_HWACCEL names; None if it is not set, or, with one warning, not available.
+    """Return the decoder that $VSR_HWACCEL names. Return None if it is unset, or unavailable, which is logged once.
 
     The value is 'auto', or a device type of ffmpeg with an optional device: 'cuda', 'cuda:1', 'videotoolbox'.
     """

@@ -94,7 +94,7 @@ class VideoSource:
         time_base: The unit of timestamps, in seconds.
         rate: Average frame rate.
         start: Time of the file's first audio or video data, in seconds.
-        span: The seconds from and up to which the other tracks belong to the frames.
+        span: The start and end, in seconds, of the part of the other tracks that belongs to these frames.
         clock: Converts the stored times of the other tracks.
         pixel_aspect: Width / height of an upright pixel.
         rotation: Clockwise rotation, in degrees, that makes the stored frames upright.
@@ -107,7 +107,7 @@ class VideoSource:
         treatment: What ``read`` does about fields; None: the video is progressive.
         damaged: Whether damaged frames have been met so far.
         captions: Whether the frames contain closed captions.
-        alpha: Whether the first frame has transparent parts, or may have them in WebM. ``read`` ignores them.
+        alpha: Whether the first frame has transparent parts, or a WebM declares alpha. ``read`` ignores alpha.
         tracks: All other streams.
         chapters, metadata, track_metadata: The chapters and tags as PyAV reads them, for the file and for the video
             stream.
@@ -202,7 +202,7 @@ class VideoSource:
         return _Cut(self, first, min(stop, self.frames), begin, end)
 
     def but(self, **properties: Any) -> Self:
-        """Return the same frames with other properties for the output, such as ``pixel_aspect``."""
+        """Return a copy of this source with some attributes replaced, as in ``source.but(pixel_aspect=1)``."""
         other = copy.copy(self)
         vars(other).update(properties)
         return other
@@ -224,7 +224,7 @@ class VideoSource:
         return self._bookmark.frames(self._stored, self._index.key_before(start), start, stop)
 
     def _stored(self, start: int, stop: int | None) -> Generator[VideoFrame]:
-        """Yield the frames as the decoder returns them, with a substitute for each that is lost."""
+        """Yield the frames as the decoder returns them, with a substitute for each lost frame."""
         index = self._index
         if isinstance(index, FrameIndex):
             yield from with_hardware(self.path, start, lambda first, hardware: index.frames(first, stop, hardware))
@@ -252,7 +252,7 @@ class VideoSource:
         self.light = HdrLight.of(frame) if self.hdr else None
         with_alpha = any(part.is_alpha for part in frame.format.components)
         self.alpha = with_alpha and bool(frame.to_ndarray(format="rgba", threads=ONE_THREAD)[..., 3].min() < 255)
-        # VP8 and VP9 store it beside the frames, where ffmpeg's decoders ignore it
+        # VP8 and VP9 store alpha as side data, which ffmpeg's decoders ignore
         self.alpha |= any(key.lower() == "alpha_mode" and value == "1" for key, value in stream.metadata.items())
         self.captions = Type.A53_CC in frame.side_data
         self.rotation = -frame.rotation % 360
@@ -317,7 +317,7 @@ class VideoSource:
         return self.alpha and self.codec not in ("vp8", "vp9")
 
     def _set_times(self, times: Sequence[int]) -> None:
-        """Set the times of the frames, and correct ``rate``, ``end`` and ``time_base``, which are estimates before."""
+        """Set the times of the frames, and replace the estimates of ``rate``, ``end`` and ``time_base``."""
         self.frames = len(times)
         exact = regular_times(times, self.time_base, self.rate)
         if exact:
@@ -372,7 +372,7 @@ class _Cut(VideoSource):
         self.span = float(self.start), float(self.end * self.time_base)
 
     def _shorten(self, begin: Fraction | None, end: Fraction | None) -> None:
-        """Show the first and the last frame for a part of their time, to the millisecond."""
+        """Shorten the first and the last frame to ``begin`` and ``end``, with a precision of a millisecond."""
         finer = math.ceil(self.time_base * 1000)
         self.time_base /= finer
         times = [time * finer for time in self.times]

@@ -26,13 +26,13 @@ _CENTIMETRE = 3
 # ImageJ
 _OF_IMAGEJ = ("unit", "yunit", "zunit", "tunit", "spacing", "finterval", "fps", "mode", "vunit")
 _OF_VALUES = ("cf", "c0", "c1", "c2", "c3", "c4", "zeroclip")  # ImageJ's function from stored to shown values
-_STRAIGHT_LINE = 0  # a value of cf
+_STRAIGHT_LINE = 0  # the value of cf for a linear function
 _SIGNED = 32768  # ImageJ adds it to int16, before it applies that function
 _TYPES_OF_IMAGEJ = (np.uint8, np.uint16, np.int16, np.float32)
 
 # OME-TIFF
 _SECONDS = {"s": 1, "ms": 1e-3, "µs": 1e-6, "ns": 1e-9, "min": 60, "h": 3600}  # by OME's units of time
-_JITTER = 0.5  # of the mean time between frames: a recording with larger deviations has no interval
+_JITTER = 0.5  # if a gap between frames deviates from the mean gap by this fraction, there is no fixed frame interval
 _PLANE_OF_OME = re.compile(r"<(?:\w+:)?Plane\s([^>]*)>")
 _ATTRIBUTE = re.compile(r"(\w+)=\"([^\"]*)\"")
 _OF_OME = re.compile(r"\b((?:PhysicalSize[XYZ]|TimeIncrement)(?:Unit)?)=\"([^\"]*)\"")
@@ -47,7 +47,7 @@ KEYS = 34735
 CAMERA_MODEL = 50844  # the rational polynomial coefficients (RPC) of a satellite's scene
 _TYPES = {PIXEL_SCALE: "d", TIE_POINTS: "d", TRANSFORMATION: "d", KEYS: "H", 34736: "d", 34737: "s", CAMERA_MODEL: "d"}
 _OFFSETS = [3, 2]  # the entries of the camera model with the offsets of columns and rows
-_SCALES = [8, 7]  # and those with their scales
+_SCALES = [8, 7]  # the entries with the scales of columns and rows
 _RASTER_TYPE = 1025  # a key in the tag KEYS
 _PIXEL_IS_POINT = 2  # its value if coordinates name the centres of pixels, and not their corners
 
@@ -56,7 +56,7 @@ class ExtraTag(NamedTuple):
     """An entry of ``extratags`` of ``tifffile.imwrite``."""
 
     code: int
-    letter: str  # of its type in the module struct
+    letter: str  # the tag's type, as a letter of the module struct
     length: int  # 0 for a text, which tifffile measures itself
     value: Any
     first_page_only: bool = True
@@ -64,7 +64,7 @@ class ExtraTag(NamedTuple):
 
 @dataclass(frozen=True)
 class TiffMarks:
-    """The tags of a TIFF that its result keeps, and its mark for missing data.
+    """The metadata of a TIFF that the restored file keeps, including the no-data value.
 
     Attributes:
         size: The height and width of the picture that the marks describe.
@@ -96,7 +96,7 @@ class TiffMarks:
     is_inverted: bool = False
     times: tuple[tuple[float, ...], ...] = field(default=(), compare=False)
     display_range: tuple[float, float] | None = field(default=None, compare=False)
-    no_data: float | None = field(default=None, compare=False)  # NaN equals nothing
+    no_data: float | None = field(default=None, compare=False)  # not compared, because NaN differs from itself
     is_turned: bool = False
     has_lost_place: bool = False
 
@@ -106,7 +106,7 @@ class TiffMarks:
         return bool(self.geo or self.calibration)
 
     def shown_range(self, ends: tuple[float, float], dtype: np.dtype[Any]) -> tuple[float, float] | None:
-        """Return the values that ImageJ shows for two stored ones; None unless its function is linear and rising."""
+        """Return the calibrated values of two stored values; None unless ImageJ's function is linear and rising."""
         function = self.value_function
         intercept = function.get("c0", 0)
         slope = function.get("c1", 0)
@@ -177,7 +177,8 @@ class TiffMarks:
             metadata["PhysicalSizeX"] /= lengths["X"] / old_width
         if "PhysicalSizeY" in metadata:
             metadata["PhysicalSizeY"] /= lengths["Y"] / old_height
-        if "Channel" in metadata and len(metadata["Channel"]["Name"]) != channels:  # the network has made others
+        # The network has changed the number of channels.
+        if "Channel" in metadata and len(metadata["Channel"]["Name"]) != channels:
             del metadata["Channel"]
         if "T" in axes and np.shape(self.times) == (lengths["T"], channels):
             times = np.array(self.times)
@@ -213,7 +214,7 @@ def marks_of(file: Any, page: Any) -> TiffMarks:
     if file.is_ome:
         times = _times_of_frames(file.ome_metadata)
         of_ome = _ome_calibration(file.ome_metadata, times)
-        # Micro-Manager writes both descriptions. Fiji opens the file by that of ImageJ, which lacks the time.
+        # Micro-Manager writes both descriptions. Fiji uses the ImageJ description, which lacks the time.
         if not (file.is_imagej and file.is_micromanager):
             names = _channel_names(file.ome_metadata)
             return dataclasses.replace(marks, dialect="ome", calibration=of_ome | names, times=times)
@@ -300,7 +301,7 @@ def _regular_step(times: tuple[tuple[float, ...], ...]) -> float:
     is_regular = steps.size and np.all(np.abs(steps - steps.mean()) < _JITTER * steps.mean())
     if not is_regular:
         return 0
-    return float(f"{steps.mean():.9g}")  # without the rounding errors of the differences
+    return float(f"{steps.mean():.9g}")  # drop the rounding errors of the differences
 
 
 def _channel_names(xml: str) -> dict[str, Any]:
@@ -313,7 +314,7 @@ def _channel_names(xml: str) -> dict[str, Any]:
 
 
 def scanimage_settings(file: Any) -> dict[str, Any]:
-    """Return the settings of ScanImage, 2016 or later, in a file of tifffile; none for other files."""
+    """Return the settings of ScanImage 2016 or later from a ``TiffFile``; empty for other files."""
     if not file.is_scanimage:
         return {}
     import tifffile
@@ -328,14 +329,14 @@ def _frame_interval(of_ome: Mapping[str, Any], of_scanimage: Mapping[str, Any]) 
     """Return the seconds between two frames; 0 if they are not stated."""
     scans_per_second = of_scanimage.get("SI.hRoiManager.scanFrameRate")
     if scans_per_second:
-        scans_per_frame = of_scanimage.get("SI.hScan2D.logAverageFactor", 1)  # it saves their mean
+        scans_per_frame = of_scanimage.get("SI.hScan2D.logAverageFactor", 1)  # ScanImage saves the mean of these scans
         return float(scans_per_frame / scans_per_second)
     unit = of_ome.get("TimeIncrementUnit", "s")
     return float(of_ome.get("TimeIncrement", 0) * _SECONDS.get(unit, 0))
 
 
 def upright_marks(marks: TiffMarks) -> TiffMarks:
-    """Return the marks that remain after a picture is rotated upright: none, if its pixels have moved."""
+    """Return the marks of a picture after it is turned upright. A rotation or a flip discards all marks."""
     if marks.is_turned:
         return TiffMarks(has_lost_place=bool(marks.geo))
     return marks
@@ -368,7 +369,8 @@ def _escaped(value: Any) -> Any:
     """Return an entry of ImageJ's description in ASCII, with Java's escapes."""
     import tifffile
 
-    if not isinstance(value, str) or tifffile.imagej_description((1, 1), unit="µ").isascii():  # newer ones escape it
+    # Newer versions of tifffile escape the text themselves.
+    if not isinstance(value, str) or tifffile.imagej_description((1, 1), unit="µ").isascii():
         return value
     return "".join(letter if letter.isascii() else f"\\u{ord(letter):04X}" for letter in value)
 
@@ -411,7 +413,7 @@ def _resized_geo_tags(tags: Mapping[int, Any], factor_x: float, factor_y: float)
         to_old = np.diag([*(1 / factors), 1, 1])
         to_old[:2, 3] = -shift / factors
         values[TRANSFORMATION] = np.reshape(values[TRANSFORMATION], (4, 4)) @ to_old
-    if CAMERA_MODEL in values:  # it always names the centres of pixels
+    if CAMERA_MODEL in values:  # RPC coordinates always refer to the centres of pixels
         model = np.array(values[CAMERA_MODEL], float)
         model[_OFFSETS] = model[_OFFSETS] * factors + (factors - 1) / 2
         model[_SCALES] *= factors

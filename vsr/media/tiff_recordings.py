@@ -1,4 +1,4 @@
-"""The frames and channels of a microscope's recording that one TIFF file holds: ScanImage, Micro-Manager and OME.
+"""Find the frames and channels in one TIFF file of a microscope's recording: ScanImage, Micro-Manager or OME.
 
 tifffile's series has the shape that was planned for the whole recording. But a recording may have been stopped early,
 and a long one is divided into several files.
@@ -16,7 +16,7 @@ import tifffile
 
 from vsr.media.tiff_marks import scanimage_settings
 
-KIND = "recording"  # of the series that are made here
+KIND = "recording"  # ``TiffPageSeries.kind`` of the series that this module builds
 _SAVED_CHANNELS = re.compile(r"\bchannels?Save *= *(.*)")  # a list of them, in ScanImage 4 and 5
 _CHANNEL_COUNT = re.compile(r"\bnumberOfChannelsSave *= *(\d+)")  # ScanImage 3
 _MOST_CHANNELS = 4  # a longer axis without a name may count frames
@@ -35,7 +35,7 @@ def recording_in(file: Any, path: str | Path) -> Iterator[Any]:
 
 
 def joined_frames(file: Any, all_series: list[Any]) -> Any:
-    """Return the one series of a file to which tifffile has appended frame after frame; None for other files."""
+    """Join the series of a file that tifffile wrote frame by frame into one series; None for other files."""
     first = all_series[0]
     if len({(series.kind, series.axes, series.keyframe.hash) for series in all_series}) > 1:
         return None
@@ -59,7 +59,7 @@ def joined_frames(file: Any, all_series: list[Any]) -> Any:
 
 
 def channels_in_turn(file: Any) -> int:
-    """Return the channels that take turns in the pages of a file, as ImageJ or an older ScanImage describes them."""
+    """Return the number of channels that alternate in a file's pages, from ImageJ's or older ScanImage metadata."""
     description = file.pages.first.description
     if saved := _SAVED_CHANNELS.search(description):
         return len(re.findall(r"\d+", saved[1])) or 1
@@ -69,14 +69,14 @@ def channels_in_turn(file: Any) -> int:
 
 
 def long_axes_of_ome(file: Any) -> list[str]:
-    """Return those of Z, C and T along which an OME-TIFF has several pages, in all its files."""
+    """Return the axes among Z, C and T along which an OME-TIFF has several pages, counting all its files."""
     sizes = {axis: int(size) for axis, size in re.findall(r"\bSize([ZCT])=\"(\d+)\"", file.ome_metadata)}
     sizes["C"] = sizes.get("C", 1) // file.pages.first.samplesperpixel
     return [axis for axis, size in sizes.items() if size > 1]
 
 
 def _is_unclear_part(file: Any) -> bool:
-    """Return whether a file has some pages of an OME-TIFF, of which only the whole shows the axes."""
+    """Return whether a file is one part of an OME-TIFF whose axes can only be found by opening all its files."""
     is_part = file.is_ome and bool(file.series) and file.series[0].axes.startswith("I")
     return is_part and len(long_axes_of_ome(file)) > 1
 
@@ -96,24 +96,24 @@ def _quiet() -> Iterator[None]:
 
 
 def _of_scanimage(file: Any, settings: dict[str, Any]) -> Any:
-    """Return the pages of ScanImage, in which the saved channels take turns."""
+    """Return the series of a ScanImage file, whose pages alternate between the saved channels."""
     channels = np.size(settings["SI.hChannels.channelSave"])
     planes = settings.get("SI.hStackManager.actualNumSlices") or settings.get("SI.hStackManager.numSlices") or 1
-    if not settings.get("SI.hStackManager.enable", True):  # it keeps the number of the last volume
+    if not settings.get("SI.hStackManager.enable", True):  # ScanImage keeps the slice count of its last volume
         planes = 1
-    file.pages.useframes = True  # which are faster to read than pages
+    file.pages.useframes = True  # tifffile reads a TiffFrame faster than a TiffPage
     pages = file.pages[:]
     volumes = len(pages) // (planes * channels)
     if not volumes:
         return None
-    # A volume is refused, so it does not matter that a slow one has all frames of a plane in a row.
+    # Slow volumes store all frames of a plane in a row, unlike TZC. That does not matter, since vsr refuses volumes.
     return _series(file, pages[: volumes * planes * channels], (volumes, planes, channels), "TZC")
 
 
 def _own_frames(file: Any, series: Any) -> Any:
     """Return the part of a series that lies in a file; None if there is none.
 
-    A frame belongs to the file with its first page, as Micro-Manager may begin the next file between two channels.
+    A frame belongs to the file that holds its first page. Micro-Manager may start a new file between two channels.
     """
     axes = series.axes[: -series.keyframe.ndim]
     pages = list(series)
@@ -130,7 +130,7 @@ def _own_frames(file: Any, series: Any) -> Any:
         frames = np.moveaxis(numbers, axes.index("T"), 0)
         of_frames = frames.reshape(len(frames), -1)
         is_kept = is_own[of_frames[:, 0]]
-        is_kept[-1] &= exists[of_frames[-1]].all()  # the recording was stopped within it
+        is_kept[-1] &= exists[of_frames[-1]].all()  # drop the last frame if the recording stopped within it
         numbers = frames[is_kept]
         axes = "T" + axes.replace("T", "")
     own_pages = [pages[number] if exists[number] else None for number in numbers.flat]

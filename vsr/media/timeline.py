@@ -28,7 +28,7 @@ from vsr.utils.files import file_version
 log = logging.getLogger(__name__)
 
 
-# Each packet of these codecs contains one frame. In others some are hidden (VP8), empty or half a frame (MPEG-4).
+# Each packet of these codecs contains one frame. Other codecs have hidden (VP8), empty or half-frame (MPEG-4) packets.
 _ONE_TO_ONE = {
     "h264", "hevc", "av1", "vp9", "prores", "dnxhd", "cfhd", "mjpeg", "jpeg2000", "ffv1", "png", "huffyuv", "ffvhuff",
     "utvideo", "magicyuv", "rawvideo", "v210", "qtrle", "dvvideo",
@@ -55,7 +55,7 @@ class Timeline:
         return {time: number for number, time in enumerate(self.times)}
 
     def key_before(self, number: int, steps: int = 0) -> int:
-        """Return the number of the last key frame up to frame ``number``, or of the one ``steps`` before that."""
+        """Return the last key frame up to frame ``number``, or the key frame that is ``steps`` key frames earlier."""
         return self.keys[max(0, bisect.bisect_right(self.keys, number) - 1 - steps)]
 
 
@@ -124,7 +124,7 @@ def regular_times(times: Sequence[int], unit: Fraction, rate: Fraction) -> tuple
 
 # --- the end of a video -------------------------------------------------------------------------------
 
-# These formats state the size of each packet, so ffmpeg drops or marks a part of one.
+# These formats state the size of each packet, so ffmpeg drops or flags an incomplete packet.
 _SIZED_PACKETS = (MP4, "matroska,webm", "avi", "flv", "asf", "yuv4mpegpipe")
 # A packet of these codecs may be all zeros: black, or silence.
 _PLAIN = ("rawvideo", "v210", "r210", "r10k", "huffyuv", "ffvhuff", "pcm_", "adpcm_")
@@ -138,7 +138,7 @@ class Ending(NamedTuple):
 
     Args:
         zeroed: Whether the file's index has frames or sound where there are only zeros.
-        torn: The number of packets before those that make up only a part of a frame; two may be its fields.
+        torn: How many of the last packets before any zeros form an incomplete frame. Two may be the frame's fields.
     """
 
     zeroed: bool = False
@@ -146,15 +146,15 @@ class Ending(NamedTuple):
 
 
 def ending(path: Path, index: int) -> Ending:
-    """Return the ending of the video stream with this index. It is kept until the file changes."""
+    """Return the ending of the video stream with this index. It is cached until the file changes."""
     return _ending(path, index, file_version(path))
 
 
 def whole_packets(path: Path, stream: VideoStream, packets: Iterable["Packet[Any]"]) -> Iterator["Packet[Any]"]:
-    """Yield the packets of a file without those of ``stream`` that a cut has torn or zeroed."""
+    """Yield the packets of a file, but drop the incomplete or zeroed packets at the end of ``stream``."""
     size = extent(path)
-    held: list[Packet[Any]] = []  # until it is known that they are not the last ones
-    pictures: list[int] = []  # the places of the video's packets among them
+    held: list[Packet[Any]] = []  # packets are held back until it is clear that they are not the last ones
+    pictures: list[int] = []  # the indices of the video packets in ``held``
     for packet in packets:
         if packet.size and packet.stream.index == stream.index:
             if _is_zeroed(stream, packet.pos, size):
@@ -198,7 +198,7 @@ def _has_sized_packets(stream: VideoStream) -> bool:
 
 
 def _is_zeroed(stream: Stream, position: int | None, size: Extent) -> bool:
-    """Return whether a packet lies in the zeros at the end of its file, and cannot consist of zeros."""
+    """Return whether a packet lies in the file's trailing zeros, and its codec never makes all-zero packets."""
     if not size.has_zeros or position is None or position < size.written or stream.type not in ("video", "audio"):
         return False
     return stream.codec_context is not None and not stream.codec_context.codec.canonical_name.startswith(_PLAIN)
@@ -227,11 +227,12 @@ def _torn(stream: VideoStream, packets: Sequence["Packet[VideoStream]"], size: E
         reaches_zeros = zeros and size.has_zeros and (last.pos or 0) + last.size + _MOST_HEADER > size.written
         if last.is_corrupt or not reaches_zeros:
             return int(last.is_corrupt)
-        if not size.stated and size.total - size.written > zeros + SLACK:  # they go on where the next packet belongs
+        # The zeros continue where the next packet should be.
+        if not size.stated and size.total - size.written > zeros + SLACK:
             return 1
     context = stream.codec_context
     codec = context.codec.canonical_name
-    if codec == "rawvideo":  # black is zero in RGB and grey, but no picture has zeros as the last colours of YUV
+    if codec == "rawvideo":  # zeros are black in RGB and grey, but no real YUV picture ends in chroma values of zero
         return int(zeros > SLACK and (context.pix_fmt or "").startswith(("yuv4", "yuvj", "nv", "uyvy", "yuyv")))
     if codec == "mjpeg":
         return int(b"\xff\xd9" not in data[data.rfind(b"\xff\xda") :])  # the end mark after the last scan
@@ -274,10 +275,11 @@ def _torn_when_decoded(stream: VideoStream, packets: Sequence[bytes]) -> int:
         return count
     if frame is None or codec not in ("h264", "hevc"):
         return 0
-    # Their decoders read beyond the end of a torn frame without an error. Only a whole frame ignores what follows it.
+    # These decoders read past the end of an incomplete frame without an error. So append noise and decode again: only
+    # a complete frame stays the same.
     data = packets[last].rstrip(b"\0")
     changed = data + _NOISE
-    if (context.extradata or b"").startswith(b"\1"):  # its units state their sizes, as in MP4
+    if (context.extradata or b"").startswith(b"\1"):  # the NAL units have length prefixes, as in MP4
         changed = changed.ljust(len(packets[last]), b"\0")[: len(packets[last])]
     other = _last_frames(stream, [*packets[:last], changed])[0].get(first)
     return 0 if other and _pixels(other) == _pixels(frame) else count
@@ -289,7 +291,7 @@ def _last_frames(stream: VideoStream, packets: Sequence[bytes]) -> tuple[dict[in
     wanted = (len(packets) - 2, len(packets) - 1)
     frames: dict[int | None, VideoFrame] = {}
     failed = False
-    for number, data in enumerate([*packets, b""]):  # an empty packet brings out the remaining frames
+    for number, data in enumerate([*packets, b""]):  # an empty packet flushes the decoder
         packet: Packet[Any] = Packet(data) if data else Packet()
         packet.pts = packet.dts = number
         try:

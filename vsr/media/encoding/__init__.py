@@ -1,1 +1,1 @@
-"""Write videos: writer.py is the entry; it plans the output, encodes segments and joins them with the other tracks."""
+"""Write videos. Start with writer.py, which plans the output, encodes segments and muxes them with the other tracks."""

@@ -42,7 +42,7 @@ _X264 = {
     "rc-lookahead": "20",  # frames that the encoder holds, as in x265; its default is 40
     "x264-params": "cpu-independent=1",  # with AVX-512 the same frames otherwise give different files
 }
-_X265 = "log-level=error:info=0:open-gop=0"  # closed groups of pictures, so that segments can be cut and joined
+_X265 = "log-level=error:info=0:open-gop=0"  # closed GOPs, so that segments can be cut and joined
 CODECS = {
     "h264": Codec("libx264", _ALL, _YUV, (16, 51), lossless=("rgb24",), options=_X264, exact={"qp": "0"}, lead=2),
     "hevc": Codec("libx265", _ALL, _YUV, (18, 51), hdr=True, lossless=("gbrp",), options={"x265-params": _X265},
@@ -57,7 +57,7 @@ CODECS = {
     "ffv1": Codec("ffv1", ("matroska",), _YUV, hdr=True, lossless=("bgr0", "gbrp16le"),
                   options={"level": "3", "slicecrc": "1"}),
 }  # fmt: skip
-_GREY = {8: "gray", 10: "gray10le", 12: "gray12le", 16: "gray16le"}  # of FFV1, by their bits
+_GREY = {8: "gray", 10: "gray10le", 12: "gray12le", 16: "gray16le"}  # FFV1's grey pixel formats, by bit depth
 
 
 class PixelForm(NamedTuple):
@@ -126,7 +126,7 @@ def choose_encoding(
     Args:
         lossless: Preserve each value of the frames.
         deep: Whether the frames have more than 8 bits.
-        kept: The form that the default pixel format keeps, as far as the codec can.
+        kept: The source's bit depth and greyness. The default pixel format keeps them as far as the codec can.
 
     Raises:
         ValueError: The options cannot be combined; the message names alternatives.
@@ -156,7 +156,8 @@ def choose_encoding(
         encoder="libx264rgb" if chosen == "rgb24" else kind.encoder,
         pix_fmt=chosen,
         options={**kind.options, **(kind.exact if lossless else _quality(name, crf))},
-        tag="hvc1" if name == "hevc" and container != "matroska" else "",  # the only one that Apple's players accept
+        # Apple's players accept HEVC only with this tag.
+        tag="hvc1" if name == "hevc" and container != "matroska" else "",
     )
 
 
@@ -177,7 +178,7 @@ def _formats(name: str, *, lossless: bool, hdr: bool, deep: bool) -> Sequence[st
 
 
 def _keeping(formats: Sequence[str], form: PixelForm, *, has_grey: bool) -> Sequence[str]:
-    """Return the pixel formats with the one first that is closest to a form."""
+    """Return the pixel formats, starting with the format that is closest to ``form``."""
     if form.grey and has_grey:
         bits = min((bits for bits in _GREY if bits >= form.bits), default=max(_GREY))
         return [_GREY[bits], *formats]

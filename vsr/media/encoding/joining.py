@@ -31,11 +31,11 @@ log = logging.getLogger(__name__)
 def join(plan: Plan, segments: Sequence[str | Path], *, record: Callable[[int], object] | None = None) -> None:
     """Join segments into the planned file, with the tracks, chapters and metadata of the source.
 
-    Whatever of these cannot be written is converted or dropped, with a warning.
+    A track, chapter or tag that cannot be written is converted or dropped, with a warning.
 
     Args:
         segments: The files of the segments, in order; together they contain each frame of the source once.
-        record: Called with the size of the complete file in bytes, before it gets its name.
+        record: Called with the size of the complete file in bytes, before the file is renamed to the target.
 
     Raises:
         ValueError: A segment is missing, damaged or from another plan. The target is unchanged.
@@ -60,7 +60,7 @@ def _assemble_what_works(plan: Plan, segments: Sequence[Path], path: Path) -> tu
     if complete.failure is None:
         return complete.frames, complete.notes
 
-    # Find out with the first segment which parts can be written.
+    # Use the first segment to test which parts can be written.
     bare = replace(plan, transfers=())
     changes = []
     trial = _attempt(bare, segments[:1], path)
@@ -97,7 +97,7 @@ class _Attempt(NamedTuple):
 def _attempt(plan: Plan, segments: Sequence[Path], path: Path) -> _Attempt:
     try:
         return _Attempt(*assemble(plan, segments, path))
-    except Exception as error:  # whatever is wrong with a track, it must not cost the restored frames
+    except Exception as error:  # a broken track must never cause the loss of the restored frames
         if isinstance(error, OSError) and error.errno != errno.EPERM:  # ffmpeg's -1 reads as EPERM
             raise
         return _Attempt(0, [], reason(error))
@@ -146,7 +146,7 @@ def _chapters(source: VideoSource, notes: list[str]) -> list["Chapter"]:
             continue
         if start < 0 and end <= 0:
             continue
-        if end <= start:  # it has no end
+        if end <= start:  # the chapter has no end time
             end = length
         start = max(0, start)
         if start in found:
@@ -217,9 +217,9 @@ def _pictures(plan: Plan, segments: Sequence[Path], stream: VideoStream) -> Iter
 
 
 def _last_until(packet: AnyPacket, end: int) -> None:
-    """Let the last packet's decoding last up to this time.
+    """Delay or lengthen the last packet, so that its decoding time plus its duration reaches ``end``.
 
-    MP4 sums the decoding times to the length of a track. They lag behind, and would omit a still scene at the end.
+    MP4 computes a track's length from the decoding times. They lag the display times, and would cut a final still.
     """
     assert packet.pts is not None and packet.dts is not None and packet.duration is not None  # noqa: PT018
     packet.dts = max(packet.dts, min(packet.pts, end - packet.duration))

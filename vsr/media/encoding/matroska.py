@@ -1,4 +1,4 @@
-"""Write by hand, in Matroska, what PyAV 18 cannot pass to ffmpeg: the cropping, and the shape of the pixels."""
+"""Write the Matroska elements that PyAV 18 cannot pass to ffmpeg: the cropping and the pixel aspect ratio."""
 
 import io
 import zlib
@@ -10,7 +10,7 @@ from typing import IO, NamedTuple
 import av
 from av.container import InputContainer
 
-ROOM = "." * 96  # the end of the video track's title, which reserves bytes in the header
+ROOM = "." * 96  # appended to the video track's title, to reserve bytes in the header
 
 # IDs of Matroska's elements
 _SEGMENT = "18538067"
@@ -34,7 +34,7 @@ EVEN_CODECS = {"h264": "V_MPEG4/ISO/AVC", "hevc": "V_MPEGH/ISO/HEVC", "prores": 
 def cropped_template(codec: str, width: int, height: int, right: int, bottom: int) -> InputContainer:
     """Return a file whose video stream is a template for a cropped one.
 
-    PyAV cannot set the cropping of a stream, but copies it from a template: here from a Matroska file without frames.
+    PyAV cannot set a stream's cropping, but it copies it from a template. The template is an empty Matroska file.
 
     Args:
         codec: A key of ``EVEN_CODECS``.
@@ -84,7 +84,7 @@ def store_display_size(path: Path, size: tuple[int, int], pixel_aspect: Fraction
 
 
 def _with_display_size(old: bytes, shown: dict[str, int]) -> bytes:
-    """Return the content of the element with all tracks; it keeps its length, so nothing after it moves."""
+    """Return the content of the Tracks element with a display size. Its length stays, so no later byte moves."""
     children = list(_children(old))
     has_crc = any(child.name == _CRC for child in children)
     video, *others = (child for child in children if child.name != _CRC)
@@ -128,10 +128,10 @@ def _children(data: bytes) -> Iterator[_Element]:
 
 
 def _heads(file: IO[bytes]) -> Iterator[tuple[str, int]]:
-    """Yield the ID and the length of each element, with the file at its content."""
+    """Yield the ID and the length of each element, with the file positioned at the element's content."""
     while name := _number(file):
         size = _number(file)
-        value_bits = 7 * len(size)  # the others mark how many bytes the number has
+        value_bits = 7 * len(size)  # the other bits encode the number's length in bytes
         length = int.from_bytes(size, "big") & ((1 << value_bits) - 1)
         start = file.tell()
         yield name.hex(), length

@@ -1,4 +1,4 @@
-"""Read video from a pipe and write it to one, in a single pass: ffmpeg before or after vsr."""
+"""Read video from a pipe and write video to a pipe in a single pass, so that ffmpeg can run before or after vsr."""
 
 import itertools
 import logging
@@ -40,7 +40,7 @@ _Y4M_FORMATS = {  # y4m's name of each pixel format
 class PipeSource(VideoSource):
     """A video from a stream of bytes, in y4m or another format that ffmpeg reads without seeking.
 
-    Its rate is constant: a frame that stays longer is repeated. Its length is unknown, so ``frames`` is
+    Its frame rate is constant: a frame with a longer duration is repeated. Its length is unknown, so ``frames`` is
     ``sys.maxsize``. Each frame can be read only once.
 
     Args:
@@ -67,7 +67,7 @@ class PipeSource(VideoSource):
             video = container.streams.video[0]
             self.rate = fraction(video.average_rate or video.guessed_rate, 25)
             frames = self._decoded(container, video)
-            if not in_decoding_order(container, video):  # else the times are not those of display
+            if not in_decoding_order(container, video):  # otherwise the timestamps are not display times
                 frames = self._at_constant_rate(frames, self.rate, is_recording(container))
             first = next(frames)
         except (av.error.FFmpegError, LookupError, StopIteration) as error:
@@ -155,13 +155,13 @@ class PipeSource(VideoSource):
 
 
 class _GuardedStream:
-    """A stream that keeps Ctrl-C and errors for ``raise_error``: PyAV would print Ctrl-C, and take it for the end."""
+    """Wrap a stream, and save Ctrl-C and errors for ``raise_error``. PyAV would print Ctrl-C and treat it as EOF."""
 
     def __init__(self, stream: IO[bytes]) -> None:
         self.bytes_read = 0
         self._stream = stream
         self._error: BaseException | None = None
-        # Python raises a pending Ctrl-C when it enters a function, before any `try`. A generator resumes inside it.
+        # Python raises a pending Ctrl-C on entering a function, before any `try`. A generator resumes inside its `try`.
         reads = self._reads()
         next(reads)
         self.read = reads.send
@@ -187,7 +187,7 @@ class _GuardedStream:
 
 
 class Y4mWriter:
-    """Writes the restored frames of a source to a stream. PyAV 18 cannot pass the shape of pixels to ffmpeg's writer.
+    """Writes restored frames to a stream as y4m. PyAV 18 cannot pass the pixel aspect ratio to ffmpeg's y4m writer.
 
     For the arguments and the errors see ``plan_output``; y4m takes only ``pix_fmt`` of the encoder's options.
     """
@@ -260,7 +260,8 @@ def write_stream(
 ) -> None:
     """Write the frames of a source to a video file, in one piece; see ``plan_output`` and ``join``."""
     plan = plan_output(source, target, **encoding)
-    segment = temporary_beside(temporary_beside(target))  # always the same: the next run replaces a killed run's file
+    # The name is fixed, so that the next run overwrites the file of a killed run.
+    segment = temporary_beside(temporary_beside(target))
     count = write_segment(plan, frames, 0, segment)
     if count != source.frames:
         plan = replace(plan, source=plan.source.cut(0, count))

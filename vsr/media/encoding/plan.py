@@ -21,7 +21,7 @@ from vsr.utils.files import same_file
 _LIMITED, _FULL = 1, 2  # range
 _BT709, _PAL, _NTSC, _BT2020 = 1, 5, 6, 9  # matrix, transfer or primaries
 _PAL_HEIGHTS = (288, 576)
-_MOST_BLOCKS, _BLOCK_RATE = 36864, 2073600  # in a frame, and per second
+_MOST_BLOCKS, _BLOCK_RATE = 36864, 2073600  # limits of H.264 level 5.2: macroblocks per frame, and per second
 
 
 @dataclass(frozen=True)
@@ -48,7 +48,7 @@ class Plan:
 
     @property
     def padding(self) -> tuple[int, int]:
-        """Columns and rows that are stored but hidden, for codecs where two pixels share their colour."""
+        """The hidden columns and rows that pad an odd size, for codecs whose chroma subsampling needs even sizes."""
         if self.encoding.codec not in EVEN_CODECS:
             return 0, 0
         subsampling = self.encoding.pix_fmt[3:6]
@@ -68,14 +68,14 @@ class Plan:
 
     @functools.cached_property
     def unit(self) -> int:
-        """The largest time step, in units of the source, that divides the duration of every frame."""
+        """The greatest common divisor of the frame durations, in units of the source's time base."""
         times = self.source.times
-        if isinstance(times, range):  # of a pipe, without an end
+        if isinstance(times, range):  # the endless times of a pipe
             return times.step
         return math.gcd(*(later - time for time, later in itertools.pairwise(times))) or self.source.end - times[0]
 
     def decoding_time(self, count: int, first: int = 0) -> int:
-        """Return the decoding time of the packet after ``count`` others in a stream that starts with frame ``first``.
+        """Return the decoding time (DTS) of packet number ``count`` in a stream that starts with frame ``first``.
 
         It is the time of an earlier frame, so that each frame is decoded before it is shown.
         """
@@ -105,7 +105,7 @@ def draft_plan(
     lossless: bool,
     keep_form: bool = False,
 ) -> Plan:
-    """Return a plan based on known properties, without a test; see ``plan_output``.
+    """Return a plan without the test encoding that ``plan_output`` does.
 
     Raises:
         ValueError: The options conflict with each other or with the source.
@@ -116,7 +116,7 @@ def draft_plan(
     is_default_h264 = not (codec or lossless or pix_fmt) and container in CODECS["h264"].containers
     takes_hevc = is_default_h264 and container in CODECS["hevc"].containers and _beyond_level(*size, source.rate)
     if takes_hevc:
-        codec = "hevc"  # which phones play at that size
+        codec = "hevc"  # phones can play HEVC at this size
     encoding = choose_encoding(
         container,
         codec=codec,
@@ -159,7 +159,7 @@ def _beyond_level(width: int, height: int, rate: Fraction) -> bool:
 
 
 def _colour(source: VideoSource, size: tuple[int, int], encoding: Encoding) -> Colour:
-    """Return the colour tags of restored frames: those of the source, with the matrix for the new size."""
+    """Return the colour tags of restored frames. They are the source's tags, with the matrix for the new size."""
     matrix = matrix_of_size(*size)
     transfer = source.colour.transfer
     primaries = source.colour.primaries
@@ -167,7 +167,7 @@ def _colour(source: VideoSource, size: tuple[int, int], encoding: Encoding) -> C
         matrix = _BT2020
         if primaries == UNKNOWN:
             primaries = _BT2020
-    elif source.colour.beyond_bt709:  # reading has converted it
+    elif source.colour.beyond_bt709:  # the reader has converted the frames to BT.709
         transfer = primaries = _BT709
     else:
         if transfer in (0, UNKNOWN):

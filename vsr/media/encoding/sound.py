@@ -1,4 +1,4 @@
-"""Copy or convert a sound track, in step with the pictures, although it has gaps or damage or changes its format."""
+"""Copy or convert a sound track in sync with the video, even if it has gaps or damage or changes its format."""
 
 import itertools
 import math
@@ -19,7 +19,7 @@ from vsr.media.clock import LONGEST_GAP, mended_times
 from vsr.media.opening import PYAV_18, fraction, is_recording
 from vsr.media.source import Track, VideoSource
 
-# The decoder for each codec of television. A recording may change between them.
+# Maps each broadcast codec to its decoder. A recording may switch between these codecs.
 _DECODERS = {
     "ac3": "ac3",
     "eac3": "ac3",
@@ -29,7 +29,7 @@ _DECODERS = {
     "aac": "aac",
     "aac_latm": "aac_latm",
 }
-_SYNC_WORDS = (  # the first two bytes of a packet: a mask, the value under it, and the decoder
+_SYNC_WORDS = (  # (mask, masked value, decoder) for the first two bytes of a packet
     (0xFFFF, 0x0B77, "ac3"),
     (0xFFF6, 0xFFF0, "aac"),
     (0xFFE0, 0xFFE0, "mp3"),
@@ -45,7 +45,7 @@ _ROUNDING = 0.002  # seconds
 class _Format(NamedTuple):
     channels: int
     rate: int
-    decoder: str  # see _DECODERS; '': that of the stream
+    decoder: str  # a value of _DECODERS; '': the stream's own decoder
 
 
 class _Samples(NamedTuple):
@@ -76,7 +76,7 @@ class _Decoder:
         except av.error.FFmpegError:
             return None
         self.name = name
-        if name == "aac" and len(frames) > 1:  # a damaged length has swallowed other packets
+        if name == "aac" and len(frames) > 1:  # a damaged length field made this packet include later packets
             return None
         return frames
 
@@ -99,7 +99,7 @@ class Sound:
 
     def __init__(self, source: VideoSource, track: Track, stream: AudioStream) -> None:
         self.notes: list[str] = []
-        self.heard = 0  # packets within the span of the video
+        self.heard = 0  # number of packets within the span of the video
         self._source = source
         self._track = track
         self._old = stream
@@ -116,7 +116,7 @@ class Sound:
     def hear(self, packet: "Packet[Any]", after: int) -> None:
         """Examine the next packet, which comes after this many video packets."""
         stored = packet.dts if packet.pts is None else packet.pts
-        # ffmpeg guesses the times within a block of a recording, and is wrong after a change of the rate
+        # Within a block of a recording, ffmpeg guesses the timestamps. They are wrong after a change of the rate.
         is_guessed = self._recording and packet.pos is None and self._expected is not None
         time = None
         begin = self._expected or 0
@@ -140,7 +140,7 @@ class Sound:
         """Add the track to a file.
 
         Args:
-            encoder: ffmpeg's name; '': copy the packets, unless players would fail on them or lose step.
+            encoder: ffmpeg's name; '': copy the packets, unless players would fail on them or lose sync.
             fallback: The encoder for that case.
         """
         drift = self._settle(copying=not encoder)
@@ -160,7 +160,7 @@ class Sound:
             return self._new
         self._new = out.add_stream_from_template(self._old, opaque=True)
         if from_mp4 and not PYAV_18:
-            # ffmpeg 9 counts hidden samples as padding, which players would skip even where they are gone
+            # ffmpeg 9 counts hidden samples as padding. Players would skip that much, even if the samples were cut.
             context = cast(Any, self._new.codec_context)
             context.initial_padding = 0
             if "opus" in context.name:
@@ -168,15 +168,16 @@ class Sound:
         return self._new
 
     def _settle(self, *, copying: bool) -> float:
-        """Decide the time of each packet, None to drop it; return how far these differ from uninterrupted playing."""
-        if copying and 2 * len(self._damaged) > self.heard:  # a variant of the codec that only ffmpeg cannot decode
+        """Set each packet's time (None: drop it). Return the largest drift from gapless playback, in seconds."""
+        # If most packets fail, the track is probably intact, in a variant that ffmpeg cannot decode.
+        if copying and 2 * len(self._damaged) > self.heard:
             self._damaged.clear()
         first, stop = self._source.span
         video_end = float(self._source.end * self._source.time_base)
         times = mended_times(self._times, self._lengths, _OUT_OF_STEP)
         damaged: list[int] = []
         misplaced: list[int] = []
-        end = -math.inf  # of the last packet that is kept
+        end = -math.inf  # end time of the last packet that is kept
         played: float | None = None  # where that packet would end if there were no gaps
         drift = 0.0
         for number, (time, length) in enumerate(zip(times, self._lengths, strict=True)):
@@ -204,7 +205,7 @@ class Sound:
         return drift
 
     def _encoder(self, out: OutputContainer, encoder: str) -> AudioStream:
-        """Add a stream with the most channels and the highest rate of the track, as far as the encoder has them."""
+        """Add a stream with the track's highest channel count and sample rate, within the encoder's limits."""
         frequent = [kind for kind, count in self._formats.items() if count > 2]  # single packets may be damaged
         formats = frequent or [*self._formats] or [self._stated]
         most_channels = max(kind.channels for kind in formats)
@@ -220,7 +221,7 @@ class Sound:
         return stream
 
     def packets(self, stream: AudioStream, packets: Iterable["Packet[Any]"]) -> Iterator["Packet[Any]"]:
-        """Yield the packets of the new track, from those of the source's stream that were heard."""
+        """Yield the packets of the new track. ``packets`` are the source's packets that ``hear`` has examined."""
         start = float(self._source.start)
         new_times = (None if time is None else time - start for time in self._times)
         timed = zip(new_times, packets, strict=False)
@@ -237,12 +238,12 @@ class Sound:
                 continue
             packet.pts = packet.dts = math.floor(max(time, earliest) / self._unit + 0.5)
             earliest = packet.pts * self._unit
-            if self._to_mp4:  # it needs times that differ
+            if self._to_mp4:  # MP4 needs distinct timestamps
                 earliest += max(self._unit, min(length / 2, 0.001))
             yield packet
 
     def _converted(self, stream: AudioStream, timed: _Timed) -> Iterator["Packet[Any]"]:
-        """Encode samples without a gap: silence fills what is missing, and what comes too late is cut."""
+        """Encode the samples as a continuous stream. Fill gaps with silence, and cut samples that overlap."""
         rate = self._new.codec_context.sample_rate
         layout = self._new.codec_context.layout
 
@@ -276,7 +277,7 @@ class Sound:
         context = self._new.codec_context
         resampler = AudioResampler()
         old_format = None
-        after_break = True  # then the next time counts exactly
+        after_break = True  # after a break, the next timestamp gets only the tolerance for rounding
         flush = (0, None)
         for time, packet in itertools.chain(timed, [flush]):
             if time is None:

@@ -1,6 +1,6 @@
 """Transfer sound, subtitles, covers and attachments to another file: copy, convert, or drop them with a note.
 
-Subtitles are repaired on the way: their lines may be in a code page, overlap or be damaged. sound.py repairs sound.
+Subtitles are repaired if their lines are not UTF-8, overlap or are damaged. sound.py repairs sound.
 """
 
 import contextlib
@@ -33,8 +33,8 @@ _FIELDS = 8  # of an ASS event, before its text
 
 
 class _Support(NamedTuple):
-    codecs: set[str]  # that players support in a container
-    encoder: str  # for all others
+    codecs: set[str]  # the codecs that players support in this container
+    encoder: str  # the encoder for tracks with any other codec
 
 
 _LOSSY = {"aac", "mp3", "ac3", "eac3", "alac", "opus", "flac", "dts"}
@@ -131,7 +131,7 @@ def kept_metadata(metadata: Mapping[str, str]) -> dict[str, str]:
 
 
 def converted(transfer: Transfer, container: str) -> Transfer:
-    """Return a transfer that converts its track, if the track is sound or text."""
+    """Return a transfer that re-encodes a sound or text track. Return any other transfer unchanged."""
     track = transfer.track
     if track.kind == "audio":
         return Transfer(track, _SOUND[container].encoder)
@@ -144,7 +144,7 @@ def converted(transfer: Transfer, container: str) -> Transfer:
 def opened_tracks(
     video: VideoSource, transfers: Sequence[Transfer], out: OutputContainer, notes: list[str], tried: int | None
 ) -> Iterator[Iterator[AnyPacket]]:
-    """Add tracks to a file without a header yet, and return their packets by time.
+    """Add tracks to a file whose header is not written yet. Yield an iterator over their packets, sorted by time.
 
     Args:
         notes: Gets a line for each thing that is repaired, converted or dropped beyond the plan.
@@ -167,7 +167,7 @@ def opened_tracks(
             new: Stream | None
             if isinstance(way, Sound):
                 new = way.add(out, transfer.encoder, _SOUND[out.format.name].encoder)
-                again = opened(track)  # sound is too large to hold, so it is read twice
+                again = opened(track)  # sound is too large for memory, so it is read twice
                 stream = cast(AudioStream, again.streams[track.index])
                 packets.append(way.packets(stream, _only(again, [stream])))
             elif way:
@@ -237,7 +237,7 @@ class Subtitles:
     def _in_utf8(self, packet: "Packet[Any]") -> "Packet[Any]":
         text = bytes(packet)
         styles = b""
-        has_length = self._track.codec == "mov_text"  # two bytes before the text; styles follow it
+        has_length = self._track.codec == "mov_text"  # two bytes of length precede the text, and styles follow it
         if has_length:
             end = 2 + int.from_bytes(text[:2], "big")
             styles = text[end:]
@@ -292,7 +292,7 @@ class Subtitles:
             yield from (_Event(start, end, part.ass) for part in parts if isinstance(part, AssSubtitle))
 
     def _one_at_a_time(self, events: list[_Event]) -> Iterator[_Event]:
-        """Yield events that do not overlap, as MP4 requires: those that are shown together become one."""
+        """Yield events that do not overlap, as MP4 requires. Events that are shown at the same time are merged."""
         starts = {event.start for event in events}
         ends = {max(event.end, event.start + 1) for event in events}
         waiting = events[::-1]
@@ -332,7 +332,7 @@ def _heard(
     if not ways:
         return ways
     indices = list(ways)
-    if source.clock.jumps:  # the place among the video's packets shows on which side of a jump a packet belongs
+    if source.clock.jumps:  # A packet's position among the video packets shows whether it lies before or after a jump.
         indices.append(source.index)
     frames = 0
     for packet in _only(container, [container.streams[index] for index in indices]):
@@ -347,7 +347,7 @@ def _heard(
 
 
 def _only(container: InputContainer, streams: Sequence[Stream]) -> Iterator[AnyPacket]:
-    """Return the packets of some streams; ffmpeg skips the bytes of the others where it can."""
+    """Return the packets of these streams. ffmpeg skips the bytes of all other streams where it can."""
     for stream in container.streams:
         if stream.index not in (wanted.index for wanted in streams):
             stream.discard = Discard.all
@@ -372,7 +372,7 @@ def _add_attached(
 
 
 def _label(stream: Stream, track: Track, container: str) -> None:
-    stream.metadata.clear()  # that of a template may be in a code page
+    stream.metadata.clear()  # metadata copied from a template may not be UTF-8
     stream.metadata.update(kept_metadata(track.metadata))
     language = stream.metadata.get("language", "")
     if container == "mov" and language in _QUICKTIME_LANGUAGES:

@@ -63,7 +63,7 @@ def plan_output(
         pix_fmt: ffmpeg's name. None: yuv420p, which all players support; 10 bits if HDR is kept.
         lossless: Preserve each value.
         pixel_aspect: Width / height of the new pixels; None: that of the source.
-        keep_form: Without ``pix_fmt``, keep the bits of the source, and its grey, as far as the codec can.
+        keep_form: Without ``pix_fmt``, keep the source's bit depth and grey format, as far as the codec can.
 
     Returns:
         The plan; ``notes`` has a line for each thing that is converted or dropped.
@@ -108,7 +108,7 @@ def _missing(plan: Plan, path: Path) -> tuple[str, ...]:
     if lost:
         notes.append(f"metadata is dropped, which {plan.container} files do not support: {', '.join(lost)}")
     spoken = [transfer.track for transfer in plan.transfers if transfer.track.kind in _SPOKEN]
-    if len(spoken) != len(named):  # MP4 leaves out a track of which the test had no packet
+    if len(spoken) != len(named):  # MP4 omits a track if the test wrote no packet of it
         return tuple(notes)
     for track, has_language in zip(spoken, named, strict=True):
         if not has_language and track.metadata.get("language", "und") != "und":
@@ -122,12 +122,12 @@ def _missing(plan: Plan, path: Path) -> tuple[str, ...]:
 def write_segment(plan: Plan, frames: Iterable[Picture], first: int, path: str | Path, *, threads: int = 0) -> int:
     """Write restored frames as an independent video; return their number.
 
-    It starts with a key frame at time 0, keeps the frame distances of the source, and refers to no other segment.
+    The segment starts with a key frame at time 0, keeps the source's frame timing, and refers to no other segment.
 
     Args:
         frames: Arrays (h, w, 3) in RGB, uint8 or uint16.
         first: Number of the first frame in the source.
-        path: Appears when it is complete.
+        path: The segment's file. It is written atomically.
         threads: The threads of the encoder; 0: one per core.
 
     Raises:
@@ -223,14 +223,15 @@ class Converter:
 def _grey_frame(picture: Picture, encoding: Encoding) -> VideoFrame:
     """Return a picture with equal channels in a grey pixel format, rounded once: ffmpeg would dither."""
     white = 2**encoding.bits - 1
-    step = 2 ** (8 * picture.itemsize - encoding.bits)  # by which ffmpeg multiplies 10 or 12 bits when it reads them
+    # ffmpeg multiplies 10-bit or 12-bit values by this when it reads them
+    step = 2 ** (8 * picture.itemsize - encoding.bits)
     levels = np.rint(picture[..., 0] / step).clip(max=white)
     return VideoFrame.from_ndarray(levels.astype(np.min_scalar_type(white)), format=encoding.pix_fmt)
 
 
 @contextlib.contextmanager
 def kept_priority() -> Iterator[None]:
-    """Keep the current priority for this thread and for those that start in this block.
+    """After the block, reset all threads with real-time priority to this thread's earlier scheduling policy.
 
     SVT-AV1 gives itself and its caller the highest real-time priority when run as root, as in containers. That would
     starve all other processes.
