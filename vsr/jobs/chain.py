@@ -1,7 +1,7 @@
 """Pass frames through one network, or through several in one pass (--then).
 
-``Chain.pictures`` takes decoded pictures and yields restored ones. On the way they become tensors on the device, pass a
-``Runner`` for each network, and are resized and rounded. A network for one channel gets RGB through a ``GreyRunner``.
+``Chain.pictures`` takes decoded pictures and yields restored pictures. It moves them to the device, passes them through
+a ``Runner`` for each network, and resizes and rounds them. ``GreyRunner`` applies a one-channel network to RGB clips.
 """
 
 import dataclasses
@@ -66,7 +66,7 @@ class SomeFrames:
 
 @dataclass(frozen=True)
 class VideoRange:
-    """Applies an unbounded range to a video, whose values go from 0 to ``white``."""
+    """Scales a video's values, 0 to ``white``, by an unbounded ``arrays.range`` for the network, and back."""
 
     arrays: ArraySettings
     white: int
@@ -75,14 +75,14 @@ class VideoRange:
         return in_unit_range(to_unit_range(levels, "the video", self.arrays.input_rules)).astype(np.float32, copy=False)
 
     def to_video(self, frame: Tensor) -> Tensor:
-        """Return a result such that 0 and 1 are black and white again."""
+        """Scale a restored frame back from the range, so that 0 is the video's black and 1 its white."""
         low, high = self.arrays.range or (0, self.white)
         return (low + (high - low) * frame) / self.white
 
 
 @dataclass
 class _InRange:
-    """The frames of a video as floats. A pipe learns its length while it is read."""
+    """The frames of a video as floats. ``frames`` is a property, because it grows while a pipe is read."""
 
     source: Frames
     video_range: VideoRange
@@ -96,13 +96,13 @@ class _InRange:
 
 
 class Chain:
-    """Networks of which each restores the result of the one before: not rounded, and clamped unless it is unbounded.
+    """Networks in series. Each gets the previous network's output, which is clamped unless unbounded, and not rounded.
 
     Args:
         networks: The networks, at least one.
-        bicubic_share: The share of bicubic enlargement in the first network's result; see ``videos/mixing.py``.
-        feed: The feed of the source; None: RGB without extra inputs.
-        is_stored_grey: The source is stored in grey, so nothing has to search its frames for colours.
+        bicubic_share: The weight of bicubic upscaling in the first network's result; see ``videos/mixing.py``.
+        feed: The source's size, bands and extra inputs. None: RGB without extra inputs.
+        is_stored_grey: The source has a grey pixel format, so its frames need not be checked for colour.
         video_range: Scales the frames, if the source is a video with measured values.
     """
 
@@ -123,7 +123,7 @@ class Chain:
         self.bicubic_share = bicubic_share
         self._is_stored_grey = is_stored_grey
         self._has_logged_grey = False
-        self._has_colour: dict[range, bool] = {}  # by the frames that were searched
+        self._has_colour: dict[range, bool] = {}  # cached for each range of frames that was checked
         self._channel_runners: dict[Runner, GreyRunner] = {}  # for networks with one channel, if the clip has colours
         self.runners: list[Runner] = []
         self._meters: list[Meter] = []
@@ -149,7 +149,7 @@ class Chain:
 
     @property
     def context(self) -> int:
-        """How many frames before and after a segment affect its result at most, unless ``exact`` is set."""
+        """The maximum number of frames on each side of a segment that affect its result, unless ``exact`` is set."""
         around = max(self.settings.ahead, self.settings.behind)
         return sum(max(around, network.spec.num_frame or 0) for network in self.networks)
 
@@ -175,7 +175,7 @@ class Chain:
         Args:
             size: Height and width.
             bits: The bits per channel, 8 or 16; or FLOAT_BITS for all bands of the result, as float32, not clamped.
-            features: A folder for ``exact``.
+            features: The folder in which ``exact`` stores the features of recurrent networks.
 
         Raises:
             ValueError: A network returns values that are not finite, or bands that are neither grey nor RGB.
@@ -187,7 +187,7 @@ class Chain:
         tensors = _Tensors(source, device, is_rgb=self.feed.bands is None, overlaps=overlaps)
         clip: FrameSource = tensors
         stages = []
-        extremes: list[Tensor] = []  # a sum of minimum and maximum for each result, until it is checked for NaN
+        extremes: list[Tensor] = []  # min + max of each network's output, kept for the NaN check
         for number, (runner, meter) in enumerate(zip(self.runners, self._meters, strict=True), 1):
             extras = self.feed.extras_of(runner.descriptor)
             fitting = self._fitting_runner(runner, source, segment)
@@ -202,7 +202,7 @@ class Chain:
         last.report = report
 
         def rounded() -> Iterator[tuple[Tensor, Tensor]]:
-            """Yield the pixels of each frame, and the extremes of the results that led to it, on the device."""
+            """Yield each frame's pixels and the ``extremes_sum`` of each network's output, both on the device."""
             for number, frame in zip(segment, last.restore(segment), strict=True):
                 frame = resize(frame[None], *size)[0]
                 if self._video_range:
@@ -222,7 +222,7 @@ class Chain:
             arrived = downloaded(rounded()) if overlaps else rounded()
             for number, (pixels, its_extremes) in zip(segment, arrived, strict=True):
                 picture = pixels.cpu().numpy()
-                # Only now: a GPU has had to finish the picture, so the check does not make it wait.
+                # Check after the copy to the CPU, so that the check adds no GPU synchronisation.
                 check_finite(its_extremes, f"frame {number + 1} of the result")
                 yield picture if bits == FLOAT_BITS else picture.view(f"uint{bits}")
 
@@ -242,9 +242,9 @@ class Chain:
         return self._channel_runners[runner]
 
     def _depends_on_colours(self, source: Frames, segment: range) -> bool:
-        """Return whether any frame has colours that the result of a segment depends on.
+        """Return whether any frame that affects the result of a segment has colour.
 
-        Most grey videos are stored as YUV, and a colour video may begin with grey frames, so only the pixels show it.
+        Only the pixels show this. Most grey videos are stored as YUV, and a colour video may begin with grey frames.
         """
         if self._is_stored_grey:
             return False
@@ -266,7 +266,7 @@ class GreyRunner:
     """Restores segments of RGB clips as a ``Runner`` does, with a network for one channel.
 
     Attributes:
-        runners: One for a grey clip. For a colour clip one for each channel, as each keeps its features and states.
+        runners: One runner for a grey clip. A colour clip needs one per channel, since a runner keeps state.
     """
 
     runners: Sequence[Runner]
@@ -277,11 +277,11 @@ class GreyRunner:
         """Yield restored frames (3, h, w); see ``Runner.segment``."""
         runner = self.runners[0]
         if len(self.runners) == 1:
-            grey = _Planes(clip, luma)  # as a training with ``color: gray`` computes it
+            grey = _Planes(clip, luma)  # the same luma as in training with ``color: gray``
             restored = runner.segment(grey, first, stop, states=states, report=report, extras=extras)
             return (frame.expand(3, -1, -1) for frame in restored)
 
-        # With exact, each runner reads the whole clip before the next starts: shared frames would fill the memory.
+        # With exact, each runner reads the whole clip before the next starts. Sharing would buffer the whole clip.
         if not (runner.settings.exact and runner.temporal == "clip"):
             clip = _SharedClip(clip)
         planes = []
@@ -300,7 +300,7 @@ class GreyRunner:
 
 @dataclass
 class _Planes:
-    """A clip of one channel, which a function makes of each frame."""
+    """A one-channel view of a clip: ``plane_of`` is applied to each frame."""
 
     clip: FrameSource
     plane_of: Callable[[Tensor], Tensor]
@@ -313,9 +313,9 @@ class _Planes:
 
 
 class _SharedClip:
-    """A clip that is decoded, or restored by the network before, only once for all channels.
+    """A clip that the runners of all channels share, so that each frame is decoded or restored only once.
 
-    Each of them reads it once, and all read the same frames.
+    Each runner must call ``read`` once, and all must ask for the same frames.
     """
 
     def __init__(self, clip: FrameSource) -> None:
@@ -403,18 +403,18 @@ class _Keeping:
 class _Tensors:
     """Frames as tensors (3, h, w), prefetched by a thread; ``grey`` collects the numbers of those without colour.
 
-    They are on the network's device, so the results stay there until they have been resized and rounded: a GPU sends
-    a quarter of the bytes, and does not wait for the CPU to do that.
+    The tensors are on the network's device, so the results stay there until they are resized and rounded. A GPU then
+    sends a quarter of the bytes, and does not wait for the CPU to resize and round.
 
     Args:
         is_rgb: The network takes RGB, to which arrays of one band are expanded; False: it takes bands as they are.
-        overlaps: The frames go to a GPU while it computes, and also 16 bits go as integers.
+        overlaps: Upload frames to the GPU while it computes. 16-bit frames are then uploaded as integers, too.
     """
 
     def __init__(self, source: Frames, device: torch.device, *, is_rgb: bool, overlaps: bool) -> None:
         self.grey: set[int] = set()
         self.blank: set[int] = set()  # the grey frames with only one value, such as black ones
-        self.has_one_band = False  # whether frames were expanded
+        self.has_one_band = False  # whether one-band frames were expanded to RGB
         self._is_rgb = is_rgb
         self._source = source
         self._device = device
@@ -447,7 +447,7 @@ class _Tensors:
 
 
 def _timed(items: Iterator[Item], meter: Meter) -> Iterator[Item]:
-    """Yield the items. The meter runs while one is computed, and not while the caller uses it."""
+    """Yield the items, and time only their computation. The meter pauses while the caller uses an item."""
     meter.resume()
     for item in items:
         meter.pause()

@@ -39,8 +39,9 @@ from vsr.utils.frame_indices import spread
 
 log = logging.getLogger(__name__)
 
-_EARLY = Fraction(1, 2000)  # seconds by which a frame may precede a typed time, which is rounded
-# Seconds by which an excerpt may begin or end late to keep whole frames, and with them a constant frame rate.
+# Users round --start and --duration, so a frame that is up to this many seconds early counts as on time.
+_EARLY = Fraction(1, 2000)
+# An excerpt may begin or end up to this many seconds late, to keep whole frames and so a constant frame rate.
 _TOLERANCE = Fraction(1, 10)
 
 
@@ -52,11 +53,11 @@ def open_clip(
     as_video: bool,
     pipes: contextlib.ExitStack | None = None,
 ) -> Clip:
-    """Open a video, a pipe, or an array or a folder of frames, which has a frame rate if it is opened ``as_video``.
+    """Open a video, a pipe, an array or a folder of frames. With ``as_video``, the last two get a frame rate.
 
     Args:
-        files: Reads frames that are no video.
-        pipes: Closes a pipe; required for one.
+        files: The reader for arrays and for the files of frames.
+        pipes: The exit stack that closes the pipe. It is required if ``source`` is a pipe.
     """
     if is_pipe(source):
         assert pipes is not None
@@ -105,7 +106,7 @@ class _Timing:
 
 
 def find_excerpt(clip: Clip, options: FileOptions) -> Excerpt:
-    """Return the frames that are shown from ``options.start`` on, for ``options.duration`` seconds; perhaps none."""
+    """Return the frames in the ``options.duration`` seconds from ``options.start`` on. The excerpt may be empty."""
     timing = _Timing.of(clip, options)
     begin = timing.start + Fraction(options.start or 0)
     first = timing.first_from(begin)
@@ -164,7 +165,7 @@ def feed_of(job: RestoreJob, whole: Clip, among: Found) -> Feed:
 
 
 def _check_meaning(job: RestoreJob, clip: Clip) -> None:
-    """Raise ValueError if the frames of a clip are several channels, or in other units than those of the training."""
+    """Raise ValueError if the files are channels instead of frames, or their values are far from the training range."""
     if isinstance(clip, FrameFolder) and job.leading_spec.temporal != "image":
         check_one_channel(clip.path, clip.names)
     networks = [each.network for each in job.networks]
@@ -179,7 +180,7 @@ def _check_meaning(job: RestoreJob, clip: Clip) -> None:
 
 
 def chain_for(job: RestoreJob, clip: Clip, feed: Feed) -> Chain:
-    """Return the networks of a job as they run on this clip, and warn if other weights suit it better."""
+    """Return the job's ``Chain`` of networks for this clip, and warn if other weights suit the clip better."""
     source = clip.path
     weights = job.options.weights or checkpoint_of(job.networks[0].network)
     if source.suffix.lower() in ARRAY_SUFFIXES:
@@ -196,7 +197,7 @@ def chain_for(job: RestoreJob, clip: Clip, feed: Feed) -> Chain:
 
 
 def prediction_of(job: RestoreJob, past: Clip, feed: Feed, *, as_video: bool) -> tuple[Clip, Chain]:
-    """Return the frames that follow a clip, and the networks of --then, which restore them."""
+    """Return the predicted frames that follow a clip, and the ``Chain`` of the --then networks that restore them."""
     assert job.predictor is not None
     future = PredictedClip(past, job.predictor, dataclasses.replace(feed, extras=feed.extras_of(job.networks[0])))
     numbers = {name: extra for name, extra in feed.extras.items() if name in job.extras.numbers}
@@ -210,5 +211,5 @@ def prediction_of(job: RestoreJob, past: Clip, feed: Feed, *, as_video: bool) ->
 
 
 def is_measured_video(job: RestoreJob, clip: Clip) -> bool:
-    """Return whether the range applies to a clip that is read as a video; files of frames get it from their reader."""
+    """Return whether the clip is a video that must be scaled by arrays.range. Frame files are scaled when read."""
     return job.files.arrays.unbounded and not isinstance(clip, FrameFolder | FrameVideo)

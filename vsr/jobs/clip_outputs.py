@@ -1,11 +1,14 @@
 """Choose the format and the size of a restored clip, and open the ``Sink`` that writes it.
 
-To add an output format:
+To add an output format, choose one of three cases:
 
-- A container or a codec of FFmpeg goes into the tables of ``media/encoding/encoders.py``, and a format of pictures into
-  ``FORMATS`` in ``media/photo_files.py``. Nothing changes here.
-- Any other format needs a ``Sink`` (see ``videos/segments.py``; ``videos/stacks.py`` is a short example) and a branch
-  in ``ClipOutput``. ``Found.result`` in ``inputs.py`` must take its name for a file, and not for a folder.
+- A video that FFmpeg writes: add it to ``CONTAINERS`` and ``CODECS`` in ``media/encoding/encoders.py``. A new container
+  also needs entries in ``_SOUND`` and ``_SUBTITLES`` in ``tracks.py``. If it cannot hold H.264, give it another default
+  in ``_default_codec``. Nothing changes here.
+- One picture per file: add it to ``FORMATS`` in ``media/photo_files.py``. Nothing changes here.
+- Anything else, such as animated WebP, whose suffix is in ``FORMATS`` and so means one picture: write a ``Sink`` (see
+  ``videos/segments.py``; ``videos/stacks.py`` is a short example). Add a branch to ``ClipOutput``, which chooses by
+  suffix. Make ``Found.result`` in ``inputs.py`` accept the name as the file of a whole clip.
 """
 
 import contextlib
@@ -46,7 +49,7 @@ log = logging.getLogger(__name__)
 
 
 class ClipOutput:
-    """The place to which one clip is restored. Its name decides the format.
+    """The output of one clip. The name of ``target`` decides the format.
 
     Args:
         results: The target's folder, with the job's ``clip_hash``.
@@ -70,7 +73,7 @@ class ClipOutput:
 
         Args:
             size: Height and width of the restored frames.
-            pipes: Closes the output, if it is a pipe.
+            pipes: The exit stack that closes the output, if it is a pipe.
             wait: Wait for the segments on which other processes work.
         """
         job = self._job
@@ -96,7 +99,7 @@ class ClipOutput:
         return sink
 
     def is_restored(self) -> bool:
-        """Return whether the same job has already written this video or array. Pictures are checked one by one later.
+        """Return whether the same job has already written this video or array. Frame files are checked later.
 
         Raises:
             ValueError: Another file has its name, and may not be replaced.
@@ -135,7 +138,7 @@ def result_size(clip: Clip, chain: Chain, options: FileOptions, *, step: int) ->
 
 
 def _check_memory(clip: Clip, size: Size, height: int, width: int) -> None:
-    """Raise ValueError if the frames that wait to be written exceed the memory: the system would kill the process."""
+    """Raise ValueError if the frames queued for writing do not fit in RAM. The system would kill the process."""
     waiting_frames = min(clip.frames, max(AHEAD, SAMPLE))
     need = 3 * height * width * (torch.float32.itemsize + waiting_frames)
     free = free_memory(torch.device("cpu"))
@@ -147,7 +150,7 @@ def _check_memory(clip: Clip, size: Size, height: int, width: int) -> None:
 
 
 def _exact_encoding(clip: Clip, target: Path, encoding: dict[str, Any]) -> dict[str, Any]:
-    """Return the encoding of measured values, which may span a few levels: lossless, unless the user chose another."""
+    """Default to lossless encoding for measured values, which may span only a few levels."""
     if any(encoding[name] is not None for name in ("codec", "crf", "pix_fmt")):
         return encoding
     if target.suffix.lower() != ".mkv":
@@ -170,7 +173,7 @@ def _video_sink(
     segments = segments_with(encoding["codec"])
     has_chosen_hevc = encoding["codec"] is None and segments.plan.encoding.codec == "hevc" and not clip.hdr
     if has_chosen_hevc and segments.work.others() and has_segments((as_h264 := segments_with("h264")).folder):
-        segments = as_h264  # as a job of 0.4.0 has begun
+        segments = as_h264  # resume a job that vsr 0.4.0 began with H.264
     if encoding["codec"] is None and encoding["crf"] is None and not encoding["lossless"]:
         codec = segments.plan.encoding.codec
         log.info("%s: is compressed with %s, which is lossy; --lossless keeps each value, best in .mkv", target, codec)

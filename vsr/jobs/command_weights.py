@@ -1,4 +1,4 @@
-"""What only the command does with weights: it chooses them if the user names none, and applies --pooling.
+"""Handling of weights that only the command needs: the default weights of a resumed job, and --pooling.
 
 --pooling lets a network average over the whole picture ('plain'), or over a window around each pixel ('local').
 """
@@ -21,16 +21,17 @@ from vsr.runs.folder import read_options
 
 log = logging.getLogger(__name__)
 
-USUAL_CROP = (256, 256)  # of the published NAFNets
+USUAL_CROP = (256, 256)  # the training crop of the published NAFNets
 
 
 def as_begun(default: str, inputs: Inputs) -> str:
-    """Return the weights that vsr 0.4.0 or earlier has recorded for this job if it has begun, else ``default``."""
+    """Return the default weights with which vsr 0.4.0 or earlier began this job, or else ``default``."""
     if inputs.has_pipe:
         return default
     target = inputs.target(inputs.find(NetworkSpec()))
     results = ResultFolder(target.parent if is_one_file(target) else target)
-    command = short_hash(([Path(name).name for name in inputs.names], target.name))  # the same after a move
+    # Use only the names, so that the hash stays the same if the files are moved.
+    command = short_hash(([Path(name).name for name in inputs.names], target.name))
     recorded = results.default_weights(command)
     if recorded is None or recorded == default:
         return default
@@ -42,7 +43,7 @@ def as_begun(default: str, inputs: Inputs) -> str:
 
 
 def set_pooling(networks: Mapping[str, nn.Module], pooling: str, crops: Mapping[str, Sequence[int]]) -> None:
-    """Change the pooling of those networks that have any, in place.
+    """Switch the average pooling of the networks between global and local, in place.
 
     Args:
         networks: The networks by the names of their weights.
@@ -68,7 +69,7 @@ def set_pooling(networks: Mapping[str, nn.Module], pooling: str, crops: Mapping[
 
 
 def training_crop(weights: Path, options: Options | None) -> Sequence[int]:
-    """Return (height, width) of the LQ crops in the options, or in those of the weights' run; else the usual size."""
+    """Return the LQ training crop (height, width) from ``options``, else from the weights' run, else ``USUAL_CROP``."""
     stated = to_data(options) if options and options.train else read_options(weights.parent.parent)
     section = (stated.get("datasets") or {}).get("train") or {}
     size = section.get("gt_size") or [section.get("gt_size_h"), section.get("gt_size_w")]

@@ -1,6 +1,6 @@
-"""Show results beside their plainly enlarged input, for ``vsr restore --compare`` and ``--preview``.
+"""Show results beside their bicubic or Lanczos upscaled input, for ``vsr restore --compare`` and ``--preview``.
 
-A comparison consists of a page with sliders, and for a video also of a video with the pictures side by side.
+A comparison is a web page with sliders. A video also gets a second video that shows input and result side by side.
 """
 
 import contextlib
@@ -41,19 +41,19 @@ LARGEST = (2000, 1500)  # pixels, width and height; larger pictures are cropped
 
 WIDEST = 3840  # pixels; maximum width of a comparison, for players
 LINE = 2  # pixels; width of the line between the halves
-HIGHEST = 2160  # pixels of a preview
+HIGHEST = 2160  # pixels; maximum height of a preview
 PLAIN = "Lanczos"  # the label of the enlarged input in a preview
 NAMES = ("bicubic", "restored")
 
 
 class ComparisonFiles:
-    """The files NAME.html and NAME.mp4. They replace those of the same jobs; beside other files they get a number.
+    """The files NAME.html and NAME.mp4. If files of another job or program have these names, a number is added.
 
     Args:
         beside: The file or folder after which they are named.
         ending: Appended to its name.
         jobs: The jobs whose results they show.
-        source: The clip, or the folder of the photos. Only its path counts: a preview must not read a whole film.
+        source: The clip, or the folder of the photos. Only its path is hashed, so a preview need not read a whole film.
         inputs, overwrite: See ``ResultFolder``.
     """
 
@@ -99,9 +99,9 @@ class ComparisonFiles:
 
 
 def _without_tags(source: VideoSource) -> VideoSource:
-    """Return only the frames and the sound, for a video that is made to be shared.
+    """Return the source with only its frames and sound, so that a shared video does not reveal a location.
 
-    Cameras store the place under many names: in tags of the file and of its tracks, in subtitles, and in a cover.
+    Cameras store the location in many ways: in tags of the file and of its tracks, in subtitles, and in a cover.
     """
     sound = [
         dataclasses.replace(track, metadata={key: text for key, text in track.metadata.items() if key == "language"})
@@ -135,14 +135,14 @@ def page_of_clips(name: str, before: Frames, after: Frames) -> bytes:
 
 
 class Shot(NamedTuple):
-    """A frame or photo of a preview: its name, a text, and its pictures by their labels, with that of ``PLAIN``."""
+    """A frame or photo of a preview. ``panels`` maps each label, including ``PLAIN``, to its picture."""
 
     name: str
     text: str
     panels: Mapping[str, Frame]
 
     def figures(self) -> Iterator[Figure]:
-        """Yield each result under a slider with the plain enlargement."""
+        """Yield a figure for each result, with a slider that compares it with the Lanczos upscaling."""
         plain = Layer("input", PLAIN, self.panels[PLAIN])
         for label, picture in self.panels.items():
             if label != PLAIN:
@@ -182,7 +182,7 @@ def _colours(photo: Photo) -> Frame:
 
 
 def detailed_part(image: Frame, scale: float, largest: tuple[int, int] = LARGEST) -> tuple[slice, slice]:
-    """Return the rows and columns with the most detail that fit into a width and height when enlarged."""
+    """Return the rows and columns of the most detailed crop that fits ``largest`` (width, height) at ``scale``."""
     height, width = image.shape[:2]
     columns, rows = (
         min(side, max(1, round(most / scale))) for side, most in zip((width, height), largest, strict=True)
@@ -229,13 +229,13 @@ def lanczos(picture: Pixels, height: int, width: int) -> Frame:
 
 
 def largest_panel(count: int) -> tuple[int, int]:
-    """Return the height and width up to which ``grid`` fits so many pictures into 3840x2160."""
+    """Return the largest (height, width) at which ``grid`` fits ``count`` pictures into 3840x2160."""
     rows, columns = _layout(count)
     return (HIGHEST + LINE) // rows - LINE, (WIDEST + LINE) // columns - LINE
 
 
 def grid(panels: Mapping[str, Frame]) -> Frame:
-    """Return one frame with even sides, with pictures of one size in rows, each with its label."""
+    """Arrange labelled pictures of one size in a grid, and pad it to an even height and width."""
     (rows, columns), (height, width) = _layout(len(panels)), next(iter(panels.values())).shape[:2]
     sides = rows * (height + LINE) - LINE, columns * (width + LINE) - LINE
     result = np.zeros((*(side + side % 2 for side in sides), 3), np.uint8)

@@ -52,7 +52,8 @@ CHECKED = 8  # evenly spaced pictures whose pixels decide whether all are grey
 _BANDS_LAST = ArrayRules(axes="hwc")
 
 _OF_NOISE = "the standard deviation of the noise / 255"
-_MEANINGS = {"Noise": _OF_NOISE, "JPEG": "1 - quality / 100", "VideoCompression": "the CRF / 51"}  # of their ``extra``
+# Maps the type of a degradation to the meaning of its ``extra`` value.
+_MEANINGS = {"Noise": _OF_NOISE, "JPEG": "1 - quality / 100", "VideoCompression": "the CRF / 51"}
 
 
 @dataclass
@@ -61,9 +62,9 @@ class ExtraValues:
 
     Attributes:
         name: The flag and the file or folder, for messages.
-        count: The number of entries; None: one serves all frames.
-        stored: Yields the entries from one number up to another: pictures as RGB (h, w, 3) of uint8 or uint16, and
-            arrays as float32 of any shape.
+        count: The number of entries; None: a single entry applies to all frames.
+        stored: ``stored(first, stop)`` yields these entries. Pictures are RGB (h, w, 3) of uint8 or uint16, and arrays
+            are float32 of any shape.
     """
 
     name: str
@@ -99,7 +100,7 @@ class ExtraValues:
             return model[None] if factor is None else ExtraFrames.repeating(model, factor)
 
         def read(start: int, stop: int) -> Iterator[Tensor]:
-            if stop > (self.count or 0):  # only a pipe hides its length until now
+            if stop > (self.count or 0):  # only a pipe's length has not been checked yet
                 raise ValueError(f"{self.name}: expected an entry for each frame, got only {self.count}. Add the rest.")
             for number, stored in enumerate(self.stored(start, stop), start):
                 entry = self._tensor(stored, size, factors)
@@ -114,7 +115,7 @@ class ExtraValues:
 
     @functools.cached_property
     def _is_grey(self) -> bool:
-        """Files do not keep reliably whether a picture is grey, so its pixels decide."""
+        """Whether the pictures are grey. The pixels decide, since grey pictures are often stored as RGB or YUV."""
         entries = (next(self.stored(number, number + 1)) for number in spread(range(self.count or 1), CHECKED))
         return all(is_grey(entry) for entry in entries if _is_picture(entry))
 
@@ -123,11 +124,11 @@ class ExtraValues:
         if _is_picture(stored) and self._is_grey:
             if not is_grey(stored):
                 raise ValueError(f"{self.name}: expected only grey pictures, got one with colours. Make it grey.")
-            value = value[1:2]  # a conversion from YUV rounds green least
+            value = value[1:2]  # green has the smallest rounding error after a conversion from YUV
         return torch.from_numpy(np.array(value, order="C"))
 
     def _as_map(self, stored: Array, size: tuple[int, int], factors: Collection[int]) -> tuple[int | None, Array]:
-        """Return the factor and the planes (c, h, w) of a map; None and the array itself if it has another size."""
+        """Return (factor, planes (c, h, w)) for a map of ``factor`` times the frame size; else (None, ``stored``)."""
         height, width = size
         for planes in [stored.transpose(2, 0, 1)] if _is_picture(stored) else layouts_of(stored):
             for factor in factors:
@@ -187,7 +188,7 @@ class ExtraFolder:
         """Return the values of a clip: a folder with a file for each frame, or one file of the clip's name.
 
         Args:
-            clip_names: Under which it may be listed; '.' is the folder itself.
+            clip_names: The names to try for the clip, in order; '.' is the folder itself.
             frames: The names of its frames, without suffix; None: they have none, and are matched in order.
         """
         missing: list[str] = []
@@ -219,7 +220,7 @@ class ExtraInputs:
     """The extra inputs that a user has given, by name: numbers, files and folders.
 
     Raises:
-        FileNotFoundError, ValueError: One does not exist or no network takes it, or a required one is missing.
+        FileNotFoundError, ValueError: An input does not exist or no network takes it, or a required input is missing.
     """
 
     def __init__(self, given: Mapping[str, object], networks: Sequence[NetworkDescriptor]) -> None:
@@ -235,7 +236,7 @@ class ExtraInputs:
             else:
                 self.paths[name] = _as_path(name, value)
         self._folders = {name: ExtraFolder(name, path) for name, path in self.paths.items() if path.is_dir()}
-        self._as_maps: Sequence[str] | None = None  # the numbers that their networks take as maps, once it is known
+        self._as_maps: Sequence[str] | None = None  # names of the numbers to pass as maps; None: not tried yet
 
     @property
     def files(self) -> list[Path]:
@@ -245,7 +246,7 @@ class ExtraInputs:
 
     @functools.cached_property
     def identity(self) -> dict[str, float | str]:
-        """The numbers, and a hash of the content of each file or folder, wherever it is."""
+        """The numbers, and a hash of the content of each file or folder. Moving the files does not change it."""
         identity: dict[str, float | str] = dict(self.numbers)
         for name, path in self.paths.items():
             files = self._folders[name].files if name in self._folders else {"": path}
@@ -277,7 +278,7 @@ class ExtraInputs:
         }
 
     def of_files(self, values: Mapping[str, ExtraValues], size: tuple[int, int], *, first: int = 0) -> dict[str, Extra]:
-        """Return the extra inputs of frames of this size, whose first one has the entry ``first`` of the values."""
+        """Return the extra inputs for frames of this size. The first frame gets entry ``first`` of the values."""
         extras: dict[str, Extra] = {}
         for name, of_name in values.items():
             if name in self._levels:
@@ -315,7 +316,7 @@ class ExtraInputs:
         return Feed(feed.size, feed.bands, extras)
 
     def _factors(self, name: str) -> list[int]:
-        """Return the sizes of LQ and GT of the first network with this input, relative to the source."""
+        """Return the sizes that this input's map may have, as multiples of the source: the LQ and GT of its network."""
         number = next(i for i, network in enumerate(self._networks) if name in network.spec.extra_inputs)
         before = math.prod(network.spec.scale or 1 for network in self._networks[:number])
         scale = self._networks[number].spec.scale
@@ -334,7 +335,8 @@ class PhotoExtras:
 
     def __init__(self, extras: ExtraInputs, photos: Sequence[Path], root: str | Path | None) -> None:
         self._extras = extras
-        self._places: dict[Path, tuple[dict[str, ExtraValues], int]] = {}  # the values of a photo's folder, its number
+        # Maps each photo to the values of its folder, and to its index in that folder.
+        self._places: dict[Path, tuple[dict[str, ExtraValues], int]] = {}
         folders: dict[Path, list[Path]] = defaultdict(list)
         for photo in dict.fromkeys(photos if extras.paths else ()):
             folders[absolute(photo).parent].append(photo)
@@ -389,7 +391,7 @@ def _check_names(given: Mapping[str, object], networks: Sequence[NetworkDescript
 
 
 def _as_number(name: str, value: object) -> float | None:
-    """Return a number, also from a text that names no file."""
+    """Return ``value`` as a float, or None if it is not a number. A string counts only if no file has that name."""
     if isinstance(value, str) and not os.path.exists(value):
         try:
             value = float(value)
@@ -425,14 +427,14 @@ def _levels(network: object, stages: Sequence[Mapping[str, Any]]) -> dict[str, s
     levels = {"noise_map": _OF_NOISE} if is_fastdvdnet else {}
     for stage in stages:
         meaning = _MEANINGS.get(str(stage["type"]))
-        is_poisson = stage.get("gaussian_noise_prob") == 0  # its factor may exceed 1
+        is_poisson = stage.get("gaussian_noise_prob") == 0  # the scale of Poisson noise may exceed 1
         if meaning and not is_poisson:
             levels[stage["extra"]] = meaning
     return levels
 
 
 def checked_numbers_for_maps(network: object, extras: Mapping[str, Any]) -> dict[str, float]:
-    """Check the levels among extra inputs; return the numbers for which the network got a map in its training.
+    """Check the noise and quality levels in ``extras``. Return the numbers that the network got as maps in training.
 
     Raises:
         ValueError: See ``check_level``.
@@ -448,7 +450,7 @@ def checked_numbers_for_maps(network: object, extras: Mapping[str, Any]) -> dict
 
 
 def _stages_with_extra(network: object) -> list[Mapping[str, Any]]:
-    """Return the degradations that added an entry to the samples in the run of a loaded network. This reads a file."""
+    """Return the degradations with an ``extra`` in a loaded network's training options, which are read from disk."""
     checkpoint = checkpoint_of(network)
     if not checkpoint:
         return []
@@ -467,7 +469,7 @@ def _stages_in(part: Any) -> Iterator[Mapping[str, Any]]:
 
 
 def check_level(name: str, value: object, levels: Mapping[str, str]) -> None:
-    """Raise ValueError if an extra input is one of ``levels``, and has a value above 1. Integer pictures have none."""
+    """Raise ValueError if an extra input in ``levels`` has a value above 1. Integer pictures are not checked."""
     if name not in levels:
         return
     if (isinstance(value, Tensor) and value.is_floating_point() and value.numel()) or (

@@ -10,8 +10,8 @@ from torch import Tensor
 
 from vsr.inference import NetworkDescriptor, Runner, Settings, Tiling
 
-SIDE = 32  # of the frames of a trial, in pixels
-FRAMES = 5  # of a trial; some clip networks need several
+SIDE = 32  # side of the dummy frames of a ``Trial``, in pixels
+FRAMES = 5  # number of dummy frames; some clip networks need several
 
 Part = tuple[slice, slice]  # rows and columns of the source
 
@@ -21,8 +21,8 @@ class ExtraFrames:
     """An extra input with an entry for each frame; a ``FrameSource`` of unknown length.
 
     Attributes:
-        read: Yields the entries from one number up to another.
-        factor: The size of maps (c, h, w) / the size of the source; None for other entries.
+        read: ``read(first, stop)`` yields the entries of these frames.
+        factor: For maps (c, h, w), their size divided by the source's size. None for other entries.
     """
 
     read: Callable[[int, int], Iterator[Tensor]]
@@ -46,7 +46,7 @@ Extra = ExtraFrames | Tensor  # a tensor is a batch of one that serves all frame
 
 
 def of_pair(views: Sequence[Extra]) -> Extra:
-    """Join the extra inputs of the views of a stereo pair as its data set does; that of a single view stays."""
+    """Join the extra inputs of a stereo pair's views, as the data sets do. Return a single view's input unchanged."""
     left, right = views[0], views[-1]
     if len(views) == 1 or isinstance(left, Tensor) or isinstance(right, Tensor):
         return left
@@ -85,7 +85,7 @@ class Feed:
 
 @dataclass(frozen=True)
 class Trial:
-    """The scale and the channels of the result of networks."""
+    """The scale and the number of output channels of a chain of networks, found by a test run on dummy frames."""
 
     scale: int
     bands: int

@@ -54,7 +54,7 @@ class Forecast:
         self.is_logged = False
 
     def see(self, picture: Picture) -> None:
-        """Measure with a restored frame."""
+        """Record a restored frame and its time. Log the forecast once enough frames or seconds have passed."""
         if self.is_logged:
             return
         self._sample.append(picture)
@@ -82,7 +82,7 @@ class Forecast:
 
 
 def log_forecast(name: str, what: str, seconds: float, space: Space | None) -> None:
-    """Log what a job makes and needs, and warn if the disk is too small."""
+    """Log a job's output size, time and disk space, and warn if the disk is too small."""
     line = f"{name}: {what}; will take about {duration_text(seconds)}"
     if space is None:
         log.info("%s", line)
@@ -118,7 +118,7 @@ class Meter:
 
     @property
     def pace(self) -> float:
-        """Seconds per frame; the first count includes warming up, and is used only if it is the only one."""
+        """Seconds per frame. The first measurement includes the warm-up, so it is used only until there is a second."""
         if self._last is self._first:
             return self._last.seconds / self._last.frames
         return (self._last.seconds - self._first.seconds) / (self._last.frames - self._first.frames)

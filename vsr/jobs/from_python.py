@@ -1,7 +1,7 @@
 """``vsr.restore``: restore frames in memory, or files by the job that ``vsr restore`` runs.
 
-Frames in memory get the result of their files: the values of NumPy arrays are mapped by the range of the training, and
-a number for an extra input becomes a map.
+Frames in memory get the same result as their files would. NumPy arrays are scaled by the training's value range, and a
+number that is given for an extra input is expanded to a map.
 """
 
 import functools
@@ -76,8 +76,8 @@ def restore(
     The network's attribute ``temporal`` determines its input: an 'image' network gets single frames, a 'window' network
     the ``num_frame`` frames around each frame, a 'clip' network all frames at once. It runs in eval mode.
 
-    A network for frame prediction reads the last frames, and the result holds the frames that follow them. The keywords
-    ``frames_ahead`` and ``frame_interval`` replace those of its training.
+    A prediction network reads the last frames, and returns the frames that follow them. The keywords ``frames_ahead``
+    and ``frame_interval`` override the values from its training.
 
     Args:
         network: The network, any function with the same signature, the result of ``vsr.train``, or weights as for
@@ -87,8 +87,8 @@ def restore(
         output: For files: a folder, the file of a single result, or a pattern such as 'out/%06d.png' for the frames of
             a video. '-': y4m to the standard output. None: beside the input, with '_restored' in its name.
         padding: How to fill windows beyond the clip's ends, see ``generate_frame_indices``.
-        chunk: Frames that a clip network gets at a time. 0: all frames in memory; of a file, as many as fit.
-        chunk_overlap: Frames in memory that neighbouring chunks share.
+        chunk: Frames that a clip network gets at a time. 0: all frames of an input in memory; for a file, all that fit.
+        chunk_overlap: The number of frames that neighbouring chunks share, for an input in memory.
         tile: Side, in input pixels, of the tiles in which frames are restored; 0: whole frames.
         tile_overlap: Overlap of neighbouring tiles in input pixels.
         self_ensemble: Average over the 8 flips and rotations, at 8 times the cost.
@@ -96,12 +96,13 @@ def restore(
         device: Device to compute on; a copy of a module runs there. None: that of the network's parameters.
         precision: 'float32', 'tf32' (GPUs only), 'bfloat16', 'float16', or 'auto': the fastest with a loss below
             0.01 dB. None: float32.
-        fast: As `vsr restore --fast`: on a GPU, CUDA graphs; and half precision where a trial shows it harmless for a
-            result of 8 bits, unless ``precision`` names one.
-        more: Further arguments. For frames in memory, the network's ``extra_inputs``, such as ``mask=...``; a number
-            fills a map if the run got one from the ``extra`` of a degradation. For files, the options of
-            `vsr restore`, and extra inputs as paths or numbers; the networks in ``then`` may be names, too. NumPy
-            arrays hold the values of files: ``range``, ``lq_range``, ``axes`` and ``clip`` replace those of the run.
+        fast: As `vsr restore --fast`. On a GPU, use CUDA graphs. Without ``precision``, also use half precision if a
+            test shows that it does not harm an 8-bit result.
+        more: Further keywords. For frames in memory, these are the network's ``extra_inputs``, such as ``mask=...``. A
+            number is expanded to a map if a degradation's ``extra`` supplied that input in training. For files, these
+            are the options of `vsr restore`, and extra inputs as paths or numbers. ``then`` also takes names of
+            weights. NumPy arrays are treated like array files, and ``range``, ``lq_range``, ``axes`` and ``clip``
+            override the training's settings.
 
     Returns:
         (t, 3, s*h, s*w), or an iterator of (3, s*h, s*w): floating point, not clamped, on the frames' device. For
@@ -173,11 +174,11 @@ def _load_if_name(network: NetworkOrName, device: torch.device | str | None, fla
 def _with_file_values(
     restore: Callable[[Any], Any], frames: Any, settings: ArraySettings, count: int | None = None, *, check: Check
 ) -> Any:
-    """Call ``restore``, which takes values in [0, 1] with the channels last; tensors are passed as they are.
+    """Scale NumPy frames to [0, 1], channels last, call ``restore``, and convert back. Tensors pass unchanged.
 
     Args:
-        count: The frames that it returns; None: one for each frame.
-        check: Gets some frames in [0, 1], and their ``dtype``, before any is restored, as ``check_units`` does.
+        count: The number of frames that ``restore`` returns; None: as many as it gets.
+        check: A function like ``check_units``. It gets a few frames in [0, 1] and their ``dtype`` before restoring.
     """
     has_effect = settings.input_rules.range is not None or settings.axes in ("chw", "thw") or settings.clip
     if isinstance(frames, Tensor) or not has_effect:
@@ -235,7 +236,7 @@ def _with_maps(restore: Callable[..., Any], numbers: Mapping[str, float], channe
         rest = iter(frames)
         first = next(rest, None)
         frames = itertools.chain(() if first is None else [first], rest)
-    shape = getattr(first, "shape", ())  # ``restore`` explains what is no frame
+    shape = getattr(first, "shape", ())  # ``restore`` raises the error if this is not a frame
     has_channels_last = isinstance(first, np.ndarray) and first.ndim > 2
     size = shape[-3:-1] if has_channels_last else shape[-2:]
     maps = {name: torch.full((channels, *size), number) for name, number in numbers.items()}

@@ -1,6 +1,6 @@
 """Find the videos, clips and photos among a user's files and folders, and name the result of each.
 
-``Inputs`` holds what the user has typed. Its search returns a ``Found``, which lists the sources.
+``Inputs`` holds the paths that the user has typed. ``Inputs.find`` returns a ``Found``, which lists the sources.
 """
 
 import contextlib
@@ -57,7 +57,7 @@ class Found:
     Args:
         root: Results are named after the sources' paths below this folder.
         named: The user named a single source, not a folder or pattern with several.
-        videos: Also arrays of frames.
+        videos: Video files, and array files that hold a clip.
         clips: Folders whose pictures are the frames of a clip.
         photos: Pictures, or stereo pairs of them, to restore one by one.
         notes, warnings: Lines for the log about inputs that are skipped or used otherwise.
@@ -110,7 +110,8 @@ class Found:
             return self.root / f"pair{ADDED}"
         if is_pipe(source):
             return Path("-")
-        if self.videos and source.stem.lower().endswith(".ome"):  # by which programs know an OME-TIFF
+        # programs recognise an OME-TIFF by .ome before the suffix
+        if self.videos and source.stem.lower().endswith(".ome"):
             return lengthened(source.with_suffix(""), ADDED + "".join(source.suffixes[-2:]))
         if self.videos:
             suffix = source.suffix if _keeps_suffix(source) else ".mp4"
@@ -159,7 +160,7 @@ class Found:
 
     @functools.cached_property
     def _video_names(self) -> dict[Path, str]:
-        """The name of each video's result; that of a.avi is a.avi.mp4, unless another video is called so."""
+        """The name of each video's result. a.avi becomes a.avi.mp4, with a number if another video has that name."""
         videos = sorted(self.videos, key=lambda video: not _keeps_suffix(video))
         names = []
         for video in videos:
@@ -177,7 +178,7 @@ def is_array_result(source: Path, output: Path) -> bool:
 
 
 def is_clip_name(output: Path) -> bool:
-    """Return whether the name of an output is that of a video or of numbered frames."""
+    """Return whether an output names a video or a pattern of numbered frames."""
     return not output.is_dir() and (output.suffix.lower() in CONTAINERS or is_pattern(output))
 
 
@@ -212,10 +213,10 @@ class Inputs:
         self.has_pipe = any(map(is_pipe, [*self.names, self.output or ""]))
         self._listings = functools.cache(_list_folders)
         self._moves = functools.cache(_moves)
-        self._files = PictureFiles()  # of the last ``find``
+        self._files = PictureFiles()  # the reader that the last ``find`` got
 
     def has_videos(self) -> bool:
-        """Return whether an input is a video, or frames become one; beside photos, animations do not count."""
+        """Return whether an input is a video, or frames become a video. Animations among photos do not count."""
         if self.has_pipe or (self.output is not None and is_clip_name(self.output)):
             return True
         files = [path for path in self._paths if not path.is_dir()]
@@ -233,18 +234,18 @@ class Inputs:
         return target
 
     def find(self, spec: NetworkSpec, files: PictureFiles | None = None) -> Found:
-        """Return what a network restores of the inputs.
+        """Find the videos, clips and photos to restore with this network.
 
-        An image network, and one that ``takes_photos``, restores each picture separately. For other video networks, or
-        if the output is a video or a pattern, the pictures of a folder are a clip; for a stereo network they are pairs.
-        Folders and patterns skip the output, and what vsr has written.
+        An image network, or a network that ``takes_photos``, restores each picture separately. The pictures of a folder
+        are a clip for other video networks, or if the output is a video or a pattern. A stereo network gets pairs.
+        The search in folders and patterns skips the output, and files that vsr has written.
 
         Args:
             files: Decides which files are arrays.
 
         Raises:
             FileNotFoundError: A file does not exist, or there is nothing to restore.
-            ValueError: The network restores stereo pairs, but the pictures are no pairs, or the output is among them.
+            ValueError: For a stereo network, the pictures are not pairs, or the output lies among them.
         """
         self._files = files or PictureFiles()
         if self.has_pipe:
@@ -311,7 +312,7 @@ class Inputs:
     def _add_folder(self, found: Found, folder: Path, output: "_Output", *, as_clips: bool) -> None:
         """Add the videos below a folder, and its pictures as photos or as clips."""
         for listing in self._listings(folder, self._files):
-            # A single picture beside stacks is no frame. It may be their projection, for example.
+            # A picture beside stacks is not a frame. It may be their projection, for example.
             has_stacks = any(video.suffix.lower() in ARRAY_SUFFIXES for video in listing.videos)
             if as_clips and not has_stacks and not all(map(self._moves, listing.pictures)):
                 gifs = listing.gifs
@@ -353,7 +354,7 @@ class Inputs:
 
 
 def _stereo_advice(videos: list[Path]) -> str:
-    """Return the error for videos that a stereo network has got, with the commands that make pairs of them."""
+    """Return the error for videos that were given to a stereo network, with commands that convert them to pairs."""
     is_pair = len(videos) == 2 and all(map(Path.is_file, videos))
     left, right = (shlex.quote(str(video)) for video in videos) if is_pair else ("LEFT_VIDEO", "RIGHT_VIDEO")
     return (
@@ -384,7 +385,7 @@ def _without_repeats(sources: list[Item], notes: list[str]) -> list[Item]:
 
 
 class _Output:
-    """An output that may lie among the inputs: finds what belongs to it, and collects that in ``skipped``."""
+    """Filters the output's own files out of the inputs, and collects them in ``skipped``."""
 
     def __init__(self, output: str | Path | None) -> None:
         self._path = None if output is None else Path(os.path.realpath(output))
@@ -393,13 +394,13 @@ class _Output:
         self.skipped: list[Path] = []
 
     def without_results(self, named: list[Path]) -> list[Path]:
-        """Drop the output and its results from the matches of a pattern. A job in place keeps them."""
+        """Drop the output and its results from a pattern's matches. Keep them all if the job restores in place."""
         if all(map(self._contains, named)):
             return named
         return self._without(named, lambda path: self._contains(path) and self._is_result(path))
 
     def outside(self, paths: list[Path], folder: Path) -> list[Path]:
-        """Return the paths, found in a folder, that are outside the output; all if the folder itself is inside."""
+        """Return the paths that are outside the output. Return all if ``folder``, which holds them, is inside it."""
         return paths if self._contains(folder) else self._without(paths, self._contains)
 
     def _without(self, paths: list[Path], test: Callable[[Path], bool]) -> list[Path]:
@@ -428,7 +429,7 @@ def _list_folders(root: Path, files: PictureFiles) -> list[_Listing]:
     """List a folder and all below it, except what vsr has written."""
     arrays = ArraySearch(beside_pictures=files.arrays.bands, is_clip=files.is_clip)
     skipped = Skipped(root)
-    with noted():  # the search would report GIFs as unreadable: no data set takes them
+    with noted():  # the search would report GIFs as unreadable, since no data set takes them
         folders = list(walk(root, every_kind=True, more_images=more_suffixes(), skipped=skipped, arrays=arrays))
     has_gifs = sum(skipped.kinds.pop(suffix, 0) for suffix in _ANIMATED) > 0
     skipped.report()
@@ -454,13 +455,13 @@ def is_picture(path: str | Path) -> bool:
 
 
 def _moves(picture: Path) -> bool:
-    with contextlib.suppress(OSError):  # reported when the file is read, without stopping the others
+    with contextlib.suppress(OSError):  # a read error is reported later, without stopping the other inputs
         return is_animated(picture)
     return False
 
 
 def _fill_a_folder(pictures: list[Path]) -> bool:
-    """Return whether these are all pictures of one folder."""
-    with contextlib.suppress(ValueError):  # their format is one of photos only
+    """Return whether these pictures are the complete set of frames in one folder."""
+    with contextlib.suppress(ValueError):  # formats such as HEIC cannot be frames
         return {path.name for path in pictures} == set(frame_names(pictures[0].parent))
     return False

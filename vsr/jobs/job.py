@@ -1,4 +1,4 @@
-"""What ``vsr restore`` does with each input: its networks, how they run, and the options for the files."""
+"""A job of ``vsr restore``: its networks, their inference settings, and the options for the files."""
 
 import dataclasses
 import errno
@@ -34,7 +34,7 @@ _PHOTO_SETTINGS = ("self_ensemble", "precision", "half")
 _CLIP_SETTINGS = (*_PHOTO_SETTINGS, "padding", "chunk", "chunk_overlap", "ahead", "behind", "exact")
 _SIZE = ("outscale", "height", "width")
 _CLIP_OPTIONS = (*_SIZE, "start", "duration", "hdr", "deinterlace", "codec", "crf", "pix_fmt", "lossless", "fps")
-# 'clip' is missing: for bounded values, it only turns an error into a result, and changes no other result.
+# 'clip' is left out: for bounded values it only turns an error into a result, and changes no other result.
 _ARRAY_SETTINGS = ("bands", "range", "lq_range", "axes", "unbounded", "floats")
 _PHOTO_OPTIONS = (*_SIZE, "alpha", "quality")
 FATAL = (errno.ENOSPC, errno.EDQUOT, errno.EROFS)  # errors that would affect all other results
@@ -45,7 +45,7 @@ class RestoreJob:
     """The networks, settings and options of one call of ``vsr restore``.
 
     Args:
-        networks: Each restores the result of the one before.
+        networks: The networks in series. Each restores the result of the previous network.
 
     Attributes:
         files: Reads the pictures and arrays, and encodes their results.
@@ -96,16 +96,16 @@ class RestoreJob:
         return Predictor(network, self.settings, self.options.frames_ahead, self.options.frame_interval)
 
     def bands_for(self, source: Path, bands: int | None, *, is_photo: bool = False) -> int | None:
-        """Return ``Feed.bands`` for a source with so many bands, or with None for ordinary pictures.
+        """Return ``Feed.bands`` for a source with this many bands. ``bands`` is None for ordinary pictures.
 
-        Unless a network was trained with ``color: bands``, it gets arrays as it gets pictures: one band as grey.
+        Without ``color: bands`` in training, a network gets arrays like ordinary pictures: one band counts as grey.
 
         Raises:
             ValueError: The first network takes another number of bands.
         """
         first = self.networks[0]
         if self.files.arrays.bands:
-            bands = bands or 3  # of a video
+            bands = bands or 3  # a video has three
         else:
             takes = first.spec.input_channels // (2 if first.spec.is_stereo else 1)
             restores_each_band = takes == 1 and (is_photo or bands == 3)
@@ -120,7 +120,7 @@ class RestoreJob:
         return bands
 
     def result_suffix(self, source: Path) -> str:
-        """Return '.npy' or '.tif' if the results of pictures like this one do not fit their format; else ''."""
+        """Return '.npy' or '.tif' if the source's own format cannot hold its result; else ''."""
         is_picture = source.suffix.lower() in FORMATS and source.suffix.lower() not in ARRAY_SUFFIXES
         if is_picture and self.files.arrays.floats and self.files.takes_range(source):
             return TIFF_SUFFIXES[0]
@@ -184,7 +184,7 @@ class Outcome:
 
     Args:
         finished: Source and result of each restored photo or clip, including those of an earlier run.
-        failed: The reason by source; if there are any, the command exits with status 1.
+        failed: Maps each failed source to its error. If there are any, the command exits with status 1.
     """
 
     finished: list[tuple[Path, Path]] = field(default_factory=list)
@@ -192,7 +192,7 @@ class Outcome:
 
     def fail(self, source: Path, error: Exception) -> None:
         """Note and log the error of one source."""
-        is_new = str(error) not in self.failed.values()  # a bug fails every source alike
+        is_new = str(error) not in self.failed.values()  # log a bug's traceback once, not for every source
         if is_new and (own := users_error(error)):
             log.error("%s", users_traceback(own))
         self.failed[source] = str(error)

@@ -1,7 +1,7 @@
 """Recognise the results of an earlier job: a hash of the networks and options, and a record of the networks' code.
 
 Results and segments on users' disks are named by the hash, so its value must not change between versions of vsr. The
-code is kept apart, in the record, so that --keep can continue a job after an edit of a network.
+code is recorded separately, so that --keep can resume a job after a network's code was edited.
 """
 
 import functools
@@ -32,17 +32,17 @@ from vsr.utils.provenance import short_digest
 
 log = logging.getLogger(__name__)
 
-SIDE = 16  # pixels of the noise, unless the network needs more
-FRAMES = 3  # of a clip
+SIDE = 16  # side of the random test input in pixels, unless the network needs more
+FRAMES = 3  # frames of the test input for a clip network
 
-EXCERPT = "-excerpt"  # ends the hash of a result that has only some seconds of its source
+EXCERPT = "-excerpt"  # the suffix of the hash if only a part of the source is restored (--start, --duration)
 
 
 class JobRecord:
-    """Compares the networks of a job with those of a stored job that has the same hash. Making it runs them.
+    """Records the code and test outputs of a job's networks, to detect edits. The constructor runs the networks.
 
     Args:
-        keep: Count the results of the stored job although the networks differ.
+        keep: Accept the results of an earlier job with the same hash, even if the networks differ.
     """
 
     def __init__(self, networks: Sequence[AnyNetwork], *, keep: bool) -> None:
@@ -62,7 +62,7 @@ class JobRecord:
         self.digest = digest_of(self.stored)
 
     def edits(self, stored: Any) -> str:
-        """Return how the networks differ from those of the job that has stored this record; '' if they do not."""
+        """Describe how the networks differ from the record ``stored`` of an earlier job; '' if they do not."""
         key = json.dumps(stored)
         if key not in self._edits:
             before = Record.from_json(stored)
@@ -73,7 +73,7 @@ class JobRecord:
 
 
 def _reading(network: AnyNetwork) -> Reading:
-    """Return the output of a network for noise, in float32. The network stays as it is."""
+    """Return a network's float32 output for a random input. The network is not modified."""
     with torch.inference_mode(False):
         plain = frames_first(_plain_copy(network) if isinstance(network, nn.Module) else network)
         spec = spec_of(plain)
@@ -90,20 +90,20 @@ def _device_of(network: AnyNetwork) -> torch.device:
 
 
 def _plain_copy(network: nn.Module) -> nn.Module:
-    """Return a copy in eval mode, without a user's hooks: these may count the calls, or run the original."""
-    network = getattr(network, "_orig_mod", network)  # of torch.compile
+    """Return a copy in eval mode without the user's hooks, which might count calls or run the original network."""
+    network = getattr(network, "_orig_mod", network)  # unwrap torch.compile
     copy = with_weights(network, _in_float32).eval()
     for layer in copy.modules():
         vars(layer).pop("forward", None)
         for hooks in (layer._forward_pre_hooks, layer._forward_hooks):
             for key, hook in list(hooks.items()):
-                if not type(hook).__module__.startswith("torch."):  # those of PyTorch compute weights
+                if not type(hook).__module__.startswith("torch."):  # keep PyTorch's hooks, such as weight_norm's
                     del hooks[key]
     return copy
 
 
 def _in_float32(weight: Tensor) -> Tensor:
-    """Share a parameter if it is in float32. Copy a buffer, which ``forward`` may change."""
+    """Return a tensor in float32. Float32 parameters are shared; buffers are copied, as ``forward`` may change them."""
     dtype = torch.float32 if weight.is_floating_point() else weight.dtype
     return weight.detach().to(dtype, copy=not isinstance(weight, nn.Parameter))
 
@@ -134,7 +134,7 @@ def hash_job(networks: Sequence[NetworkIdentity], changed: Mapping[str, Any]) ->
 
     Args:
         networks: The identities of its networks, whose code does not count here.
-        changed: Its options that are not at their default, so that new options may be added.
+        changed: The options that differ from their defaults. Adding an option to vsr thus changes no existing hash.
     """
     first, *further = (replace(each, code=hash_parts([])).digest for each in networks)
     options = {name: _normalized(value) for name, value in changed.items()}
@@ -144,5 +144,5 @@ def hash_job(networks: Sequence[NetworkIdentity], changed: Mapping[str, Any]) ->
 
 
 def _normalized(value: Any) -> Any:
-    """Return 2.0 for 2: the command and a program that ask for the same get the same hash."""
+    """Convert an int to a float, so that 2 from Python and 2.0 from the command line give the same hash."""
     return float(value) if isinstance(value, int) else value

@@ -24,7 +24,7 @@ _FIELD = re.compile(r"%%|%(0\d+)?d")  # as in ffmpeg's patterns
 
 
 def absolute(path: str | Path) -> Path:
-    """Return an absolute path that keeps its links, except those before a '..', which only the system can follow."""
+    """Return an absolute path. Symlinks are kept, except before a '..', where they must be resolved."""
     parts = Path(path).parts
     if ".." not in parts:
         return Path(os.path.abspath(path))
@@ -63,7 +63,7 @@ def matching(text: str | Path) -> list[Path]:
 
 
 def output_path(text: str | Path) -> Path:
-    """Return the output that a user means: with the home folder for '~', and for a link the file that it points to.
+    """Return the output path, with '~' expanded and a symlink to a file resolved.
 
     Raises:
         ValueError: The name is empty, or starts or ends with an invisible character, which would hide its suffix.
@@ -88,9 +88,9 @@ def _invisible(text: str, *, ordinary: str = " ") -> str:
 
 
 def lengthened(path: Path, ending: str, *, keep_suffix: bool = False) -> Path:
-    """Return the path beside ``path`` whose name has an ending: after the suffix of ``path``, or instead of it.
+    """Return a sibling of ``path`` with ``ending`` in place of its suffix, or after it with ``keep_suffix``.
 
-    A name that would be too long is cut, and gets a hash of what it was.
+    A name that would be too long is shortened, and gets a hash of the original name.
     """
     path = absolute(path) if path.name in ("", "..") else path
     start = path.name if keep_suffix else path.stem
@@ -107,9 +107,9 @@ def folded(name: str) -> str:
 
 
 def distinct(names: Sequence[str]) -> list[str]:
-    """Return the names, with a number in each that a file system could take for an earlier one."""
+    """Return the names, adding _2, _3 and so on to any that equals an earlier name when both are ``folded``."""
     given = set(map(folded, names))
-    last: dict[str, int] = {}  # the last number that a name has got
+    last: dict[str, int] = {}  # the last number that was added to each name
     result = []
     for name in names:
         key = folded(name)
@@ -124,7 +124,7 @@ def distinct(names: Sequence[str]) -> list[str]:
 
 
 def listed(names: Sequence[object]) -> str:
-    """Return the first name and the number of the others, for a message."""
+    """Return a text such as 'a.png and 3 more', for a message."""
     return f"{names[0]} and {len(names) - 1} more" if len(names) > 1 else str(names[0])
 
 
@@ -136,7 +136,7 @@ def is_pipe(name: str | Path) -> bool:
 
 
 def is_pattern(path: Path) -> bool:
-    """Return whether a name is meant for numbered pictures; in other names a percent sign is an ordinary character."""
+    """Return whether a name is a pattern such as %06d.png. A % counts only in a name with a picture's suffix."""
     is_picture = kind_of(path) == "image" or path.suffix.lower() in UNREAD_IMAGE_SUFFIXES
     return "%" in path.name and is_picture and not path.is_dir()
 

@@ -18,21 +18,21 @@ from vsr.media.photo_files import QUALITY
 
 log = logging.getLogger(__name__)
 
-LOOKS_LIKE_A_HEIGHT = 100  # an outscale from here on
+LOOKS_LIKE_A_HEIGHT = 100  # an outscale of at least this was probably meant as a height
 
 ALPHA_MODES = ("network", "bicubic")
-RATE = 25.0  # frames a second of a video that is made of pictures
+RATE = 25.0  # default frame rate of a video that is made from pictures
 LOWEST_RATE = 0.001
 HIGHEST_RATE = 1000  # Matroska stores times in milliseconds
 
 
 @dataclass(frozen=True)
 class Size:
-    """The size that the user asks for; without any field, that of the network's output.
+    """The output size that the user asks for. If no field is set, the network's output keeps its size.
 
     Args:
         outscale: Size of the result / size of the source.
-        height, width: The size in pixels. The picture keeps its shape: with both it is as large as fits into them.
+        height, width: The size in pixels. The aspect ratio is kept: with both, the picture is fitted into that box.
 
     Raises:
         ValueError: A value is not above 0, or ``outscale`` is combined with a side.
@@ -53,7 +53,7 @@ class Size:
 
     @property
     def pixel_aspect(self) -> Fraction | None:
-        """The pixel aspect ratio of the result: 1 if a side is given. None keeps that of the source."""
+        """The pixel aspect ratio of the result: 1 if a side is given, else None, which keeps the source's ratio."""
         return Fraction(1) if self.height or self.width else None
 
     def of_result(
@@ -64,7 +64,7 @@ class Size:
         Args:
             scale: The scale of the network.
             pixel_aspect: Width / height of a pixel of the source.
-            step: A side that follows from a given one is a multiple of it.
+            step: The side that is computed from the given side is rounded to a multiple of this.
         """
         shape = width * pixel_aspect / height
 
@@ -100,11 +100,11 @@ class FileOptions:
         alpha: The treatment of a photo's alpha channel; see ``restore_photo``.
         quality: The quality of JPEG and WebP, 1 to 100.
         overwrite: See ``ResultFolder``.
-        keep: Go on although a network was edited since its training, or since the job has begun.
-        compare: Write a page that compares the results with bicubic enlargement, and of a video a second video.
+        keep: Continue even if a network's code was edited since its training, or since the job began.
+        compare: Write a page that compares the results with bicubic upscaling. A video also gets a side-by-side video.
         weights: The name of the network's weights, for advice.
-        bands, range, lq_range, axes, clip: Replace those of the network's ``ArraySettings``.
-        frames_ahead, frame_interval: Values that replace those of the training, for a network that predicts frames.
+        bands, range, lq_range, axes, clip: Override the network's ``ArraySettings``.
+        frames_ahead, frame_interval: Override the values with which a prediction network was trained.
         extra: The extra inputs of the networks by name: each a folder, a video, a picture, an array or a number.
 
     Raises:
@@ -139,7 +139,7 @@ class FileOptions:
     extra: Mapping[str, str | Path | float] | None = None
 
     def __post_init__(self) -> None:
-        Size(self.outscale, self.height, self.width)  # checks them
+        Size(self.outscale, self.height, self.width)  # raises ValueError for an invalid size
         if self.start is not None and not 0 <= self.start < math.inf:
             raise ValueError(f"start: expected 0 or more seconds, got {self.start}.")
         if self.duration is not None and not 0 < self.duration < math.inf:
@@ -181,7 +181,7 @@ class FileOptions:
         )
 
     def log_other_ranges(self, networks: Sequence[object]) -> None:
-        """Log it if the options replace a range that the networks were trained with."""
+        """Log each option that overrides the value range with which the networks were trained."""
         trained, used = FileOptions().array_settings(networks), self.array_settings(networks)
         changes = {
             "--range": (trained.range, used.range),
@@ -211,7 +211,8 @@ def stated_bands(network: object) -> int | None:
     """Return the channels of a picture that a network takes; None if it does not state them reliably."""
     spec = spec_of(network)
     follows_interface = isinstance(getattr(network, "kind", None), str)  # else the attribute may mean something else
-    if not spec.channels or not follows_interface or spec.extra_inputs:  # these may count as channels
+    # Extra inputs may be counted among the channels.
+    if not spec.channels or not follows_interface or spec.extra_inputs:
         return None
     return spec.channels // 2 if spec.is_stereo else spec.channels
 
@@ -227,7 +228,7 @@ def check_units(
     networks: Sequence[object],
     dtype: np.dtype[Any] | None = None,
 ) -> None:
-    """Raise ValueError for an input whose values are far from the range of the training, unless the user states one.
+    """Raise ValueError if an input's values are far from the training range, unless the user states a range.
 
     For ``pictures`` and ``dtype`` see ``check_values``.
     """

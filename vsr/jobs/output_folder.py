@@ -28,11 +28,11 @@ from vsr.utils.trash import remove
 
 log = logging.getLogger(__name__)
 
-LARGE = 2 * 10**9  # bytes, which take some seconds to read
+LARGE = 2 * 10**9  # bytes; hashing a larger source takes seconds, so it is logged
 PIPE = ""  # the path of a pipe in a record
 
 _TEMPORARY = f".*.{'[0-9a-f]' * 8}.tmp"  # the names that ``atomic_write`` gives
-OF_OTHER_JOB = "a result of other weights or options"  # and of the same source
+OF_OTHER_JOB = "a result of other weights or options"  # describes a result that was made from the same source
 OF_BARE_JOB = f"{OF_OTHER_JOB}: an earlier version has run no model class. --bare continues that job"
 OF_EDITED_JOB = "a result of the network before an edit"
 OF_UNKNOWN_JOB = "a result whose record does not show its network and options"
@@ -41,15 +41,15 @@ OF_UNKNOWN_JOB = "a result whose record does not show its network and options"
 class StoredOrigin(TypedDict):
     """A source in a record."""
 
-    path: str  # from the folder of the record
-    version: str  # from the dates and sizes of its files; only if it differs is the content read again
+    path: str  # relative to the folder of the record
+    version: str  # a hash of its files' dates and sizes; the content is read again only if this differs
     sha256: str
 
 
 class Origin:
     """A photo, a video or a folder of frames, as it was when the job first looked at it.
 
-    The content of a pipe cannot be compared, so each pipe counts as a source that no other job has had.
+    The content of a pipe cannot be compared, so each pipe counts as a new source.
 
     Args:
         folder: The folder of the results.
@@ -68,7 +68,7 @@ class Origin:
         return {"path": self._way, "version": self._version, "sha256": self._sha256}
 
     def is_source(self, stored: StoredOrigin) -> bool:
-        """Return whether a record means this source, which may have been edited or moved since, but not both."""
+        """Return whether a record refers to this source. It may have been edited or moved since, but not both."""
         same_place = stored["path"] == self._way and not self.is_pipe
         return same_place or self.has_content(stored)
 
@@ -104,7 +104,7 @@ class Origin:
 
 
 class InputFiles:
-    """Contains the ``file_id`` of each file that a job reads: of these files, and of the frames in these folders.
+    """The set of ``file_id`` values of all files that a job reads. A folder in ``paths`` stands for its frames.
 
     The ids are read only when the name of a result is already taken. That happens before any file is replaced.
     """
@@ -146,10 +146,10 @@ class Entry:
 
     Args:
         size: The size of the file, in bytes.
-        job_hash: That of the job that has written it, or ``UNKNOWN_JOB``.
+        job_hash: The hash of the job that wrote the file, or ``UNKNOWN_JOB``.
         modified: The time of the last change, in nanoseconds.
         origins: The sources; None: unknown.
-        networks: The digest of the record of the job's networks, which has a line of its own.
+        networks: The digest of the job's ``JobRecord``, which is stored in a separate line.
     """
 
     size: int
@@ -196,7 +196,7 @@ class Entry:
 
 
 class OccupiedError(ValueError):
-    """The name of a result belongs to a file that the job may only replace with ``overwrite``.
+    """A result's name is taken by a file that the job may only replace with ``overwrite``.
 
     Args:
         found: What that file is.
@@ -214,7 +214,7 @@ class OccupiedError(ValueError):
 
 
 class ResultFolder:
-    """Writes files and records how they were made, so that the same job continues and a different one is refused.
+    """Writes files and records how they were made, so that the same job resumes and a different job is refused.
 
     Several processes may write into one folder: each sees the records of the others. In all methods a ``name`` is
     relative to the folder, and ``sources`` are the files or folders of frames from which that result is made.
@@ -223,7 +223,7 @@ class ResultFolder:
         folder: Created with the first file.
         job_hash: None: no result is written.
         overwrite: Also replace the user's files, and the results of other sources, weights or options.
-        inputs: The ``file_id`` of all files that the job reads. None of them is replaced by the result of another.
+        inputs: The ``file_id`` of all files that the job reads. No input is replaced by another input's result.
         in_place: With ``overwrite``, a result may replace its own source; see ``PhotosInPlace``.
     """
 
@@ -251,16 +251,17 @@ class ResultFolder:
         self._origins: dict[Path, Origin] = {}
 
     def origin(self, source: Path) -> Origin:
-        """Return a source as it was at the first call."""
+        """Return the ``Origin`` of a source. It is cached, so it describes the source at the first call."""
         return self._origins.get(source) or self._origins.setdefault(source, Origin(source, self.folder))
 
     def has(self, name: str, sources: Iterable[Path]) -> bool:
-        """Return whether a file is there as this job would write it: same weights, options and content of sources."""
+        """Return whether a file exists that was made with this job's weights, options and source content."""
         entry = self._entry(name, trust_date=True)
         if entry is None:
             return False
         origins = list(map(self.origin, sources))
-        is_in_place = _is_among(self.folder / name, origins)  # the original is gone: no result is restored again
+        # The result has replaced its source, and must not be restored a second time.
+        is_in_place = _is_among(self.folder / name, origins)
         if not (is_in_place or entry.has_content_of(origins)):
             return False
         if self._is_of_this_job(entry) or (is_in_place and entry.job_hash == UNKNOWN_JOB):
@@ -301,7 +302,7 @@ class ResultFolder:
                 raise OccupiedError(path, found)
 
     def is_replaceable(self, name: str, sources: Iterable[Path]) -> bool:
-        """Return whether a file is an untouched result of these sources: of this job, or with ``overwrite`` of any."""
+        """Return whether a file is an unmodified result of these sources, by this job or (``overwrite``) by any job."""
         origins = list(map(self.origin, sources))
         if _is_among(self.folder / name, origins) or file_id(self.folder / name) in self.inputs:
             return False
@@ -321,7 +322,7 @@ class ResultFolder:
         return not entry.has_content_of(origins)
 
     def create(self) -> None:
-        """Create the folder, and raise OSError if files cannot be written there: before the work, not after it."""
+        """Create the folder, and raise OSError now, before any work, if it is not writable."""
         try:
             self.folder.mkdir(parents=True, exist_ok=True)
             with tempfile.TemporaryFile(dir=self.folder):
@@ -352,7 +353,7 @@ class ResultFolder:
     def record(self, name: str, sources: Sequence[Path]) -> None:
         """Record a complete file.
 
-        If it still has the name ``temporary_beside``, raise ValueError as ``check`` does: days may have passed.
+        If the file still has its temporary name, ``check`` runs again first, since days may have passed.
         """
         written = self.folder / name
         if temporary_beside(written).exists():
@@ -369,7 +370,7 @@ class ResultFolder:
         append_line(self.folder, {"file": "", "job": command, "weights": None})
 
     def _admit(self, name: str, sources: Sequence[Path], status: os.stat_result, digest: str) -> None:
-        """Add a file to the record. vsr takes any file without an entry for one of the user's."""
+        """Add a file to the record. vsr treats any file without an entry as the user's own."""
         origins = [self.origin(source).stored() for source in sources]
         networks = self._record_networks()
         entry = Entry(status.st_size, self.job_hash.value, status.st_mtime_ns, digest, origins, networks)
@@ -423,7 +424,7 @@ class ResultFolder:
         return " and ".join(os.path.normpath(self.folder.resolve() / way) for way in ways) or "another input"
 
     def _remove_leftovers(self, path: Path) -> None:
-        """Remove what killed processes wrote of a file; a newer temporary file belongs to a running process."""
+        """Remove a path's temporary files from killed processes. Files newer than this job may be in use, and stay."""
         if path.parent not in self._temporary:
             self._temporary[path.parent] = list(path.parent.glob(_TEMPORARY))
         for found in self._temporary[path.parent]:
@@ -435,12 +436,12 @@ class ResultFolder:
         """Return the record of a file in its current state; None if it is missing, changed, or not recorded.
 
         Args:
-            trust_date: Do not read a file that has the recorded size and date. Never before replacing it.
+            trust_date: Skip hashing a file that has the recorded size and date. Never use this before replacing it.
         """
         path = self.folder / name
         try:
             status = path.stat()
-            self._read_records()  # after stat(): a file is recorded before it gets its name
+            self._read_records()  # after stat(), since a file is recorded before it gets its final name
             entries = [entry for entry in reversed(self._known.get(name, [])) if entry.size == status.st_size]
             if not entries:
                 return None
@@ -467,9 +468,10 @@ class ResultFolder:
                     log.debug("%s: skipped a damaged line", self.folder / RECORD)
 
     def _add_line(self, text: bytes) -> None:
-        line = parse_line(text)  # default weights and the records of networks have the file ''
+        line = parse_line(text)  # lines with default weights or a record of networks have the file name ''
         if line["file"]:
-            if "probe" in line and line["made_by"] != self.job_hash.value:  # 0.4.0 hashed a user's network otherwise
+            # vsr 0.4.0 hashed a user's network differently.
+            if "probe" in line and line["made_by"] != self.job_hash.value:
                 line["made_by"] = UNKNOWN_JOB
             self._known.setdefault(line["file"], []).append(Entry.of_line(line))
         elif "record" in line:

@@ -47,7 +47,7 @@ class PictureFiles:
         return holds_array(str(path), as_stored=self.arrays.bands or self.arrays.input_rules.describes_pictures)
 
     def takes_range(self, path: Path) -> bool:
-        """Return whether a file holds the values of the range. A picture of 8 bits shows them from black to white."""
+        """Return whether ``arrays.range`` applies to a file's stored values. Ordinary 8-bit pictures are exempt."""
         if self.is_array(path):
             return True
         if path.suffix.lower() not in FORMATS:
@@ -92,7 +92,7 @@ class PictureFiles:
         return header
 
     def marks(self, path: Path) -> TiffMarks | None:
-        """Return the place, the calibration and the resolution of a TIFF file."""
+        """Return the georeferencing, the calibration and the resolution of a TIFF file."""
         if path.suffix.lower() not in TIFF_SUFFIXES:
             return None
         return array_header(path, self.arrays.input_rules).marks if self.is_array(path) else marks_of_picture(path)
@@ -105,7 +105,7 @@ class PictureFiles:
             log.warning(LOST_PLACE, listed(placed))
 
     def read(self, path: Path, *, limit: bool = True) -> Photo:
-        """Read a photo; an array, and a picture that ``takes_range``, has ``Photo.array``."""
+        """Read a photo. ``Photo.array`` is set for an array file, and for a picture that ``takes_range``."""
         rules = self.arrays.input_rules
         if self.is_array(path):
             return self.photo_of(read_stored(path, rules), path, array_header(path, rules))
@@ -166,7 +166,7 @@ class PictureFiles:
         return dtype in (np.uint8, np.uint16) and 8 * dtype.itemsize <= format_of(name).bits
 
     def of_results(self, name: str | Path, like: ArrayHeader | None) -> "PictureFiles":
-        """Return the reader of results with names like this one, whose input has the form ``like``."""
+        """Return a reader for result files named like ``name``, whose input had the header ``like``."""
         if like is None:
             return PictureFiles(ArraySettings(axes="hwc"))
         ends = self.result_form(like)[1].range if self.keeps_values(name, like) else None
@@ -189,5 +189,5 @@ class PictureFiles:
 
 
 def holds_bands(name: str | Path, bands: int) -> bool:
-    """Return whether the format of a file name stores so many bands; the fourth is alpha in a picture."""
+    """Return whether the format of a file name can store this many bands. A picture's fourth band is alpha."""
     return Path(name).suffix.lower() in ARRAY_SUFFIXES or bands in (1, 3) or (bands == 4 and format_of(name).alpha)

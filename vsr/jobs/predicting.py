@@ -1,4 +1,4 @@
-"""Predict the frames that follow a clip, with the frames prepared as the data set of the training did."""
+"""Predict the frames that follow a clip. The input frames are prepared as in the training data set."""
 
 import dataclasses
 import functools
@@ -42,7 +42,7 @@ class Predictor:
     """Runs a prediction network on the last frames of a clip.
 
     Args:
-        frames_ahead, frame_interval: Replace those of the training.
+        frames_ahead, frame_interval: Override the values from the training.
 
     Raises:
         ValueError: One of these is invalid.
@@ -67,7 +67,7 @@ class Predictor:
 
     @property
     def span(self) -> int:
-        """The frames of a clip from the first to the last one that the network reads."""
+        """The number of frames from the first to the last frame that the network reads, inclusive."""
         return ((self.spec.num_frame or 1) - 1) * self.interval + 1
 
     def positions(self, frames: int, name: object) -> range:
@@ -83,12 +83,13 @@ class Predictor:
 
     def size(self, height: int, width: int) -> tuple[int, int]:
         """Return the height and width at which frames of this size are predicted."""
-        fixed = getattr(self.network, "fixed_size", (0, 0))  # not that of its spec: input_size counts frames here
+        # Do not use the spec's fixed_size: in a prediction network, input_size counts frames.
+        fixed = getattr(self.network, "fixed_size", (0, 0))
         stated = self.trained.size or (fixed if all(fixed) else None)
         return (stated[0], stated[1]) if stated else (self.spec.valid_side(height), self.spec.valid_side(width))
 
     def describe(self, height: int, width: int) -> str:
-        """Return what is predicted from frames of this size."""
+        """Return a log line that describes the prediction from frames of this size."""
         text = f"predicting {amount(self.frames_ahead, 'frame')} from the last {self.spec.num_frame}"
         if self.interval > 1:
             text += f", each {self.interval} frames after the one before"
@@ -98,7 +99,7 @@ class Predictor:
         return text
 
     def __call__(self, frames: Sequence[Tensor], extras: Mapping[str, Any]) -> Tensor:
-        """Predict the next frames (n, c, h, w) from those at ``positions``: not clamped, on the input's device.
+        """Predict the next frames (n, c, h, w) from the frames at ``positions``, unclamped, on the input's device.
 
         Args:
             frames: (c, h, w), uint8 or floats in [0, 1].
@@ -106,7 +107,7 @@ class Predictor:
         """
         network = on_device(self.network, self._settings.device)
         device = device_of(network, self._settings.device)
-        list(Moved(frames, network, frames[0].device, one_size=True))  # checks them as they were given
+        list(Moved(frames, network, frames[0].device, one_size=True))  # check the frames before they are resized
         size = self.size(*frames[0].shape[-2:])
         x = torch.stack(
             list(Moved((self._as_trained(frame, size) for frame in frames), network, device, one_size=True))
@@ -142,7 +143,7 @@ def shrunk(frame: Tensor, size: tuple[int, int]) -> Tensor:
 
 
 def extra_at(entries: Sequence[Tensor], source: tuple[int, int], size: tuple[int, int]) -> Tensor:
-    """Return the entries of the frames that are read as a batch of one; maps are resized like the frames."""
+    """Stack an extra input's entries for the input frames into a batch of one. Maps are resized like the frames."""
     is_map = entries[0].dim() == 3 and entries[0].shape[-2:] == source
     return torch.stack([shrunk(entry, size) if is_map else entry for entry in entries])[None]
 

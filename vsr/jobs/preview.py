@@ -1,4 +1,4 @@
-"""``vsr restore --preview``: a few seconds with one or several networks beside Lanczos, as a video and a page."""
+"""``vsr restore --preview``: compare one or more networks with Lanczos on a few seconds, in a video and a web page."""
 
 import dataclasses
 import logging
@@ -35,7 +35,7 @@ from vsr.utils.progress import Progress, duration_text
 log = logging.getLogger(__name__)
 
 PREVIEW = "_preview"  # appended to the name of the output, or of the input
-SECONDS = 3.0  # of a preview without a duration
+SECONDS = 3.0  # length of a preview without --duration
 SHOTS = 3  # frames or photos on the page
 MOST = 8  # networks
 
@@ -105,8 +105,8 @@ class _Trial:
 
     jobs: Mapping[str, RestoreJob]
     first_job: RestoreJob
-    chains: dict[str, Chain] = dataclasses.field(default_factory=dict)  # of the last clip
-    share: float = 1.0  # of the pixels of a frame, in the last clip
+    chains: dict[str, Chain] = dataclasses.field(default_factory=dict)  # for the last clip, by label
+    share: float = 1.0  # the share of a frame's pixels in the last clip's crop
     text: str = ""  # the sizes of the last clip and of its result
 
     def panels(self, clip: Clip, feeds: Mapping[str, Feed], progress: Progress) -> Iterator[dict[str, Picture]]:

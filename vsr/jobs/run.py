@@ -54,7 +54,7 @@ log = logging.getLogger(__name__)
 def run_job(job: RestoreJob, inputs: Inputs) -> Outcome:
     """Restore all inputs. The same job continues after a stop, and several processes share the work.
 
-    Return the restored sources, and the failed ones with their errors. The error of a single source is raised.
+    Return the restored sources, and the failed sources with their errors. If there is only one source, raise its error.
     """
     if inputs.has_pipe:
         _check_for_pipe(job, inputs)
@@ -82,7 +82,7 @@ def run_job(job: RestoreJob, inputs: Inputs) -> Outcome:
             log.info("comparison: %s", place.write_page(page_of_photos(outcome.finished, job.files.shown_pair)))
 
     folders: dict[Path, ResultFolder] = {}
-    # A clip on which other processes still work goes to the end of the queue: only there it is waited for.
+    # If other processes still work on a clip, it goes to the end of the queue. This process waits for it only then.
     queue = deque((source, result, len(results) == 1) for source, result in results.items())
     while queue:
         source, result, wait = queue.popleft()
@@ -162,12 +162,12 @@ def restore_segments(chain: Chain, clip: Frames, sink: Sink, size: tuple[int, in
             total = clip.frames
             done = list(filter(sink.has, segments_of(total)))
             todo = sink.free(segments_of(total))
-        if isinstance(todo, Generator):  # an error's traceback would keep it alive, with the lock of its segment
+        if isinstance(todo, Generator):  # an error's traceback would keep it alive, and its segment locked
             claims.callback(todo.close)
         frames_done = sum(map(len, done))
         progress = Progress(sink.name, total, unit="frame" if total == 1 else "frames", done=frames_done)
         forecast = Forecast(sink.name, lambda: chain.pace, total, frames_done, sink.space)
-        progress.postpone()  # the forecast comes first, unless frames are so slow that the log would be silent
+        progress.postpone()  # log the forecast first, unless frames are so slow that the log would stay silent
 
         for segment in todo:
             # All earlier segments are complete, or other processes work on them.
@@ -181,7 +181,7 @@ def restore_segments(chain: Chain, clip: Frames, sink: Sink, size: tuple[int, in
                         progress.postpone()
                     forecast.see(picture)
                     write(picture)
-                forecast.log()  # before the segment is complete: then another process may remove the work folder
+                forecast.log()  # now: once the segment is complete, another process may remove the work folder
 
         is_complete = sink.finish(segments_of(source.frames))
     if frames_done == total:
@@ -193,7 +193,7 @@ def restore_segments(chain: Chain, clip: Frames, sink: Sink, size: tuple[int, in
 
 
 def refuse_clips_in_place(results: Mapping[Path, Path]) -> None:
-    """Raise ValueError if a result, given by its source, would replace a video or lie among the frames of a clip."""
+    """Raise ValueError if a result would replace a video or lie among a clip's frames. The keys are the sources."""
     sources = file_ids(source for source in results if not is_pipe(source))
     for result in results.values():
         place = result.parent if is_pattern(result) else result
@@ -214,7 +214,7 @@ def _is_recurrent(job: RestoreJob) -> bool:
 
 
 def _check_for_pipe(job: RestoreJob, inputs: Inputs) -> None:
-    """Raise ValueError for what a pipe cannot do: be shared, or be read twice."""
+    """Raise ValueError if the job would share a pipe between processes, or read it twice."""
     if dist.world_size() > 1:
         raise ValueError("a pipe holds one video of one process, got several processes. Name files instead.")
     message = "{}: expected files, which can be read twice, got a pipe. Remove it, or name files."
@@ -240,7 +240,7 @@ def _has_values(job: RestoreJob, path: Path) -> bool:
 
 
 def _log_unused_range(job: RestoreJob, found: Found) -> None:
-    """Log the inputs whose black and white stand for the ends of the range that the network was trained with."""
+    """Log the ordinary pictures and videos whose black and white are taken as the ends of the training range."""
     if FileOptions().array_settings([job.networks[0].network]).input_rules.range is None:
         return
     first_frames = [clip / name for clip in found.clips for name in frame_names(clip)[:1]]

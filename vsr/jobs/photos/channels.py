@@ -25,7 +25,7 @@ from vsr.utils.progress import size_text
 
 log = logging.getLogger(__name__)
 
-COPIES = 4  # of a result's pixels while it is encoded
+COPIES = 4  # copies of a result's pixels that exist while it is encoded
 FLOAT_BYTES = 4
 
 
@@ -45,7 +45,7 @@ class PhotoOptions(TypedDict, total=False):
 
 
 def restore_photo(network: AnyNetwork, photo: Photo, **options: Unpack[PhotoOptions]) -> Photo:
-    """Restore a photo; the result has its bit depth, channels, ICC profile, EXIF and resolution.
+    """Restore a photo. The result keeps the photo's bit depth, channels, ICC profile, EXIF and resolution.
 
     For a colour network a grey photo is expanded to three equal channels. For a grey network each channel of a colour
     photo is restored separately. Video networks treat the photo as a clip of one frame.
@@ -100,14 +100,14 @@ class PhotoRestorer:
         return self._size.of_result(height, width, self._scale)
 
     def memory(self, height: int, width: int, views: int, depth: int, bands: int = 3) -> int:
-        """Return the bytes that a photo with ``depth`` bytes per pixel needs, besides those of the network's tiles."""
+        """Return the RAM in bytes for a photo with ``depth`` bytes per pixel, without the network's activations."""
         result = math.prod(self.size(height, width)) * depth
-        outputs = 3 if self._self_ensemble else 1  # the sum so far, one view, and that view turned back
+        outputs = 3 if self._self_ensemble else 1  # the running sum, one output, and that output turned back
         floats = FLOAT_BYTES * max(3, bands) * height * width * (1 + outputs * self._scale**2)
         return views * max(floats + result, COPIES * result)
 
     def check_memory(self, need: int) -> None:
-        """Raise ValueError if the memory of the machine is too small: the system would kill the process."""
+        """Raise ValueError if ``need`` bytes exceed the free RAM. The system would kill the process."""
         free = self.free_memory
         if need <= free:
             return
@@ -144,7 +144,7 @@ class PhotoRestorer:
         shape = (*self._size.of_result(height, width, scale), channels)
         results = [np.empty(shape, photo.pixels.dtype) for photo in photos]
         _round_into([result[..., : colours.shape[1]] for result in results], colours)
-        del colours  # gigabytes
+        del colours  # may free gigabytes
 
         if opacity is not None:
             if opacity.min() == 1 or self._alpha == "bicubic":
@@ -155,7 +155,7 @@ class PhotoRestorer:
         return [dataclasses.replace(old, pixels=new) for new, old in zip(results, photos, strict=True)]
 
     def _log_other_channels(self, views: int, channels: int) -> None:
-        """Log once how a photo is restored whose channels are not those of the network."""
+        """Log once how a photo is restored if its number of channels differs from the network's."""
         spec = self._runners[0].spec
         wanted = spec.input_channels // (views if spec.is_stereo else 1)
         way = ""
@@ -190,7 +190,7 @@ class PhotoRestorer:
 
 
 def with_filled_gaps(photo: Photo) -> Photo:
-    """Return a photo whose missing data are replaced by values nearby, so that they do not spread into the others."""
+    """Return a photo with its no-data pixels filled from nearby values, so that they do not affect valid pixels."""
     if photo.missing is None:
         return photo
     present = torch.from_numpy(~photo.missing).permute(2, 0, 1)
@@ -199,7 +199,7 @@ def with_filled_gaps(photo: Photo) -> Photo:
 
 
 def visible_colours(photo: Photo) -> Pixels:
-    """Return the pixels without alpha; invisible and missing ones get the colours of others nearby."""
+    """Return the pixels without alpha. Transparent and no-data pixels get the colours of nearby pixels."""
     if not photo.has_alpha:
         return with_filled_gaps(photo).pixels
     planes = _planes(photo)
@@ -214,7 +214,7 @@ def with_alpha_of(source: Photo, result: Pixels) -> Pixels:
 
 
 def _restore_views(runner: Runner, views: Tensor, feed: Feed) -> Tensor:
-    """Restore views (v, c, h, w), stacked along the channels, with a network that may take other channels."""
+    """Restore views (v, c, h, w), stacked along the channels. Adapt between grey and colour if the network needs it."""
     channels = views.shape[1]
     wanted = channels if feed.bands else runner.spec.input_channels // len(views)
     if channels == 1 and wanted > 1:
@@ -256,7 +256,7 @@ def _round_into(results: Sequence[Pixels], views: Tensor) -> None:
 
 
 def _fill_hidden(colours: Tensor, opacity: Tensor) -> Tensor:
-    """Return colours (c, h, w), replacing those of invisible pixels with visible ones nearby.
+    """Return colours (c, h, w), with fully transparent pixels filled from nearby visible pixels.
 
     Invisible pixels are often black, which the network would smear into the edges.
     """

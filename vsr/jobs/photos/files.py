@@ -161,9 +161,9 @@ def _files_of(source: Source) -> Files:
 
 
 def _missing(tasks: Iterable[PhotoTask], results: ResultFolder) -> list[PhotoTask]:
-    """Return the tasks whose results are not there yet; raise ValueError if one of these may not be written."""
+    """Return the tasks whose results do not exist yet; raise ValueError if such a result may not be written."""
     todo = [task for task in tasks if not task.is_done(results)]
-    there = [task for task in todo if all(map(os.path.exists, task.sources))]  # the others fail when they are read
+    there = [task for task in todo if all(map(os.path.exists, task.sources))]  # missing sources fail when they are read
     for task in there:
         results.check(task.names, task.sources)
     outdated = [task.names[0] for task in there if results.is_outdated(task.names[0], task.sources)]
@@ -187,7 +187,7 @@ class _Steps:
         self._forecast = _PhotoForecast(self.name, self.restorer, self.results.folder, self._encode)
 
     def run(self, tasks: Sequence[PhotoTask]) -> Iterator[PhotoTask]:
-        """Yield the tasks when they are finished or have failed; first those that fail by their headers.
+        """Yield each task when it is finished or has failed. Tasks whose headers fail the checks come first.
 
         Threads read and write while the network runs, if the memory holds several photos.
 
@@ -228,7 +228,7 @@ class _Steps:
     def read(self, task: PhotoTask) -> None:
         task.photos = tuple(map(self.job.files.read, task.sources))
         for path in task.sources:
-            self.results.origin(path).stored()  # now: the file may change while the network runs
+            self.results.origin(path).stored()  # hash it now, since it may change while the network runs
         task.is_replaced = self.in_place.is_restored(task.sources[0])  # a second process may have been faster
 
     def restore(self, task: PhotoTask) -> None:
@@ -250,7 +250,7 @@ class _Steps:
 class _PhotoForecast:
     """Measures the first photos, and logs the time and disk space that all will take.
 
-    The photo with the least time per pixel counts: warming up slows any photo, and the overhead of a call a tiny one.
+    The forecast uses the lowest time per pixel, since warm-up slows any photo, and call overhead slows tiny photos.
     """
 
     def __init__(self, name: str, restorer: PhotoRestorer, folder: Path, encode: Callable[[str, Photo], bytes]) -> None:
@@ -260,13 +260,13 @@ class _PhotoForecast:
         self._encode = encode
         self.tasks: Sequence[PhotoTask] = ()  # all tasks of the job; empty once the forecast is logged
         self._paces: list[float] = []  # seconds per pixel of each measured photo
-        self._seconds = 0.0  # of all of them but the first
-        self._pixels = 0  # of the largest of them
+        self._seconds = 0.0  # total time of the measured photos, without the first
+        self._pixels = 0  # pixels of the largest measured photo, without the first
 
     def restore(self, task: PhotoTask, feed: Feed) -> list[Photo]:
         """Return the restored photo or pair of a task."""
         height, width = task.headers[0].size
-        if self.tasks and height * width > 16 * SAMPLE**2:  # too large to wait for
+        if self.tasks and height * width > 16 * SAMPLE**2:  # measure a crop of a large photo first
             top = max(0, height - SAMPLE) // 2
             left = max(0, width - SAMPLE) // 2
             part = slice(top, min(height, top + SAMPLE)), slice(left, min(width, left + SAMPLE))
@@ -313,14 +313,14 @@ def _pixels_of(photo: Photo) -> int:
 
 
 def _tried(step: Callable[[PhotoTask], None]) -> Callable[[PhotoTask], PhotoTask]:
-    """Return a step that stores its error in the task, and skips failed and replaced ones."""
+    """Wrap a step so that it stores its error in the task, and skips tasks that failed or were restored in place."""
 
     def run(task: PhotoTask) -> PhotoTask:
         if task.error is None and not task.is_replaced:
             try:
                 step(task)
             except (ValueError, OSError, RuntimeError, MemoryError) as error:
-                traceback.clear_frames(error.__traceback__)  # they would keep the pictures in memory
+                traceback.clear_frames(error.__traceback__)  # the traceback's frames would keep the pictures in memory
                 task.error = error
         return task
 
@@ -380,18 +380,18 @@ def _report_losses(tasks: Sequence[PhotoTask]) -> None:
 
 
 class PhotosInPlace:
-    """The photos of a job whose results replace them. A job must never read a file that it has replaced.
+    """The photos that a job restores in place. A job must never read a file that it has replaced.
 
     Args:
-        results: For each photo or stereo pair, each view with its result.
+        results: For each photo or stereo pair, the (source, result) paths of its views.
 
     Raises:
-        ValueError: The job would read one of them after it has replaced it.
+        ValueError: The job would have to read a photo after replacing it.
     """
 
     def __init__(self, job: RestoreJob, results: Sequence[Sequence[tuple[Path, Path]]]) -> None:
         self._record = functools.cache(lambda folder: ResultFolder(folder, job.photo_hash))
-        self._views: dict[Path, int] = {}  # by photo: 2 for a view of a pair
+        self._views: dict[Path, int] = {}  # photo -> number of views: 2 if it belongs to a pair
         for views in results:
             for view, path in views:
                 if os.path.exists(path) and same_file(view, path):

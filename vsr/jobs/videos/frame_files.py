@@ -47,7 +47,7 @@ class FrameFolder:
         path: The folder; subfolders are ignored.
         names: The names of the frames; None: all pictures in the folder.
         limit: See ``read_photo``.
-        files: Reads them; None: arrays need no range.
+        files: The reader of the frames; None: a reader with default ``ArraySettings``.
 
     Attributes:
         frames: Number of frames.
@@ -61,7 +61,8 @@ class FrameFolder:
         ValueError: The folder has no pictures, or they differ in size.
     """
 
-    fills_gaps = True  # fill transparent or missing pixels from their neighbours; not if the result would show that
+    # fill transparent or missing pixels from their neighbours; off if the result would show the filling
+    fills_gaps = True
     _with_alpha: Container[str] = ()  # the names of the frames that have an alpha channel
 
     def __init__(
@@ -92,14 +93,14 @@ class FrameFolder:
             self._with_alpha = {name for name, header in zip(self.names, headers, strict=True) if header.alpha}
 
     def marks(self, number: int) -> TiffMarks | None:
-        """Return the place and the calibration of a frame; each may lie elsewhere."""
+        """Return the georeferencing and the calibration of a frame. They may differ between frames."""
         return self._files.marks(self.path / self.names[number])
 
     def shared_marks(self) -> TiffMarks:
-        """Return the marks for one file of all frames: those that they share.
+        """Return the marks that all frames share, for writing the clip as one file.
 
         Raises:
-            ValueError: The frames differ in their place, or in what their values mean.
+            ValueError: The frames differ in their georeferencing, value calibration or no-data value.
         """
         first, *others = (self.marks(number) or TiffMarks() for number in range(self.frames))
         for name, marks in zip(self.names[1:], others, strict=True):
@@ -116,13 +117,13 @@ class FrameFolder:
         return dataclasses.replace(first, resolution=None, calibration=unit)
 
     def with_gaps(self, number: int) -> Photo | None:
-        """Return a frame as it is stored, if it may have transparent pixels or missing data, which its result keeps."""
+        """Return the stored frame if it may have transparent or no-data pixels, which its result keeps; else None."""
         marks = self.marks(number)
         may_have_gaps = self.names[number] in self._with_alpha or (marks and marks.no_data is not None)
         return self._photo(number) if may_have_gaps else None
 
     def sampled_values(self, count: int) -> Iterator[Pixels]:
-        """Yield the values of so many frames from all over the clip, without missing data."""
+        """Yield the values of ``count`` evenly spaced frames, without missing data."""
         return (self._photo(number).present_values for number in spread(range(self.frames), count))
 
     @property
@@ -142,7 +143,7 @@ class FrameFolder:
     def read(self, first: int = 0, stop: int | None = None) -> Generator[Pixels]:
         """Yield the frames from number ``first`` up to ``stop``, arrays (h, w, 3) in RGB, uint8 or uint16.
 
-        With ``array`` they have its bands, and are as ``read_array`` returns them.
+        If ``array`` is set, the frames have the file's bands, as ``read_array`` returns them.
 
         Raises:
             ValueError: A file is damaged, or has other bands than the first.
@@ -237,7 +238,7 @@ class FrameSequence:
         source: In a folder the results get the names of its files, or frame_000001.png and so on if there are none.
         inputs: See ``ResultFolder``.
         wait: See ``claim_segments``: several processes may share the clip.
-        grey: Store one channel of the frames, whose channels are equal.
+        grey: Store only one channel, because the channels of the frames are equal.
 
     Attributes:
         bits: The bits per channel: 16 if the source has more than 8, and the format supports them; FLOAT_BITS for
@@ -288,7 +289,7 @@ class FrameSequence:
     def _check_missing(self) -> bool:
         """Return whether frames are missing; raise ValueError if one of them may not be written."""
         results = self._results
-        if any(map(is_pipe, self._sources)):  # of unknown length: it may reach any number
+        if any(map(is_pipe, self._sources)):  # a pipe's length is unknown, so any number may be written
             assert isinstance(self.names, NumberedNames)
             results.check(self.names.existing(results.folder), self._sources)
             return True
@@ -312,7 +313,7 @@ class FrameSequence:
         return segment in self._complete
 
     def exists(self, frames: range) -> bool:
-        """Return whether frames are there now, even if they were seen before."""
+        """Return whether the frames exist now. Unlike ``has``, this uses no cache."""
         return all(self._results.has(self.names[number], self._sources) for number in frames)
 
     def free(self, segments: Sequence[range]) -> Iterator[range]:
@@ -348,7 +349,7 @@ class FrameSequence:
         marks = self._frames.marks(number) if self._frames else None
         array = self._array and dataclasses.replace(self._array, marks=marks or TiffMarks())
         source = self._frames.with_gaps(number) if self._frames else None
-        is_calibrated = marks and marks.value_function and not array  # ImageJ calibrates no RGB
+        is_calibrated = marks and marks.value_function and not array  # ImageJ cannot calibrate RGB
         pixels = frame[..., :1] if self._grey or is_calibrated else frame
         if source and source.has_alpha:
             pixels = with_alpha_of(source, pixels)
@@ -356,7 +357,7 @@ class FrameSequence:
         return name, self._job.files.encode(name, photo, quality=self._job.options.quality)
 
     def _remove_surplus(self, count: int) -> list[str]:
-        """Remove the frames after the last one, if this job replaces their sequence; return the names of the rest."""
+        """Remove the surplus frames of a longer sequence that this job replaces. Return the surplus files that stay."""
         assert isinstance(self.names, NumberedNames)
         folder = self._results.folder
         kept, removed = [], []

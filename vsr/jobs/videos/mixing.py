@@ -1,8 +1,8 @@
 """Published weights on real videos: mix bicubic enlargement into their results, and warn if they do not suit.
 
-Unmixed, some results are worse than plain enlargement. Weights for clean frames sharpen the artefacts of compression,
-so their share of bicubic depends on the video's compression (benchmarks/footage.py). Weights for live action sharpen
-again what the camera has sharpened. No header shows that, so their share is fixed (benchmarks/default_weights.py).
+Without mixing, some results are worse than plain upscaling. Weights for clean frames sharpen compression artefacts, so
+their share of bicubic depends on the video's compression (benchmarks/footage.py). Weights for live action oversharpen
+video that the camera has sharpened. No header shows that, so their share is fixed (benchmarks/default_weights.py).
 """
 
 import contextlib
@@ -24,14 +24,16 @@ from vsr.weights.published import TABLE
 
 log = logging.getLogger(__name__)
 
-ONLY_FOR_CLEAN = "builtin_clean_x4"  # it falls below Lanczos even at CRF 18
-_PACKETS = 30  # from the middle of the video: many begin in black
+ONLY_FOR_CLEAN = "builtin_clean_x4"  # these weights score below Lanczos even at CRF 18
+_PACKETS = 30  # frames to measure, from the middle of the video, since many videos begin in black
 # x264's mean quantiser is its CRF plus 4.5, for still and moving scenes. From CRF 26 on, networks that were trained on
 # clean frames gain almost nothing.
 _QUANTISER = 30
-# Other decoders report no comparable quantiser. Bits per pixel of HEVC with CRF 27 at 320x180; larger frames need fewer
+# Other decoders report no comparable quantiser, so their limit is in bits per pixel: HEVC with CRF 27 at 320x180.
+# Larger frames need fewer bits.
 _BITS, _PIXELS = 0.1, 320 * 180
-_CLEAN_QUANTISER, _CLEAN_BITS = 10, 12  # nearly lossless: below this quantiser, or with so many times those bits
+# A video is nearly lossless below this quantiser, or from this multiple of the limit in bits per pixel.
+_CLEAN_QUANTISER, _CLEAN_BITS = 10, 12
 _NEEDS = {  # the bits of a codec for the same quality, relative to HEVC; codecs for editing and archives are absent
     **dict.fromkeys(("hevc", "vp9", "av1"), 1),
     **dict.fromkeys(("vp8", "vc1", "wmv3", "mpeg4", "msmpeg4v3", "mpeg2video", "mpeg1video", "h263", "flv1"), 2),
@@ -39,7 +41,7 @@ _NEEDS = {  # the bits of a codec for the same quality, relative to HEVC; codecs
 
 
 class Shares(NamedTuple):
-    """The shares of bicubic enlargement for the weights ``name``: for any clip, or else by its compression."""
+    """The shares of bicubic for the weights ``name``: ``always`` for any clip, or else by the clip's compression."""
 
     name: str
     always: float = 0
@@ -64,7 +66,7 @@ def shares_of(network: AnyNetwork) -> Shares | None:
 
 
 def mark_of_segments(network: AnyNetwork, share: float) -> str:
-    """Return a text for the hash of mixed segments: vsr 0.5.0 wrote unmixed ones with the same built-in weights."""
+    """Return a text that gives mixed segments a new hash. vsr 0.5.0 did not mix with the built-in weights."""
     shares = shares_of(network) if share else None
     return str(share) if shares and shares.name.startswith("builtin") else ""
 
@@ -122,7 +124,7 @@ def better_weights(video: Path, weights: str | Path) -> str | None:
 
 
 def _lossy_codec(video: Path) -> str | None:
-    """Return the name of a video's codec, unless that is lossless, or is H.264 that loses nearly nothing."""
+    """Return the name of a video's codec; None if the codec is lossless, or the video is nearly lossless H.264."""
     with open_stream(video) as (_, stream):
         codec = stream.codec_context.codec
         name: str = codec.canonical_name
@@ -134,7 +136,8 @@ def _lossy_codec(video: Path) -> str | None:
 
 def compression_of(video: Path) -> Compression | None:
     """Return the compression in the middle of a video; None if it is nearly lossless, or cannot be measured."""
-    return _measured(video, middle=True) or _measured(video, middle=False)  # no key frame may follow the middle
+    # Fall back to the start, since there may be no key frame after the middle.
+    return _measured(video, middle=True) or _measured(video, middle=False)
 
 
 def _measured(video: Path, *, middle: bool) -> Compression | None:
@@ -147,7 +150,7 @@ def _measured(video: Path, *, middle: bool) -> Compression | None:
         try:
             if codec == "h264":
                 context.options = {"export_side_data": "venc_params"}
-                context.thread_type = "NONE"  # threads export the quantisers of frames that they have not finished
+                context.thread_type = "NONE"  # with threads, ffmpeg exports the quantisers of unfinished frames
                 frames = islice(container.decode(stream), _PACKETS)
                 found: list[Any] = [frame.side_data.get("VIDEO_ENC_PARAMS") for frame in frames]
                 means = [_mean_quantiser(parameters) for parameters in found if parameters is not None]

@@ -1,4 +1,4 @@
-"""The frames that a network predicts after a clip, as a clip that a job writes like any other."""
+"""Wrap the frames that a network predicts as a clip, so that a job can write them like any other clip."""
 
 import dataclasses
 import functools
@@ -44,7 +44,7 @@ class PredictedClip(FrameFolder):
         self.height, self.width = predictor.size(past.height, past.width)
         self.names = [name + suffix for name in names_ahead(self.frames)]
         self.bits = 16 if past.bits > 8 else 8
-        self.grey = False  # the channels of a prediction may differ, whatever those of ``past`` do
+        self.grey = False  # a prediction may have colour even if ``past`` is grey
         self.icc_profile = pictures.icc_profile if pictures else None
         self.array = pictures.array if pictures else None
         if pictures:
@@ -61,7 +61,7 @@ class PredictedClip(FrameFolder):
                 )
 
     def marks(self, number: int) -> TiffMarks | None:
-        """Return the place of the last frame, which the predicted ones share."""
+        """Return the marks of the last input frame, with the time step multiplied by the frame interval."""
         marks = self._past.marks(self._past.frames - 1) if isinstance(self._past, FrameFolder) else None
         if marks is None:
             return None
@@ -69,7 +69,7 @@ class PredictedClip(FrameFolder):
         return dataclasses.replace(marks, calibration={**marks.calibration, **steps})
 
     def with_gaps(self, number: int) -> Photo | None:
-        """Return the last frame: nothing can be predicted where that has no data."""
+        """Return the last input frame if it may have gaps. The predicted frames get the same gaps."""
         return self._past.with_gaps(self._past.frames - 1) if isinstance(self._past, FrameFolder) else None
 
     def read(self, first: int = 0, stop: int | None = None) -> Generator[Array]:
@@ -83,7 +83,7 @@ class PredictedClip(FrameFolder):
         frames = self._predictor(list(map(to_frame, pictures)), extras).clamp(0, 1)
         if self.array is None:  # ordinary pictures are written as RGB
             frames = frames.expand(-1, 3, -1, -1)
-        elif self.array.bands == 1:  # a network for RGB has got the band three times
+        elif self.array.bands == 1:  # an RGB network got three copies of the band
             frames = frames.mean(1, keepdim=True)
         return frames.permute(0, 2, 3, 1).contiguous().numpy()
 

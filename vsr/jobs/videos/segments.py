@@ -33,7 +33,7 @@ SEGMENT = 120  # frames; the most that an interrupted job loses
 
 SOURCE = "source.json"  # in the folder of a job: its StoredOrigin, and its hash as 'job'
 NETWORKS = "networks.json"  # in the folder of a job: the record of its networks
-PROBE = 0.5  # seconds for which a lock must be held by a running job; others only hold it to test it
+PROBE = 0.5  # seconds; a lock held this long belongs to a running job, since a test holds it only briefly
 _OF_A_JOB = re.compile(r"[0-9a-f]{16}")
 
 
@@ -41,7 +41,7 @@ class Sink(Protocol):
     """Receives restored frames, one segment at a time: a video file, numbered pictures, or a pipe."""
 
     name: str  # for the log
-    bits: int  # per channel of the frames that it takes: 8, 16 or FLOAT_BITS
+    bits: int  # bits per channel of the frames that it takes: 8, 16 or FLOAT_BITS
     features: Path | None  # a folder for the features of ``exact``, while it is running
 
     def running(self) -> contextlib.AbstractContextManager[None]:
@@ -57,7 +57,7 @@ class Sink(Protocol):
         """Write the frames of a segment."""
 
     def space(self, sample: Sequence[Picture], left: int) -> Space | None:
-        """Return the disk space for ``left`` more frames like these consecutive ones; None: nothing is stored."""
+        """Estimate the disk space for ``left`` more frames from the consecutive ``sample``; None: nothing is stored."""
 
     def finish(self, segments: Sequence[range]) -> bool:
         """Complete the result, and return whether it is there; other processes may still work on it."""
@@ -114,15 +114,15 @@ def has_segments(folder: Path) -> bool:
 
 
 class WorkFolder:
-    """The place of one job in a root that all jobs for the same result share.
+    """The folder for one job's unfinished work. All jobs for the same result have their folders in one root.
 
-    The processes of one job work together; a job with other weights, options or sources is refused while they run.
+    The processes of one job work together. While they run, a job with other weights, options or sources is refused.
 
     Args:
         root: Has a folder for each job. Other files in it are the user's.
         identity: 16 hexadecimal digits that identify the source, the weights and the options.
         origin: The source, if it is known.
-        job_hash: After an edit of its networks, the job gets another folder.
+        job_hash: The job's hash and record. If its networks' code was edited, the job gets a new folder.
         overwrite: The finished result also replaces the segments of other weights and options.
     """
 
@@ -165,7 +165,7 @@ class WorkFolder:
         return []
 
     def replaces(self, folder: Path) -> bool:
-        """Return whether the finished result of this job takes the place of the work in another job's folder."""
+        """Return whether this job's finished result makes the work in another job's folder obsolete."""
         stored = read_json(folder / SOURCE, dict)
         if self._origin and stored and not self._origin.is_source(cast(StoredOrigin, stored)):
             return False
@@ -179,7 +179,7 @@ class WorkFolder:
         """Remove the folder of this job, whose result is complete, and those of the stopped jobs that it ``replaces``.
 
         Args:
-            finished: The result; the work of jobs that are newer than it stays.
+            finished: The finished result. Work that is newer than this file is kept.
             others: Whether to remove the work of other jobs, too.
         """
         remove_tree(self.path, ignore_errors=True)
@@ -224,7 +224,7 @@ class JoinedSink(abc.ABC):
 
     Args:
         results: The target's folder, in which the joined file is recorded. Segments of other jobs are not used.
-        form: What affects the segments besides the job and the source.
+        form: Further strings for the hash, for anything besides the job and the source that affects the segments.
         wait: See ``claim_segments``.
     """
 
@@ -252,7 +252,7 @@ class JoinedSink(abc.ABC):
         return claim_segments(segments, self.has, self.work.path, wait=self._wait)
 
     def finish(self, segments: Sequence[range]) -> bool:
-        """Join the segments to the target; return whether it is there. Without ``wait``, others may still work.
+        """Join the segments, and return whether the target exists. Without ``wait``, other processes may still work.
 
         Raises:
             ValueError: Joining has failed. The segments are kept.

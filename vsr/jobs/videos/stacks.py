@@ -28,7 +28,7 @@ _OF_SEGMENTS = ArrayRules(axes="hwc")
 
 
 class ArrayClip(FrameFolder):
-    """A .npy or TIFF file whose frames are read one at a time. In a folder their results are numbered from 1."""
+    """A .npy or TIFF file whose frames are read one at a time. Results written to a folder are numbered from 1."""
 
     array: ArrayHeader
 
@@ -50,7 +50,8 @@ class ArrayClip(FrameFolder):
 
     def shared_marks(self) -> TiffMarks:
         marks = self.array.marks
-        times = marks.times if len(marks.times) == self.array.frames else ()  # else they are those of several files
+        # If the counts differ, the times cover several files of a recording.
+        times = marks.times if len(marks.times) == self.array.frames else ()
         return dataclasses.replace(marks, times=times[self._first : self._first + self.frames])
 
     def cut(self, first: int, stop: int) -> Self:
@@ -71,7 +72,7 @@ class ArrayClip(FrameFolder):
 
 
 class ArraySegments(JoinedSink):
-    """The ``Sink`` for one array of all frames; with ``grey`` it stores one of their equal channels."""
+    """The ``Sink`` for one array of all frames. With ``grey``, it stores only the first of the equal channels."""
 
     bits = FLOAT_BITS
 
@@ -94,7 +95,7 @@ class ArraySegments(JoinedSink):
         if isinstance(clip, FrameFolder):
             marks = clip.shared_marks() if target.suffix.lower() in TIFF_SUFFIXES else clip.marks(0) or marks
         self._like = dataclasses.replace(self._like, marks=marks)
-        self._bands = slice(1 if grey or (marks.value_function and not like) else None)  # ImageJ calibrates no RGB
+        self._bands = slice(1 if grey or (marks.value_function and not like) else None)  # ImageJ cannot calibrate RGB
 
         results.create()
         form = ["marks"] if marks.value_function or marks.no_data is not None else []  # they change the stored values
@@ -102,7 +103,7 @@ class ArraySegments(JoinedSink):
 
     def write(self, segment: range, frames: Iterator[Array]) -> None:
         self.work.path.mkdir(parents=True, exist_ok=True)
-        for leftover in self.work.path.glob(f".{self._path(segment).name}.*.tmp"):  # of a killed process
+        for leftover in self.work.path.glob(f".{self._path(segment).name}.*.tmp"):  # left by a killed process
             remove(leftover)
         values = itertools.starmap(self._values, zip(segment, frames, strict=True))
         as_segment = dataclasses.replace(self._like, layout="thwc")

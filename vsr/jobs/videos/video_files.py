@@ -75,7 +75,7 @@ class Segments(JoinedSink):
         return Space(self.plan.target.parent, size, size + missing_segments)
 
     def finish(self, segments: Sequence[range]) -> bool:
-        if self._origin.is_pipe:  # only now its length is known
+        if self._origin.is_pipe:  # a pipe's length is only known now
             self.plan = dataclasses.replace(self.plan, source=self.plan.source.cut(0, segments[-1].stop))
         return super().finish(segments)
 
@@ -107,7 +107,7 @@ class Segments(JoinedSink):
 
     def _encoded_size(self, pictures: Sequence[Picture]) -> int:
         self.folder.mkdir(parents=True, exist_ok=True)
-        with tempfile.TemporaryDirectory(dir=self.folder) as folder:  # after a kill it goes with the segments
+        with tempfile.TemporaryDirectory(dir=self.folder) as folder:  # if killed, it is removed with the segments
             path = Path(folder, f"sample{self.plan.target.suffix}")
             write_segment(self.plan, pictures, 0, path)
             return path.stat().st_size
@@ -125,7 +125,7 @@ def _holds(path: Path, segment: range) -> bool:
 
 
 def remove_joined_parts(target: Path, source: Path, results: ResultFolder) -> None:
-    """Remove what a job has left that was killed after joining a video; keep the segments of a later job."""
+    """Remove the segments of a job that was killed after it joined the video. Keep the segments of any later job."""
     origin = results.origin(source)
     work = WorkFolder(folder_beside(target), short_hash(None), origin, results.job_hash, overwrite=results.overwrite)
     work.remove(target)
@@ -160,7 +160,7 @@ class PipeSink:
         if not self._exact:
             yield
             return
-        cache_root().mkdir(parents=True, exist_ok=True)  # the temporary folder of the system may be in memory
+        cache_root().mkdir(parents=True, exist_ok=True)  # not the system's temporary folder, which may be in RAM
         with tempfile.TemporaryDirectory(prefix="features.", dir=cache_root()) as folder:
             self.features = Path(folder)
             yield
