@@ -1,7 +1,7 @@
 """Cut a stream of frames into the inputs of a network: chunks of a clip, or windows.
 
-A recurrent network carries its ``States`` from one chunk to the next. They follow at the end, with the progress within
-a chunk.
+A recurrent network carries its hidden states from one chunk to the next in ``States``. That class and ``ChunkProgress``
+are at the end of this file.
 """
 
 import itertools
@@ -25,8 +25,8 @@ from vsr.utils.torch_private import tree_leaves, tree_map_only
 
 log = logging.getLogger(__name__)
 
-CHUNK = 60  # frames of a segment at a time, with the context frames
-FEWEST = 2  # restored frames of the shortest chunk
+CHUNK = 60  # default length of a chunk in frames, including its context frames
+FEWEST = 2  # even the shortest chunk restores this many frames
 
 T = TypeVar("T")
 Frames = TypeVar("Frames", Tensor, Inputs)  # one frame, or several that are stacked
@@ -43,9 +43,9 @@ def cut_clip(
     Args:
         frames: (c, h, w) each.
         borders: Rising; each chunk restores the frames from one border up to the next, or to the end of the clip.
-        ahead, behind: Context frames after and before those, as far as the clip has them.
+        ahead, behind: The number of context frames after and before the restored frames, where the clip has them.
         start: Number of the first of ``frames``.
-        ending: The first ``ending`` chunks restore their context frames, too, if the clip ends with these.
+        ending: If the clip ends within a chunk's context, that chunk restores it too. This holds for this many chunks.
     """
     source = iter(frames)
     held: list[Frames] = []
@@ -77,7 +77,7 @@ def _stack(frames: list[Frames]) -> Frames:
 
 
 def overlapping(frames: Iterable[Frames], chunk: int, overlap: int) -> Iterator[Cut[Frames]]:
-    """Cut a clip into chunks, one for 0; a shared frame is taken from the one in which it is farther from the end."""
+    """Cut a clip into overlapping chunks (0: one chunk). Each frame comes from the chunk where it is most central."""
     behind = overlap // 2
     ahead = overlap - behind
     later = itertools.count(chunk - ahead, chunk - overlap) if chunk else [sys.maxsize // 2]
@@ -85,7 +85,7 @@ def overlapping(frames: Iterable[Frames], chunk: int, overlap: int) -> Iterator[
 
 
 def even_borders(first: int, stop: int, longest: int) -> list[int]:
-    """Return the borders of the fewest ranges of similar length, at most ``longest``, from ``first`` to ``stop``."""
+    """Split ``first`` to ``stop`` into the fewest near-equal ranges of at most ``longest``; return their borders."""
     count = math.ceil((stop - first) / longest)
     return [first, *(first + i * (stop - first) // count for i in range(1, count + 1))]
 
@@ -94,7 +94,7 @@ class SegmentCutter:
     """Cuts a segment of a long clip into chunks that are as long as the memory allows.
 
     Args:
-        loop_context: The ``context`` of a recurrent network whose loop runs; None: the network is called on each chunk.
+        loop_context: The ``context`` of a network that runs by ``propagate``; None: ``forward`` gets each chunk.
 
     Raises:
         ValueError: The chunks of the settings leave no frame to restore.
@@ -105,7 +105,7 @@ class SegmentCutter:
         self._planner = planner
         self._loop_context = loop_context
         self._loops = loop_context is not None
-        # The frames of a chunk that are not restored. A loop has states instead of earlier frames.
+        # The context frames of a chunk, which are not restored. A recurrent loop has states instead of earlier frames.
         self._context = settings.ahead if self._loops else settings.ahead + settings.behind
         if min(settings.ahead, settings.behind, settings.chunk) < 0 or 0 < settings.chunk <= self._context:
             raise ValueError(
@@ -127,7 +127,7 @@ class SegmentCutter:
             borders = even_borders(first, stop, length)
             yield from cut_clip(frames, borders, ahead=settings.ahead, behind=settings.behind, start=start)
             return
-        if start < first and network.warms_up_forward_only:  # that needs no later frames
+        if start < first and network.warms_up_forward_only:  # this warm-up needs no later frames
             warming = itertools.islice(frames, first - start)
             yield from cut_clip(warming, even_borders(start, first, length), ahead=0, behind=0, start=start)
             start = first
@@ -152,8 +152,8 @@ class SegmentCutter:
 def windows(frames: Iterable[T], num_frame: int, padding: str, *, first: int = 0, start: int = 0) -> Iterator[list[T]]:
     """Yield the window around each frame from ``first`` on, holding at most ``num_frame`` frames.
 
-    The windows at the start and at the end need the first and the last ``num_frame`` frames, the
-    others fewer; so a window is yielded as soon as its last frame, or the end of the clip, has been read.
+    A window is yielded as soon as its last frame, or the end of the clip, has been read. Only the windows at the ends
+    of the clip need its first or last ``num_frame`` frames.
 
     Args:
         frames: The frames, in order.
@@ -194,13 +194,13 @@ def separately(frames: Tensor) -> Iterator[Tensor]:
 
 
 class StateStore(Protocol):
-    """Keeps the states of each part of the frames from one chunk to the next."""
+    """Keeps the hidden states of each part (a tile of a view, see ``tiles.py``) from one chunk to the next."""
 
     def load(self, part: int, x: Tensor) -> dict[str, Any]:
-        """Return the states with which the frames x of a part start, on their device."""
+        """Return the initial states for the frames x of a part, on the device of x."""
 
     def save(self, part: int, x: Tensor, final_states: dict[str, Any]) -> None:
-        """Keep the states with which they end."""
+        """Store the states after the last frame of x."""
 
 
 @dataclass
@@ -218,7 +218,7 @@ class States:
         self._offload = False
 
     def start_chunk(self, *, offload: bool) -> None:
-        """Start the current chunk, also after a failed attempt. With ``offload`` its states wait in CPU memory."""
+        """Start or retry the current chunk. With ``offload``, its states are stored in CPU memory."""
         self._now = {}
         self._offload = offload
 
@@ -266,7 +266,7 @@ def _to(states: dict[str, Any], device: torch.device) -> dict[str, Any]:
 
 
 class ChunkProgress:
-    """Reports ``frames`` in proportion to the updates of a chunk: on a CPU its first frame comes after minutes."""
+    """Reports progress in frames, in proportion to a chunk's recurrent steps. The first output may take minutes."""
 
     def __init__(self, frames: int, report: OnFrames | None) -> None:
         self._frames = frames

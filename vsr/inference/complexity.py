@@ -1,7 +1,7 @@
 """Measure the cost of a network: parameters, multiply-adds, activations, peak memory; and its valid input sizes.
 
-Multiply-adds and activations are counted on the meta device, without computation or memory. A small network of vsr,
-or one that needs values to run, is counted in a real forward pass.
+Multiply-adds and activations are counted on the meta device, without computation or memory. A real forward pass is used
+for vsr's small networks, and for networks that read tensor values.
 """
 
 import functools
@@ -27,7 +27,7 @@ from vsr.utils.seeds import seeded
 from vsr.utils.torch_private import SEES_OPERATORS, TorchDispatchMode, tree_leaves, tree_map_only
 
 CLIP = 5  # frames per input of a clip network
-QUICK = 2e10  # parameters times values of the input
+QUICK = 2e10  # a real pass counts as quick if parameters * input elements is below this
 TRIAL_SIDE = 32
 
 
@@ -48,7 +48,7 @@ class Complexity:
         memory: Peak memory in bytes that a real forward pass allocates, including its output but not weights and input;
             None: not measured. On a CPU it is summed from the events of PyTorch's allocator (without scratch memory
             that oneDNN allocates itself); on a GPU it is ``torch.cuda.max_memory_allocated``.
-        size_multiple, min_size: The sides of an input must be multiples of the first, and at least the second.
+        size_multiple, min_size: An input's sides must be multiples of ``size_multiple``, and at least ``min_size``.
         channels_last: Whether the network is faster in this memory format on a CPU, according to its class.
         checkpointing: Whether ``checkpoint_activations`` has an effect.
     """
@@ -82,11 +82,11 @@ def complexity(
         size: Height and width of the input; None: see ``usual_size``.
         num_frame: Frames of the input for a clip network; a window network has a fixed number.
         memory: Also measure the peak memory by a real forward pass on the module's device (CPU for a name).
-        like: The network that the same name or option has built. It says whether a network that does not state
-            ``temporal`` takes clips or windows. If it is small, the meta device is not used.
+        like: An instance built from the same name or options. It shows whether a network without ``temporal`` takes
+            clips or windows. If it is small, the meta device is not used.
 
     Raises:
-        ValueError: The network does not accept this size, the name is unknown, or PyTorch lets vsr count nothing.
+        ValueError: The network does not accept this size, the name is unknown, or PyTorch lacks TorchDispatchMode.
     """
     if not SEES_OPERATORS:
         raise ValueError(
@@ -110,7 +110,8 @@ def complexity(
     is_quick = built is not network and _is_quick(built, size, num_frame)
     try:
         output, counter = _count(real() if is_quick else built, shapes, on_meta=not is_quick)
-    except (RuntimeError, TypeError):  # it reads values, or mixes in tensors that are neither weights nor buffers
+    # The network reads tensor values, or uses tensors that are neither parameters nor buffers.
+    except (RuntimeError, TypeError):
         output, counter = _count(real(), shapes, on_meta=False)
     spec = spec_of(built)
     predicts_several = spec.kind == "prediction" and output.dim() == 5
@@ -131,7 +132,7 @@ def complexity(
 
 
 def _build_like(option: Mapping[str, Any], like: nn.Module | None) -> nn.Module:
-    """Build a network, and give it the kind of input that vsr has found by trying ``like``."""
+    """Build a network, and copy the ``temporal`` and ``num_frame`` that vsr has detected on ``like``."""
     built: nn.Module = NETWORKS.build(option)
     found = spec_of(like)
     if found.temporal != "image" and spec_of(built).temporal != found.temporal:
@@ -142,7 +143,7 @@ def _build_like(option: Mapping[str, Any], like: nn.Module | None) -> nn.Module:
 def _is_quick(network: nn.Module, size: Sequence[int] | None, num_frame: int) -> bool:
     """Return whether a real pass takes less time than the import of PyTorch's compiler, which the meta device needs.
 
-    A user's network with few parameters may still need all memory, as for an attention over all pixels.
+    It is False for a user's network: even with few parameters it may exhaust the memory, as with global attention.
     """
     values = math.prod(input_shapes(network, size or usual_size(network), num_frame)[0])
     parameters = sum(parameter.numel() for parameter in network.parameters())
@@ -150,19 +151,19 @@ def _is_quick(network: nn.Module, size: Sequence[int] | None, num_frame: int) ->
 
 
 def macs_per_pixel(network: nn.Module) -> float:
-    """Return the multiply-adds for one pixel of one input frame, by a real pass on a few; infinite if that fails."""
+    """Return the multiply-adds per pixel of one input frame, from a real pass on a tiny input; infinite on failure."""
     spec = spec_of(network)
     try:
         height, width = spec.fixed_size or (spec.valid_side(TRIAL_SIDE),) * 2
         with torch.random.fork_rng(devices=[]):
             _, counter = _count(network, input_shapes(network, (height, width)), on_meta=False)
-    except Exception:  # users' networks raise anything
+    except Exception:  # a user's network may raise any exception
         return math.inf
     return sum(counter.macs.values()) / (height * width * (CLIP if spec.temporal == "clip" else 1))
 
 
 def _count(network: nn.Module, shapes: Sequence[Sequence[int]], *, on_meta: bool) -> tuple[Tensor, "CostCounter"]:
-    """Run a network as in inference, on the meta device or on its own; return the picture, and the counts."""
+    """Run a network in eval mode, on the meta device or its own device; return the restored output and the counts."""
     network = folded(network)
     weights = _tensors(network)
     if on_meta:
@@ -182,7 +183,7 @@ def _example_inputs(network: nn.Module, shapes: Sequence[Sequence[int]]) -> tupl
 
 
 def _picture_of(result: Any) -> Tensor:
-    """Like ``outputs_of``, but also for the dicts of networks that need their own model class: their first entry."""
+    """Return the restored picture like ``outputs_of``. For a dict without 'restored', take its first entry."""
     if isinstance(result, Mapping):
         result = result.get("restored", next(iter(result.values())))
     if isinstance(result, list | tuple):
@@ -237,7 +238,7 @@ def allocated_by(run: Callable[[], object], device: torch.device) -> int:
         torch.cuda.reset_peak_memory_stats(device)
         run()
         return torch.cuda.max_memory_allocated(device) - before
-    if device.type != "cpu":  # Apple's allocator has no peak, and sends no events to the profiler
+    if device.type != "cpu":  # Apple's allocator reports no peak, and sends no events to the profiler
         with LiveTensors(device) as live:
             run()
         return live.peak
@@ -253,7 +254,7 @@ def allocated_by(run: Callable[[], object], device: torch.device) -> int:
 
 
 class LiveTensors(TorchDispatchMode):
-    """Finds the peak of the bytes that the results of operators hold on a device, without their scratch memory."""
+    """Tracks the peak bytes of live operator outputs on a device. The operators' scratch memory is not counted."""
 
     def __init__(self, device: torch.device) -> None:
         super().__init__()
@@ -331,7 +332,7 @@ _COUNTED: dict[str, tuple[str, Callable[..., int]]] = {
 class CostCounter(TorchDispatchMode):
     """Adds up the cost of all operators that run inside."""
 
-    counts_flops = True  # so no kernel for the CPU replaces the operators that it knows
+    counts_flops = True  # disables vsr's CPU kernels, which would hide the counted operators
 
     def __init__(self) -> None:
         super().__init__()

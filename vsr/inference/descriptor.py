@@ -25,7 +25,7 @@ class RunMode(enum.StrEnum):
 
 @dataclass(frozen=True, eq=False)
 class NetworkDescriptor:
-    """A network, and what ``describe_network`` found out about it. The network must not change afterwards.
+    """A network and the properties that ``describe_network`` has detected. The network must not change afterwards.
 
     The properties take time, so each is computed when it is first read.
 
@@ -56,11 +56,11 @@ class NetworkDescriptor:
 
     @functools.cached_property
     def warms_up_forward_only(self) -> bool:
-        """Whether the frames before a segment need only the forward branches of the loop."""
+        """Whether the warm-up on the frames before a segment can skip the backward branches."""
         return self.mode is RunMode.LOOP and shortcuts.warms_up_forward_only(frames_first(self.network))
 
     def check_extras(self, extras: Collection[str], twin: AnyNetwork) -> None:
-        """Raise ValueError if an extra input is missing, and TypeError if the ``twin`` that runs does not take one."""
+        """Raise ValueError for a missing extra input, and TypeError for an input that ``twin`` does not take."""
         name = type(self.network).__name__
         for required in self.required_extras:
             if required not in extras:
@@ -85,7 +85,8 @@ def describe_network(network: AnyNetwork | NetworkDescriptor) -> NetworkDescript
     if isinstance(network, NetworkDescriptor):
         return network
     if isinstance(network, nn.Module) and type(network) in WRAPPERS and not is_hooked(network):
-        network = network.get_submodule("module")  # it has the attributes, and a single sample cannot be shared
+        # Unwrap it: the inner module has the attributes, and a single sample cannot be split across GPUs.
+        network = network.get_submodule("module")
     in_layout = frames_first(network)
     spec = spec_of(in_layout)
     if spec.temporal not in ("image", "window", "clip"):
@@ -100,7 +101,7 @@ def describe_network(network: AnyNetwork | NetworkDescriptor) -> NetworkDescript
 def has_default(network: AnyNetwork, name: str) -> bool:
     """Return whether an extra input has a default: in ``forward``, or else in all the steps that take it."""
     inherited = (vars(kind)["forward"] for kind in type(network).__mro__ if "forward" in vars(kind))
-    for forward in (network, *inherited):  # a subclass may leave the argument to the forward that it calls
+    for forward in (network, *inherited):  # a subclass may pass the argument on to its base's forward
         arguments = arguments_of(forward)
         if name in arguments:
             return arguments[name]

@@ -1,8 +1,8 @@
 """Restore long clips in chunks with recurrent networks, exactly as if the whole clip were processed at once.
 
-For each branch the state at the border between two chunks is stored on disk. With these states a chunk needs no other
-frames; its features are recomputed for each branch. Each tile, and each view of a self-ensemble, has its own states.
-A pass runs the branches up to one of them over the clip, and stores the states of that one.
+Each branch's hidden state at every border between two chunks is stored on disk. With these states, a chunk needs no
+other frames, but its features are recomputed for each branch. Each tile and each self-ensemble view has its own states.
+Pass n runs the branches 0 to n over the whole clip, and stores the states of branch n.
 """
 
 import logging
@@ -28,8 +28,9 @@ from vsr.utils.progress import Progress
 
 log = logging.getLogger(__name__)
 
-LENGTHS = (40, 30, 24, 20, 15, 12, 10, 8, 6, 5, 4, 3, 2, 1)  # of chunks; they divide the 120 frames of a segment
-SIDE = 32  # pixels; side of the small frames that measure the size of a state
+# possible chunk lengths; each divides a segment's 120 frames
+LENGTHS = (40, 30, 24, 20, 15, 12, 10, 8, 6, 5, 4, 3, 2, 1)
+SIDE = 32  # pixels; side of the dummy frames with which the size of a state is measured
 
 
 def exact_runner(runner: LoopRunner | None, network: object) -> LoopRunner:
@@ -44,7 +45,7 @@ def exact_runner(runner: LoopRunner | None, network: object) -> LoopRunner:
 
 
 def chunk_lengths(folder: Path) -> list[int]:
-    """Return the possible lengths of chunks, starting with the one for which the folder already has states."""
+    """Return the possible chunk lengths, starting with the length for which the folder already has states."""
     stored = {int(file.name.split("_")[1]) for file in folder.glob("chunk_*_pass_*.pt")}
     return [length for length in LENGTHS if length <= min(stored, default=length)]
 
@@ -54,8 +55,9 @@ class Borders:
     """Stores the states of a network at the borders between a clip's chunks. Passes and chunks count from 0."""
 
     runner: LoopRunner
-    read: Callable[[int, int], Iterable[Inputs]]  # the frames from one number to another, on the network's device
-    like: Inputs  # any of them
+    # ``read(first, stop)`` yields these frames on the network's device.
+    read: Callable[[int, int], Iterable[Inputs]]
+    like: Inputs  # any one frame, for its shape and device
     total: int  # frames of the clip
     length: int  # frames between borders
     folder: Path  # created if necessary; existing states in it are used
@@ -64,7 +66,7 @@ class Borders:
     def __post_init__(self) -> None:
         self.branches = self.runner.loop.branches
         self.chunks = math.ceil(self.total / self.length)
-        self.last_pass = len(self.branches) - 1  # the one that restores
+        self.last_pass = len(self.branches) - 1  # only the last pass restores frames
         self.partition = self.runner.planner.partition(self.like.lq)
 
     def restore(self, first: int, stop: int, report: OnFrames | None) -> Iterator[Tensor]:
@@ -75,14 +77,14 @@ class Borders:
         first_chunk = first // self.length
         if is_backward(self.branches[self.last_pass]):
             self._prepare(self.last_pass)
-        else:  # go back to the nearest stored state; the chunks from there only compute the next state
+        else:  # go back to the nearest stored state; chunks before ``first`` only compute states
             while first_chunk > 0 and not self.file(self.last_pass, first_chunk).is_file():
                 first_chunk -= 1
 
         for index in range(first_chunk, math.ceil(stop / self.length)):
             wanted = range(max(first, index * self.length), min(stop, (index + 1) * self.length))
             frames = self._run(self.last_pass, index, first, ChunkProgress(len(wanted), report))
-            for i, frame in enumerate(frames):  # to the end, which stores the state
+            for i, frame in enumerate(frames):  # exhaust the generator, which then stores the state
                 if i < len(wanted):
                     yield frame
 
@@ -92,7 +94,7 @@ class Borders:
         order = list(range(self.chunks))
         if is_backward(self.branches[number]):
             order.reverse()
-        for done, index in enumerate(order[:-1]):  # no chunk needs the state of the last one
+        for done, index in enumerate(order[:-1]):  # the last chunk's final state is never needed
             progress.others(done * self.length)
             if not self.file(number, self.following(number, index)).is_file():
                 deque(self._run(number, index, self.total, ChunkProgress(self.length, progress.step)), 0)
@@ -105,7 +107,7 @@ class Borders:
         start = max(0, first - context)
         inputs = Inputs.stack(list(self.read(start, min(self.total, stop + context))))
         frames = range(first - start, stop - start)
-        # Before the last pass nothing is restored anyway, and a branch that serves no kept frame might be skipped.
+        # Earlier passes restore nothing but keep all frames, since a branch that affects no kept frame may be skipped.
         skipped = max(0, wanted - first) if number == self.last_pass else 0
         keep = range(min(frames.start + skipped, frames.stop), frames.stop)
         chunk = Chunk(frames, keep, start=start, depth=number + 1, exact=True)
@@ -142,7 +144,7 @@ class Borders:
             )
 
     def entered(self, number: int) -> range:
-        """Return the chunks that a pass enters with a state: all except its first one."""
+        """Return the chunks that start from a stored state in a pass: all except the first chunk that it visits."""
         return range(self.chunks - 1) if is_backward(self.branches[number]) else range(1, self.chunks)
 
     def following(self, number: int, index: int) -> int:
@@ -150,7 +152,7 @@ class Borders:
         return index - 1 if is_backward(self.branches[number]) else index + 1
 
     def file(self, number: int, index: int, part: int | None = None) -> Path:
-        """Return the file of the state with which a pass enters a chunk; by default of the last part."""
+        """Return the file of a chunk's initial state in a pass. ``part`` defaults to the last tile of the last view."""
         name = f"chunk_{self.length}_pass_{number + 1}_{index * self.length:08d}"
         parts = len(self.partition)
         if parts > 1:
@@ -164,8 +166,8 @@ class _StoredStates:
     """The ``StateStore`` on disk, for one pass over one chunk."""
 
     borders: Borders
-    number: int  # of the pass
-    index: int  # of the chunk
+    number: int  # index of the pass
+    index: int  # index of the chunk
 
     def load(self, part: int, x: Tensor) -> dict[str, Any]:
         states = {}

@@ -1,8 +1,8 @@
 """Export networks as torch.export programs and ONNX models, and compare the result with the original network.
 
 The modulated deformable convolution becomes ONNX's DeformConv (opset 19 and later), which has the same layout of
-offsets and masks as vsr: (dy, dx) of tap 0, of tap 1, ..., one deformable group after another. For runtimes
-without it, it becomes GridSample and a convolution.
+offsets and masks as vsr: (dy, dx) of tap 0, of tap 1, ..., one deformable group after another. For runtimes without
+DeformConv, the operator can be exported as GridSample and a convolution.
 """
 
 import contextlib
@@ -37,7 +37,7 @@ log = logging.getLogger(__name__)
 
 DEFORM_CONV_OPSET = 19  # the first opset with DeformConv
 LEAST_OPSET = 18  # minimum of torch's exporter
-HALF_TOLERANCE = 0.05  # of float16 against float32: above its rounding, and far below an overflow
+HALF_TOLERANCE = 0.05  # allowed difference of float16 from float32: above rounding errors, far below an overflow
 
 BICUBIC = torch.ops.aten.upsample_bicubic2d.vec
 REACH = 2  # pixels to each side that bicubic interpolation reads
@@ -52,14 +52,13 @@ class Exported:
 
     Args:
         inputs: Shape of each input, such as '(batch, 5, 3, 4*height, 4*width)'; extra inputs with their names.
-        step: Dynamic sides must be multiples of it; 0: the size is fixed.
+        step: A dynamic height and width must be multiples of this; 0: the size is fixed.
         opset: The operator set of the ONNX model; 0 for a program.
         checked_by: The runtime used for the comparison: 'torch', 'onnxruntime 1.31.1' or 'onnx.reference 1.23.2'.
-        difference: Largest |result - network| over all comparisons, relative to the largest |network|, or to 1 if that
-            is smaller.
+        difference: The largest value of max|export - network| / max(1, max|network|) over all comparisons.
         outputs: Names of the outputs of an ONNX model whose network returns a dict or a list.
-        limits: Conditions on the size, such as 'height*width <= 4000000'. Without them the network computes in another
-            way than the export, and such frames are too large for a comparison.
+        limits: Conditions on the size, such as 'height*width <= 4000000'. Beyond them the network takes another branch
+            than the export. Such frames were too large to compare.
     """
 
     inputs: tuple[str, ...]
@@ -186,7 +185,8 @@ def export_onnx(
 
     if "size" not in dynamic or temporal == "image":
         return write(Form)
-    if temporal == "window":  # a Form holds for all sizes, so it comes first; a pyramid for the flow often rules it out
+    # Try ``Form`` first, since it is valid for all sizes. A flow pyramid often rules it out.
+    if temporal == "window":
         with contextlib.suppress(UntraceableError):
             return write(Form)
     return write(FreeForm)
@@ -231,7 +231,8 @@ def write_onnx(form: Form, path: str | Path, *, opset: int, precision: str, defo
         try:
             difference = compare(run, form, form.checks(), tolerance, what, half=half)
         except Exception as error:  # also pybind types of onnxruntime
-            if isinstance(form, FreeForm):  # the trace holds a decision that is only right for some sizes
+            # The trace has fixed a branch that is only right for some sizes.
+            if isinstance(form, FreeForm):
                 raise UntraceableError(form, error) from error
             raise
         difference = max(difference, compare_at_turns(run, form, tolerance, what, half=half))
@@ -257,7 +258,7 @@ def onnx_translations() -> dict[Callable[..., Any], Callable[..., Any]]:
         x: Any, offset: Any, mask: Any, weight: Any, bias: Any, stride: Any, padding: Any, dilation: Any,
         groups: int, deform_groups: int,
     ) -> Any:  # fmt: skip
-        offset = opset19.CastLike(offset, x)  # ONNX has one type for all; a flow makes offsets float32
+        offset = opset19.CastLike(offset, x)  # ONNX needs one dtype, and adding a flow makes offsets float32
         return opset19.DeformConv(
             x, weight, offset, bias, mask, strides=stride, pads=[*padding, *padding], dilations=dilation,
             group=groups, offset_group=deform_groups,
@@ -287,7 +288,7 @@ class _WithNamedInputs(nn.Module):
 
 
 def _trace(network: nn.Module, form: Form, *, half: bool = False) -> ExportedProgram:
-    """Trace a network, and note in the form at which sizes it computes in other ways."""
+    """Trace a network, and record in ``form.turns`` the sizes at which it takes other branches."""
     form.find_step()
     if form.step:
         network, form.turns = pooled_for_any_size(network, form.dynamic_side)
@@ -311,7 +312,8 @@ def _translate(form: Form, program: ExportedProgram, translations: dict[Any, Any
     """Return the onnx.ModelProto of a program."""
     from onnxscript import opset18 as op
 
-    def floor_divide(a: Any, b: Any) -> Any:  # of sizes; the exporter's rounds towards zero, which breaks -(-a // b)
+    # This divides sizes. The exporter's own version rounds towards zero, which breaks -(-a // b).
+    def floor_divide(a: Any, b: Any) -> Any:
         return op.Div(op.Sub(a, op.Mod(a, b)), b)
 
     translations = translations | bicubic_translation(program)
@@ -362,10 +364,10 @@ def _quiet() -> Iterator[None]:
 
 
 def bicubic_translation(program: ExportedProgram) -> dict[Callable[..., Any], Callable[..., Any]]:
-    """Return an entry for ``custom_translation_table``, if it fits each bicubic interpolation of a program.
+    """Return an entry for ``custom_translation_table`` if all bicubic calls of a program are plain x2, x3 or x4.
 
-    It writes a convolution and a pixel shuffle: on a CPU, ONNX Runtime's cubic Resize at x4 takes longer than all the
-    layers of a small network.
+    The entry exports them as a convolution and a pixel shuffle. On a CPU, ONNX Runtime's cubic Resize at x4 takes
+    longer than all the layers of a small network.
     """
     graphs = [module.graph for module in program.graph_module.modules() if isinstance(module, torch.fx.GraphModule)]
     calls = [node for graph in graphs for node in graph.nodes if node.target is BICUBIC]
@@ -465,7 +467,7 @@ def onnx_runner(content: bytes) -> tuple[Run, str]:
             session: Any = onnxruntime.InferenceSession(content, options, providers=["CPUExecutionProvider"])
             names = [value.name for value in session.get_inputs()]
             return _by_name(session, names), f"onnxruntime {onnxruntime.__version__}"
-        except Exception as error:  # pybind types, for an operator that this version lacks
+        except Exception as error:  # onnxruntime raises pybind errors for an operator that it lacks
             log.info("onnxruntime cannot run the model; using the slow reference evaluator: %s", first_words(error))
     from onnx.reference import ReferenceEvaluator
 
@@ -483,7 +485,7 @@ def _by_name(session: Any, names: list[str]) -> Run:
 
 
 def tensors_of(result: Any) -> dict[str, Tensor]:
-    """Return the tensors of a network's result by name: those of a list in their order, of a dict 'restored' first."""
+    """Return the tensors of a network's result by name. A list keeps its order; a dict starts with 'restored'."""
     outputs = outputs_of(result)
     if isinstance(result, Mapping):
         outputs = {"restored": outputs["restored"], **outputs}

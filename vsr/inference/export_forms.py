@@ -1,7 +1,7 @@
 """The inputs with which a network is exported and checked, and their dynamic axes.
 
-A trace holds only the branches that its own input has taken. So this file first finds the sizes at which a network
-takes another branch, such as ``if width <= 384``; each is a ``Turn``. ``Form`` and ``FreeForm`` describe the inputs.
+A trace records only the branches that its example input takes. So this file first finds the sizes at which a network
+takes another branch, as at ``if width <= 384``. Such a size is a ``Turn``. ``Form`` and ``FreeForm`` describe inputs.
 """
 
 import math
@@ -22,7 +22,7 @@ from vsr.utils import torch_private
 
 SHORTEST_SIDE = 64
 LONGEST_SIDE = 8192
-GROWTH = 1.3  # from one side that is tried to the next
+GROWTH = 1.3  # ratio between consecutive sides that are tried
 LOCAL_POOLING = "vsr.archs.local.LocalAvgPool2d"  # by its name, because this package must not import the networks
 
 Size = tuple[int, int]
@@ -34,11 +34,11 @@ MOST_CHECKED_PIXELS = 1 << 20  # a larger frame may take minutes and all memory
 
 
 class Turn(NamedTuple):
-    """An input size for which the network computes in another way than in the trace.
+    """An input size at which the network takes another branch than in the trace.
 
     Args:
         size: (height, width).
-        condition: What holds in the trace, but not for this size, such as 'width <= 384'.
+        condition: The guard that holds in the trace but fails for this size, such as 'width <= 384'.
     """
 
     size: Size
@@ -46,11 +46,11 @@ class Turn(NamedTuple):
 
 
 def turns_of(program: ExportedProgram, valid: Callable[[int], int]) -> list[Turn]:
-    """Return sizes that together violate each condition that the tracer has assumed, as far as any size does.
+    """Return input sizes that together violate every guard of the trace that some tried size can violate.
 
     Args:
         program: A trace whose first input has a dynamic height and width.
-        valid: Rounds a side up to one that the export accepts.
+        valid: Rounds a side up to a length that the export accepts.
     """
     series = _series_of_sizes(valid)
     turns: list[Turn] = []
@@ -99,11 +99,11 @@ def _guards_of(program: ExportedProgram) -> Iterator[_Guard]:
     frame = inputs[0].shape[-2:]
     sides, batches = {}, {}
     for x in inputs:
-        for axis, length in enumerate(x.shape, 2 - x.dim()):  # the height has the axis 0
+        for axis, length in enumerate(x.shape, 2 - x.dim()):  # count the axes so that the height is axis 0
             if not isinstance(length, torch.SymInt):
                 continue
             node = length.node
-            for expression in torch_private.expressions_of(node):  # the second may be 4 * symbol
+            for expression in torch_private.expressions_of(node):  # the second expression may be 4 * symbol
                 factor, symbol = expression.as_coeff_Mul()
                 if axis < 0 or x.dim() < 3:
                     batches[symbol] = sympy.Integer(node.hint)
@@ -129,7 +129,7 @@ def _series_of_sizes(valid: Callable[[int], int]) -> list[list[Size]]:
 
 
 def _clear_violation(sizes: Sequence[Size], violates: Callable[[Size], bool]) -> Size | None:
-    """Return the first size that violates a condition, or the next one: just beyond a limit, results differ little."""
+    """Return the first size that violates a guard. Prefer the next size: just past a limit, results differ little."""
     for size, larger in zip(sizes, [*sizes[1:], sizes[-1]], strict=True):
         if violates(size):
             is_limit = size != sizes[0] and violates(larger)
@@ -158,9 +158,9 @@ class AnySizePool(nn.Module):
 
 
 def pooled_for_any_size(network: nn.Module, valid: Callable[[int], int]) -> tuple[nn.Module, list[Turn]]:
-    """Return a copy that shares the weights and has ``AnySizePool``, and a size at which to check that.
+    """Return a weight-sharing copy with ``AnySizePool`` as its local pooling, and a size at which to check it.
 
-    A network without local pooling is returned as it is, and so is one with hooks, which would get the copied layers.
+    A network without local pooling is returned unchanged. So is a network with hooks, which would see the copies.
     """
     pools: dict[str, Any] = {name: layer for name, layer in network.named_modules() if _pools_locally(layer)}
     if not pools or any(map(is_hooked, network.modules())):
@@ -183,7 +183,7 @@ class Form:
 
     input_names: Sequence[str] | None = None  # None: as the exporter chooses
     output_names: Sequence[str] | None = None
-    advice = "Remove these from dynamic"  # if it cannot be traced with its dynamic axes
+    advice = "Remove these from dynamic"  # the error's advice if tracing with dynamic axes fails
 
     def __init__(
         self,
@@ -212,9 +212,9 @@ class Form:
         self.batch = max(batch, 2) if "batch" in dynamic else batch  # a trace with batch size 1 is only valid for 1
         self.frames = _time_axis(spec, num_frame)
         self.channels = channels or spec.input_channels
-        self.count = 2 if spec.kind == "flow" else 1  # of the inputs that are pictures
+        self.count = 2 if spec.kind == "flow" else 1  # number of inputs that are pictures
         self.step = 0  # step of dynamic sides; 0: they are fixed
-        self.turns: list[Turn] = []  # the trace finds them
+        self.turns: list[Turn] = []  # filled in during tracing
 
     @property
     def argument_names(self) -> list[str]:
@@ -241,7 +241,7 @@ class Form:
                     f"{self.name}.example_inputs: expected a tensor or a number for {name}, which becomes an input of "
                     f"the export, got {type(example).__name__}."
                 )
-            extras.append(example.to(x.device, copy=True))  # the tracer takes views of x for x itself
+            extras.append(example.to(x.device, copy=True))  # copy, or the tracer would treat a view of x as x
         return extras
 
     def arguments(self, inputs: Sequence[Tensor]) -> tuple[tuple[Tensor, ...], dict[str, Tensor]]:
@@ -266,7 +266,7 @@ class Form:
             ) from error
 
     def limits(self) -> tuple[str, ...]:
-        """Return the conditions of the turns that are too large for a check."""
+        """Return the conditions of the turns whose sizes are too large to check."""
         return tuple(turn.condition for turn in self.turns if math.prod(turn.size) > MOST_CHECKED_PIXELS)
 
     def traced(self) -> tuple[Tensor, ...]:
@@ -297,18 +297,18 @@ class Form:
         return [self.tensors(), self.tensors(larger, more=int("batch" in self.dynamic))]
 
     def dynamic_side(self, side: int) -> int:
-        """Round a side up to one that the export accepts."""
+        """Round a side up to a length that the export accepts."""
         return math.ceil(max(side, self.spec.min_size, 2 * self.step) / self.step) * self.step
 
     def shaded(self, size: Sequence[int]) -> tuple[Tensor, ...]:
-        """Return inputs that darken towards one corner: in plain noise every large window has the same mean."""
+        """Return inputs that darken towards one corner. In plain noise, local and global pooling would agree."""
         inputs = self.tensors(size)
         rows, columns = (torch.linspace(0, 0.5, side).to(inputs[0]) for side in size)
         return (*(x * (rows[:, None] + columns) for x in inputs[: self.count]), *inputs[self.count :])
 
     def shapes(self) -> tuple[dict[int, Any], ...]:
         """Return the dynamic axes of each input for torch.export."""
-        # a side of one step would be a special case if it is halved to a single pixel
+        # Require two steps, since downsampling one step may leave a single pixel, which torch.export special-cases.
         fewest_steps = max(2, math.ceil(self.spec.min_size / max(1, self.step)))
         dims = {
             "batch": Dim("batch", min=1),
@@ -342,7 +342,7 @@ class Form:
         return free
 
     def _padded_height(self, longer: int) -> int:
-        """Return the height at the first layer for an input that many pixels longer, by a run on the meta device."""
+        """Return the height that the first convolution sees if the input is ``longer`` pixels larger (meta device)."""
         network = self.network
         height, width = (side + longer for side in self.size)
         positional, keywords = self.arguments([x.to("meta") for x in self.tensors((height, width))])
@@ -356,7 +356,8 @@ class Form:
         ]
         try:
             torch.func.functional_call(network, shadow, positional, keywords)
-        except RuntimeError:  # after the first layer it is harmless: a class for BasicSR moves its result to the CPU
+        # An error after the first layer is harmless. For example, a BasicSR class moves its result to the CPU.
+        except RuntimeError:
             if not heights:
                 raise
         finally:
@@ -385,10 +386,10 @@ class Form:
 
 
 class FreeForm(Form):
-    """Any size, for networks with conditions on it that ``Form`` cannot state, such as SpyNet's multiples of 32.
+    """A form for any size, for networks whose size conditions ``Form`` cannot state, such as SpyNet's multiples of 32.
 
-    The trace keeps the decisions that the network takes for a large frame of odd size; no pixel is computed for it.
-    The checks show whether they hold for small and even frames, too.
+    The trace fixes the branches that the network takes for a large frame of odd size, without computing any pixels.
+    The checks then show whether these branches are also right for small and even sizes.
     """
 
     def traced(self) -> tuple[Tensor, ...]:

@@ -20,12 +20,12 @@ WHITE = {torch.uint8: 255, torch.uint16: 65535}
 class Inputs:
     """The arguments for a network, or those of one frame.
 
-    How an extra input follows LQ is decided once, at the full size: a tile may have the size of a kernel by chance.
+    ``factors`` is decided once, at the full size. A tile might have the same size as a blur kernel by chance.
 
     Attributes:
         lq: (..., c, h, w).
         extras: The extra inputs by name.
-        factors: The size of each extra input that is an image / the size of ``lq``.
+        factors: For each extra input that is an image, its size divided by the size of ``lq``.
         per_frame: The names of the extra inputs that have the leading axes of ``lq``.
     """
 
@@ -48,7 +48,7 @@ class Inputs:
 
     @property
     def has_clip_flow(self) -> bool:
-        """Whether 'flow' lies between the frames: (2, t - 1, 2, h, w), or (2, 2, h, w) from a frame's predecessor."""
+        """Whether 'flow' links consecutive frames: (2, t - 1, 2, h, w) for a clip, or (2, 2, h, w) for one frame."""
         return FLOW in self.per_frame and self.extras[FLOW].dim() == self.lq.dim() + 1
 
     @staticmethod
@@ -91,7 +91,7 @@ class Inputs:
         return self.map_images(lambda image, _: image[..., :1, :1].clone().expand(image.shape))
 
     def fitted_to(self, lq: Tensor) -> "Inputs":
-        """Return inputs for frames of another size or number, for a trial. The extra inputs repeat a pixel or frame."""
+        """Return dummy inputs for ``lq`` of another size or length. Extra inputs repeat their first pixel or frame."""
         extras = dict(self.extras)
         if lq.dim() == 5:
             for name in self.per_frame:
@@ -138,7 +138,7 @@ def with_extras(frames: Iterable[Tensor], extras: Extras, spec: NetworkSpec, cou
 
 
 def extras_between(extras: Extras, first: int, stop: int) -> dict[str, Any]:
-    """Return the extra inputs of some frames of a clip: of those that have ``read`` like a clip, these frames."""
+    """Return the extra inputs for the frames ``first`` up to ``stop``. Inputs without ``read`` pass unchanged."""
     return {name: entry.read(first, stop) if hasattr(entry, "read") else entry for name, entry in extras.items()}
 
 
@@ -154,7 +154,7 @@ def _checked_clip_flow(flow: Tensor, frame: Tensor, count: int | None) -> Tensor
 
 
 def _flows_of_frames(flow: Tensor) -> list[Tensor]:
-    """Give each frame the flows between its predecessor and it. Those of the first are never read."""
+    """Split a clip's flow into the flows between each frame and its predecessor. The first frame gets zeros."""
     return [flow.new_zeros(2, *flow.shape[2:]), *flow.unbind(1)]
 
 
@@ -167,7 +167,7 @@ def _is_per_frame(name: str, entry: Any, frame: Tensor, spec: NetworkSpec, count
         return False
     is_image = size_factor(entry, frame.shape, spec.scale) is not None
     if entry.dim() != 4:
-        # The frames are the batch of an image network, so a first axis of their number has a value for each.
+        # An image network takes frames as its batch, so a first axis of length ``count`` holds one value per frame.
         return spec.temporal == "image" and not is_image and len(entry) == count
     if count is None:
         return len(entry) > 1

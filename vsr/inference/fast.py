@@ -1,7 +1,7 @@
-"""`vsr restore --fast`: half precision where a trial shows it harmless, and CUDA graphs for known code.
+"""`vsr restore --fast`: half precision if a trial shows that it is harmless, and CUDA graphs for replayable code.
 
-Each segment has its own trial, and an overflow counts only for its segment. So nothing is stored, and the result is the
-same whichever process restores a segment, also after a stop.
+Each segment runs its own trial, and an overflow affects only its segment. No decision is stored, so a segment's result
+is the same in any process, and after a resume.
 """
 
 import contextlib
@@ -31,22 +31,22 @@ from vsr.utils.torch_private import tree_leaves
 
 log = logging.getLogger(__name__)
 
-EAGER_CALLS = 8  # of one kind before it gets a graph: a capture takes the time of several calls
-MOST_COUNTED = 1000  # kinds of calls; each of a million photos may have another size
+EAGER_CALLS = 8  # eager calls of one kind before it is captured as a graph; a capture costs several calls
+MOST_COUNTED = 1000  # limit on the kinds of calls that are counted; every photo may have another size
 
-SIDE = 128  # pixels of the part of the frames that is tried
-FRAMES = 8  # of a clip that are tried: the errors of a recurrent network add up
-FLAT = 0.01  # standard deviation of a part that shows too little for a trial, such as a black one
+SIDE = 128  # pixels; side of the crop on which the trial runs
+FRAMES = 8  # frames of a clip in the trial, since the errors of a recurrent network add up
+FLAT = 0.01  # a crop with a lower standard deviation, such as a black crop, is useless for a trial
 LEVEL = 1 / 255
 MEAN_ERROR = LEVEL / 8  # root mean square; it lowers a PSNR of 40 dB by 0.01 dB
 LARGEST_ERROR = 2 * LEVEL
-SMALL = 4 * SIDE**2  # pixels of a photo that would not repay a trial of its own
+SMALL = 4 * SIDE**2  # a photo with fewer pixels is not worth a trial of its own
 
 Trial = Callable[[Sequence[Inputs], Precision], Tensor]  # restores batches, and returns the result of the last one
 
 
 class Replays:
-    """Replays the calls that one runner repeats as CUDA graphs: tiles, recurrent steps, or the steps of windows."""
+    """Replays a runner's repeated calls as CUDA graphs: tiles, recurrent steps, or the steps of a window network."""
 
     def __init__(self, device: torch.device) -> None:
         self.graphs = Graphs(device, "--fast", is_alone=False)
@@ -58,7 +58,7 @@ class Replays:
         """Replay the calls of a twin in this block.
 
         Args:
-            by_windows: A ``FeatureCache`` runs it, which decides on the host which frames are extracted.
+            by_windows: A ``FeatureCache`` runs the twin. It decides on the CPU which frames to extract.
         """
         steps = [module for module in twin.modules() if isinstance(module, Step)]
         with contextlib.ExitStack() as replaced:
@@ -119,7 +119,7 @@ class Replays:
 
 
 def _is_plain(tree: Any) -> bool:
-    """Return whether a graph sees all of these values: it cannot copy the tensors within another object."""
+    """Return whether all leaves are CUDA tensors or constants. A graph cannot copy tensors within other objects."""
     return all(
         leaf.is_cuda if isinstance(leaf, Tensor) else leaf is None or isinstance(leaf, int | float | str)
         for leaf in tree_leaves(tree)
@@ -130,9 +130,9 @@ class Fast:
     """Chooses the half precision and the graphs of one runner on a GPU.
 
     Attributes:
-        half: The half precision that the network computes in now; None: that of the settings.
+        half: The half precision in use now; None: the precision of the settings.
         replays: The graphs that it uses now, if any.
-        result_bits: The bits of the results that the caller keeps. Half precision is too coarse for more than 8.
+        result_bits: The bit depth at which the caller saves the results. Half precision is too coarse for more than 8.
     """
 
     def __init__(self, network: AnyNetwork, spec: NetworkSpec, settings: Settings) -> None:
@@ -142,7 +142,7 @@ class Fast:
         self._network = network
         self._spec = spec
         self._settings = settings
-        self._usual: Precision | None = None  # known at the first frame
+        self._usual: Precision | None = None  # the precision without half; set at the first frame
         self._no_graph: str | None = None
         self._is_due = True
         self._has_tried = False
@@ -150,12 +150,12 @@ class Fast:
         self._logged: set[str] = set()
 
     def begin(self, frames: int | None = None) -> None:
-        """Begin a segment, or a stream of so many frames: the next frames get a trial."""
+        """Begin a segment, or a stream with this number of frames. The next batch gets a new trial."""
         self._is_due = True
         self._frames = frames
 
     def choose(self, inputs: Inputs, trial: Trial) -> None:
-        """Choose the precision for a batch and those after it, unless that is done, and log what is new."""
+        """Choose the precision for this and later batches, once after each ``begin``, and log any new choice."""
         if not self._is_due:
             return
         x = inputs.lq
@@ -214,7 +214,7 @@ class Fast:
         reference = _tried(trial, [part], "float32")
         if reference is None:
             return "the network fails on a part of the frames"
-        if self._no_graph:  # unknown code may keep a state, which an overflow would spoil for good
+        if self._no_graph:  # unknown code may keep a state, which an overflow would corrupt permanently
             other = part.map_images(lambda image, _: image.flip(-1))
             if not _agree(_tried(trial, [other, part], "float32"), reference):
                 return "its result depends on earlier calls"
@@ -247,8 +247,8 @@ class Fast:
         """Yield restored frames. After an overflow, restore the remaining ones without half precision.
 
         Args:
-            attempt: Gets the number of frames that are done, and yields the others.
-            states: Those that an attempt reads and saves. An overflow in them would spoil the next chunk.
+            attempt: Gets the number of finished frames, and yields the remaining frames.
+            states: The hidden states of the attempt. They are checked too, as an overflow would corrupt the next chunk.
         """
         done = 0
         # A frame waits for its check while the next one is computed.
@@ -315,7 +315,8 @@ def _tried(trial: Trial, batches: Sequence[Inputs], precision: Precision) -> Ten
     try:
         with torch.random.fork_rng([batches[0].lq.device]):  # each precision, and the job, get the same random numbers
             return trial(batches, precision).float()
-    except Exception as error:  # such as an operator without half precision; the job itself raises all others
+    # For example, an operator lacks half precision. The real run raises any other error again.
+    except Exception as error:
         log.debug("--fast: the trial in %s has failed: %s", precision, error)
         return None
 

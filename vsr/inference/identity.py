@@ -19,11 +19,11 @@ from vsr.registry import parameters_of
 from vsr.utils.source_files import Source, files_of, is_users, source_of, text_of_function
 from vsr.utils.tensor_bytes import tensor_bytes
 
-SMALL_TENSOR = 64  # elements: a plain tensor up to this size is a constant such as a mean colour, a larger one a cache
+SMALL_TENSOR = 64  # elements; a plain tensor up to this size is hashed as a constant, a larger one counts as a cache
 
-# These attributes of ``Network`` count in place of the arguments of their names, where None stands for a usual value.
+# These attributes of ``Network`` are hashed instead of the arguments of the same name, which may be None for a default.
 _STATED = ("scale", "center_frame_idx", "fades")
-# The endings of arguments that only lead to weights, or to their shapes
+# Arguments with these endings only locate weights or set their shapes. The hash of the weights covers them.
 _SHOWN_BY_WEIGHTS = ("_path", "_pretrained", "num_out_ch")
 # Attributes that do not change the result: PyTorch's bookkeeping, the mode, and the marks of ``accelerate``
 _IGNORED = frozenset({*vars(nn.Module()), "_compiled_call_impl", "_accelerated", "channels_last", ARGUMENTS})
@@ -35,7 +35,7 @@ class NetworkIdentity:
     """Hashes that tell networks apart. They do not depend on the process, the device or the mode.
 
     Attributes:
-        architecture: The class of the network, and the arguments of those of vsr.
+        architecture: The network's class, and the constructor arguments of vsr's own networks.
         code: A user's definitions without comments and docstrings, and the plain attributes of their layers.
         weights: Parameters and buffers, as in ``state_dict``.
     """
@@ -51,7 +51,7 @@ class NetworkIdentity:
 
 
 def identity_of(network: Any) -> NetworkIdentity:
-    """Return the identity of a module, or of a function and the modules that it names."""
+    """Return the identity of a module, or of a function and the modules that it refers to."""
     modules = [part for part in _parts_of(network) if isinstance(part, nn.Module)]
     tensors = (each for module in modules for each in tensor_bytes(module.state_dict()))
     return NetworkIdentity(
@@ -62,7 +62,7 @@ def identity_of(network: Any) -> NetworkIdentity:
 
 
 def network_source(network: Any) -> Source:
-    """Return the definitions that a network runs, and the plain attributes of its layers, by their places."""
+    """Return hashes of the source code that a network runs and of its layers' plain attributes, by their labels."""
     entries: list[Any] = []
     values: dict[str, list[str]] = defaultdict(list)
     for part in _parts_of(network):
@@ -80,10 +80,10 @@ def network_source(network: Any) -> Source:
 
 
 def _parts_of(network: Any) -> list[Any]:
-    """Return a network, its hooks, and the modules and the user's callables that these hold or name."""
-    parts: dict[int, Any] = {}  # by their ids; None for a layer of another part
+    """Return a network, its hooks, and the modules and user callables that these hold or refer to."""
+    parts: dict[int, Any] = {}  # by id; None marks a submodule of another part
     waiting = [network]
-    for value in waiting:  # which grow
+    for value in waiting:  # the list grows during the loop
         if id(value) in parts or not callable(value) or isinstance(value, type):
             continue
         if isinstance(value, nn.Module):
@@ -102,7 +102,8 @@ def _parts_of(network: Any) -> list[Any]:
 
 
 def _named_by(value: Any) -> Iterable[Any]:
-    with contextlib.suppress(TypeError, ValueError):  # it is no function, or one of its variables is not assigned
+    # ``value`` is not a function, or one of its closure variables is unassigned.
+    with contextlib.suppress(TypeError, ValueError):
         named = inspect.getclosurevars(value)
         return [*named.nonlocals.values(), *named.globals.values(), *(value.__defaults__ or ())]
     return getattr(value, "__dict__", {}).values()
@@ -111,7 +112,8 @@ def _named_by(value: Any) -> Iterable[Any]:
 def _attributes(layer: Any, path: str, *, of_vsr: bool) -> Iterator[tuple[str, str]]:
     """Yield a label and a text for the class of a layer, and for each attribute that is not its running state."""
     kind: Any = written_class(layer)
-    place = re.sub(r"\b\d+\b", "#", f"{'vsr.' * of_vsr}network_g.{path}").rstrip(".")  # repeated blocks share one
+    # Replace indices by #, so that repeated blocks share one label.
+    place = re.sub(r"\b\d+\b", "#", f"{'vsr.' * of_vsr}network_g.{path}").rstrip(".")
     yield f"{place}.type", kind.__name__
     for name, value in getattr(layer, "__dict__", {}).items():
         if name not in _IGNORED and name not in _state_of(kind):
@@ -131,7 +133,7 @@ def _state_of(kind: type) -> set[str]:
 
 
 def _architecture(network: nn.Module) -> Iterator[str]:
-    """Yield a line for the network, and for each of vsr's in a user's. Stored results are known by these lines."""
+    """Yield a line for the network, and for each vsr network inside a user's. Stored hashes depend on these lines."""
     for path, layer in network.named_modules():
         kind = written_class(layer)
         if ARGUMENTS in vars(layer):
@@ -146,7 +148,7 @@ def _architecture(network: nn.Module) -> Iterator[str]:
 
 
 def changed_arguments(network: nn.Module) -> dict[str, Any]:
-    """Return the arguments of a network of vsr that are not at their default, so that new arguments may be added."""
+    """Return a vsr network's arguments that differ from the defaults. Adding an argument thus changes no hash."""
     kind = next((base for base in written_class(network).__mro__ if base.__module__.startswith("vsr.archs.")), None)
     if kind is None or ARGUMENTS not in vars(network):
         return {}
@@ -155,7 +157,7 @@ def changed_arguments(network: nn.Module) -> dict[str, Any]:
 
 
 def _described(value: Any, depth: int = 0) -> str:
-    """Return plain values as text, in which a tuple is a list. Other objects count by their names."""
+    """Return plain values as text, with tuples written as lists. Other objects are represented by their names."""
     if value is None or isinstance(value, int | float | str):
         return repr(value)
     if isinstance(value, Tensor):

@@ -22,7 +22,7 @@ from vsr.utils.text import amount
 
 N = TypeVar("N", bound=AnyNetwork)
 
-GREATEST = 2.0  # limit for frames in [0, 1]: sharpening may exceed 1; unscaled bytes exceed 2 unless a frame is black
+GREATEST = 2.0  # largest value accepted in a float frame: sharpening may exceed 1, but values of 0 to 255 exceed 2
 _OTHER_KINDS = {
     "discriminator": "a discriminator. Take the weights of network_g, net_g_*.pth",
     "flow": "an optical flow network. It is a module of restoration networks such as BasicSR's BasicVSR",
@@ -70,13 +70,13 @@ def arguments_of(function: Any) -> dict[str, bool]:
 
 
 def frames_first(network: N) -> N:
-    """Return the network with the input layout (b, [t,] c, h, w); networks with another one have ``frames_first``."""
+    """Return the network with the input layout (b, [t,] c, h, w). Other layouts convert by ``network.frames_first``."""
     convert = getattr(network, "frames_first", None)
     if convert is None:
         return network
     modes = {layer: layer.training for layer in _layers(network)}
     converted: N = convert()
-    for layer, training in modes.items():  # a wrapper's ``train`` has given them all one mode
+    for layer, training in modes.items():  # the wrapper's ``train`` has set all layers to one mode
         layer.training = training
     return converted
 
@@ -105,7 +105,7 @@ def trial_frames(shape: tuple[int, ...], like: Tensor) -> Tensor:
 
 
 def device_of(network: AnyNetwork, device: torch.device | str | None) -> torch.device | str | None:
-    """Return the device to compute on: ``device``, else that of the network; None: that of the frames."""
+    """Return the device to compute on: ``device``, else the network's device. None means the frames' device."""
     parameter = _first_parameter(network)
     return device if device is not None or parameter is None else parameter.device
 
@@ -148,7 +148,7 @@ class Moved:
                     "Restore clips of different sizes one by one."
                 )
             self.home = frame.device
-            there = upload(frame, self.device or frame.device)  # bytes, not floats
+            there = upload(frame, self.device or frame.device)  # upload uint8 first, and convert on the device
             if there.dtype == torch.uint8:
                 yield there.to(self.dtype or torch.float32) / 255
             else:
@@ -183,8 +183,8 @@ def _check_frame(frame: Any, where: str) -> None:
 class _Brightness:
     """Rejects floating point frames whose values are not in [0, 1].
 
-    Without waiting for a GPU: the maximum of a frame is checked after it has been copied to the host, while later
-    frames are being computed.
+    The check does not wait for the GPU. Each frame's maximum is copied to the host asynchronously, and is checked while
+    later frames are being computed.
     """
 
     def __init__(self) -> None:
@@ -249,7 +249,7 @@ def describe(value: object) -> str:
 
 
 def upload_aside(tensor: Tensor, device: torch.device) -> Tensor:
-    """Copy a tensor to a GPU beside the work that it has queued. All later work waits for the copy."""
+    """Copy a tensor to a GPU on a side stream, overlapping the queued work. All later work waits for the copy."""
     computing, copying = torch.cuda.current_stream(device), _stream(device, "up")
     with torch.cuda.stream(copying):
         there = upload(tensor, device)
@@ -259,7 +259,7 @@ def upload_aside(tensor: Tensor, device: torch.device) -> Tensor:
 
 
 class Download:
-    """A copy to the host that begins when the queued work has made the tensor, and delays no later work."""
+    """An asynchronous copy to the host on a side stream. It waits for the queued work, and delays no later work."""
 
     def __init__(self, tensor: Tensor) -> None:
         self._tensor = tensor
@@ -295,7 +295,7 @@ def one_behind(items: Iterable[Item]) -> Iterator[Item]:
 
 
 def downloaded(groups: Iterable[Sequence[Tensor]]) -> Iterator[list[Tensor]]:
-    """Yield the tensors of each group on the CPU. They cross the bus while the next group is computed."""
+    """Yield the tensors of each group on the CPU. They are copied while the next group is computed."""
     for downloads in one_behind([Download(tensor) for tensor in group] for group in groups):
         yield [download.result() for download in downloads]
 
@@ -315,12 +315,12 @@ def delivered(
             report(1)
         return frame.to(moved.home)
 
-    return map(deliver, restored)  # a generator would hold the last frame
+    return map(deliver, restored)  # a generator would keep the last frame in memory
 
 
 def delivered_aside(restored: Iterator[Tensor], moved: Moved) -> Iterator[Tensor]:
     """Like ``delivered``, but a frame goes from a GPU to the host while the next one is computed."""
-    for first in restored:  # only now it is known where the frames came from
+    for first in restored:  # ``moved.home`` is only set after the first frame
         frames = itertools.chain([first], restored)
         if first.is_cuda and moved.home.type == "cpu":
             yield from (frame for [frame] in downloaded(zip(frames)))

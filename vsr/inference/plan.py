@@ -1,4 +1,4 @@
-"""Plan for the free memory: the length of chunks, the size of tiles, and what waits in CPU memory.
+"""Fit inference into the free memory: choose the chunk length, the tile size, and whether to offload to the CPU.
 
 A CPU raises no error when memory runs out: the machine swaps, or kills the process. So ``MemoryEstimate`` first
 measures what the network allocates on small frames. ``Planner`` then chooses the plan with the least work that fits.
@@ -25,20 +25,20 @@ from vsr.utils.precision import half_precision
 
 log = logging.getLogger(__name__)
 
-TRIAL_FRAMES = 2  # of the clip in a trial, unless it measures what further frames add
-CPU_TRIAL = 192  # pixels: up to this side a CPU measures video networks, whose output layers run in tiles
-SIMILAR = 1.25  # a trial with up to this many times the pixels of another one shows nothing new
+TRIAL_FRAMES = 2  # frames in a trial run; twice as many are used to measure the memory per further frame
+CPU_TRIAL = 192  # pixels; a CPU tries video networks up to this side, since their output layers run in tiles
+SIMILAR = 1.25  # skip a trial whose number of pixels is within this factor of an earlier trial's
 
 CPU = torch.device("cpu")
 SHARE = 0.7  # usable share of a CPU's free memory: operators also need scratch memory, which is not measured
-GPU_SHARE = 0.85  # of a GPU's: its scratch memory is measured, and a failed attempt is repeated
-MOST_PER_PIXEL = 50_000  # bytes, above the need of known networks: with that much room nothing is measured
+GPU_SHARE = 0.85  # usable share of free VRAM; higher, since scratch memory is measured and a failed attempt is retried
+MOST_PER_PIXEL = 50_000  # bytes; more than any known network needs, so with this much room no trial runs
 MOST_PER_FURTHER_FRAME = 2_000  # bytes per pixel
-LEAST = 64  # pixels: a smaller tile would be mostly overlap. Also the side of the frames that are measured first
+LEAST = 64  # pixels; the smallest tile, as a smaller tile would be mostly overlap. Also the side of the first trial
 TILE_COUNTS = (*range(1, 9), 12, 16, 24, 32, 48, 64, 96, 128)  # along a side
-MARGIN = 64  # pixels that count as work around each tile, so that fewer tiles win
-OFFLOAD = 1.1  # work with features that wait in CPU memory, relative to that without
-BORDER = 20  # without context frames, a border between chunks counts as the work of so many frames
+MARGIN = 64  # pixels added to each tile's side when estimating the work, so that fewer tiles are preferred
+OFFLOAD = 1.1  # cost factor of offloading features to CPU memory
+BORDER = 20  # without context frames, each border between chunks is penalised like the work of this many frames
 
 _ADVICE = {
     "tile": "Use a smaller chunk, precision='{half}', no self_ensemble, or a device with more memory.",
@@ -50,8 +50,8 @@ _ADVICE = {
 @dataclass(frozen=True)
 class Plan:
     tile: int  # side in pixels; 0: whole frames
-    frames: int  # of a chunk, with the context frames; 1 unless the network takes clips
-    offload: bool  # results, features and states wait in CPU memory
+    frames: int  # chunk length, including context frames; 1 unless the network takes clips
+    offload: bool  # offload results, features and states to CPU memory
 
 
 @dataclass(frozen=True)
@@ -60,7 +60,7 @@ class Workload:
 
     Attributes:
         inputs: (b, c, h, w) or (b, t, c, h, w), on the network's device.
-        context: The frames of a chunk that are not restored.
+        context: The number of context frames in a chunk, which are not restored.
         loops: The network runs by its ``propagate``.
         exact: Whether the network's states are stored on disk, so that tiles are the last resort.
     """
@@ -73,10 +73,10 @@ class Workload:
 
 @dataclass(frozen=True)
 class TrialResult:
-    """Bytes that a trial leaves behind."""
+    """The sizes in bytes of a trial run's output and states, and the network's number of branches."""
 
-    output: int  # of one restored frame, as it is summed
-    states: int = 0  # for the next chunk
+    output: int  # one restored frame, in the dtype in which tiles are summed
+    states: int = 0  # the states that are passed to the next chunk
     branches: int = 0
 
 
@@ -91,7 +91,7 @@ Trial = Callable[[Inputs, int, bool], TrialResult]  # runs the network: inputs, 
 
 
 class MemoryEstimate:
-    """The memory of any plan for one workload.
+    """Estimates the memory that any plan needs for one workload, from trial runs on small frames.
 
     Args:
         trial: See ``Trial``.
@@ -108,21 +108,22 @@ class MemoryEstimate:
         self._takes_clips = spec.temporal == "clip" and self._x.dim() == 5
 
         size = (side, side)
-        sizes = trial(self._trial_inputs(size, TRIAL_FRAMES), TRIAL_FRAMES, False)  # a first run fills or frees caches
+        # This first run is not measured, because it fills or frees caches.
+        sizes = trial(self._trial_inputs(size, TRIAL_FRAMES), TRIAL_FRAMES, False)
         self._peaks: dict[tuple[int, int], float] = {size: self._measure(size)}  # bytes, by the size of the trial
 
         # Bytes per pixel of the input
         self._output = sizes.output / side**2
         self._states = 0.0 if workload.exact else sizes.states / side**2
         self._kept_frame = 0.0  # the features of each further frame that is restored
-        self._context_frame = 0.0  # of each one that is not
-        self._never_offloaded = 0.0  # the part of them that stays on the device, such as flows
+        self._context_frame = 0.0  # the features of each further context frame
+        self._never_offloaded = 0.0  # the features of a frame that always stay on the device, such as flows
         if self._takes_clips:
             self._kept_frame = self._growth(size, keep=2 * TRIAL_FRAMES)
             self._context_frame = self._never_offloaded = self._kept_frame
         if workload.loops and workload.context:
-            # With further branches, context frames have features between them, but no longer when the output layers
-            # make the peak: so these must not run.
+            # With more than two branches, context frames hold features between the branches, but free them before the
+            # output layers reach their peak. So measure without the output layers (keep=0).
             self._context_frame = self._growth(size, keep=0 if sizes.branches > 2 else TRIAL_FRAMES)
         if workload.loops and has_own_memory(self._x.device):
             self._never_offloaded = self._growth(size, keep=2 * TRIAL_FRAMES, offload=True)
@@ -132,7 +133,7 @@ class MemoryEstimate:
         return self._need(plan, partition, self._working_at_most(partition.grid.tile_size))
 
     def fits(self, plan: Plan, partition: Partition, room: float) -> bool:
-        """Return whether a plan fits the device. While the trials so far leave that open, measure larger frames."""
+        """Return whether a plan fits the device. Run larger trials while the upper bound is too loose to decide."""
         if self._need(plan, partition, working=0).device > room:
             return False
         while self.of(plan, partition).device > room:
@@ -149,7 +150,7 @@ class MemoryEstimate:
         return True
 
     def _need(self, plan: Plan, partition: Partition, working: float) -> MemoryNeed:
-        """Add up the tensors that wait and ``working``, the bytes that the network needs for one tile."""
+        """Add the memory of all stored tensors to ``working``, the bytes that the network needs for one tile."""
         context = self.workload.context
         kept = plan.frames - context
         tile_pixels = math.prod(partition.grid.tile_size)
@@ -158,13 +159,13 @@ class MemoryEstimate:
 
         inputs = 2 * plan.frames * self._input_frame_bytes()  # the chunk, and its padded or flipped copy
         features = tile_pixels * (self._kept_frame * max(0, kept - TRIAL_FRAMES) + self._context_frame * context)
-        # The states of the chunk before are kept for another attempt. ``working`` has those of one part.
+        # The previous chunk's states are kept for a retry. ``working`` already includes the states of one part.
         states = tile_pixels * self._states * (2 * len(partition) - 1)
         results = kept * frame_pixels * self._output if is_joined else 0
         delivered = frame_pixels * self._output if self.workload.loops else 0  # a frame that the caller still holds
         of_one_part = tile_pixels * self._output * (1 if self.workload.loops else kept)
         if is_joined and working:
-            working = max(working, 3 * of_one_part)  # it is weighted and flipped before it is added
+            working = max(working, 3 * of_one_part)  # a part's result is weighted and flipped before it is added
 
         on_device = inputs + delivered + working
         if not plan.offload or not has_own_memory(self._x.device):
@@ -177,7 +178,7 @@ class MemoryEstimate:
             on_host = 0
             on_device += states
         movable_frame = tile_pixels * (self._kept_frame - self._never_offloaded)
-        on_host += TRIAL_FRAMES * movable_frame  # ``features`` lacks the frames that ``working`` has
+        on_host += TRIAL_FRAMES * movable_frame  # ``features`` excludes the frames counted in ``working``
         movable = max(0, features - tile_pixels * self._never_offloaded * plan.frames)
         moved = min(movable, max(0, self.host_room - on_host))
         resident = math.ceil((movable - moved) / max(tile_pixels, movable_frame))
@@ -195,7 +196,7 @@ class MemoryEstimate:
         return min(peak * max(1, pixels / math.prod(measured)) for measured, peak in self._peaks.items())
 
     def _working_likely(self, size: tuple[int, int]) -> float:
-        """Extend the line through the two largest trials, which separates fixed memory from memory per pixel."""
+        """Extrapolate linearly from the two largest trials, which separates fixed memory from memory per pixel."""
         smaller, larger = sorted(self._peaks, key=math.prod)[-2:]
         if math.isinf(self._peaks[larger]):
             return math.inf
@@ -205,8 +206,8 @@ class MemoryEstimate:
     def _next_trial(self, plan: Plan, partition: Partition, room: float) -> tuple[int, int] | None:
         """Return the size of a trial that may show that a plan fits after all; None if there is none.
 
-        The upper limit is too high if memory is fixed, such as autocast's copy of the weights, or if the output layers
-        of a video network run in tiles.
+        The upper bound is too high if some memory is constant, such as autocast's copy of the weights. It is also too
+        high if the output layers of a video network run in tiles.
         """
         tile = partition.grid.tile_size
         is_video = self._spec.temporal != "image"
@@ -228,7 +229,8 @@ class MemoryEstimate:
         size = (min(tile[0], longest), min(tile[1], longest))
         if any(1 / SIMILAR < math.prod(size) / math.prod(measured) < SIMILAR for measured in self._peaks):
             return None
-        is_safe = self._x.is_cuda or self._working_at_most(size) <= room  # only a GPU survives a lack of memory
+        # only a GPU recovers from running out of memory
+        is_safe = self._x.is_cuda or self._working_at_most(size) <= room
         return size if is_safe else None
 
     def _growth(self, size: tuple[int, int], *, keep: int, offload: bool = False) -> float:
@@ -258,9 +260,9 @@ class MemoryEstimate:
 class _Decision:
     """The length of chunks for frames of one shape, and the estimate that led to it."""
 
-    asked: int  # frames of a chunk
+    asked: int  # the chunk length that was asked for
     granted: int
-    estimate: MemoryEstimate | None  # None: there was room for any network
+    estimate: MemoryEstimate | None  # None: there was so much memory that no trial ran
 
 
 class Planner:
@@ -270,7 +272,7 @@ class Planner:
         free_graphs: Gives up the network's CUDA graphs, and returns whether that has freed memory.
 
     Attributes:
-        tiling: The tiling of the settings; the planner makes its tiles smaller if it allows that.
+        tiling: The settings' tiling. The planner makes the tiles smaller if ``tiling.shrink`` allows it.
         offload, resident: See ``Chunk``.
         verbose: Also log a plan that changes nothing.
     """
@@ -297,18 +299,18 @@ class Planner:
 
     @property
     def offloads_states(self) -> bool:
-        """Whether the states between chunks wait in CPU memory. Those of whole frames are needed again at once."""
+        """Whether to offload the states between chunks. Without tiles or views, the next chunk needs them at once."""
         return self.offload and not self.is_whole
 
     def partition(self, x: Tensor, tile: int | None = None) -> Partition:
-        """Return the parts of frames x: by the present plan, or with tiles of another side."""
+        """Return the partition of frames x into tiles and views, by the current plan or with the side ``tile``."""
         tiling = self.tiling
         if tile is not None and tile != tiling.tile:
             tiling = dataclasses.replace(tiling, tile=tile, even=True)
         return Partition(x.shape[-2:], self._spec, tiling, self._settings.self_ensemble)
 
     def mosaic(self, partition: Partition, x: Tensor, *, streaming: bool = False) -> Mosaic:
-        """Return an empty result for frames x. With ``streaming`` it is handed on at once, and never offloaded."""
+        """Return an empty ``Mosaic`` for frames x. A ``streaming`` result is yielded at once, so never offloaded."""
         has_autocast = self._settings.precision != "float32" or (self._settings.half and x.is_cuda)
         dtype = x.dtype if has_autocast else None
         device = CPU if self.offload and not streaming else None
@@ -319,10 +321,10 @@ class Planner:
     def fit(
         self, inputs: Inputs, lengths: Sequence[int], context: int = 0, *, loops: bool = False, exact: bool = False
     ) -> int:
-        """Plan for frames like these, unless that is done; return the length of chunks.
+        """Make a plan for frames of this shape, unless there is one already; return the chunk length.
 
         Args:
-            lengths: The possible frames of a chunk, the longest first.
+            lengths: The allowed chunk lengths in frames, the longest first.
             inputs, context, loops, exact: See ``Workload``.
         """
         x = inputs.lq
@@ -342,7 +344,7 @@ class Planner:
             self._log_plan(x, asked, asked, context, "")
             return longest
 
-        workload = Workload(inputs.without_memory(), context, loops, exact)  # it outlives these frames
+        workload = Workload(inputs.without_memory(), context, loops, exact)  # the workload outlives these frames
         side = self._spec.valid_side(LEAST)
         estimate = MemoryEstimate(workload, self._spec, self._trial, side, SHARE * free_memory(CPU))
         plan = self._choose(self._ranked_plans(workload, lengths), estimate, room)
@@ -401,9 +403,9 @@ class Planner:
         return work * OFFLOAD if plan.offload else work
 
     def _choose(self, plans: list[Plan], estimate: MemoryEstimate, room: float) -> Plan:
-        """Return the first plan that fits; else the first that needs the least memory, within a tenth."""
+        """Return the first plan that fits. If none fits, return the first within 10 % of the lowest memory need."""
         x = estimate.workload.inputs.lq
-        # A device reports when it is full, but the system kills a process that takes too much CPU memory.
+        # A full GPU raises an error, but the system kills a process that takes too much CPU memory.
         host_room = max(estimate.host_room, min(self._need(plan, estimate).host for plan in plans))
         plans = [plan for plan in plans if self._need(plan, estimate).host <= host_room]
         for plan in plans:
@@ -438,10 +440,10 @@ class Planner:
     # ---------------------------------------------------------------- when memory has run out
 
     def shrink_after_oom(self, error: BaseException, x: Tensor, *, loops: bool = False) -> None:
-        """Choose a plan that needs less after ``error``: no graphs, then offloading for a loop, then smaller tiles.
+        """After an out-of-memory error, drop the CUDA graphs, else offload a loop's features, else halve the tiles.
 
         Raises:
-            The error, if it is not about memory or nothing may shrink; RuntimeError if nothing smaller is left.
+            The same error, if it is not about memory or shrinking is off. RuntimeError if no smaller plan is left.
         """
         if out_of_memory(error) and self._free_graphs():
             return
@@ -474,7 +476,7 @@ class Planner:
         tiling.tile = half
 
     def _make_room_on_host(self, x: Tensor, tile: int) -> bool:
-        """Keep as many features on the device as offloading with these tiles requires; return whether the rest fits."""
+        """Set how many frames stay on the device when offloading with these tiles; return whether the rest fits RAM."""
         decision = self._decisions.get(_frame_shape(x))
         if decision is None or decision.estimate is None:
             return True

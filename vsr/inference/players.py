@@ -1,7 +1,7 @@
 """Export networks as video players expect them: one ``input`` (1, c*t, h, w) of any size, and one ``output``.
 
-Shapes: t frames, c channels of a frame, h w its size, s the scale. The rules are those of vs-mlrt, which runs ONNX
-models in VapourSynth and mpv.
+In shapes, t is the number of frames, c the channels of a frame, h and w its size, and s the scale. The conventions come
+from vs-mlrt, which runs ONNX models in VapourSynth and mpv.
 """
 
 import logging
@@ -86,12 +86,12 @@ class WithState(Played):
         self.widths = [self.channels, *(leaf.shape[1] for leaf in leaves)]
         self.starts_otherwise = False
         if not self._agrees_with_network(side):
-            self.starts_otherwise = True  # no state is not the same as zeros: both are computed
+            self.starts_otherwise = True  # a missing state differs from zeros, so compute both
             if not self._agrees_with_network(side):
                 raise ValueError("state: expected a network that needs only its state and the previous frame.")
 
     def _agrees_with_network(self, side: int) -> bool:
-        """Return whether a short clip is restored as by ``forward``; True if the network refuses it."""
+        """Return whether restoring a short clip frame by frame matches ``forward``; True if the network rejects it."""
         clip = noise(1, 3, self.channels, side, side)
         return agree(self, lambda own, x: own.network(x), WithState.frame_by_frame, [(clip,)]) is not False
 
@@ -131,7 +131,7 @@ class _StateForm(FreeForm):
     network: WithState
 
     def tensors(self, size: Sequence[int] | None = None, *, more: int = 0) -> tuple[Tensor, ...]:
-        """Return a frame and a state: the first one at the form's own size, else that after another frame."""
+        """Return a frame and a state. The state is zeros at the form's own size, else the state after one frame."""
         (x,) = super().tensors(size)
         state = self.network.empty_state(x)
         if size is not None and tuple(size) != self.size:
@@ -225,8 +225,8 @@ def export_for_players(
     """Write the result of ``for_players`` as an ONNX model for any size, and compare the two; see ``export_onnx``.
 
     Args:
-        size: (height, width) at which it is also compared. If the network cannot be exported for any size, the model
-            is for this one only.
+        size: A (height, width) at which to compare, too. If the network cannot be exported with a dynamic size, the
+            model is exported for this size only.
     """
 
     def write(kind: type[Form], dynamic: Sequence[str]) -> Exported:
@@ -250,7 +250,7 @@ def export_for_players(
 
 
 def write_script(played: Played, model: str | Path, *, precision: str = "float32") -> bool:
-    """Write the VapourSynth script beside a model; return False, and keep it, if one is there that is not vsr's."""
+    """Write the VapourSynth script beside a model. Return False, and keep the file, if the user wrote or edited it."""
     path = Path(model).with_suffix(".vpy")
     if path.exists():
         found = path.read_bytes() if path.is_file() else b""

@@ -27,7 +27,7 @@ _work_per_pixel: weakref.WeakKeyDictionary[nn.Module, float] = weakref.WeakKeyDi
 
 
 class PreparedNetwork:
-    """A twin of a network that shares its weights. Call ``twin`` only within ``computing``.
+    """Holds the ``twin``, an optimised copy of a network that shares its weights. Call it only within ``computing``.
 
     Args:
         network: The network, on its device, see ``on_device``.
@@ -49,7 +49,7 @@ class PreparedNetwork:
         """Let the twin compute on frames x in this block: in eval mode and in the precision of the settings.
 
         Args:
-            by_windows: A ``FeatureCache`` calls it.
+            by_windows: Whether a ``FeatureCache`` calls the twin.
         """
         precision = (self._fast and self._fast.half) or self._settings.precision
         if precision == "auto":
@@ -58,9 +58,9 @@ class PreparedNetwork:
                 self._logged_precision = precision
                 log.info("precision: auto has chosen %s, which is faster here than float32", precision)
         tiling = self._settings.tiling
-        may_shrink = tiling is not None and tiling.shrink  # only then an error for lack of memory helps
+        may_shrink = tiling is not None and tiling.shrink  # an out-of-memory error helps only if the tiles may shrink
         replays = self._fast.replays if self._fast else None
-        # Code that may be replayed does not change, and copying its attributes may take longer than a replay.
+        # Replayable code keeps its attributes unchanged, so copy them only once. Copying may take longer than a replay.
         is_current = replays is not None and self._was_synchronized
         self._was_synchronized = True
         try:
@@ -79,7 +79,7 @@ class PreparedNetwork:
             raise
 
     def try_out(self, batches: Sequence[Inputs], precision: Precision) -> list[Any]:
-        """Return the outputs for batches in a precision. A network that may keep states runs as a copy."""
+        """Return the outputs for the batches in this precision. A network that may keep state is copied first."""
         is_stateless = self._fast is not None and self._fast.replays is not None
         with torch.no_grad(), evaluating(self._base), synchronized(self.twin, self._base):
             own = None if is_stateless or not isinstance(self._base, nn.Module) else _copy_of(self._base, _own_buffer)
@@ -99,7 +99,7 @@ def work_per_pixel(network: AnyNetwork) -> float:
 
 
 def on_device(network: AnyNetwork, device: torch.device | str | None) -> AnyNetwork:
-    """Return the network if it is on the device, else a copy there. One that cannot be copied is moved."""
+    """Return the network if it is on the device, else a copy there. If it cannot be copied, it is moved instead."""
     if device is None or not isinstance(network, nn.Module):
         return network
     device = torch.empty(0, device=device).device  # 'cuda' gets its index

@@ -1,7 +1,7 @@
 """Run recurrent networks on long clips, in which errors can grow from frame to frame until they fill the picture.
 
 ``LoopRunner`` restores one chunk after another. ``stabilized`` lets the network's features fade, so that errors do not
-grow. ``RunawayWatch`` detects a result that runs away from its input all the same.
+grow. ``RunawayWatch`` detects a result that still diverges from its input, or "runs away".
 """
 
 import dataclasses
@@ -29,26 +29,26 @@ from vsr.utils.memory import empty_cache
 
 log = logging.getLogger(__name__)
 
-STRONGER_FADES = (0.4, 0.7, 1.0)  # with the last one no feature reaches the next frame
+STRONGER_FADES = (0.4, 0.7, 1.0)  # at 1.0, no feature reaches the next frame
 
-SMALLEST_SIDE = 8  # fewer pixels are no picture, and their mean proves nothing
+SMALLEST_SIDE = 8  # smaller frames are not checked, since their mean error proves nothing
 ROW_STEP = 5  # only every fifth row of the input is compared
-CELL = 16 * ROW_STEP  # side of the part that is restored again, in pixels of the input: it needs little memory
-# Distances are root mean squares of values in [0, 1]. A BasicVSR that works well is 0.45 to 0.65 times as far
-# from its input as neighbouring pixels are from each other, and up to 1.06 times as far as its result of 3 frames.
+CELL = 16 * ROW_STEP  # side in input pixels of the crop that is restored again; small, to save memory
+# Distances are RMS differences of values in [0, 1]. For a stable BasicVSR, the distance from result to input is 0.45 to
+# 0.65 times the distance between neighbouring pixels, and up to 1.06 times its distance when given only 3 frames.
 SHARE_OF_DETAIL = 0.65
 FARTHER = 1.3
 MARGIN = 0.01
-TRUSTED = 1.2  # times the distance of a frame that proved right: up to there, no other one is restored again
+TRUSTED = 1.2  # after a frame proves stable, frames up to this multiple of its distance are not checked again
 NEIGHBOURS = (-1, 0, 1)
-AFRESH = len(NEIGHBOURS)  # in so few frames, errors have no time to grow
+AFRESH = len(NEIGHBOURS)  # with this few frames, errors have no time to grow
 
 FADE_IT = "Let its features fade: use `vsr restore` without --exact, or `network.stabilized()` in Python"
 CUT_IT = "Restore fewer frames at a time (chunk, val.chunk)"
 
 
 class LoopRunner:
-    """Restores chunks with the loop of a recurrent network, in the parts and with the offloading of a plan."""
+    """Restores chunks by a recurrent network's ``propagate``, with the tiles, views and offloading of the plan."""
 
     def __init__(self, network: PreparedNetwork, planner: Planner) -> None:
         assert isinstance(network.twin, RecurrentNetwork)
@@ -57,7 +57,7 @@ class LoopRunner:
         self._network = network
 
     def restore(self, inputs: Inputs, chunk: Chunk, store: StateStore, progress: ChunkProgress) -> Iterator[Tensor]:
-        """Yield the kept frames (c, s*h, s*w) of a chunk (1, n, c, h, w); whole frames as soon as each exists."""
+        """Yield the kept frames (c, s*h, s*w) of a chunk (1, n, c, h, w), each at once if there is only one part."""
         partition = self.planner.partition(inputs.lq)
         progress.expect(len(partition) * chunk.updates(self.loop.branches))
         mosaics: deque[Mosaic] = deque()  # one for each frame
@@ -84,7 +84,7 @@ class LoopRunner:
             yield mosaics.popleft().result()[0]
 
     def propagate(self, x: Tensor, chunk: Chunk) -> Iterator[Any]:
-        """Run the loop on frames of a valid size. Its modes and precision do not apply to the caller between frames."""
+        """Run the loop on frames of a valid size. Its eval mode, no_grad and autocast do not leak to the caller."""
         with self._network.computing(x):
             frames = self.loop.propagate(x, chunk)
         while True:
@@ -106,10 +106,10 @@ class LoopRunner:
         return self.retrying(attempt, inputs.lq)
 
     def retrying(self, attempt: Callable[[int], Iterator[Tensor]], x: Tensor) -> Iterator[Tensor]:
-        """Yield the frames of a loop; if memory runs out, those of another attempt.
+        """Yield the frames of ``attempt``. If memory runs out, shrink the plan and retry for the remaining frames.
 
         Args:
-            attempt: Gets the number of frames that are done, and yields the others.
+            attempt: Gets the number of finished frames, and yields the remaining frames.
         """
         done = 0
         while True:
@@ -129,7 +129,7 @@ def stabilized(network: AnyNetwork, fade: float | None = None) -> AnyNetwork:
     Args:
         fade: Replaces the network's own ``fade``, if that is weaker.
     """
-    method = getattr(type(network), "stabilized", None)  # of the class: a wrapper would lose itself
+    method = getattr(type(network), "stabilized", None)  # look it up on the class, or a wrapper would be bypassed
     stable = method(network) if method else network
     if fade is not None:
         for part in _fading_copies(stable, network):
@@ -149,7 +149,7 @@ def log_stabilizing(stable: AnyNetwork, network: AnyNetwork) -> None:
 
 
 def stronger_fades(network: AnyNetwork) -> list[float]:
-    """Return the fades to try, in order, if the ``stabilized`` network runs away; none if it does not fade."""
+    """Return the fades to try, in order, if the ``stabilized`` network runs away; empty if it cannot fade."""
     weakest = min((part.fade for part in _fading_copies(stabilized(network), network)), default=1.0)
     return [fade for fade in STRONGER_FADES if fade > weakest]
 
@@ -177,14 +177,14 @@ class _Distances(NamedTuple):
     """How far a result is from its input."""
 
     of_frame: float
-    of_neighbours: float  # between neighbouring pixels of the input
+    of_neighbours: float  # RMS difference between neighbouring pixels of the input
     of_worst_cell: float
-    top: float  # of that cell, in pixels of the input
+    top: float  # corner of the worst cell, in input pixels
     left: float
 
 
 class _Measured(NamedTuple):
-    """The ``_Distances`` of a frame, perhaps still on their way from a GPU."""
+    """The ``_Distances`` of a frame. Their copy from the GPU may not have finished yet."""
 
     position: int  # in the chunk
     values: Tensor
@@ -201,10 +201,10 @@ class _Measured(NamedTuple):
 
 @dataclass
 class Warned:
-    """The warnings about one clip, all of whose segments share them: a film may have thousands of bad frames.
+    """The warnings already logged for a clip, shared by its segments. A film may have thousands of bad frames.
 
     Args:
-        name, length: Those of the clip, if they are known.
+        name, length: The clip's name and number of frames, if they are known.
     """
 
     name: str = ""
@@ -223,7 +223,7 @@ class Warned:
 
 
 class RunawayWatch:
-    """Watches the restored frames of one clip or segment. It changes none of them.
+    """Detects divergence in the restored frames of one clip or segment. It does not change them.
 
     A frame is suspicious if it is far from its input. That alone proves nothing: a network may brighten or colourise.
     So the worst part of the frame is restored again with only two neighbours, which leaves errors no time to grow. The
@@ -239,7 +239,7 @@ class RunawayWatch:
         self._afresh = afresh
         self._remedy = FADE_IT if hasattr(type(network), "stabilized") else CUT_IT
         self._warned = warned
-        self._trusted = 0.0  # no frame up to this distance is suspicious; infinite: the watch has ended
+        self._trusted = 0.0  # frames up to this distance are not checked; infinite: checking has stopped
 
     def frames(
         self, restored: Iterable[Tensor], chunk: Inputs, first: int, start: int, *, raises: bool = False
@@ -273,7 +273,7 @@ class RunawayWatch:
         for index, frame in enumerate(restored, first):
             coming.append(_measure(frame, chunk.lq[index], index))
             held.append(frame)
-            # A GPU stays one frame ahead. Its values then arrive while the caller downloads the frame before.
+            # Stay one frame ahead on a GPU, so that the distances arrive while the caller downloads the previous frame.
             if raises and frame.is_cuda and len(held) == 1:
                 continue
             judge(due=index - len(held) + 1 if raises else -1)
@@ -302,7 +302,7 @@ class RunawayWatch:
         return True
 
     def _distance_afresh(self, chunk: Inputs, index: int, top: int, left: int) -> float:
-        """Return the distance of a cell's result from three frames; not finite if the network gives none."""
+        """Restore a cell from three frames alone, and return its distance from the input; not finite on failure."""
 
         def cell(image: Tensor, factor: int) -> Tensor:
             return image[..., factor * top : factor * (top + CELL), factor * left : factor * (left + CELL)]
@@ -313,16 +313,16 @@ class RunawayWatch:
         try:
             with torch.random.fork_rng(gpus):  # later frames get the same random numbers as without this call
                 restored = self._afresh(three.as_batch())[0, 1]
-        except Exception as error:  # such as a network for one length of clips, which is not recurrent
+        except Exception as error:  # for example, a non-recurrent network with a fixed clip length
             log.debug("cannot check whether the result runs away: %s", error)
             return math.inf
         return _measure(restored, three.lq[1], index).read().of_frame
 
 
 def _measure(restored: Tensor, lq: Tensor, index: int) -> _Measured:
-    """Compare a result (c, s*h, s*w) with its input (c, h, w), whose pixels are repeated. Does not wait for a GPU.
+    """Compare a result (c, s*h, s*w) with its nearest-neighbour upscaled input (c, h, w), without waiting for a GPU.
 
-    The device of the input compares them, also if the result waits in CPU memory.
+    The comparison runs on the input's device, even if the result was offloaded to CPU memory.
     """
     height, width = lq.shape[-2:]
     blocks = restored.detach().unflatten(2, (width, -1)).unflatten(1, (height, -1))[:, ::ROW_STEP]

@@ -51,13 +51,13 @@ def restore(
 
     The network's attribute ``temporal`` determines its input: an 'image' network gets single frames, a 'window' network
     the ``num_frame`` frames around each frame, a 'clip' network all frames at once. A network without this attribute is
-    a window network if it has ``num_frame``, else an image network. A twin of it runs, in eval mode; the network
-    stays as it is. A float32 network computes in full float32; within ``vsr.utils.precision.tf32(True)`` a GPU is
-    faster and rounds to 10 bits.
+    a window network if it has ``num_frame``, else an image network. A copy that shares its weights runs in eval mode,
+    so the network is not changed. A float32 network computes in full float32. Within
+    ``vsr.utils.precision.tf32(True)``, a GPU is faster and rounds to 10 bits.
 
     An iterable is read lazily: image and window networks hold at most ``num_frame`` frames, however long the video; a
     clip network holds ``chunk`` frames, or the whole clip. A ``WindowNetwork`` extracts the features of each frame only
-    once, unless tiles are used, which are meant for little memory.
+    once. With tiles it does not, because the cached features would need more memory.
 
     Args:
         network: The network, or any function with the same signature.
@@ -65,7 +65,7 @@ def restore(
             RGB, floating point in [0, 1] or uint8. Networks for other images may need another number of channels.
             Or numpy arrays: (t, h, w, 3), an image (h, w, 3), or an iterable of images; also uint16.
         padding: How to fill windows beyond the clip's ends, see ``generate_frame_indices``. For clips that
-            are too short for it, 'replicate' is used with a warning.
+            are too short for it, 'replicate' is used, and a line is logged.
         chunk: Frames that a clip network gets at a time; 0: all, as for published results.
         chunk_overlap: Frames that neighbouring chunks share. Each shared frame is taken from the chunk in which it is
             farther from the end, and so has more context. A ``RecurrentNetwork`` passes its state to the next chunk,
@@ -75,12 +75,12 @@ def restore(
         device: Device to compute on; a module is copied there. None: that of the network's parameters.
         precision: 'float32', 'tf32' (GPUs only), 'bfloat16' or 'float16'; 'auto': the fastest with a loss below 0.01
             dB, see ``vsr.inference.settings.fast_precision``. None: float32.
-        fast: On a GPU, replay calls that repeat as CUDA graphs. Unless ``precision`` names one, also take half
-            precision where a trial shows it harmless for a result of 8 bits; see ``vsr.inference.fast``.
-        extras: The network's ``extra_inputs``. One that is laid out like ``frames`` has an entry for each frame; a
-            single image (c, h, w) serves all. Images of the size of the frames or of the result are padded, tiled and
-            flipped with the frames, and uint8 becomes [0, 1]. A number arrives as a batch of one, a tensor (1,), as
-            in training. All else arrives as it is.
+        fast: On a GPU, replay repeated calls as CUDA graphs. Without ``precision``, also use half precision if a test
+            shows that it does not harm an 8-bit result; see ``vsr.inference.fast``.
+        extras: The network's ``extra_inputs``. An input that is laid out like ``frames`` has an entry for each frame. A
+            single image (c, h, w) is used for all frames. Images of the size of the frames or of the result are padded,
+            tiled and flipped with the frames, and uint8 becomes [0, 1]. A number is passed as a tensor (1,), as in
+            training. Anything else is passed unchanged.
 
     Returns:
         (t, 3, s*h, s*w), or an iterator of (3, s*h, s*w); floating point, not clamped, on the frames' device. For
@@ -151,8 +151,8 @@ def restore_segment(
         chunk: Frames that a clip network gets at a time; 0: 60, or 80 if it is not recurrent; fewer if memory is short.
         ahead, behind: Context frames after and before each chunk; for a recurrent network only before the segment.
         tiling: Size of the tiles; None: whole frames, or tiles if memory is short.
-        exact: A folder for the states of a recurrent network at the chunks' borders, used only for this clip and these
-            weights: the result equals that of the whole clip, up to rounding. The first segment reads all of it.
+        exact: A folder for a recurrent network's states at the chunk borders. Use it only for this clip and these
+            weights. The result then equals whole-clip inference, up to rounding. The first segment reads all frames.
         report: Called with the number of newly restored frames; within a chunk, in proportion to the work done.
     """
     settings = Settings(
@@ -216,7 +216,7 @@ def to_array(result: Tensor, like: Array | None) -> Tensor | Array:
     if like is None:
         return result
     if like.dtype.name in LEVELS:
-        check_finite(result)  # an integer has no NaN: the frame would be black
+        check_finite(result)  # integers cannot hold NaN, so the frame would turn black
         array = to_levels(result, 8 * like.dtype.itemsize)
     else:
         array = result.float().permute(1, 2, 0).contiguous().cpu().numpy().astype(like.dtype)

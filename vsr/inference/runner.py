@@ -72,8 +72,8 @@ class FrameSource(Protocol):
 class Runner:
     """Restores batches, streams and segments with one network, whose weights must not change meanwhile.
 
-    A twin of the network runs, in eval mode and on ``settings.device``; the network itself stays as it is. A runner
-    keeps its plan for the memory from call to call.
+    The runner calls a twin, a copy of the network that shares its weights, in eval mode and on ``settings.device``. The
+    network itself is not changed. The memory plan is kept from call to call.
 
     Attributes:
         descriptor, spec: The descriptor and the properties of the network.
@@ -102,7 +102,7 @@ class Runner:
         self._cache: FeatureCache | None = None
         if self.temporal == "window" and self.descriptor.mode is RunMode.CACHED_WINDOWS:
             self._cache = FeatureCache(cast(WindowNetwork, self.network))
-        self._cached_half: Precision | None = None  # in which the features in the cache were computed
+        self._cached_half: Precision | None = None  # the half precision in which the cached features were computed
 
     @property
     def network(self) -> AnyNetwork:
@@ -110,7 +110,7 @@ class Runner:
         return self._prepared.twin
 
     def keep_bits(self, bits: int) -> None:
-        """State how many bits of the next results the caller keeps; ``settings.half`` applies only to 8."""
+        """Set the bit depth at which the caller saves the next results. ``settings.half`` applies only to 8 bits."""
         if self._fast:
             self._fast.result_bits = bits
 
@@ -122,7 +122,7 @@ class Runner:
         Args:
             keys: See ``FeatureCache``.
             extras: The network's extra inputs, batched like x and on its device.
-            watched: Warn if the result of a clip runs away. That waits for a GPU, which a training step must not do.
+            watched: Warn if a clip's result diverges. The check synchronises the GPU, which training must avoid.
         """
         extras = extras or {}
         self.descriptor.check_extras(extras, self.network)
@@ -143,7 +143,7 @@ class Runner:
 
         Args:
             extras: The network's extra inputs; see ``restore``.
-            count: The number of frames, if it is known although they have no length.
+            count: The number of frames, if it is known although ``frames`` has no ``len``.
             name: The name of the clip, for warnings.
         """
         extras = extras or {}
@@ -164,10 +164,11 @@ class Runner:
         inputs = map(partial(self._announce, times=count or 1), with_extras(moved, extras, self.spec, count))
         if self.temporal != "clip":
             return deliver(self._restore_each(inputs), moved)
-        if self._loop and chunk:  # only a clip in one chunk restores its last frames with it: they need more memory
+        # ending=1: only a clip that fits one chunk restores its context frames with it. That needs more memory.
+        if self._loop and chunk:
             borders = itertools.count(0, chunk - overlap)
             behind = self._loop.loop.context
-            if FLOW in extras:  # a flow leads to the frame before the chunk
+            if FLOW in extras:  # the first frame's flow refers to the frame before the chunk
                 behind = max(behind, 1)
             cuts = cut_clip(inputs, borders, ahead=overlap, behind=behind, ending=1)
         else:
@@ -189,7 +190,7 @@ class Runner:
 
         Args:
             states: The folder for ``settings.exact``.
-            extras: The network's extra inputs: each is read like the clip, or else it serves all frames.
+            extras: The network's extra inputs. An input with ``read`` is read like the clip; any other is constant.
         """
         extras = extras or {}
         total = len(clip)
@@ -237,7 +238,8 @@ class Runner:
             self._cached_half = self._fast.half
             self._cache.clear()
         while True:
-            cache = self._cache if self._planner.is_whole else None  # tiles are for little memory
+            # tiles mean that memory is short, so skip the cache
+            cache = self._cache if self._planner.is_whole else None
             try:
                 return self._run_parts(inputs, keys, cache)
             except (RuntimeError, MemoryError) as error:
@@ -258,7 +260,7 @@ class Runner:
             return mosaic.result()
 
     def _run_each(self, batches: Iterable[Batch]) -> Iterator[Tensor]:
-        """Restore batches lazily; one whose result has overflowed in half precision is restored again."""
+        """Restore batches lazily. A batch whose result overflows in half precision is restored again."""
         fast = self._fast
         if fast is None:
             return itertools.starmap(self._run, batches)
@@ -277,8 +279,8 @@ class Runner:
     def _restore_each(
         self, frames: Iterable[Inputs], first: int = 0, start: int = 0, count: int | None = None
     ) -> Iterator[Tensor]:
-        """Restore single frames, or each from its window, from number ``first`` on; ``frames`` begin with ``start``."""
-        with_keys = ((object(), frame) for frame in frames)  # by its key, the cache finds the features of a frame
+        """Restore each frame, alone or from its window, from ``first`` on. ``frames`` begins at frame ``start``."""
+        with_keys = ((object(), frame) for frame in frames)  # the cache finds a frame's features by this key
 
         def batches() -> Iterator[Batch]:
             for window in windows(with_keys, self.num_frame, self.settings.padding, first=first, start=start):
@@ -287,7 +289,7 @@ class Runner:
                 yield sample.as_batch(), keys
 
         restored = self._run_each(itertools.islice(batches(), count))
-        yield from map(self._only_sample, restored)  # a variable would keep the last result, of gigabytes
+        yield from map(self._only_sample, restored)  # a loop variable would keep the last result in memory
 
     def _only_sample(self, result: Tensor, frames: int = 1) -> Tensor:
         """Return the result of a batch of one without that axis; raise ValueError if it has another form."""
@@ -319,14 +321,14 @@ class Runner:
     ) -> Iterator[Tensor]:
         """Restore consecutive chunks; frames before ``first`` only warm up the states.
 
-        If a frame runs away, the rest is restored without the states so far, and with the next of ``spare_fades``.
+        If a frame runs away, the states are reset, and the rest is restored with the next of ``spare_fades``.
         """
         states = States()
-        origin = sys.maxsize  # the frame at which the network began without states; its frame numbers count from there
+        origin = sys.maxsize  # the frame at which the states were last empty; the network counts frames from there
         for cut in cuts:
             frames, seen, kept = cut
             origin = min(origin, seen.start)
-            number = min(max(first, kept.start), kept.stop)  # of the next frame to yield
+            number = min(max(first, kept.start), kept.stop)  # the number of the next frame to yield
             progress = ChunkProgress(kept.stop - number, report)
             while True:
                 restored = self._restore_chunk(cut, number, origin, states, progress)
@@ -349,10 +351,10 @@ class Runner:
     def _restore_shortening(
         self, cuts: Iterable[Cut[Inputs]], watch: RunawayWatch, report: OnFrames | None = None
     ) -> Iterator[Tensor]:
-        """Restore chunks by a network that cannot fade. If a frame runs away, the rest takes chunks half as long."""
+        """Restore chunks with a network that cannot fade. If a frame runs away, redo the rest in half-length chunks."""
         for cut in cuts:
             frames, seen, kept = cut
-            number = kept.start  # of the next frame to yield
+            number = kept.start  # the number of the next frame to yield
             restored = self._restore_chunk(cut, number, seen.start, States(), ChunkProgress(0, None))
             try:
                 for frame in watch.frames(restored, frames, number - seen.start, seen.start, raises=len(seen) > AFRESH):
@@ -429,7 +431,7 @@ class Runner:
         """Check the network and the settings for a stream or a segment, and choose the form that runs."""
         check_restores(self.network, extras)
         self.descriptor.check_extras(extras, self.network)
-        shortest_clip(self.num_frame, self.settings.padding)  # checks both
+        shortest_clip(self.num_frame, self.settings.padding)  # raises ValueError if either is invalid
         self._use(stabilize=stabilize)
 
     def _use(self, *, stabilize: bool, fade: float | None = None) -> None:
@@ -452,7 +454,7 @@ class Runner:
         return RunawayWatch(self._afresh, self._on_device, warned)
 
     def _afresh(self, inputs: Inputs) -> Tensor:
-        """Restore a short clip for the watch, which must change neither the plan nor the compiled code."""
+        """Restore a short clip for ``RunawayWatch``, without changing the plan or triggering a compilation."""
         with self._eagerly():
             return self._run_parts(inputs, keys=None, cache=None)
 
@@ -462,7 +464,7 @@ class Runner:
 
     @contextlib.contextmanager
     def _eagerly(self) -> Iterator[None]:
-        """Compute without compiling, graphs and half precision: a plan must also hold after an overflow."""
+        """Disable compiling, CUDA graphs and half precision. A memory plan must also hold after an overflow."""
         with self._uncompiled(), self._fast.paused() if self._fast else contextlib.nullcontext():
             yield
 
@@ -470,13 +472,13 @@ class Runner:
         return torch.compiler.set_stance("force_eager") if self.settings.compile else contextlib.nullcontext()
 
     def _read(self, clip: FrameSource, extras: Extras, first: int, stop: int) -> tuple[Moved, Iterator[Inputs]]:
-        """Return frames of a clip, and the same with their extra inputs; only one of the two may be iterated."""
+        """Return a clip's frames as ``Moved`` and as ``Inputs``. Both share one iterator, so iterate only one."""
         moved = self._moved(clip.read(first, stop))
         inputs = with_extras(moved, extras_between(extras, first, stop), self.spec, None)
         return moved, map(partial(self._announce, times=len(clip)), inputs)
 
     def _announce(self, inputs: Inputs, *, frames: int = 1, times: int = 1) -> Inputs:
-        """Announce the work on frames, and return them. Only a long job on the CPU gains by compiling kernels."""
+        """Report the expected work to ``library``, which compiles CPU kernels only for long jobs; return ``inputs``."""
         if library.is_undecided(inputs.lq.device):
             height, width = inputs.lq.shape[-2:]
             passes = frames * (8 if self.settings.self_ensemble else 1)
@@ -489,7 +491,7 @@ class Runner:
         return Moved(frames, self.network, self.device, one_size=self.temporal != "image", unbounded=unbounded)
 
     def _trial(self, inputs: Inputs, keep: int, offload: bool) -> TrialResult:
-        """Run the network for the planner; a compiled one is not compiled for these sizes."""
+        """Run the network on dummy inputs for the planner, in eager mode, so that these sizes are not compiled."""
         x = inputs.lq
         with self._eagerly(), self._prepared.computing(x):
             if self._loop:

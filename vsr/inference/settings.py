@@ -21,7 +21,7 @@ BEHIND = 20
 
 @dataclass(eq=False)
 class Tiling:
-    """The tile size: initially as requested, smaller after memory was too short for it.
+    """The tile size. It starts as requested, and may shrink if memory runs out.
 
     Args:
         tile: Side in input pixels; 0: whole frames.
@@ -29,7 +29,7 @@ class Tiling:
         shrink: Use smaller tiles if memory is short, down to 64 pixels or four times the overlap; later frames start
             with the size that worked. Without it, and below that size, the error is raised.
         option: Name of the option that the warning recommends.
-        even: ``tile`` is only the limit: the tiles are as small as their number allows, and so overlap least.
+        even: Treat ``tile`` as an upper limit. Keep the number of tiles, but shrink them to minimise the overlap.
     """
 
     tile: int = 0
@@ -50,7 +50,7 @@ class Settings:
         output: The name of the network's output to return; see ``vsr.interfaces.outputs_of``.
         unbounded: The frames are measurements, which may lie far outside [0, 1]; see ``arrays.unbounded``.
         fast: On a GPU, replay calls that repeat as CUDA graphs, and move frames while the next one is computed.
-        half: With ``fast``: half precision replaces ``precision`` where a trial shows it harmless.
+        half: With ``fast``, use half precision instead of ``precision`` if a trial shows that it is harmless.
     """
 
     padding: str = "reflection_circle"

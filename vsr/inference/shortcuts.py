@@ -1,7 +1,7 @@
 """The shortcuts that a network may take: cached features (``FeatureCache``), or its loop in place of ``forward``.
 
-There is one rule. The network must have the form for it, without hooks, and the shortcut must give the result of
-``forward`` in ``vsr.ops.comparison``: once, on the CPU, on small frames and with random weights.
+A shortcut is used only if the network has the required structure and no hooks, and if the shortcut gives the same
+result as ``forward``. ``vsr.ops.comparison`` checks that once, on the CPU, with small frames and random weights.
 """
 
 import contextlib
@@ -35,7 +35,7 @@ from vsr.ops.twins import with_weights
 
 log = logging.getLogger(__name__)
 
-SIDE = 16  # of the frames that are compared
+SIDE = 16  # side in pixels of the frames that are compared
 CLIP = 3  # frames of the clip that is compared
 
 Way = Callable[[Any, Tensor, Extras], Any]  # restores frames with a network and extra inputs
@@ -44,7 +44,7 @@ _verdicts: dict[Hashable, bool | None] = {}
 
 
 def extracts_once(network: object) -> TypeGuard[WindowNetwork]:
-    """Return whether a ``FeatureCache`` computes what calling the network does, and no hook would notice."""
+    """Return whether a ``FeatureCache`` gives the same result as calling the network, and would bypass no hook."""
     if not isinstance(network, WindowNetwork) or not is_cacheable(type(network).forward):
         return False
     if not is_called_plainly(network) or any(is_hooked(layer) for layer in network.modules()):
@@ -53,9 +53,9 @@ def extracts_once(network: object) -> TypeGuard[WindowNetwork]:
 
 
 def streams(network: object) -> TypeGuard[RecurrentNetwork]:
-    """Return whether calling ``network`` only stacks the frames of ``propagate``, so that this may run in its place.
+    """Return whether ``forward`` only stacks the frames of ``propagate``, so that ``propagate`` can run instead.
 
-    It does not if ``forward`` is overridden, replaced, edited or wrapped, or if the network has hooks.
+    It is False if ``forward`` is overridden, replaced, edited or wrapped, or if the network has hooks.
     """
     if not isinstance(network, RecurrentNetwork):
         return False
@@ -68,7 +68,7 @@ def streams(network: object) -> TypeGuard[RecurrentNetwork]:
 
 
 def warms_up_forward_only(network: Any) -> bool:
-    """Return whether the forward states of a network with a loop need no backward branch, as ``coupled`` says."""
+    """Return whether the forward states are independent of the backward branches, by ``coupled`` and by a test."""
     if network.coupled:
         return False
     if not any(is_backward(branch) for branch in network.branches):
@@ -81,7 +81,7 @@ def _by_forward(network: Any, x: Tensor, extras: Extras) -> Any:
 
 
 def _by_cached_features(network: Any, x: Tensor, extras: Extras) -> Any:
-    """Run only the two steps. A ``forward`` that does more may make the features of a frame depend on its window."""
+    """Run only ``extract`` and ``reconstruct``. If ``forward`` does more, features may depend on the whole window."""
     frames = range(network.num_frame)
     levels = FeatureCache(network).features(x, frames, extras_for(network.extract, extras, after=1))
     center = spec_of(network).center_frame_idx
@@ -96,7 +96,7 @@ def _by_loop(network: Any, x: Tensor, extras: Extras) -> Any:
 
 
 def _after_warm_up(network: Any, x: Tensor, extras: Extras, *, forward_only: bool) -> Any:
-    """Warm up on all frames but the last one, and restore that from the forward states."""
+    """Warm up on all frames but the last, and restore the last frame from the forward states."""
     last = x.shape[1] - 1
     warming = Chunk(range(last + 1), range(last, last), extras=extras, forward_only=forward_only)
     list(network.propagate(x, warming))
@@ -119,8 +119,10 @@ def _compare(network: nn.Module, written: Way, shortcut: Way, frames: int) -> bo
         side = spec.valid_side(SIDE)
         height, width = spec.fixed_size or (side, side)
         on_cpu = torch.empty(0, dtype=torch.float32, device="cpu")
-        x = trial_frames((1, frames, spec.input_channels, height, width), on_cpu)  # beyond [0, 1], to show a clamp
-        with evaluating(network):  # a function that replaces a method calls the original layers
+        # The values exceed [0, 1], so that a clamp in only one of the two ways is detected.
+        x = trial_frames((1, frames, spec.input_channels, height, width), on_cpu)
+        # A function that replaces a method still calls the original layers, so they need eval mode, too.
+        with evaluating(network):
             _verdicts[key] = agree(network, _finite_outputs(written), _finite_outputs(shortcut), [(x,)])
         if _verdicts[key] is False:
             log.info("%s: a shortcut gives another result than the written code, so it is not used", kind.__name__)
@@ -129,7 +131,8 @@ def _compare(network: nn.Module, written: Way, shortcut: Way, frames: int) -> bo
 
 def _finite_outputs(way: Way) -> Callable[[nn.Module, Tensor], dict[str, Any]]:
     def run(network: nn.Module, x: Tensor) -> dict[str, Any]:
-        own = with_weights(network, lambda weight: weight)  # what ``forward`` keeps for a loss need not agree
+        # Use a copy, so that attributes that ``forward`` stores for a loss are not compared.
+        own = with_weights(network, lambda weight: weight)
         outputs = outputs_of(way(own, x, example_extras(own, x)))
         if not outputs["restored"].isfinite().all():
             raise ValueError("the random weights overflow, so nothing can be compared")
@@ -139,10 +142,10 @@ def _finite_outputs(way: Way) -> Callable[[nn.Module, Tensor], dict[str, Any]]:
 
 
 class FeatureCache:
-    """Keeps the features that a window network has extracted of the last window. Use it only for constant weights.
+    """Caches a window network's per-frame features from the previous window. Use it only with constant weights.
 
-    The network's ``forward`` runs for every window. The cache only answers its call of ``extract``, and only if that
-    gets the frames of the window unchanged. So an edit of ``forward`` takes effect at any size.
+    The network's ``forward`` still runs for every window. The cache only replaces its call of ``extract``, and only if
+    that call gets the window's frames unchanged. So an edit of ``forward`` takes effect at any input size.
 
     Features are always computed frame by frame, so that the result does not depend on earlier calls.
     """
@@ -214,7 +217,7 @@ class FeatureCache:
         return windows == 1 and frames == self.network.num_frame and has_channels
 
     def _recognise(self, window: Tensor) -> list[Hashable]:
-        """Return a key for each frame: that of the first equal one in this or the last window."""
+        """Return a key for each frame. A frame that equals an earlier frame of this or the last window gets its key."""
         known = [(key, frame) for key, frame in self._frames if frame.shape == window.shape[1:]]
         known += [(object(), frame) for frame in window]
         comparisons = [(window == frame).flatten(1).all(1) for _, frame in known]
@@ -245,13 +248,13 @@ def replacing(module: nn.Module, name: str, method: Callable[..., Any]) -> Itera
 
 
 def _state(frames: Tensor) -> Hashable:
-    """Return what differs for other frames, and after a change in place. It does not wait for a GPU."""
+    """Return a value that identifies a tensor and changes with in-place edits. It does not synchronise the GPU."""
     writes = None if frames.is_inference() else frames._version
     return frames.data_ptr(), frames.shape, frames.stride(), writes
 
 
 def _of_frame(extras: Extras, window: Tensor, index: int) -> dict[str, Any]:
-    """Return the extra inputs of one frame of a window; those without frames serve all."""
+    """Return the extra inputs of one frame of a window. Inputs without a time axis are passed whole."""
     of_frame = dict(extras)
     for name, entry in extras.items():
         if has_frames(entry, window, batched=True):

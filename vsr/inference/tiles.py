@@ -1,4 +1,4 @@
-"""Cut frames into parts, which are the tiles of each view of the self-ensemble, and join the results of the parts."""
+"""Cut frames into parts, and join the parts' results. A part is one tile of one self-ensemble view."""
 
 import dataclasses
 import itertools
@@ -23,7 +23,7 @@ TRIM = 3 / 8
 
 
 class View(NamedTuple):
-    """One of the flips and rotations of the self-ensemble: the flips come first."""
+    """One of the flips and rotations of the self-ensemble. The flips are applied before the transposition."""
 
     horizontal: bool
     vertical: bool
@@ -37,7 +37,8 @@ class View(NamedTuple):
         return self._flip(x.mT if self.transposed else x, spec)
 
     def _flip(self, x: Tensor, spec: NetworkSpec) -> Tensor:
-        has_both_views = spec.is_stereo and x.dim() >= 4 and x.shape[-3] % 2 == 0  # not one mask for both
+        # False for a single mask that both views share
+        has_both_views = spec.is_stereo and x.dim() >= 4 and x.shape[-3] % 2 == 0
         if has_both_views:
             return flip_pairs(x, self.horizontal, self.vertical)
         axes = []
@@ -49,7 +50,7 @@ class View(NamedTuple):
 
 
 def views_of(spec: NetworkSpec, self_ensemble: bool) -> list[View]:
-    """Return the views to restore: all 8, or for stereo pairs the 4 that keep the rows; without self-ensemble one."""
+    """Return the views to restore: one without self-ensemble, else 8, or the 4 untransposed views for stereo pairs."""
     flips = (False, True) if self_ensemble else (False,)
     transpositions = (False,) if spec.is_stereo else flips
     return [View(*choice) for choice in itertools.product(flips, flips, transpositions)]
@@ -107,7 +108,7 @@ def grid(size: tuple[int, ...], spec: NetworkSpec, tiling: Tiling) -> Grid:
     """Return the tiles of frames of a size (h, w), after padding.
 
     Tiles start at multiples of ``size_multiple``, so that networks with strides use the same grid as in the whole
-    frame. Those of a stereo network are as wide as the frame, because it compares the views along rows.
+    frame. A stereo network's tiles are as wide as the frame, because it compares the views along rows.
     """
     height, width = (spec.valid_side(side) for side in size)
     if not tiling.tile:
@@ -141,7 +142,7 @@ def covering(side: int, count: int, overlap: int, spec: NetworkSpec) -> int:
 
 
 def _starts(size: int, tile: int, overlap: int, multiple: int) -> list[int]:
-    """Return evenly spaced multiples as starts of tiles that cover ``size`` with at least ``overlap``."""
+    """Return evenly spaced tile starts, multiples of ``multiple``, that cover ``size`` with at least ``overlap``."""
     if size <= tile:
         return [0]
     steps = math.ceil((size - tile) / (tile - overlap))
@@ -180,7 +181,7 @@ class Partition:
         self.size = tuple(size)
         self.spec = spec
         self.views = views_of(spec, self_ensemble)
-        self.grid = grid(self.size, spec, tiling)  # of the first view; a transposed one has as many tiles
+        self.grid = grid(self.size, spec, tiling)  # for the first view; a transposed view has as many tiles
         self._tiling = tiling
         self._weights: dict[tuple[bool, int], list[Tensor]] = {}
 
@@ -235,10 +236,10 @@ class Partition:
 
 
 class Mosaic:
-    """Joins the results of all parts, each as it arrives: besides one part, only the result is in memory.
+    """Joins the results of the parts as they arrive, so that only the joined result and one part are in memory.
 
-    The result equals that of the whole frame, up to rounding, if the network's receptive field extends at most 3/8 of
-    the overlap; for others the seams are blended.
+    If the network's receptive field extends at most 3/8 of the overlap, the result equals whole-frame inference, up to
+    rounding. For other networks the seams are blended.
 
     Args:
         output: The name of the network's output to join.
@@ -267,7 +268,7 @@ class Mosaic:
         if self._dtype is None and result.is_floating_point():
             self._dtype = result.dtype
         is_untouched = len(partition) == 1 and part.grid.tile_size == partition.size
-        if is_untouched and self._output != "restored":  # then it may have any size
+        if is_untouched and self._output != "restored":  # an uncut auxiliary output may have any size
             self._total = result.to(self._device or result.device)
             return
 
@@ -300,7 +301,7 @@ class Mosaic:
         return self._total.to(self._dtype or self._total.dtype)
 
     def _scale(self, part: Part, result: Tensor) -> Fraction:
-        """Return the size of the result / the size of the tile. A further output may be smaller than LQ."""
+        """Return the result's size divided by the tile's size. An auxiliary output may be smaller than LQ."""
         if self._output == "restored":
             return Fraction(output_scale(result, part.grid.tile_size))
         height, width = part.grid.tile_size
@@ -338,7 +339,7 @@ def output_scale(result: Tensor, size: tuple[int, ...]) -> int:
 
 
 def _summing_type(result: Tensor) -> torch.dtype:
-    """In half precision, summing the weighted parts would add rounding errors."""
+    """Return at least float32, since summing the weighted parts in half precision would add rounding errors."""
     return torch.promote_types(result.dtype, torch.float32)
 
 
