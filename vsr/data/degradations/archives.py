@@ -22,7 +22,7 @@ METHODS: tuple[Method, ...] = ("weave", "double", "blend")
 class Interlace(ClipStage):
     """Interlaced video with the artefacts of a bad deinterlacer.
 
-    The second field is the next frame's. The last frame of a clip takes it from the one before.
+    The second field comes from the next frame. The last frame of a clip takes it from the previous frame.
 
     Args:
         method: Deinterlacing methods; one method is chosen at random for each clip. 'weave' does not deinterlace, so
@@ -59,8 +59,8 @@ class Telecine(ClipStage):
     """Telecine: simulates film or animation that was converted to the frame rate of video, by 3:2 pulldown or by
     repeating frames.
 
-    Pulldown shows four of five frames in the time of five; two of each five then have lines of two frames. The clip
-    keeps its length and GT its frames, so that what is shown is up to one frame off.
+    Pulldown drops one of every five frames, and spreads the other four over five. Two of these five mix the lines of
+    two frames. The clip keeps its length and GT is unchanged, so LQ can be up to one frame away from GT.
 
     Args:
         pulldown_prob: Probability of 3:2 pulldown. Otherwise frames are repeated.
@@ -108,7 +108,7 @@ def woven(first: Image, second: Image, start: int) -> Image:
 
 
 def _whole(image: Image, start: int) -> Image:
-    """Return an image that repeats the lines ``start``, ``start`` + 2 ... instead of showing the others."""
+    """Deinterlace by line doubling: keep the lines ``start``, ``start`` + 2 ..., and copy them over the other field."""
     lines = np.arange(len(image))
     lines += (lines + start) % 2 * (1 if start else -1)
     return image[lines.clip(0, len(image) - 1)]
@@ -119,7 +119,7 @@ class Tape(NamedTuple):
 
     luma_blur: float
     chroma_blur: float
-    shift: tuple[float, float]  # of colour: right, down
+    shift: tuple[float, float]  # the chroma shift: (right, down)
     noise: float
     jitter: float
     dropouts: float
@@ -179,7 +179,7 @@ class AnalogTape(Stage):
 
     def apply(self, image: Image, drawn: Tape, rng: Rng, size: Size) -> Image:
         height, width = image.shape[:2]
-        # Lines move together, with a small individual part.
+        # Neighbouring lines shift together, and each line adds a small shift of its own.
         wander = _along(rng.standard_normal((1, height), np.float32), 4)[0]
         starts = drawn.jitter * (0.9 * wander + 0.45 * rng.standard_normal(height, np.float32))
         columns = np.arange(width, dtype=np.float32) + starts[:, None]
@@ -197,7 +197,7 @@ class AnalogTape(Stage):
             0.9 * _along(rng.standard_normal((height, width), np.float32), 1.2)
             + 0.4 * rng.standard_normal((height, 1), np.float32)
         )
-        for channel in range(2):  # as streaks of a few lines
+        for channel in range(2):  # chroma noise forms streaks a few lines high
             streaks = _along(_along(rng.standard_normal((width, height), np.float32), 1).T, 6)
             colour[..., channel] += 0.6 * drawn.noise * streaks
         _drop_out(luma, colour, drawn.dropouts, rng)
@@ -206,7 +206,7 @@ class AnalogTape(Stage):
 
 
 def _along(noise: Any, sigma: float) -> Any:
-    """Return white noise with deviation 1, blurred along its lines and rescaled to that deviation."""
+    """Blur white noise along its rows, and rescale it so that its standard deviation stays 1."""
     blurred = cv2.GaussianBlur(noise, (0, 1), sigma, borderType=cv2.BORDER_REFLECT_101)
     return blurred * math.sqrt(2 * math.sqrt(math.pi) * sigma)
 

@@ -1,4 +1,4 @@
-"""Base classes of degradations, with their random parameters and receptive field; and building one from its option."""
+"""Define the base classes of degradations, and build a degradation from its options."""
 
 import functools
 import logging
@@ -28,18 +28,18 @@ def as_floats(image: npt.NDArray[Any]) -> Image:
 class Stage:
     """One degradation between the scene and the file.
 
-    ``draw`` draws parameters that are constant in a clip (kernel, quality, strength); ``apply`` processes one
-    frame, and draws what is new in each (noise).
+    ``draw`` picks the random parameters that are constant in a clip (kernel, quality, strength). ``apply`` processes
+    one frame, and draws the values that change in each frame (noise).
 
     Attributes:
         prob: Probability of applying the degradation, per clip or, with ``vary``, per frame.
         vary: Draw new parameters for every frame.
-        local: A degraded crop equals the crop of the degraded frame, up to rounding and noise.
-        resizes: Size of the output: that of LQ ('lq'), any ('free'), or that of the input ('').
+        local: Degrading a crop gives the same result as cropping the degraded frame, up to rounding and noise.
+        resizes: The output has the size of LQ ('lq'), any size ('free'), or the size of the input ('').
         of_clip: The output for a frame depends on neighbouring frames.
-        of_lines: Rows and columns differ, so the result must not be transposed.
+        of_lines: The degradation treats rows and columns differently, so its result must not be transposed.
         needs_rgb: The degradation is refused with color: bands.
-        takes_uint8: An image that is still uint8 is not converted. ``apply`` must not change it, and returns uint8.
+        takes_uint8: uint8 input is not converted to float. ``apply`` must not modify it, and must return uint8.
         clip: Whether LQ is clipped. False: LQ is float32, neither clipped to black and white nor rounded.
         seed: A fixed seed. With it, the degradation does the same to every frame, which only suits tests.
         extra_name: The name of a further entry of the samples: a map of LQ's size, filled with ``extra_value``.
@@ -84,7 +84,7 @@ class Stage:
         raise NotImplementedError
 
     def extra_value(self, drawn: Any) -> float:
-        """Return the strength of what ``draw`` returned. Frames to which the degradation is not applied get 0."""
+        """Return the value for the ``extra`` map, such as the drawn sigma. Frames that skip the degradation get 0."""
         raise NotImplementedError
 
     def drifted(self, drawn: Any, rng: Rng) -> Any:
@@ -131,7 +131,7 @@ class Drift:
         return self.share > 0
 
     def __call__(self, value: float, most: float, rng: Rng, within: tuple[float, float]) -> float:
-        """Return a value after a step of up to ``most`` times the share in either direction, clipped to its range."""
+        """Add a random step of at most ``most * share`` in either direction, and clip the value to ``within``."""
         if not self.share:  # draw nothing
             return value
         return float(np.clip(value + self.share * rng.uniform(-most, most), *within))
@@ -157,7 +157,7 @@ def build_stage(option: Mapping[str, Any]) -> Stage:
 
 
 def check_stages(options: Iterable[Any], color: str, is_deep: Callable[[], bool]) -> None:
-    """Give a program that passes degradations as dicts the notes that an option file gets."""
+    """Check degradations that a program passes as dicts, and log the same advice as for an option file."""
     for option in options:
         if isinstance(option, Mapping):
             check_units(option, color, is_deep)

@@ -261,7 +261,7 @@ class FrameAverage(Stage):
         """Return the mean of images (..., h, w), uint8, uint16 or float32 in [0, 1], as float32 in [0, 255]."""
         total = np.zeros(images[0].shape, np.float32)
         for image in images:
-            if image.dtype.kind == "f":  # gt_downscale may leave values a little below 0, which have no power
+            if image.dtype.kind == "f":  # gt_downscale may give values just below 0, whose power is NaN
                 total += image if self.gamma == 1 else image.clip(min=0) ** np.float32(self.gamma)
             else:
                 total += _linear(np.iinfo(image.dtype).max, self.gamma)[image]
@@ -329,17 +329,17 @@ def _log_duf(size: int, scale: int) -> None:
 
 # --- motion blur along a curved path ------------------------------------------------------------------
 
-POINTS_PER_PIXEL = 4  # of a path
-LONGEST = 255  # pixels
+POINTS_PER_PIXEL = 4  # sampling density along a path
+LONGEST = 255  # the longest allowed path, in pixels
 
 
 class Path(NamedTuple):
-    """The way of a point during one exposure.
+    """The trajectory of a point during one exposure.
 
     Attributes:
         length: In pixels.
         direction: The angle between the middle of the path and the rows, in radians.
-        bends: The angles by which the first and the second half turn. Equal signs give a C, and others an S.
+        bends: The angles by which the first and the second half turn. Equal signs give a C, opposite signs an S.
     """
 
     length: float
@@ -348,20 +348,20 @@ class Path(NamedTuple):
 
 
 class Motion(NamedTuple):
-    """The usual path of a clip, and how far its frames depart from it: from 0 (not at all) to 1."""
+    """A clip's base path, and how much each frame's path deviates from it: ``shake``, from 0 (not at all) to 1."""
 
     path: Path
     shake: float
 
 
 def path_kernel(path: Path) -> Kernel:
-    """Return the share of the exposure that a path spends on each pixel."""
+    """Return the blur kernel of a path: the fraction of the exposure time that it spends on each pixel."""
     count = max(1, math.ceil(POINTS_PER_PIXEL * path.length))
     times = np.linspace(-1, 1, count)
     headings = path.direction + times * np.where(times < 0, *path.bends)
     steps = path.length / count * np.stack((np.sin(headings), np.cos(headings)))  # (2, count): down and right
     points = steps.cumsum(1)
-    points -= points.mean(1, keepdims=True)  # or LQ would be shifted against GT, by a distance that it does not show
+    points -= points.mean(1, keepdims=True)  # centre the kernel, or LQ would be shifted against GT
 
     reach = math.ceil(np.abs(points).max())
     pixels = np.arange(-reach, reach + 1)
@@ -373,7 +373,7 @@ def path_kernel(path: Path) -> Kernel:
 class MotionBlur(Stage):
     """Blur of a camera that moves or shakes: a curved path, which changes from frame to frame, in linear light.
 
-    The whole frame has one path. For objects that move by themselves, take ``FrameAverage`` and slow-motion footage.
+    The whole frame has one path. For objects that move by themselves, use ``FrameAverage`` and slow-motion footage.
 
     Args:
         length: [min, max] length of the path, in pixels of the input image of this degradation.
@@ -420,9 +420,9 @@ class MotionBlur(Stage):
 
 
 def _between(usual: Path, other: Path, share: float) -> Path:
-    """Return the usual path, changed towards another one by this share."""
+    """Interpolate from the path ``usual`` towards ``other`` by the fraction ``share``."""
     length = usual.length + share * (other.length - usual.length)
-    direction = usual.direction + share * other.direction  # a mean of two angles would favour the rows
+    direction = usual.direction + share * other.direction  # averaging two angles would favour horizontal paths
     first, second = (own + share * (new - own) for own, new in zip(usual.bends, other.bends, strict=True))
     return Path(length, direction, (first, second))
 

@@ -107,7 +107,7 @@ def rounded(image: Image) -> npt.NDArray[np.uint8]:
 
 
 def poisson_noise(image: Image, rng: Rng, *, gray: bool) -> Image:
-    """Return the shot noise of an 8-bit image, (h, w, c), or that of its luminance, (h, w, 1).
+    """Return the shot noise (h, w, c) of an 8-bit image. With ``gray``, return the noise (h, w, 1) of its luminance.
 
     Source: scikit-image's random_noise, as used by Real-ESRGAN: the number of photons at 255 is the power of two above
     the number of different values.
@@ -122,7 +122,7 @@ def poisson_noise(image: Image, rng: Rng, *, gray: bool) -> Image:
 
 
 def luminance_weights(bands: int) -> list[float]:
-    """Return the share of each band in the luminance: BT.601 for three bands, else equal ones."""
+    """Return the weight of each band in the luminance: BT.601 for three bands, equal weights otherwise."""
     return [0.299, 0.587, 0.114] if bands == 3 else [1 / bands] * bands
 
 
@@ -234,7 +234,7 @@ def draw_size(rng: np.random.Generator, largest: int) -> int:
 
 
 def least_cutoff(size: int) -> float:
-    """Return the minimum cut-off of random sinc filters: small ones keep a third of the band, larger ones a fifth."""
+    """Return the lowest cut-off frequency of a random sinc filter: pi / 3 for sizes below 13, else pi / 5."""
     return np.pi / 3 if size < 13 else np.pi / 5
 
 

@@ -1,4 +1,4 @@
-"""Degradations as a function of images in memory, for one's own data sets and loops."""
+"""Apply degradations to images in memory, for use in your own data sets and training loops."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any, Literal
@@ -29,16 +29,16 @@ def degrade(
 
     Args:
         images: An array (h, w, c) or (t, h, w, c), or a tensor (c, h, w) or (t, c, h, w); RGB or one channel; uint8,
-            uint16, or floating point in [0, 1]. The t images are the frames of one clip, and share what is drawn.
-        stages: Each with ``type`` and its arguments; none: antialiased bicubic downscaling.
+            uint16, or floating point in [0, 1]. The t images are one clip, and share the random parameters.
+        stages: One dict per degradation, with ``type`` and its arguments. Empty: antialiased bicubic downscaling.
         scale: GT size / LQ size.
-        seed: The same seed gives the same result; None: one from torch's random generator.
-        color: bands: any number of channels, and floats stay unrounded; degradations that need RGB are refused.
+        seed: The same seed gives the same result. None: draw a seed from PyTorch's random generator.
+        color: With 'bands', any number of channels is allowed, floats stay unrounded, and RGB-only degradations fail.
 
     Returns:
-        'lq' and 'gt' in the layout, type and device of ``images``; GT is cropped to a multiple of the scale, and
-        sharpened by USM. A degradation with ``extra`` adds its map. Maps are float32, and so is the LQ of integers
-        after ``Noise`` with ``clip: false``, with white at 1.
+        'lq' and 'gt' in the layout, type and device of ``images``. GT is cropped to a multiple of the scale, and
+        sharpened if the stages include USM. A degradation with ``extra`` adds its map, as float32. After ``Noise`` with
+        ``clip: false``, LQ is float32 with white at 1, even if ``images`` are integers.
 
     Raises:
         ValueError: The images or a degradation are not as described.

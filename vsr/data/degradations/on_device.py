@@ -1,7 +1,7 @@
-"""Degradations of batches on the device: those of ``vsr.data.degradations.stages`` in PyTorch.
+"""Apply the degradations of ``vsr.data.degradations.stages`` to batches on the device, in PyTorch.
 
-Images are float (n, c, h, w), RGB or any bands, in [0, 255]; n covers the frames of all samples. Kernels, factors and
-qualities are drawn on the host by the degradations themselves; noise is drawn on the device.
+Images are float (n, c, h, w), RGB or any bands, in [0, 255], where n counts the frames of all samples. The degradation
+objects draw kernels, factors and qualities on the CPU. The noise is drawn on the device.
 """
 
 import functools
@@ -37,17 +37,17 @@ from vsr.utils.devices import uploaded
 from vsr.utils.resize import taps
 
 _SUPPORTED = (USM, BlurDown, GaussianBlur, RandomBlur, SincFilter, JPEG, Noise, RandomResize, Resize)
-_TOLERANCE = 3e-7  # in [0, 1]: a few roundings of float32
+_TOLERANCE = 3e-7  # for values in [0, 1]; allows a few float32 rounding errors
 
 
 @BATCH_AUGMENTS.register
 class Degrade(BatchAugment):
     """Make LQ from the GT of each batch by applying degradations on the GPU, instead of in the data loader.
 
-    For clips, images and stereo pairs; the crop counts as the whole picture. Factors of RandomResize and the order of
-    Shuffle are those of the batch, all else that of each sample. FrameAverage, video codecs, Interlace, Telecine
-    and AnalogTape only run in the data loader. LQ is rounded to 8 bits, except after Noise with clip: false, for GT of
-    floats, and for bands of 16 bits. Channels that LQ has beyond those of GT are kept.
+    It works on clips, images and stereo pairs, and treats the crop as the whole image. The factor of RandomResize and
+    the order of Shuffle are drawn once per batch, and all other values per sample. FrameAverage, video codecs,
+    Interlace, Telecine and AnalogTape only run in the data loader. LQ is rounded to 8 bits, except after Noise with
+    clip: false, for floating-point GT, and for 16-bit bands. If LQ has more channels than GT, it keeps the extra ones.
 
     Args:
         stages: List of degradations, as in ``datasets.train.degradations``.
@@ -93,7 +93,7 @@ class Degrade(BatchAugment):
         _check_layouts(lq, gt)
         loaded = gt if self._loaded_gt is None else self._loaded_gt
         self._loaded_gt = None
-        from_integers = _is_on_grid(loaded, 255 if self._keeps_bands else 65535)  # 8 bits lie on the grid of 16
+        from_integers = _is_on_grid(loaded, 255 if self._keeps_bands else 65535)  # 65535 = 255 * 257 covers 8 bits
         channels = gt.shape[-3]
         is_grey = not self._keeps_bands and channels % 3 != 0  # 1, or 2 for a stereo pair
         if self._keeps_bands:
@@ -144,7 +144,7 @@ def _check_layouts(lq: Tensor, gt: Tensor) -> None:
 
 
 def _is_on_grid(images: Tensor, white: int) -> Tensor:
-    """Return whether images are integers divided by ``white``; as a tensor, so that the host need not wait for it."""
+    """Return whether all values are multiples of 1 / ``white``. The result is a tensor, to avoid a GPU sync."""
     levels = white * images
     return (levels - levels.round()).abs().max() < white * _TOLERANCE
 
@@ -171,14 +171,14 @@ class SharpenGT(BatchAugment):
 
 @dataclass(frozen=True)
 class _Run:
-    """What all degradations need to degrade one batch.
+    """The state that the degradations share while they process one batch.
 
     Args:
         size: Size of LQ.
         frames: Number of consecutive images of each sample; 2 for a stereo pair.
         of_views: Whether the images are the views of a pair, which get the same parameters.
         is_grey: The three channels are equal, and get equal noise.
-        drawn: The value of each image by the name of an entry; degradations with ``extra`` fill it in.
+        drawn: Maps each ``extra`` name to one value per image. The degradations with ``extra`` fill it in.
     """
 
     rng: Rng
@@ -286,7 +286,7 @@ def sharpened(x: Tensor, stage: USM) -> Tensor:
 
 
 def resized(x: Tensor, size: Size, mode: str) -> Tensor:
-    """Return resized images; ``area`` averages whole pixels, the other modes are those of the loader."""
+    """Resize images. The modes match the loader's, except that ``area`` averages only whole pixels."""
     if x.shape[-2:] == size:
         return x
     if mode == "antialiased":
@@ -351,8 +351,8 @@ def jpeg(x: Tensor, qualities: Sequence[int]) -> Tensor:
     luma = 0.299 * red + 0.587 * green + 0.114 * blue
     chroma = torch.stack([(blue - luma) / 1.772, (red - luma) / 1.402], 1).round()  # centred at 0
     luma = _coded(luma[:, None].round() - 128, _table(_LUMA, qualities, x)) + 128
-    # libjpeg alternates between rounding the mean of four down and up by column; otherwise many coefficients would
-    # differ.
+    # In alternate columns, libjpeg rounds a tie in the mean of 2 x 2 chroma pixels down and up. Without this bias,
+    # many coefficients would differ from libjpeg's.
     bias = torch.arange(x.shape[-1] // 2, device=x.device) % 2 / 4 + 0.25
     chroma = (F.avg_pool2d(chroma, 2) + bias).floor()
     chroma = F.interpolate(_coded(chroma, _table(_CHROMA, qualities, x)), scale_factor=2,

@@ -27,7 +27,7 @@ from vsr.data.files.pairs import Pair
 log = logging.getLogger(__name__)
 
 
-Frame = TypeVar("Frame", bound=Hashable)  # whatever names a frame for the function that reads it
+Frame = TypeVar("Frame", bound=Hashable)  # any ID by which the read function finds a frame
 
 # GT pixels to read around a crop if the receptive field of later degradations is unknown: this keeps most border
 # effects out of the crop, at a limited cost.
@@ -38,7 +38,7 @@ ReadGt = Callable[[Pair, Region | None], Planes]  # the GT of a view, within a r
 
 @dataclass(frozen=True)
 class Degraded:
-    """An LQ frame (c, h, w), with the values that degradations with ``extra`` drew for it, by the entry's name."""
+    """An LQ frame (c, h, w). ``drawn`` maps each ``extra`` name to the frame's value, such as its noise level."""
 
     lq: Planes
     drawn: Mapping[str, float]
@@ -60,7 +60,7 @@ class Degradations:
     Attributes:
         exact: A crop's LQ equals the crop of the whole frame's LQ, up to rounding and noise.
         neighbours: Number of frames before and after each frame that affect it.
-        of_lines: Name of a degradation whose result must not be transposed; '': none.
+        of_lines: Name of a degradation whose result must not be transposed, or '' if there is no such degradation.
         extra_names: Names of the entries that the degradations add to samples.
 
     Raises:
@@ -100,7 +100,7 @@ class Degradations:
                 )
 
     def _surroundings(self) -> tuple[int, int, bool]:
-        """Return the margin in LQ pixels to read around a crop, the grid for its corners, and ``exact``."""
+        """Return the margin to read around a crop, the grid to align it to (both in LQ pixels), and ``exact``."""
         margin = 0  # in GT pixels, like align
         align = 1
         is_at_lq_size = False
@@ -137,7 +137,7 @@ class Degradations:
 
         Args:
             read: Returns the GT (c, s*h, s*w) of a frame within a region that is given in LQ pixels.
-            frames: The frames that affect each frame, with that frame in the middle; see ``neighbours``.
+            frames: For each output frame, the GT frames that affect it, centred on that frame; see ``neighbours``.
             size: Height and width of a whole LQ frame.
             region: The crop in LQ pixels.
             rng: Generator of the sample. It seeds a separate one for every degradation and frame.
@@ -186,7 +186,7 @@ class Degradations:
 
     @staticmethod
     def drawn_maps(frames: Sequence[Degraded]) -> dict[str, Planes]:
-        """Return the values that were drawn for frames as maps of LQ's size, float32 (t, 1, h, w), by name."""
+        """Return the frames' ``extra`` values, by name, as constant maps of LQ's size: float32 (t, 1, h, w)."""
         height, width = frames[0].lq.shape[-2:]
         maps = {}
         for name in frames[0].drawn:
@@ -223,7 +223,7 @@ class Degradations:
 
         Args:
             gt: The GT of the frames that affect each frame.
-            streams: Each degradation's generator for what is constant in the clip.
+            streams: One generator per degradation, for the parameters that are constant in the clip.
             noises: Each degradation's generators, one for each frame.
             size: Size of LQ.
         """
@@ -276,7 +276,7 @@ class StereoDegradations(Degradations):
     def _degrade(
         self, gt: Sequence[Sequence[Planes]], streams: Sequence[Rng], noises: Sequence[Sequence[Rng]], size: Size
     ) -> list[Degraded]:
-        # Each view is a clip of its own: as the next frame, a codec would predict the right view from the left one.
+        # Degrade each view as a separate clip. Otherwise a codec would predict the right view from the left view.
         views = []
         for side, view in enumerate(gt):
             own_noises = [[of_stage[side]] for of_stage in noises]
@@ -287,7 +287,7 @@ class StereoDegradations(Degradations):
 def _run_stage(
     stage: Stage, stream: Rng, images: list[Image], rngs: Sequence[Rng], size: Size, drawn: Sequence[dict[str, float]]
 ) -> list[Image]:
-    """Draw a degradation's parameters from ``stream``; apply it with its probability; note extras in ``drawn``."""
+    """Apply a degradation with its probability and parameters from ``stream``. Store extra values in ``drawn``."""
     applies = stream.random() < stage.prob
     parameters = stage.draw(stream)  # always drawn, so that prob does not affect the other draws
     if not applies:
@@ -315,7 +315,7 @@ def named_generator(name: str) -> Rng:
 
 
 def _image(planes: Planes) -> Image:
-    """Convert (c, h, w) to a new contiguous float32 (h, w, c) in [0, 255]; of uint8 return a view."""
+    """Convert (c, h, w) to a new contiguous float32 (h, w, c) in [0, 255]. For uint8, return a uint8 view."""
     if planes.dtype == np.uint8:
         return planes.transpose(1, 2, 0)
     image = np.ascontiguousarray(planes.transpose(1, 2, 0), np.float32)
@@ -323,7 +323,7 @@ def _image(planes: Planes) -> Image:
 
 
 def _planes(image: Image, depth: np.dtype[Any]) -> Planes:
-    """Convert (h, w, c) to (c, h, w) of a type. Integers are clipped, and rounded half to even; floats neither."""
+    """Convert (h, w, c) to (c, h, w) of the dtype ``depth``. Only integers are clipped and rounded (half to even)."""
     if depth.kind == "f":
         return cast(Planes, (image / np.float32(255)).transpose(2, 0, 1))
     if depth == np.uint8:
@@ -333,20 +333,20 @@ def _planes(image: Image, depth: np.dtype[Any]) -> Planes:
 
 # --- spread_degradations ------------------------------------------------------------------------------
 
-DRAWS = 32  # that are tried; a larger set uses each of them several times
-MILDEST = 0.2  # share of their mean squared error; a draw that does less damage is dropped
-FRAMES = 2  # of the clip on which they are tried
-SIDE = 48  # of its frames, in LQ pixels
+DRAWS = 32  # the number of random parameter sets to try; a larger data set reuses them
+MILDEST = 0.2  # a draw is dropped if its MSE is below this fraction of the mean MSE of all draws
+FRAMES = 2  # the length of the synthetic clip on which the draws are tried
+SIDE = 48  # the side of that clip's frames, in LQ pixels
 RECTANGLES = 150
 
 
 def spread_draws(degradations: Degradations | None, names: Sequence[str], *, is_train: bool = False) -> dict[str, str]:
-    """Return, for each clip or image, the name by which to draw its degradations. The first gets the mildest ones.
+    """Map each clip or image to the name that seeds its degradations. They are ordered from mild to strong.
 
     A clip that happens to get almost no damage has a far higher PSNR than the others. In a small test set it dominates
     the mean, and rewards a network that does nothing. So the draws are spread from mild to strong.
 
-    The damage of a draw is measured, so this works for any list, whatever its arguments mean.
+    The strength of a draw is measured as MSE on a synthetic clip, so this works for any list of degradations.
 
     Raises:
         ValueError: The set has no degradations, or is a training set.
@@ -370,7 +370,7 @@ def _degraded(degradations: Degradations, draw: str) -> Planes:
         return np.roll(_rectangles(SIDE * degradations.scale), position, axis=2)
 
     sources = [degradations.neighbours_of(position, FRAMES) for position in range(FRAMES)]
-    keys = [f"/{draw}/{position}" for position in range(FRAMES)]  # no real frame has these, so none is found in a cache
+    keys = [f"/{draw}/{position}" for position in range(FRAMES)]  # unlike real keys, so no cache entry matches
     return np.stack([frame.lq for frame in degradations.degrade_whole(read, sources, (SIDE, SIDE), draw, keys)])
 
 
@@ -382,6 +382,6 @@ def _rectangles(side: int) -> Planes:
     for _ in range(RECTANGLES):
         top, left = rng.integers(side, size=2)
         height, width = rng.integers(1, side // 3, size=2)
-        colour = rng.uniform(0.2, 0.8) + rng.uniform(-0.03, 0.03, (3, 1, 1))  # pale, or every codec would look harsh
+        colour = rng.uniform(0.2, 0.8) + rng.uniform(-0.03, 0.03, (3, 1, 1))  # pale, as codecs distort vivid colours
         picture[:, top : top + height, left : left + width] = colour
     return picture

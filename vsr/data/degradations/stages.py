@@ -286,7 +286,7 @@ class Shuffle(Stage):
 
 
 def extra_names(stages: Sequence[Stage]) -> list[str]:
-    """Return the names of the entries that degradations add to samples; raise ValueError if two have the same."""
+    """Return the names of the entries that degradations add to samples. Raise ValueError if a name occurs twice."""
     names = [stage.extra_name for stage in ungrouped(stages) if stage.extra_name]
     if twice := [name for name in names if names.count(name) > 1]:
         raise ValueError(f"extra: expected another name in each degradation, got '{twice[0]}' twice. Rename one.")

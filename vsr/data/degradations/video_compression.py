@@ -19,12 +19,12 @@ from vsr.media.colour import ONE_THREAD
 from vsr.registry import DEGRADATIONS
 
 _FPS = 25
-# Rounded to the nearest value; ffmpeg's default is darker by 1.2 of 255.
+# These flags round to the nearest value. With ffmpeg's default, frames get darker by 1.2 of 255.
 _EXACT = Interpolation.BICUBIC | Interpolation.ACCURATE_RND | Interpolation.FULL_CHR_H_INT
-_CPU_AVX_512F = 13  # OpenCV's number of this feature
+_CPU_AVX_512F = 13  # OpenCV's ID of this CPU feature
 _HIGHEST_CRF = 51
-# x265 refuses sides below 16. For frames of at most one of its blocks of 64 across, it reads and writes memory that is
-# not its own: the frames differ from call to call, or the process crashes.
+# x265 refuses sides below 16. If a frame is at most one 64-pixel block wide, x265 accesses memory out of bounds.
+# The frames then differ from call to call, or the process crashes.
 _X265_SMALLEST = 16, 66
 
 
@@ -118,8 +118,8 @@ class DV(ClipStage):
     """DV compression of camcorders. It compresses each frame separately at 25 Mbit/s, which adds noise at edges and
     leaves little colour detail.
 
-    Frames are those of PAL, 720 x 576, or NTSC, 720 x 480, whose colours have a quarter of the columns. As many crops
-    as find room share one, and larger frames are cut into several.
+    DV frames have a fixed size: 720 x 576 (PAL), or 720 x 480 (NTSC, with chroma at a quarter of the width). So small
+    crops are packed together into one DV frame, and larger images are split over several.
 
     Args:
         ntsc_prob: Probability of the NTSC format. Otherwise the format is PAL.
@@ -276,14 +276,14 @@ def _encoded(
         if bitrate is not None:
             context.bit_rate = bitrate
         context.options = {**options, **_fixed_options(codec)}
-        converter = VideoReformatter()  # one for all frames: to set it up takes longer than to convert a crop
+        converter = VideoReformatter()  # reused, because its setup takes longer than converting a crop
         packets = []
         for image in images:
             pixels = np.pad(np.rint(image.clip(0, 255)).astype(np.uint8), padding, "edge")
             frame = av.VideoFrame.from_ndarray(pixels, format="rgb24")
             packets += stream.encode(converter.reformat(frame, format=pix_fmt, threads=ONE_THREAD))
         packets += stream.encode(None)
-        if codec == "libx265" and len(images) <= 2:  # it leaves their decoding times unset, and never reorders them
+        if codec == "libx265" and len(images) <= 2:  # x265 leaves their dts unset, and never reorders them
             for packet in packets:
                 packet.dts = packet.pts
         out.mux(packets)
@@ -300,8 +300,8 @@ def _encoded_size(codec: str, image: Image) -> Size:
 def _fixed_options(codec: str) -> dict[str, str]:
     """Return the options that an encoder needs to be quiet, and to give the same frames at each call."""
     if codec.startswith("libx264") and cv2.checkHardwareSupport(_CPU_AVX_512F):
-        # x264's code for AVX-512 reads memory that it has not written. With AVX2 it gives the frames of all other
-        # x86 processors, which cpu-independent=1 would change.
+        # x264's AVX-512 code reads uninitialised memory. With AVX2, x264 gives the same frames as on other x86
+        # processors. The option cpu-independent=1 would change the frames.
         return {"x264-params": "asm=AVX2"}
     if codec == "libx265":
         return {"x265-params": "log-level=error"}  # or it prints a page for each clip
