@@ -14,10 +14,10 @@ from vsr.utils.disk_space import spread
 
 log = logging.getLogger(__name__)
 
-_COMPARED = 200  # evenly spaced names by which affixes are chosen
-_LOGGED = 3  # pairs
+_COMPARED = 200  # affixes are chosen on this many evenly spaced names
+_LOGGED = 3  # the number of example pairs in the log
 
-# The words by which folders, files and columns are named after GT or LQ.
+# Words that mark a folder, file or column as GT or LQ.
 GT_WORDS = ("gt", "gts", "hr", "hq", "sharp", "clean", "target", "targets", "groundtruth", "truth")
 LQ_WORDS = (
     "lq",
@@ -33,14 +33,14 @@ LQ_WORDS = (
     "bicubic",
     "lrbic",
 )
-# These are too common to mean anything beside other words of a name: low_tide.
+# These common words only count if they are the whole name: 'low' marks LQ, but 'low_tide' does not.
 GT_WORDS_ALONE = ("high", "highres", "original", "reference", "label", "labels", "clear", "norain")
 LQ_WORDS_ALONE = ("low", "noise", "compressed", "rainy", "hazy", "bi", "bd")
 
 
 @dataclass(frozen=True)
 class Affixes:
-    """What stands before and after the part that a GT name shares with its LQ name."""
+    """The prefixes and suffixes around the core, which is the part that a GT name shares with its LQ name."""
 
     gt_prefix: str = ""
     lq_prefix: str = ""
@@ -57,7 +57,7 @@ class Affixes:
         return posixpath.join(posixpath.dirname(gt), self.lq_prefix + self.core(gt) + self.lq_suffix)
 
     def fits(self, gt: str) -> bool:
-        """Return whether the affixes of this name are cut off where a reader would: 11 is not 1 with a suffix."""
+        """Return whether the affixes split this name at word or number boundaries. 11 is not 1 with the suffix 1."""
         core = self.core(gt)
         if not core:
             return False
@@ -67,7 +67,7 @@ class Affixes:
 
 
 def find_affixes(gt: Sequence[str], lq: Collection[str]) -> Affixes:
-    """Return the affixes that give most GT names an LQ name; empty ones unless that is so for more than half of them.
+    """Return the affixes that pair the most GT names with LQ names, or empty affixes if they pair half or fewer.
 
     An affix is common to all names of its side, so no two GT names get the same LQ name.
     """
@@ -81,12 +81,12 @@ def find_affixes(gt: Sequence[str], lq: Collection[str]) -> Affixes:
 
     gt_names = [posixpath.basename(name) for name in gt]
     lq_names = [posixpath.basename(name) for name in known]
-    best = max([Affixes(), *_candidates(gt_names, lq_names)], key=matches)  # of equal ones the first
+    best = max([Affixes(), *_candidates(gt_names, lq_names)], key=matches)  # the first wins a tie
     return best if 2 * matches(best) > len(compared) else Affixes()
 
 
 def several_lq(gt: Sequence[str], lq: Sequence[str]) -> dict[str, list[str]]:
-    """Return the LQ names of each GT name if they are like 7_rain and 7_fog for 7 or 7_gt; else an empty dict.
+    """Group LQ names by GT name, such as 7_rain and 7_fog for 7 or 7_gt. Return {} if the names do not fit.
 
     Every LQ name must begin with exactly one GT name, and every GT name must have an LQ name.
     """
@@ -99,7 +99,7 @@ def several_lq(gt: Sequence[str], lq: Sequence[str]) -> dict[str, list[str]]:
 
 
 def log_pairs(argument: str, pairs: Sequence[tuple[str, str]]) -> None:
-    """Log the first, a middle and the last of pairs whose names differ, so that the user can check them."""
+    """Log the first, middle and last of the pairs whose names differ, so that the user can check them."""
     places = dict.fromkeys(round(i * (len(pairs) - 1) / (_LOGGED - 1)) for i in range(_LOGGED))
     shown = ", ".join(f"{pairs[place][0]} with {pairs[place][1]}" for place in places)
     log.info("%s: paired files whose names differ, such as %s", argument, shown)
@@ -110,12 +110,12 @@ def _candidates(gt: list[str], lq: list[str]) -> Iterable[Affixes]:
         return _of_one_pair(gt[0], lq[0])
     gt_prefix, lq_prefix = posixpath.commonprefix(gt), posixpath.commonprefix(lq)
     gt_suffix, lq_suffix = _common_suffix(gt), _common_suffix(lq)
-    # What both sides have next to the varying part belongs to that part: the zeros of gt_001 and blur_001.
+    # Characters that both sides share next to the varying part belong to the core, like 00 in gt_001 and blur_001.
     before = _common_suffix([gt_prefix, lq_prefix])
     after = posixpath.commonprefix([gt_suffix, lq_suffix])
     own_prefixes = gt_prefix.removesuffix(before), lq_prefix.removesuffix(before)
     own_suffixes = gt_suffix.removeprefix(after), lq_suffix.removeprefix(after)
-    # If one side has only some of the names, these may have more in common than their affix.
+    # If one side lacks some files, its names may share more than the true affix. So try one-sided affixes, too.
     prefixes = [("", ""), own_prefixes, ("", lq_prefix), (gt_prefix, "")]
     suffixes = [("", ""), own_suffixes, ("", lq_suffix), (gt_suffix, "")]
     return [Affixes(*prefix, *suffix) for prefix, suffix in itertools.product(prefixes, suffixes)]
@@ -131,7 +131,7 @@ def _of_one_pair(gt: str, lq: str) -> list[Affixes]:
 
 
 def _grouped(gt: dict[str, str], lq: Sequence[str]) -> dict[str, list[str]]:
-    """Group LQ names by the GT name with which they begin; ``gt`` has the GT names by that beginning."""
+    """Group LQ names by the GT name with which they begin. ``gt`` maps each such beginning to the full GT name."""
     groups: dict[str, list[str]] = {name: [] for name in gt.values()}
     for name in lq:
         ends = range(name.rfind("/") + 2, len(name))
@@ -143,7 +143,7 @@ def _grouped(gt: dict[str, str], lq: Sequence[str]) -> dict[str, list[str]]:
 
 
 def _may_cut(of_gt: str, of_lq: str, of_core: str, *, before: bool) -> bool:
-    """Return whether two affixes may touch the core; each of the three is given by its touching character, or ''."""
+    """Return whether a name may be split between affix and core. Arguments are the characters at the cut, or ''."""
     touching = [character for character in (of_gt, of_lq) if character]
     if of_core.isdigit() and any(character.isdigit() for character in touching):
         return False

@@ -1,4 +1,4 @@
-"""The records of the cache of videos: which video a file is, which ones are in use, and which to remove for room."""
+"""Bookkeeping of the video cache: identify videos, lease the ones in use, and evict the least recently used."""
 
 import contextlib
 import hashlib
@@ -27,7 +27,7 @@ _REMOVED = ".old."
 _NEW = ".new."
 _FRAME = re.compile(r"\d{8}\.\w+")
 _DISK_MARGIN = 2  # noisy frames take up to twice their estimated size, and a run needs the disk, too
-_POLL = 0.1  # seconds between looks at a process that decodes
+_POLL = 0.1  # seconds between checks while another process decodes
 
 _own: dict[Path, "_Lease"] = {}  # leases of this process, by cache folder
 
@@ -68,20 +68,20 @@ class Room:
 
     Args:
         root: The cache.
-        expected: The bytes of all frames that the set lacks; 0: unknown.
+        expected: The total bytes of the frames that are not cached yet; 0: unknown.
     """
 
     def __init__(self, root: Path, expected: float = 0) -> None:
         self._root = root
         self._expected = expected
         self._taken = 0.0
-        self._left = -1.0  # of the room that was made
+        self._left = -1.0  # bytes left of the room that was made
 
     def take(self, needed: float) -> None:
         """Make sure that there is room for the frames of a video."""
-        has_room = needed <= self._left and needed <= shutil.disk_usage(self._root).free  # others write, too
+        has_room = needed <= self._left and needed <= shutil.disk_usage(self._root).free  # other processes write, too
         if not has_room:
-            # Beyond the expected size, ask for as much again as the set has taken: then a few calls suffice.
+            # Once the set exceeds the expected size, double its room each time, so that a few calls suffice.
             rest = self._expected - self._taken if self._expected > self._taken else self._taken
             asked = max(needed, rest)
             self._left = max(asked, make_room(self._root, asked))
@@ -121,13 +121,13 @@ def make_room(root: Path, needed: float) -> float:
 
 
 def new_frames(folder: Path) -> Path:
-    """Return where the holder of ``decoding`` collects frames before they move into ``folder``."""
+    """Return the folder in which the holder of the ``decoding`` lock collects new frames for ``folder``."""
     return folder.with_name(_NEW + folder.name)
 
 
 @contextlib.contextmanager
 def decoding(folder: Path) -> Iterator[None]:
-    """Lock a folder for decoding. Waiting for another process does not count as a hang while that one decodes."""
+    """Lock a folder for decoding. The wait for the lock is no hang as long as its holder keeps writing frames."""
     lock = _lock_of(folder)
     growing = temporary_beside(new_frames(folder))
     changed = None
@@ -161,7 +161,7 @@ def _lock_of(folder: Path) -> FileLock:
 
 def write_record(folder: Path, **facts: object) -> None:
     """Add facts to the record of a folder of frames."""
-    with atomic_write(folder / RECORD, "w", durable=False) as file:  # lost facts are found again
+    with atomic_write(folder / RECORD, "w", durable=False) as file:  # lost facts can be recomputed
         json.dump(read_record(folder) | facts, file)
 
 
@@ -193,7 +193,7 @@ def _locked(root: Path) -> FileLock:
 
 
 def _used(root: Path) -> set[str]:
-    """Return the folders in use by running processes, and remove the leases of others."""
+    """Return the folders in use by running processes, and remove the leases of processes that have exited."""
     used: set[str] = set()
     own = _own.get(root)
     for path in (root / _LEASES).glob("*.txt"):
@@ -240,7 +240,7 @@ def identity(path: Path, memory: Path) -> str:
     """Return ``content_hash`` of a file, cached in a folder until the file changes.
 
     Args:
-        memory: Has a small file for each video that was read.
+        memory: The folder that caches the hashes, in one small file per video.
     """
     facts = (os.path.realpath(path), *file_version(path))
     known = memory / hashlib.sha256("\0".join(map(str, facts)).encode(errors="surrogateescape")).hexdigest()[:32]
@@ -258,7 +258,7 @@ def identity(path: Path, memory: Path) -> str:
 
 
 def first_name(file: Path, proposal: str) -> str:
-    """Return the name that the first process proposed for a file."""
+    """Return the name stored in ``file``. The first process to call this stores its ``proposal`` there."""
     if name := _stored_name(file):
         return name
     with contextlib.suppress(OSError):  # the cache may be read-only

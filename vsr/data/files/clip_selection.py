@@ -30,18 +30,18 @@ Value = TypeVar("Value")
 _CUT_FRAME = re.compile(r"\d+(_s\d{3,})")
 
 
-NAMED = 200  # clips named in a message; the others are counted
+NAMED = 200  # a message names at most this many clips, and counts the rest
 OMIT = "exclude them by exclude_clips"
 
 
 @dataclass(frozen=True)
 class Partition:
-    """One side of a published split.
+    """One part of a published split, such as train or val.
 
     Attributes:
         option: The option that selects it, for messages.
-        uses: Returns whether a clip, by its name in the data set, is on this side.
-        advice: What to do if no clip is.
+        uses: Returns whether a clip, given by its name in the data set, belongs to this partition.
+        advice: The advice in the error message if the partition has no clips.
     """
 
     option: str
@@ -51,12 +51,12 @@ class Partition:
 
 @dataclass(frozen=True)
 class SelectedClip:
-    """The versions of a clip, not opened yet, and what meta_info_file states about it.
+    """The GT and LQ of a clip (its ``versions``), not opened yet, and what meta_info_file states about it.
 
     Attributes:
-        count: The number of its first frames to use; None: all.
-        first_frame: The number in the name of the frame to begin with; None: its first.
-        shots: The parts to use; empty: the whole.
+        count: Use only this many frames from the start. None: use all frames.
+        first_frame: Start at the frame with this number in its name. None: start at the first frame.
+        shots: The shots of the clip to use. Empty: use the whole clip.
     """
 
     name: str
@@ -102,7 +102,7 @@ class FoundClips:
 
     @property
     def names(self) -> Mapping[str, Clip]:
-        """The version that names the clips: GT if there is one."""
+        """The clips whose names the data set uses: those of GT, or those of LQ if there is no GT."""
         return self.gt or self.lq
 
     def select(
@@ -125,11 +125,11 @@ class FoundClips:
         clips = self._full_names(clips, known)
         if clips is not None:
             clips = list(_for_parts(dict.fromkeys(clips), parts, known))
-        if exclude_clips is not None:  # also the sub-images of a clip that is there whole
+        if exclude_clips is not None:  # also exclude a clip's sub-images if the whole clip exists, too
             cut = [part for name in exclude_clips for part in parts.get(name, ())]
             exclude_clips = self._full_names(exclude_clips, known) or []
             exclude_clips = [*_for_parts(dict.fromkeys(exclude_clips), parts, known), *cut]
-        if shots:  # the two options may name shots; from here on only clips count
+        if shots:  # clips and exclude_clips may name shots; below, only clip names are used
             from vsr.data.files.shots import check_unchanged, selected_shots
 
             shots = selected_shots(shots, self.names, clips, exclude_clips)
@@ -164,7 +164,7 @@ class FoundClips:
         lq = self._in_root(roots.lq, roots.argument("dataroot_lq"))
         if _is_clip(roots.gt, gt) and _is_clip(roots.lq, lq):  # sharp.mp4 and blurred.mp4 need no common name
             lq = dict(zip(gt, lq.values(), strict=True))
-        name_is_label = bool(roots.label) and _is_clip(roots.gt or roots.lq, gt or lq)  # it would repeat the root's
+        name_is_label = bool(roots.label) and _is_clip(roots.gt or roots.lq, gt or lq)  # avoids label/label
 
         def labelled(clips: Mapping[str, Clip]) -> dict[str, Clip]:
             if name_is_label:
@@ -183,7 +183,7 @@ class FoundClips:
         return clips if self._depth is None else _by_last_folders(clips, self._depth, argument)
 
     def _named_like(self, lq: dict[str, Clip], gt: Mapping[str, Clip]) -> dict[str, Clip]:
-        """Return the LQ clips by the names of their GT, if all names differ by affixes: a_sharp and a_blur."""
+        """Rename the LQ clips after their GT clips, if all names differ by affixes, such as a_sharp and a_blur."""
         if not gt or not lq or not lq.keys().isdisjoint(gt):
             return lq
         gt_names = dict(zip(paired_names(list(gt), lq), gt, strict=True))
@@ -209,7 +209,7 @@ class FoundClips:
             raise ValueError(f"{partition.option}: expected clips of this partition, got none. {partition.advice}")
 
     def _parts(self) -> dict[str, list[str]]:
-        """Return the clips of sub-images by the name of their whole clip, with and without the label of its root."""
+        """Map the name of each whole clip, with and without its root's label, to the clips of its sub-images."""
         parts = defaultdict(list)
         for name in self.names:
             if (whole := whole_name(name)) != name:
@@ -218,7 +218,7 @@ class FoundClips:
         return dict(parts)
 
     def _in_each_root(self, name: str, known: Collection[str]) -> list[str]:
-        """Return the names in the data set for a name without a root's label; any other name is returned as it is."""
+        """Expand a clip name to 'label/name' for each root that has the clip. Return any other name unchanged."""
         labelled = [roots.name(name) for roots in self._roots if roots.name(name) in known]
         return labelled if labelled and name not in known else [name]
 
@@ -264,7 +264,7 @@ def _selected_names(
 def _for_parts(
     values: Mapping[str, Value], parts: Mapping[str, Sequence[str]], known: Collection[str]
 ) -> dict[str, Value]:
-    """Return values by the names of clips; a clip that exists only as sub-images is replaced by these."""
+    """Return ``values`` by clip name. A clip that exists only as sub-images passes its value to each sub-image."""
     return {
         clip: value for name, value in values.items() for clip in ([name] if name in known else parts.get(name, [name]))
     }
@@ -317,7 +317,7 @@ def _is_clip(root: str | None, found: Mapping[str, Clip]) -> bool:
 
 
 def used_range(name: str, total: int, count: int | None, frames: Sequence[int] | None) -> slice:
-    """Return the frames that the meta file's count and ``frames`` [first, last] select; last may be too high."""
+    """Return the frames that the meta file's ``count`` and ``frames`` [first, last] select. last is clamped."""
     if count is not None:
         if not 1 <= count <= total:
             raise ValueError(
@@ -397,7 +397,7 @@ def require_used(
 
 
 def note_early_ends(names: Collection[str], frames: Sequence[int] | None) -> None:
-    """Log the clips that end before the last of ``frames``."""
+    """Log the clips that end before the last frame of the option ``frames``."""
     if names:
         note_change(f"frames {frames}: these clips are shorter, and are used to their end: {and_more(names)}")
 

@@ -56,8 +56,8 @@ if TYPE_CHECKING:
 
 log = logging.getLogger(__name__)
 
-SEEK = 1000  # unused frames of a video from which seeking is faster than decoding them
-SIZED = 100  # clips whose sizes the start of a run reads, if these are all equal
+SEEK = 1000  # seeking is faster than decoding if more than this many frames are skipped
+SIZED = 100  # the start of a run reads the sizes of only this many clips, if they are all equal
 Deinterlace = Literal["auto", "off", "frames", "fields", "film"]  # see vsr.media.interlacing
 
 
@@ -68,14 +68,14 @@ class ClipSet(Index):
         depth: A clip is named after this many folders at the end of its path; None: after its path
             relative to the root.
         single_gt: Allow GT clips of one frame, which belongs to the LQ frame at this position; None: do not allow them.
-        partition: The side of a split that the set takes; other clips are ignored even if lists name them.
+        partition: The part of a split that the set uses. Other clips are ignored even if lists name them.
         most: Use at most this many frames of each clip, from the first; None: all.
-        for_crops: Store the frames of videos as a training reads them; see ``StoredVideo``.
-        lq_kind: What messages call its LQ.
+        for_crops: Cache the frames of videos in a form that is fast to crop in training; see ``StoredVideo``.
+        lq_kind: The term for the set's LQ in messages, such as 'an LQ'.
 
     Attributes:
-        stored_frames: The number of frames that the selected clips have, of which options may use fewer.
-        sized_clips: The clips whose sizes are known: all, or at the start of a run some of a large, uniform set.
+        stored_frames: The total number of frames in the selected clips, before options limit them.
+        sized_clips: The clips whose sizes were read. At the start of a run, a large, uniform set reads only a sample.
 
     Raises:
         FileNotFoundError: A root or the meta_info_file is missing.
@@ -128,8 +128,8 @@ class ClipSet(Index):
         self._unlike = found.renamed  # paired clips and frames whose names differ, for the log
         self._look_ahead(selected, frames, is_listed=meta_info_file is not None)
         self.stored_frames = 0
-        self._doubts: list[str] = []  # about folders that may have several scenes
-        self._by_other_rule: list[str] = []  # about folders whose clips split_scenes has changed
+        self._doubts: list[str] = []  # notes about folders that may have several scenes
+        self._by_other_rule: list[str] = []  # notes about folders that split_scenes splits differently
         self._ending_early: list[str] = []  # clips that end before the range of the option frames
         for clip in selected:
             with reported():
@@ -175,7 +175,7 @@ class ClipSet(Index):
         """Check the lengths of all clips and reserve cache for all videos, before any of them is decoded."""
         videos = [version.folder for clip in selected for version in clip.versions if version.is_video]
         uses_all_frames = not is_listed and frames is None and self._most is None
-        self._factors: dict[Path, int] = {}  # by which each video is downscaled when it is stored for crops
+        self._factors: dict[Path, int] = {}  # the downscaling factor of each video that is cached for crops
         if self._for_crops:
             gt_videos = [clip.gt.folder for clip in selected if clip.gt and clip.gt.is_video]
             self._factors = dict.fromkeys(videos, 1) | dict.fromkeys(gt_videos, self.reader.gt_downscale)
@@ -212,7 +212,7 @@ class ClipSet(Index):
         return [self._clip(whole, used, part=is_part)]
 
     def _scenes(self, whole: ClipPair, scenes: Sequence[range], used: slice) -> list[ClipPair]:
-        """Return the used frames of a folder with several scenes as one shot for each."""
+        """Split a folder with several scenes into one shot per scene, and keep only the ``used`` frames."""
         firsts = some([whole.main.files[scene.start] for scene in scenes])
         note_change(
             f"{whole.main.folder}: the names show {len(scenes)} scenes, which begin with {firsts}. Each is a clip; "
@@ -227,7 +227,7 @@ class ClipSet(Index):
         return shots
 
     def root_of(self, clip: ClipPair) -> tuple[int, str]:
-        """Return the number of the root that has a clip, and its path in it; for a shot those of its clip."""
+        """Return the index of a clip's root, and the clip's path in that root. For a shot, use its source clip."""
         name = clip.source or clip.name
         labels = [roots.label for roots in self.roots]
         first_folder = name.partition("/")[0]
@@ -277,7 +277,7 @@ class ClipSet(Index):
             progress.step()
 
     def _paired(self, name: str, gt: Clip | None, lq: Clip | None, *, part: bool) -> ClipPair | None:
-        """Match the frames of a clip's two versions; None if some were reported to have no partner."""
+        """Pair the GT and LQ frames of a clip. Return None if frames without a partner were reported."""
         gt = self._opened(gt, part=part) if gt is not None else None
         lq = self._opened(lq, part=part) if lq is not None else None
         if gt is not None and lq is not None:
@@ -332,7 +332,7 @@ class ClipSet(Index):
         return clip_pair
 
     def _opened(self, clip: Clip, *, part: bool) -> Clip:
-        """Return a clip with the names of its frames; a video is decoded for this unless only a part is used."""
+        """Return a clip with the names of its frames. A video is decoded here, unless only a ``part`` is used."""
         if not clip.is_video:
             files = tuple(each_once(clip.files, clip.folder))
             return clip if files is clip.files else replace(clip, files=files)
@@ -376,7 +376,7 @@ class ClipSet(Index):
                     )
 
     def _repeated(self, name: str, gt: Clip, lq: Clip) -> Clip:
-        """Expand a GT clip of one frame to the length of LQ; only the frame's own position is ever read."""
+        """Repeat a single GT frame to the length of LQ. It is only ever read at its true position."""
         assert self._single_gt is not None
         own = stem(lq.files[min(self._single_gt, len(lq.files) - 1)])
         if own != self._tmpl.format(stem(gt.files[0])):
@@ -388,7 +388,7 @@ class ClipSet(Index):
         return replace(gt, files=gt.files * len(lq.files))
 
     def _matched(self, name: str, gt: Clip, lq: Clip) -> Clip | None:
-        """Return the LQ clip with its files in the order of GT's; None if it has other frames."""
+        """Return the LQ clip with its files in GT's order, or None if its frames do not match those of GT."""
         if gt.numbered or lq.numbered:  # frames of a video have no names
             if len(gt.files) != len(lq.files):
                 raise ValueError(
@@ -420,7 +420,7 @@ class ClipSet(Index):
         return replace(lq, files=files)
 
     def _unpaired(self, name: str, gt: Clip, lq: Clip, wanted: list[str], found: Mapping[str, str]) -> Iterator[str]:
-        """Yield a line for each frame without a partner, and for each gap of the two versions."""
+        """Yield a line for each frame without a partner, and for each gap in GT or LQ."""
         gt_paths = ((f"{name}/{frame}", gt.path(position)) for position, frame in enumerate(wanted))
         lq_paths = ((f"{name}/{frame}", lq.folder / file) for frame, file in found.items())
         yield from unpaired(gt_paths, lq_paths, lq_kind=self._lq_kind)
@@ -429,13 +429,13 @@ class ClipSet(Index):
 
 
 def clips_of(dataset: object) -> ClipSet | None:
-    """Return the index of a data set whose samples are the frames of clips as they are; None for any other set."""
+    """Return the data set's index if it is a ``ClipSet``, whose samples are stored frames of clips; else None."""
     index = index_of(dataset)
     return index if isinstance(index, ClipSet) else None
 
 
 def _from_frame(clip: ClipPair, first: int) -> ClipPair:
-    """Return a clip from the frame with this number on, as the lists of KAIR name it."""
+    """Return the part of a clip that starts at the frame numbered ``first``. KAIR's lists give this number."""
     for position in range(len(clip)):
         if clip.frame(position).isdecimal() and int(clip.frame(position)) == first:
             return clip.cut(slice(position, None))

@@ -20,12 +20,12 @@ from vsr.media.image_headers import PNG, most_pixels
 from vsr.utils.text import some
 
 DISPARITY_SUFFIXES = (".pfm", ".npy", ".png")  # in order of preference
-MULTIPLE = 20  # the sides of test images are multiples of it, so that one HR folder works for every scale
-KITTI_MULTIPLE = 4  # as in its published test sets; without their last 12 rows PSNR is 0.07 dB lower
+MULTIPLE = 20  # test images are cropped to multiples of this, so that one HR folder works for every scale
+KITTI_MULTIPLE = 4  # as in KITTI's published test sets; cropping 12 more rows would lower PSNR by 0.07 dB
 
 Disparity = npt.NDArray[np.float32]  # (h, w)
 
-KITTI_SCALE = 256  # factor of the values in a 16-bit PNG
+KITTI_SCALE = 256  # a 16-bit PNG stores the disparity times this factor
 _PFM = re.compile(rb"(Pf|PF)\s+(\d{1,9})\s+(\d{1,9})\s+([-+0-9.eE]{1,30})\s")  # kind, width, height, scale
 
 
@@ -64,9 +64,9 @@ def read_disparity(path: str | Path, size: tuple[int, int]) -> Disparity:
     """Read the disparity of a left view: float32 (h, w) in pixels, 0 for unknown pixels.
 
     Args:
-        path: A 16-bit grey PNG in units of 1/256 pixel, 0 unknown (KITTI); a PFM with one channel in pixels, infinity
-            unknown (Middlebury; its scale factor applies to other data and is ignored); or a NumPy
-            array (h, w) in pixels, with NaN, infinity or 0 for unknown.
+        path: One of three formats. A 16-bit grey PNG (KITTI) has units of 1/256 pixel, and 0 for unknown. A PFM with
+            one channel (Middlebury) has pixels, and infinity for unknown. Its scale factor applies to other data and
+            is ignored. A NumPy array (h, w) has pixels, and NaN, infinity or 0 for unknown.
         size: (height, width) of its left view. If the view was cropped to multiples of 20 or 4, as in prepared test
             sets, a map of the original size is cropped as well.
 

@@ -39,11 +39,11 @@ from vsr.utils.text import some
 log = logging.getLogger(__name__)
 
 
-ExtraOption: TypeAlias = Mapping[str, str | list[str]]  # by the name of the entry: a root, or one for each dataroot
+ExtraOption: TypeAlias = Mapping[str, str | list[str]]  # entry name -> one root, or one root per dataroot
 
-DRAWN_BYTES = 4  # of a pixel of a degradation's map, float32
+DRAWN_BYTES = 4  # bytes per pixel of a degradation's map (float32)
 
-CHECKED_AT_START = 16  # evenly spaced files of each entry that are read before the first step
+CHECKED_AT_START = 16  # this many evenly spaced files of each entry are read before the first step
 
 
 class Extras:
@@ -57,7 +57,7 @@ class Extras:
         cache_data: Keep the files in memory.
 
     Attributes:
-        bytes_per_lq_pixel: What the maps of files and of degradations add to a frame.
+        bytes_per_lq_pixel: The bytes that all extra maps, from files and degradations, add per LQ pixel of a frame.
     """
 
     def __init__(
@@ -102,7 +102,7 @@ class Extras:
                 raise ValueError(f"{option}: expected {expected} with the flow extra.{extra.name}: {reason}.")
 
     def stored_files(self) -> dict[str, str]:
-        """Return the path of every file by a name that does not depend on the place of its root."""
+        """Return {name: path} of all files. The names stay the same if a root is moved."""
         return {
             posixpath.join("extra", extra.name, clip.name, file): clip.path(position)
             for extra in self
@@ -172,7 +172,7 @@ class ExtraRoot:
         for file in files:
             folder, last = posixpath.split(file)
             self._folders[folder].append(sys.intern(last))  # many clips have frames of the same names
-        self._nested: dict[str, list[str]] = defaultdict(list)  # folders by their last one, two ... parts
+        self._nested: dict[str, list[str]] = defaultdict(list)  # the folder a/b/c is listed under b/c and c
         for folder in self._folders:
             parts = folder.split("/")
             for first in range(1, len(parts)):
@@ -185,15 +185,15 @@ class ExtraRoot:
         return spelled_as([name], self._files)[0] in self._files
 
     def names_by(self, naming: Callable[[str], str]) -> dict[str, str]:
-        """Return the paths of the root's folders and files by the names that a data set would give such clips."""
+        """Return {naming(path): path} for the root's folders and files. ``naming`` gives a path's clip name."""
         return {naming(path): path for path in (*self._files, *self._folders)}
 
     def of_images(self, *spellings: Sequence[str]) -> list[str]:
         """Return the file of each image, relative to the root.
 
         Args:
-            spellings: Lists with a name for each image, such as those of LQ and those of GT. The first one that fits
-                is used; the files may have a prefix or a suffix.
+            spellings: Alternative lists of the images' names, such as the LQ names and the GT names. The first list
+                that matches is used. The files may have a prefix or a suffix.
         """
         return self._matched(spellings, self._files, "image")
 
@@ -240,7 +240,7 @@ class ExtraRoot:
         return tuple(files[position] for position in positions)
 
     def _matched(self, spellings: Sequence[Sequence[str]], files: dict[str, str], what: str) -> list[str]:
-        """Return the values of ``files`` for the first list of names that it has, as they are or with affixes."""
+        """Return the files for the first list of names that ``files`` has in full, directly or with affixes."""
         fewest_missing: list[str] | None = None
         for with_affixes in (False, True):
             for names in spellings:
@@ -298,7 +298,7 @@ class Extra:
         storage: Reads the entry's pictures.
 
     Attributes:
-        factor: Size of a map relative to LQ, 1 or the scale; None: the files are no maps.
+        factor: Size of a map relative to LQ, 1 or the scale. None: the files are not maps.
         per_frame: Whether the entry has a value for each frame, along its first dimension.
         is_flow: Whether the network declares it as a flow: its channels are vectors (dx, dy) in pixels of the map.
 
@@ -316,7 +316,7 @@ class Extra:
         self._first = files[0].path(0)
         self.is_picture = not _is_array(self._first)
         with prefixed(f"extra.{name}"):
-            # Files and LMDBs do not keep reliably whether a picture is grey, so its pixels decide.
+            # Files and LMDBs do not reliably record whether a picture is grey, so check its pixels.
             self._grey = self.is_picture and all(_is_grey(self._load(files[index].path(0))) for index in checked)
             self.factor, first = self._as_map(self._load(self._first), images.pair(0))
         self._shape = first.shape
@@ -364,7 +364,7 @@ class Extra:
             values = [self.read(index, positions[0], region)] * len(positions)
         else:
             values = [self.read(index, position, region) for position in positions]
-        if self.factor is None and values[0].size == 1:  # in this layout they are windowed and chunked with the frames
+        if self.factor is None and values[0].size == 1:  # in this shape, numbers are windowed like frames
             values = [value.reshape(1, 1, 1) for value in values]
         elif self.factor is not None and flips is not None:
             flipped = flips.apply_flow if self.is_flow else flips.apply
@@ -389,7 +389,7 @@ class Extra:
         return self._storage.read(path).transpose(2, 0, 1) if self.is_picture else _read_array(path)
 
     def _as_map(self, stored: Array, pair: Pair) -> tuple[int | None, Array]:
-        """Return the size relative to LQ and the planes (c, h, w) of a map; None and the file's content for others."""
+        """Return (size relative to LQ, planes (c, h, w)) if the file is a map, else (None, the file's content)."""
         whole, _ = pair.in_whole()
         for planes in [stored] if self.is_picture else layouts_of(stored):
             if planes.shape[1:] == whole.size:

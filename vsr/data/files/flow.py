@@ -39,8 +39,8 @@ def flow_pairs(count: int, distance: int = 1, *, ends: bool = False) -> list[tup
     """Return the (centre, neighbour) pairs that need a flow: those of all complete windows of 2 * distance + 1 frames.
 
     Args:
-        distance: Maximum distance of the neighbours. 1, as in FMA-Net with three frames: from every frame except the
-            first and last to the previous and next one.
+        distance: Maximum distance between centre and neighbour. With 1, as in FMA-Net with three frames, every frame
+            except the first and the last has flows to its previous and next frame.
         ends: Include the frames near the ends, with the neighbours that exist; for recurrent networks.
     """
     if distance < 1:
@@ -53,7 +53,7 @@ def flow_pairs(count: int, distance: int = 1, *, ends: bool = False) -> list[tup
 def chained(first: Flow, second: Flow) -> Flow:
     """Return the flow from frame a to c, given those from a to b and from b to c, (2, h, w) each.
 
-    It is wrong where a point is hidden in b. Points that leave the frame continue like those at its border.
+    The result is wrong where a point is occluded in b. Points that leave the frame get the flow at its border.
     """
     rows, columns = np.indices(first.shape[1:], np.float32)
     x, y = columns + first[0], rows + first[1]
@@ -72,7 +72,7 @@ def default_flow_root(root: str | Path) -> Path:
     named = [part for part in path.parts if _REDS.fullmatch(part)]
     if not named:
         return path.with_name(f"{path.name.removesuffix('.lmdb')}_flow")
-    # nested folders repeat one name; a different one further up does not belong to REDS
+    # Nested REDS folders repeat one name. A different name higher up does not belong to REDS, so it is kept.
     return Path(*(part.replace("_sharp", "_flow", 1) if part == named[-1] else part for part in path.parts))
 
 
@@ -189,7 +189,7 @@ class ClipFlows:
     def of_sequence(
         self, clip: ClipPair, positions: Sequence[int], region: Region | None = None, flips: Flips | None = None
     ) -> Flow:
-        """Return the flows (2, t - 1, 2, h, w) from each of these frames to the next, and from the next to it."""
+        """Return the flows (2, t - 1, 2, h, w) between consecutive frames: first forward, then backward."""
         forward = list(itertools.pairwise(positions))
         backward = [(after, before) for before, after in forward]
         flows = self.read(clip, forward + backward, region or Region(0, 0, *clip.size), flips or Flips())
@@ -198,8 +198,8 @@ class ClipFlows:
     def of_test_window(self, clip: ClipPair, centre: int, window: Sequence[int]) -> Flow:
         """Return the whole flows (t, 2, h, w) from a window's centre to its frames.
 
-        Padding at the ends of a clip takes frames that are further away than those of any other window. If their
-        flows have no files, the flows between the frames on the way are chained.
+        At the ends of a clip, padding uses frames that are further from the centre than usual. If such a flow has no
+        file, it is composed from the flows between the consecutive frames in between.
         """
         whole = Region(0, 0, *clip.size)
 
@@ -237,7 +237,7 @@ class ClipFlows:
 
 
 def _missing(file: str, clip: ClipPair, centre: int, neighbour: int) -> FileNotFoundError:
-    """Return an error that names the arguments with which the script computes a missing flow."""
+    """Return the error for a missing flow file, with the arguments of `vsr data flow` that compute it."""
     distance = abs(neighbour - centre)
     arguments = f" --distance {distance}" if distance > 1 else ""
     if not distance <= centre < len(clip) - distance:  # by default only inner frames have flows

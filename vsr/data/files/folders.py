@@ -23,7 +23,7 @@ from vsr.utils.text import amount, some
 log = logging.getLogger(__name__)
 
 _ARRAYS = {NPY: "image"}
-_TRIED = 100  # in so many folders, a search tests whether the first file can be reached
+_TRIED = 100  # a search tests access to the first file in only this many folders
 
 # Folders that systems and devices create: thumbnails, deleted files, old versions. In lower case.
 SYSTEM_FOLDERS = frozenset(
@@ -60,14 +60,14 @@ _ARCHIVES = (".zip", ".tar", ".gz", ".tgz", ".bz2", ".xz", ".rar", ".7z")
 _NAMED = 5  # skipped folders named in a message; the others are counted
 
 _notes: ContextVar[list[str] | None] = ContextVar("notes", default=None)
-_logged: list[str] = []  # a run searches its sets several times, but logs this once
+_logged: list[str] = []  # a run searches its sets several times, but logs each message once
 
 
 class ArraySearch(NamedTuple):
     """How a search treats arrays.
 
     Args:
-        beside_pictures: .npy files count like pictures; False: only in a root without pictures and videos.
+        beside_pictures: True: .npy files count as pictures. False: they count only if a root has no pictures or videos.
         is_clip: Returns whether a .npy or TIFF file holds a clip.
     """
 
@@ -79,8 +79,8 @@ class Folder(NamedTuple):
     """A folder that a search has found.
 
     Args:
-        below: Its path in the root, with a slash at the end; '' for the root.
-        images: Their names in natural order. Folders with equal names share one tuple.
+        below: The folder's path relative to the root, with a trailing slash; '' for the root.
+        images: The image names in natural order. Folders with the same image names share one tuple.
     """
 
     path: str
@@ -145,7 +145,7 @@ class Skipped:
         return lines
 
     def facts(self) -> list[str]:
-        """Return the messages about skipped files that are no data: system folders, and results of vsr."""
+        """Return the messages about skipped files that are clearly not data: system folders, and outputs of vsr."""
         facts = [f"skipped the system folders {', '.join(self.system)}"] if self.system else []
         if self.own:
             names = [os.path.relpath(path, self.root) for path in self.own[:_NAMED]]
@@ -193,14 +193,14 @@ def search(
     skipped: Skipped | None = None,
     arrays: ArraySearch | None = None,
 ) -> Iterator[Folder]:
-    """Yield a folder and its subfolders; follow links, but no loops.
+    """Yield a folder and its subfolders. Follow symlinks, unless they form a loop.
 
-    Names that start with a dot, ``SYSTEM_FOLDERS`` and what vsr has written (``vsr.utils.own_files``) are ignored.
+    Names that start with a dot, ``SYSTEM_FOLDERS`` and outputs of vsr (``vsr.utils.own_files``) are ignored.
     Unreadable folders and unsupported pictures are skipped and reported at the end.
 
     Args:
-        descend_below_images: Also search the subfolders of a folder with images; those of the first folder are always
-            searched, because they make it ambiguous what a clip is.
+        descend_below_images: Also search the subfolders of a folder with images. The root's subfolders are always
+            searched, to detect a root that mixes images and clips.
         every_kind: Also yield MORE_IMAGE_SUFFIXES and MORE_VIDEO_SUFFIXES.
         more_images: Further suffixes of images that the caller can read; used with ``every_kind``.
         skipped: Collects what is skipped, for the caller's messages.
@@ -223,7 +223,7 @@ def search(
 
 
 def walk(folder: Path, **arguments: Any) -> Iterator[tuple[Path, list[str], list[str]]]:
-    """Yield (folder, names of its images, of its videos) for the folders of ``search``, which has the arguments."""
+    """Call ``search`` with these arguments, and yield (folder, image names, video names) for each folder."""
     for found in search(folder, **arguments):
         yield Path(found.path), list(found.images), list(found.videos)
 
@@ -241,7 +241,7 @@ class _Files(NamedTuple):
     """The files of a folder by their kind.
 
     Args:
-        arrays: Those of the images that may be clip arrays.
+        arrays: The files in ``images`` that may be clip arrays.
         others: Pictures and videos that are not used, by suffix.
         unknown: All other files, by suffix.
     """
@@ -254,7 +254,7 @@ class _Files(NamedTuple):
 
 
 class _Search:
-    """One pass through a root. It lists each folder once, and makes no other call for most of them."""
+    """One pass through a root. It lists each folder once, and most folders need no other system call."""
 
     def __init__(
         self, root: Path, kinds: Mapping[str, str], skipped: Skipped, arrays: ArraySearch | None = None
@@ -269,8 +269,8 @@ class _Search:
         self._listed = 0
 
     def folders(self, descend_below_images: bool) -> Iterator[Folder]:
-        # Results that vsr has made from files outside the root count as data only if they are most of the root. That
-        # is known at the end, so the folders wait from the first such result on.
+        # Outputs that vsr made from files outside the root count as data only if they make up most of the root.
+        # That is known only at the end, so hold back all folders after the first such output.
         waiting = []
         for folder in self._folders(descend_below_images):
             if self._own.imported:
@@ -290,7 +290,7 @@ class _Search:
     def _folders(self, descend_below_images: bool) -> Iterator[Folder]:
         root = self._root
         progress = Progress(f"listing {root}", None, unit="folders")
-        pending: list[tuple[str, str, tuple[str, ...]]] = [(str(root), "", ())]  # the last: real paths of its parents
+        pending: list[tuple[str, str, tuple[str, ...]]] = [(str(root), "", ())]  # (path, below, real parent paths)
         while pending:
             path, below, above = pending.pop()
             progress.step()
@@ -301,7 +301,7 @@ class _Search:
                     raise  # the whole drive is unavailable, not only a folder
                 self._skipped.folders[path] = error.strerror or str(error)
                 continue
-            if subfolders:  # only then can it be one of its own parents
+            if subfolders:  # only a folder with subfolders can form a symlink loop
                 real = _real_path(path, above)
                 if real in above:
                     continue
@@ -318,7 +318,7 @@ class _Search:
                 self._skipped.below += [Path(entry.path) for entry in subfolders]
 
     def _list(self, path: str) -> tuple[_Files, list[os.DirEntry[str]]]:
-        """Return the files and the subfolders of a folder; none if vsr has made it."""
+        """Return the files and the subfolders of a folder. Both are empty if the folder is an output of vsr."""
         names, subfolders = [], []
         with os.scandir(path) as entries:
             for entry in entries:  # there may be a million: keep the calls per file few
@@ -353,7 +353,7 @@ class _Search:
         except OSError:  # a link to itself, or to a place without access
             return False
         if is_link:
-            facts_of(entry.path, entry)  # the entry has them now, and the check for overlap needs them
+            facts_of(entry.path, entry)  # cache the entry's stat result for the overlap check
         return True
 
     def _is_file(self, entry: os.DirEntry[str]) -> bool:
@@ -405,14 +405,14 @@ class _Search:
 
 
 def _real_path(folder: str, above: Sequence[str]) -> str:
-    """Return the path of a folder without links, given those of its parents; ``realpath`` would ask for each again."""
-    if not above or os.name == "nt" or os.path.islink(folder):  # a junction of Windows is no link
+    """Resolve a folder's symlinks from its parents' real paths. ``realpath`` would look up each parent again."""
+    if not above or os.name == "nt" or os.path.islink(folder):  # islink misses Windows junctions
         return os.path.realpath(folder)
     return os.path.join(above[-1], os.path.basename(folder))
 
 
 def _twins(images: Sequence[str]) -> set[str]:
-    """Return the images with a rarer suffix that have the name of one with a usual suffix, such as masks."""
+    """Return the images with a rare suffix, such as masks, whose stem matches an image with a usual suffix."""
     usual = {os.path.splitext(name)[0] for name in images if suffix_of(name) in USUAL}
     return {name for name in images if suffix_of(name) not in USUAL and os.path.splitext(name)[0] in usual}
 
@@ -432,13 +432,13 @@ def note_change(text: str) -> None:
 
 
 def is_litter(name: str) -> bool:
-    """Return whether a file or folder was created by the system, as happens even in new folders."""
+    """Return whether the operating system created this file or folder, such as .DS_Store or Thumbs.db."""
     lower = name.lower()
     return lower in SYSTEM_FOLDERS or lower in (".ds_store", "thumbs.db", "desktop.ini") or name.startswith("._")
 
 
 def unpack_hint(path: str | Path) -> str:
-    """Return the end of an error about a file where a folder is expected, if it is a format to convert."""
+    """Return advice, such as to unpack an archive, for an error about a file where a folder is expected; or ''."""
     suffix = suffix_of(str(path))
     if other := unread_array_format(path):
         return f" The format is {other}."

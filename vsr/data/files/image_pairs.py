@@ -30,7 +30,7 @@ _LIST_OF_PAIRS = "Give GT and LQ the same names, or name the pairs in meta_info_
 
 
 class _Names(NamedTuple):
-    """The files of a pair, relative to their roots; '' for none.
+    """The files of a pair, relative to their roots. A missing file is ''.
 
     Args:
         by_lq: The pair is named after its LQ file, as other pairs have the same GT.
@@ -121,7 +121,7 @@ def _check_pair_list(
 
 
 def _listed_pairs(listed: Sequence[tuple[str, str]], meta_info_file: str, *, is_train: bool) -> list[_Names]:
-    """Return the pairs of a list. In a test set each needs a name of its own, for its result."""
+    """Return the pairs of a list. In a test set, each pair needs a unique name, because its result gets that name."""
     by_lq = not is_train and bool(first_duplicate([gt for gt, _ in listed]))
     if by_lq and (twice := first_duplicate([lq for _, lq in listed])):
         raise ValueError(f"{meta_info_file}: expected each LQ image once in a test set, got {twice}. Remove a line.")
@@ -129,7 +129,7 @@ def _listed_pairs(listed: Sequence[tuple[str, str]], meta_info_file: str, *, is_
 
 
 def _listed_images(meta_info_file: str, roots: Sequence[RootPair], found: Sequence[Sequence[str]]) -> list[list[str]]:
-    """Return the images of each pair of roots in a list; raise ValueError for one that exists in none."""
+    """Return the listed images for each pair of roots. Raise ValueError if a listed image is in none of the roots."""
     known: dict[str, None] = {}
     for pair, names in zip(roots, found, strict=True):
         known |= dict.fromkeys(map(pair.name, names)) | dict.fromkeys(names)
@@ -149,7 +149,7 @@ def _listed_images(meta_info_file: str, roots: Sequence[RootPair], found: Sequen
 def _matched(
     roots: RootPair, chosen: list[str], gt: list[str], lq: list[str], filename_tmpl: str, *, listed: bool
 ) -> list[_Names]:
-    """Pair the ``chosen`` ones of the GT images with LQ images. Unless they are ``listed``, no LQ image may be left."""
+    """Pair the ``chosen`` GT images with LQ images. Unused LQ images are an error, unless ``listed`` is true."""
     wanted = [posixpath.join(folder, filename_tmpl.format(stem(file))) for folder, file in map(os.path.split, chosen)]
     lq_files = keyed_as({stem(name): name for name in lq}, wanted)
     names_differ = filename_tmpl == "{}" and not all(name in lq_files for name in wanted)

@@ -1,7 +1,7 @@
 """The index of a data set: a row of key, GT, LQ and storage for each image, grouped by clip or by pair of roots.
 
-Samples, `vsr data check`, the fingerprint, the inventory and the test for overlap all read it. A set may have millions
-of rows, so a group stores its folders and the names of its files, and a ``Row`` is made only when it is asked for.
+Samples, `vsr data check`, the fingerprint, the inventory and the overlap check all read the index. A set may have
+millions of rows, so a group stores only its folders and file names, and a ``Row`` is made on demand.
 Paths have the form that the storage uses: for an image in an LMDB they start with the LMDB's folder.
 """
 
@@ -25,13 +25,13 @@ Paths: TypeAlias = tuple[str | None, str | None]  # of GT and LQ; None: there is
 
 
 class Row(NamedTuple):
-    """An image of a data set, in up to three versions.
+    """An image of a data set, in up to three versions: GT, LQ and sharp LQ.
 
     Args:
         key: 'image', 'clip/frame', or 'pair/left' and 'pair/right'.
         reader: Has the storages of GT and LQ.
         size: (height, width) of LQ; None: no header was read.
-        in_clip: Whether it is a frame of the clip in its key.
+        in_clip: Whether the image is a frame of a clip, so that its key is 'clip/frame'.
         sharp: The row with the sharp LQ, if the set has both blurred and sharp LQ.
     """
 
@@ -49,12 +49,12 @@ class Row(NamedTuple):
 
     @property
     def paths(self) -> tuple[str | None, str | None, str | None]:
-        """Those of GT, LQ and sharp LQ."""
+        """The paths of GT, LQ and sharp LQ."""
         return self.gt, self.lq, self.sharp.lq if self.sharp else None
 
     @property
     def files(self) -> list[str]:
-        """The ``paths`` that the row has."""
+        """The ``paths`` that are not None."""
         return [path for path in self.paths if path is not None]
 
     def storage_of(self, path: str) -> Storage:
@@ -73,7 +73,7 @@ class ClipPair:
         gt: The high-quality files, or None.
         lq: The low-quality files, in the same order; None: made from gt.
         size_or_reader: The value of ``size``, or the reader that finds it when it is needed.
-        bars: The bars to remove; None: whole frames are used.
+        bars: The black bars to remove; None: whole frames are used.
         source: The name of the clip that a shot comes from; else ''.
     """
 
@@ -132,11 +132,11 @@ class ClipPair:
 
 
 class Side(NamedTuple):
-    """The GT or the LQ of single images.
+    """The GT files or the LQ files of a group of single images.
 
     Args:
-        folder: Their root, with a separator at its end; '': they have none in common, and ``files`` are whole paths.
-        files: Their paths in it. Only a faulty set has '', for a missing partner.
+        folder: The root, with a trailing separator. '': the files have no common root, and ``files`` are full paths.
+        files: The paths relative to ``folder``. '' marks a missing partner, which occurs only in a faulty set.
     """
 
     folder: str
@@ -157,7 +157,7 @@ class Pictures(NamedTuple):
     Args:
         label: See ``RootPair``.
         keys: The key of each sample.
-        gt, lq: A file for each sample; of stereo pairs two, the left and the right view.
+        gt, lq: One file per sample. A stereo pair has two files, the left and the right view.
     """
 
     label: str
@@ -173,15 +173,15 @@ class Index:
     """The files of a data set. Its items are the frames of its ``clips``, or the samples of its ``pictures``.
 
     Args:
-        views: Images of a sample of ``pictures``: 2 for stereo pairs.
-        others: The paths of files that are no images, by their names.
+        views: The number of images per sample of ``pictures``: 2 for stereo pairs.
+        others: The paths of files that are not images, by their names.
 
     Attributes:
         lengths: The number of items of each group.
         sharp: The index of the same frames with LQ that is not blurred, if the set has it.
     """
 
-    of_clips = False  # true even if a faulty set is left with no complete clip
+    of_clips = False  # ClipSet sets this, even if a faulty set has no complete clip
     sharp: "Index | None" = None
 
     def __init__(
@@ -198,7 +198,7 @@ class Index:
         self.pictures = list(pictures)
         self.views = views
         self.others = others
-        self._known: list[list[Pair]] = []  # after ``preload``; otherwise each sample reads the headers of its files
+        self._known: list[list[Pair]] = []  # filled by ``preload``; otherwise each sample reads its files' headers
         self._count()
         if found := collected():
             found.indexes.append(self)
@@ -244,7 +244,7 @@ class Index:
         return views
 
     def pair(self, number: int, position: int = 0) -> Pair:
-        """Return a frame of the clip with this number, or a view of the sample."""
+        """Return the frame ``position`` of the clip ``number``. Without clips, return that view of that sample."""
         return self.clips[number].pair(position) if self.clips else self.pairs(number)[position]
 
     @property
@@ -257,7 +257,7 @@ class Index:
         return any(group.gt and group.lq for group in self.groups)
 
     def rows(self) -> Iterator[Row]:
-        """Yield all images in the order of the set, without a call to the drive."""
+        """Yield all images in the order of the set, without disk access."""
         sharp = {row.key: row for row in self.sharp.rows()} if self.sharp is not None else {}
         in_clip = self.of_clips or bool(self.clips)
         for group in self.groups:
@@ -276,7 +276,7 @@ class Index:
         return itertools.chain.from_iterable(map(self.pairs, range(len(self))))
 
     def gt_files(self) -> list[str]:
-        """Return the GT file of every row, or its LQ file without GT. Links to folders are resolved, as in all sets."""
+        """Return the GT file of every row, or its LQ file if there is no GT. Symlinks to folders are resolved."""
         found = []
         for group in self.groups:
             side = group.gt or group.lq
@@ -286,7 +286,7 @@ class Index:
         return found
 
     def gt_images(self) -> Iterator[tuple[str, str]]:
-        """Yield the name and the path of each GT of ``pictures`` to compare by pixels; a view is named 'pair/file'."""
+        """Yield (name, path) of each GT image of ``pictures``, for a pixel comparison. A view is named 'pair/file'."""
         for group in self.pictures:
             if group.gt is None:
                 continue
@@ -311,7 +311,7 @@ def index_of(dataset: object) -> Index | None:
 
 
 def parts_of(dataset: object) -> dict[str, Any]:
-    """Return the data sets of which a data set is composed, by name; an ordinary one is returned itself, named ''."""
+    """Return the parts of a composite data set by name. For an ordinary data set, return {'': dataset}."""
     return dict(with_defaults(dataset, DataSet).parts or {"": dataset})
 
 

@@ -40,7 +40,7 @@ def is_quick_start() -> bool:
 
 
 def once(key: Hashable, find: Callable[[], Found]) -> Found:
-    """Return ``find()``; in ``quick_start`` its first result for this key, which the caller must not change."""
+    """Return ``find()``. Inside ``quick_start``, cache the result by ``key``, so the caller must not modify it."""
     memory = _memory.get()
     if memory is None:
         return find()
@@ -52,15 +52,15 @@ def once(key: Hashable, find: Callable[[], Found]) -> Found:
 
 
 def takes_own_files() -> bool:
-    """Return whether searches also find what vsr has written; see ``even_if_own``."""
+    """Return whether searches include the files that vsr has written; see ``even_if_own``."""
     return _takes_own_files.get()
 
 
 def even_if_own(select: Callable[[], Found], *, by_name: bool) -> Found:
     """Return ``select()``, which searches roots. If that fails, search again, now with the files that vsr has written.
 
-    Searches usually skip vsr's own results, because a run writes many pictures that are no data. But a user may name
-    such a file in meta_info_file or in clips. Only then, ``by_name``, is there a second search.
+    Searches usually skip vsr's own outputs, because a run writes many pictures that are not data. But a user may name
+    such a file in meta_info_file or in clips. The second search happens only in that case, when ``by_name`` is true.
     """
     try:
         return select()
@@ -74,7 +74,7 @@ def even_if_own(select: Callable[[], Found], *, by_name: bool) -> Found:
 
 @contextlib.contextmanager
 def without_garbage_collection() -> Iterator[None]:
-    """Pause the collector while a listing grows: it would search all of its objects again and again."""
+    """Pause the garbage collector while a listing grows. It would scan all the listing's objects again and again."""
     was_enabled = gc.isenabled()
     gc.disable()
     try:
@@ -92,10 +92,10 @@ class Facts(NamedTuple):
 
 
 def facts_of(path: str, entry: os.DirEntry[str] | None = None) -> Facts | None:
-    """Return the facts of a path, links followed; None if it does not exist, as an image in an LMDB does not.
+    """Return the size and ID of a path, following symlinks. None: there is no such file, as for an image in an LMDB.
 
     Args:
-        entry: Its entry in a listing, which may know them already.
+        entry: The path's entry from ``os.scandir``, which may have cached its stat result.
     """
 
     def find() -> Facts | None:

@@ -15,9 +15,9 @@ tiles and raw start with a header, little-endian:
     tiles    4 + 4 height, width of a tile; 4 for each tile, row by row: its end, relative to the end of this list;
              the tiles
 
-PNGs in the last row and column may be smaller. Tiles of differences are padded to one size, and read several times as
-fast. Each has 4 bytes, the CRC-32 of the rest, and a frame of Zstandard with the values (row, channel, column):
-R - G, G and B - G, each less the one above it in the tile, modulo 2 ** bits.
+PNG tiles in the last row and column may be smaller. Difference tiles are padded to one size, and are several times as
+fast to read. A difference tile has 4 bytes with the CRC-32 of the rest, followed by a Zstandard frame. The frame holds
+R - G, G and B - G in the order (row, channel, column). Each row is stored minus the row above it, modulo 2 ** bits.
 """
 
 import itertools
@@ -43,7 +43,7 @@ _SIDES = struct.Struct(">II")  # width and height in a PNG header
 _CHECKSUM = struct.Struct("<I")
 _RAW, _PNG_TILES, _DIFFERENCES = 1, 2, 3
 _DEPTHS: dict[int, np.dtype[Any]] = {1: np.dtype(np.uint8), 2: np.dtype("<u2")}  # by version
-# Without searching for matches, decoding a PNG takes half the time; the average filter compensates for the size.
+# RLE skips the search for matches, which halves a PNG's decoding time. The average filter keeps the file small.
 _QUICK = [cv2.IMWRITE_PNG_STRATEGY, cv2.IMWRITE_PNG_STRATEGY_RLE]
 _SMALL = list(_QUICK)
 if hasattr(cv2, "IMWRITE_PNG_FILTER"):  # OpenCV 4.12
@@ -58,7 +58,7 @@ def encode(image: Frame, encoding: str, *, tile: int = TILE, level: int | None =
         image: RGB (h, w, 3), uint8 or uint16.
         encoding: png, tiles or raw.
         tile: Approximate side of a tile: the image is divided into equal ones.
-        level: zlib's compression level of PNGs, 0 to 9; None: what is fastest to read, with about the size of level 1.
+        level: zlib's compression level of PNGs, 0 to 9. None: the fastest format to read, about as small as level 1.
         small: Without a level, write PNGs with the filter that suits decoded video best.
     """
     height, width = image.shape[:2]
@@ -187,7 +187,7 @@ class Picture:
         return rows, columns
 
     def _stored(self, rows: range, columns: range) -> list[memoryview]:
-        """Return the bytes of tiles, row by row. Those of a row are neighbours, and are read as one slice."""
+        """Return the bytes of tiles, row by row. The tiles of a row are contiguous, and are read as one slice."""
         firsts = (row * self._grid[1] + columns.start for row in rows)
         bounds = [self._bounds[first : first + len(columns) + 1] for first in firsts]
         slices = [slice(self._first + of_row[0], self._first + of_row[-1]) for of_row in bounds]
@@ -207,10 +207,10 @@ class Picture:
             if not frames[-1] or stored[: _CHECKSUM.size] != _CHECKSUM.pack(deflate_crc32(frames[-1])):
                 raise self._undecodable(*place, self._tile)
         tiles = np.empty((len(rows), len(columns), tall, 3, wide), self._depth)
-        if not _decompress(b"".join(frames), tiles):  # in one call, whose start takes as long as a tile
+        if not _decompress(b"".join(frames), tiles):  # one call, as each call costs as much as a tile
             raise self._undecodable(rows[0], columns[0], self._tile)
 
-        # With the lines of all tiles side by side, each sum is one long run: np.cumsum takes three times as long.
+        # Sum row by row over all tiles at once, in contiguous memory. np.cumsum takes three times as long.
         lines = np.ascontiguousarray(tiles.transpose(2, 3, 0, 1, 4))
         for above, line in itertools.pairwise(lines):
             line += above
@@ -276,7 +276,7 @@ def _tiles_of_differences(image: Frame, tall: int, wide: int) -> list[bytes]:
 
 
 def _decompress(frames: bytes, tiles: Array) -> bool:
-    """Fill tiles with their differences; return False if the frames have another number of them."""
+    """Decompress the Zstandard ``frames`` into ``tiles``. Return False if they are damaged or of another size."""
     try:
         return len(zstd_decode(frames, out=tiles.data.cast("B"))) == tiles.nbytes
     except ZstdError:

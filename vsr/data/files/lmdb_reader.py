@@ -2,9 +2,10 @@
 
 An LMDB is a folder with data.mdb and a list of its content: meta_info.txt of BasicSR and vsr, with lines
 ``key.png (h,w,c) level``, or meta_info.pkl of 2019. The format of 2018 (also used by traiNNer) has no list, but a shape
-for every image. The key of an image is its path without suffix, '000/00000000' or '00001/0001/im4'. Those of 2019 and
-of OpenMMLab are flat: '000_00000000' or '00001_0001_4'.
-For data sets an image has the path of a file: 'ROOT.lmdb/000/00000000.png'.
+for every image. The key of an image is its path without suffix, '000/00000000' or '00001/0001/im4'. The keys of 2019
+and of OpenMMLab are flat: '000_00000000' or '00001_0001_4'.
+
+Data sets address an image in an LMDB like a file: 'ROOT.lmdb/000/00000000.png'.
 """
 
 import difflib
@@ -38,16 +39,16 @@ from vsr.utils.files import FileId, file_id, read_text
 
 log = logging.getLogger(__name__)
 
-CHECKED_AT_START = 1000  # evenly spaced keys of the list that are looked up before training starts
+CHECKED_AT_START = 1000  # this many evenly spaced keys are looked up before training starts
 SEARCHED = 20000  # keys to search for suggestions if one is missing
-LARGE_VALUE = 128 << 10  # bytes, as many as Linux usually reads ahead
+LARGE_VALUE = 128 << 10  # bytes; the usual read-ahead size of Linux
 
 _NO_KEY = "{}: expected the key '{}', listed in its meta_info, got none in data.mdb."
 _META = ".meta"  # suffix of keys with shapes in an LMDB of 2018
 _SHAPE = re.compile(rb"\s*([1-9]\d*)\s*,\s*([1-9]\d*)\s*,\s*(\d+)\s*")  # height, width, channels
 _OTHER_KEYS = {"__keys__", "__len__"}  # lists written by other programs
 _SEPTUPLET = re.compile(r"\d{5}_\d{4}")
-_PROBED = 20  # septuplets that show which frames an LMDB has of each
+_PROBED = 20  # this many septuplets are probed to find which of the 7 frames an LMDB stores
 _LINE = re.compile(r"(\S.*?)\s+\(\s*(\d+)\s*,\s*(\d+)\s*,\s*(\d+)\s*\)(?:\s+\d+)?")
 
 
@@ -57,7 +58,7 @@ class Listing:
 
     Args:
         shape: (height, width, channels) of all images in EDVR's format of 2019: raw BGR pixels.
-        shapes: The same by key, if they differ.
+        shapes: The shape of each image by its key, if the shapes differ.
         described: Whether it is BasicSR's format of 2018: raw BGR pixels, with the shape of each KEY under KEY.meta.
         flat: Whether the keys have '_' between a clip and its frames.
     """
@@ -195,8 +196,8 @@ class Database:
         check_whole(file)
         try:
             self._environment = lmdb.open(str(path), readonly=True, lock=False)
-            # Reading ahead fills the memory with the neighbours of small values. Large ones need it, since py-lmdb
-            # touches all pages of a value, and would wait for the disk at each.
+            # With small values, read-ahead wastes memory on their neighbours. Large values need read-ahead, because
+            # py-lmdb touches all pages of a value, and would wait for the disk at each page.
             size = file.stat().st_size
             if size >= _memory() // 2 and size < LARGE_VALUE * len(self):
                 self._environment.close()
@@ -341,7 +342,7 @@ def _text_keys(file: Path) -> list[str]:
 
 
 def _legacy_listing(file: Path) -> Listing:
-    """EDVR's of 2019: {'name', 'resolution': 'c_h_w' or a list of one or of one for each key, 'keys': [...]}."""
+    """Read EDVR's list of 2019: {'name', 'keys', 'resolution': 'c_h_w', or a list with one entry or one per key}."""
     meta = read_plain_pickle(file)
     keys = meta.get("keys") if isinstance(meta, dict) else None
     given = meta.get("resolution") if isinstance(meta, dict) else None
@@ -363,9 +364,9 @@ def _legacy_listing(file: Path) -> Listing:
 
 
 def _septuplet_frames(listed: Sequence[str], path: Path) -> list[str]:
-    """Return the keys of the frames if a list names septuplets, as EDVR's of Vimeo-90K does; else nothing.
+    """Return the frame keys if the list names septuplets, as EDVR's list for Vimeo-90K does. Otherwise return [].
 
-    Its LMDB of GT has only the fourth frame of each, and that of LQ all seven.
+    EDVR's GT LMDB has only the fourth frame of each septuplet, and its LQ LMDB has all seven.
     """
     if not all(map(_SEPTUPLET.fullmatch, listed)):
         return []
@@ -398,7 +399,7 @@ def _checked(path: Path, listing: Listing, database: Database) -> Listing:
 
 
 def _nearest(key: str, database: Database) -> Sequence[str]:
-    """Return the three keys most similar to ``key``; in a large database only those that follow its first letters."""
+    """Return the three keys most similar to ``key``. In a large database, search only near the key's first half."""
     start = "" if len(database) <= SEARCHED else key[: len(key) // 2]
     keys = [known for known, _ in zip(database.keys(start), range(SEARCHED), strict=False)]
     return difflib.get_close_matches(key, keys, n=3, cutoff=0.0) or ["none"]

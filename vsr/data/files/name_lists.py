@@ -22,7 +22,7 @@ from vsr.utils.files import read_text
 from vsr.utils.log_names import from_cell
 
 Roots: TypeAlias = Iterable[str | None]
-_Candidate: TypeAlias = tuple[int, str, str]  # the number of a line, and what may be its GT and its LQ
+_Candidate: TypeAlias = tuple[int, str, str]  # (line number, possible GT name, possible LQ name)
 
 CLIPS, IMAGES = "folder n (h,w,c)", "name (h,w,c)"  # line formats of the two kinds of lists
 SHOT = r"\s+frames (\d+)-(\d+)\s+rows (\d+)-(\d+)\s+columns (\d+)-(\d+)(?:\s+#.*)?$"  # see shots.py
@@ -31,8 +31,8 @@ SHOT = r"\s+frames (\d+)-(\d+)\s+rows (\d+)-(\d+)\s+columns (\d+)-(\d+)(?:\s+#.*
 _WITH_FIRST = re.compile(r"(?P<line>(?P<name>.+?)\s+\d+\s+\([\d,\s]+\))\s+(?P<first>\d+)")
 
 _SHAPE = re.compile(r"\s*\d+\s*(?:,\s*\d+\s*){1,2}\)")  # the part after the opening bracket
-_NO_PAIR = re.compile(r'"?#.*|[\s,;"]*|sep=.?,?')  # a comment, empty cells, or Excel's line that states the delimiter
-_FOLDER_OR_NUMBER = re.compile(r"[/\\]|(?<!x)\d")  # a scale, as in "LR x4", is no number
+_NO_PAIR = re.compile(r'"?#.*|[\s,;"]*|sep=.?,?')  # a comment, empty cells, or Excel's sep= line
+_FOLDER_OR_NUMBER = re.compile(r"[/\\]|(?<!x)\d")  # the 4 of a scale, as in "LR x4", does not count
 _COMMENT = re.compile(r"(?:^|\s+)#.*")
 # How to read a line if the names are not known, or none of them occurs in it.
 _ALONE = {
@@ -59,8 +59,8 @@ def read_clip_list(path: str, known: Collection[str] | None = None, *, roots: Ro
 
     Args:
         path: The list, in UTF-8.
-        known: The existing clips. Names are returned in their spelling here, whatever the Unicode form, suffix and
-            slashes in the list; unknown names are returned unchanged. None: lines are interpreted by their form.
+        known: The existing clips. A listed name is returned as ``known`` spells it, even if its Unicode form, suffix or
+            slashes differ. Unknown names are returned unchanged. None: lines are interpreted by their form.
         roots: The folders of the data set; names may start with them, as in 'C:\\data\\gt\\a' for a folder gt.
 
     Raises:
@@ -87,20 +87,20 @@ def read_image_list(
 def read_pair_list(
     path: str, gt: Collection[str], lq: Collection[str], *, roots: Sequence[str | None] = ()
 ) -> list[tuple[str, str]]:
-    """Read a list of pairs; return the names in the spelling of ``gt`` and ``lq``. Another kind of list gives none.
+    """Read a list of pairs, and return the names in the spelling of ``gt`` and ``lq``. Return [] for other lists.
 
-    The list has Real-ESRGAN's lines ``gt, lq``, or is a csv file with GT and LQ in its first two columns, or in those
-    that its heading names so.
+    The list has Real-ESRGAN's lines ``gt, lq``, or is a csv file. A csv file has GT and LQ in the columns that its
+    header names so, or else in its first two columns.
     """
     text = _list_text(path, "meta_info_file")
     lines = _numbered(text)
-    # Only a line that ends in a shape has a second reading, and the commas of (h,w,c) separate no pair.
+    # Ignore the lines that end in a shape (h,w,c), whose commas do not separate a pair. Only they have two readings.
     first_lines = [(number, line) for number, line in lines[:LOOKED_AT] if len(_readings(line, IMAGES)) == 1]
     if not any(mark in line for _, line in first_lines for mark in DELIMITERS):
         return []
     find = functools.partial(_pairs, gt=set(gt), lq=set(lq), roots=roots)
     rows: list[Row] = []
-    with contextlib.suppress(ValueError):  # it is no csv file, so quotes are part of the names
+    with contextlib.suppress(ValueError):  # not a csv file, so quotes are part of the names
         rows = read_rows(path, text, lambda some: len(find(_in_columns(some, _heading(some, find)))))
     heading = _heading(rows, find)
     in_columns = _in_columns(rows, heading)
@@ -121,7 +121,7 @@ def read_pair_list(
 
 
 class Row(NamedTuple):
-    """The number of a row's first line, and its cells without surrounding spaces."""
+    """A row of a csv file: the number of its first line, and its cells without surrounding spaces."""
 
     line: int
     cells: list[str]
@@ -195,7 +195,7 @@ def _numbered(text: str) -> list[tuple[int, str]]:
 
 
 def check_suffixes_listed(path: str, chosen: Iterable[str], known: Collection[str]) -> None:
-    """Raise ValueError if a list names an image without its suffix, and several images differ only in that."""
+    """Raise ValueError if a list names an image without its suffix, and several match, such as a.png and a.jpg."""
     counts = Counter(map(stem, known))
     if not (with_twins := [name for name in chosen if counts[stem(name)] > 1]):
         return
@@ -209,7 +209,7 @@ def check_suffixes_listed(path: str, chosen: Iterable[str], known: Collection[st
 
 
 def check_list_names(names: Collection[str], root: object) -> None:
-    """Raise ValueError for a name that would not be found again in a list."""
+    """Raise ValueError for a name that cannot be written to a list and read back unambiguously."""
     check_listable(names, root)
     stripped: dict[str, str] = {}
     for name in names:
@@ -256,7 +256,7 @@ def _clip_part(line: str) -> str:
 
 
 def _read_alone(path: str, number: int, line: str, form: str, *, strict: bool) -> _Reading:
-    """Read a line without a known name."""
+    """Parse a line that has no known name, by its form alone."""
     match = _ALONE[form].fullmatch(line)
     if match is None:
         if strict:
@@ -328,7 +328,7 @@ def _readings(line: str, form: str) -> list[_Reading]:
 # --- csv files, as spreadsheets save them -------------------------------------------------------------
 
 DELIMITERS = ",;\t"
-LOOKED_AT = 100  # rows that decide between the delimiters
+LOOKED_AT = 100  # the delimiter is chosen on this many rows
 
 
 def read_rows(file: str | Path, text: str, count_known: Callable[[Sequence[Row]], int]) -> list[Row]:
@@ -336,8 +336,8 @@ def read_rows(file: str | Path, text: str, count_known: Callable[[Sequence[Row]]
 
     Args:
         text: The content of the file.
-        count_known: Returns how many rows name something that exists. Names may contain delimiters, so the one that
-            gives the most of such rows is taken.
+        count_known: Returns how many rows name something that exists. Names may contain commas or semicolons, so each
+            delimiter is tried, and the delimiter with the highest count is used.
 
     Raises:
         ValueError: No delimiter gives a valid csv file.

@@ -1,8 +1,8 @@
 """Rules for names of clips and images: selecting by name, matching GT with LQ, finding gaps in numbered frames.
 
-One name may have two spellings in Unicode: 'é' is one character, or on macOS an 'e' and an accent. Names keep their
-form on disk, because files are opened by them. So ``spelled_as`` converts the names of one place to the spelling of the
-other before they are compared.
+A name may have two spellings in Unicode: 'é' is one character, or on macOS an 'e' and an accent. Names keep the form
+that they have on disk, because files are opened by name. So before two lists of names are compared, ``spelled_as``
+converts one list to the spelling of the other.
 """
 
 import difflib
@@ -28,7 +28,7 @@ from vsr.utils.text import and_more, pasted_hint, some
 log = logging.getLogger(__name__)
 
 _NUMBER = re.compile(r"(.*?)(\d+)(\D*)")  # the last number of a name, with or without leading zeros
-JITTER = 0.2  # share by which the time between two frames may differ from the usual one
+JITTER = 0.2  # the time between two frames may differ from the median by this fraction
 
 Lost = npt.NDArray[np.int64]
 Named = tuple[str, object]  # a name, and its path
@@ -83,7 +83,7 @@ def same_names(
 
 
 def unpaired(gt: Iterable[Named], lq: Iterable[Named], what: str = "image", lq_kind: str = "an LQ") -> Iterator[str]:
-    """Yield the ``details`` of ``same_names``, given the paths of both sides, each with the name that LQ must have."""
+    """Yield the ``details`` for ``same_names``. ``gt`` and ``lq`` hold (the name that LQ must have, path)."""
     gt_paths, lq_paths = dict(gt), dict(lq)
     for name, path in gt_paths.items():
         if name not in lq_paths:
@@ -94,7 +94,7 @@ def unpaired(gt: Iterable[Named], lq: Iterable[Named], what: str = "image", lq_k
 
 
 def each_once(files: Sequence[str], folder: object) -> Sequence[str]:
-    """Return the files of a folder; ``report`` those that only differ in their suffix from an earlier one."""
+    """Return the files of a folder. ``report`` and drop duplicates that differ only in suffix, as a.jpg and a.png."""
     if not (twice := first_duplicate(files)):
         return files
     firsts = {stem(file): file for file in reversed(files)}
@@ -115,7 +115,7 @@ def gap_lines(clip: Clip) -> Iterator[str]:
 
 
 def paired_names(gt: Sequence[str], lq: Collection[str], filename_tmpl: str = "{}") -> list[str]:
-    """Return the name that the LQ of each GT name must have: by the template, or else by affixes that are found."""
+    """Return the expected LQ name of each GT name. It follows from filename_tmpl, or else from detected affixes."""
     if filename_tmpl != "{}":
         return [filename_tmpl.format(name) for name in gt]
     return list(map(find_affixes(gt, lq).lq_name, gt))
@@ -137,8 +137,8 @@ def first_duplicate(files: Sequence[str]) -> str:
 def gaps(files: Sequence[str]) -> list[tuple[str, str, int]]:
     """Find missing frames in numbered names: the frame before, the frame after, and how many are missing.
 
-    Names are only used if they differ in a single number, whose smallest step is that of more than half of the frames:
-    00, 02, 04 has no gap. Or they are dates and times, most of which follow each other after the same time.
+    Gaps are detected only if the names differ in a single number, and more than half of its steps equal the smallest
+    step. So 00, 02, 04 has no gap. The names may also be dates and times, if most intervals are equal.
     """
     digits = files[0].find(".") if files else 0
     numbers = [file[:digits] for file in files]
@@ -154,7 +154,7 @@ def gaps(files: Sequence[str]) -> list[tuple[str, str, int]]:
 
 
 def _lost_numbers(names: Sequence[str]) -> Lost | None:
-    """Return the missing frames after each name but the last; None if the names are no regular numbers."""
+    """Return the number of missing frames after each name but the last; None if the numbering is irregular."""
     parts = [_NUMBER.fullmatch(name) for name in names]
     if any(p is None or (p[1], p[3]) != (parts[0][1], parts[0][3]) for p in parts):  # type: ignore[index]
         return None
@@ -240,7 +240,7 @@ def match_names(names: Iterable[str], known: Collection[str], *, roots: Iterable
     given = spelled_as(given, there)
     if all(name in there for name in given):
         return given
-    short_forms: dict[str, str] = {}  # the known names by the shorter forms that lists may have
+    short_forms: dict[str, str] = {}  # maps short forms that lists may use to the known names
     for name in there:
         if has_suffix(name):
             short_forms.setdefault(stem(name), name)

@@ -44,15 +44,15 @@ class Pair(NamedTuple):
         return str(self.gt or self.lq)
 
     def in_whole(self, region: Region | None = None) -> tuple["Pair", Region]:
-        """Return the frame as its files have it, and where a region lies in it; None means all of this pair.
+        """Return the pair with the full size of its files, and the position of ``region`` in that full frame.
 
-        Only for a ``PairWithinBars`` do the two differ from the arguments.
+        A ``region`` of None means the whole pair. Only a ``PairWithinBars`` changes the size and shifts the region.
         """
         return self, region or Region(0, 0, *self.size)
 
 
 class Bars(NamedTuple):
-    """The (height, width) of an LQ frame with its bars, and the row and column at which its picture begins."""
+    """The (height, width) of an LQ frame with its black bars, and the row and column at which its picture begins."""
 
     size: tuple[int, int]
     top: int
@@ -60,7 +60,7 @@ class Bars(NamedTuple):
 
 
 class PairWithinBars(Pair):
-    """The part of a frame within its bars; ``size`` is that of the part."""
+    """A frame without its black bars. ``size`` excludes the bars."""
 
     bars: Bars
 
@@ -137,7 +137,7 @@ class PairReader:
         return _planes(storage.read(path, region))
 
     def gt(self, pair: Pair, region: Region | None = None) -> Planes:
-        """Return the GT frame (c, s*h, s*w), or what belongs to a region of LQ."""
+        """Return the GT frame (c, s*h, s*w), or the GT crop that corresponds to a region of LQ."""
         pair, lq_region = pair.in_whole(region)
         gt_region = lq_region.scaled(self.scale)
         assert pair.gt is not None
@@ -159,7 +159,7 @@ class PairReader:
     def fitted(
         self, gt: str | None, lq: str | None, gt_size: tuple[int, int] | None, lq_size: tuple[int, int] | None
     ) -> Pair:
-        """Return a pair like ``pair``, for files whose (height, width) are known; None: the file does not exist."""
+        """Like ``pair``, but for files whose (height, width) are already known. A size of None means no file."""
         if gt_size is None:
             assert lq_size is not None
             return Pair(gt, lq, lq_size)
@@ -202,12 +202,12 @@ class PairReader:
 
     @property
     def gt_bytes(self) -> int:
-        """The size of a pixel of GT in memory, once ``pair`` was called; 3 for ordinary RGB pictures."""
+        """The bytes per GT pixel in memory, 3 for ordinary RGB pictures. It is valid after a call of ``pair``."""
         return self.storage.pixel_bytes
 
     @property
     def lq_bytes(self) -> int:
-        """The same for LQ."""
+        """The bytes per LQ pixel in memory."""
         return self.lq_storage.pixel_bytes if self._has_lq_files else self.gt_bytes
 
     def storage_of_lq(self, gt: str | None, lq: str | None) -> Storage:
@@ -215,7 +215,7 @@ class PairReader:
         return self.storage if lq is None or lq == gt else self.lq_storage
 
     def shown(self, path: str | Path | None) -> str:
-        """Return a file or folder for messages: a video and its frame instead of their place in the cache."""
+        """Format a path for messages. For a cached frame, name its video and frame number instead of the cache file."""
         place = Path(path or "")
         if place.parent in self.videos or place.parent.is_file():  # or a clip array
             return f"{self.videos.get(place.parent, place.parent)}, frame {place.stem.lstrip('0') or 0}"
@@ -246,7 +246,7 @@ class PairReader:
         return pixels
 
     def _lq_crop_from_gt(self, pair: Pair, region: Region) -> Planes:
-        """Make a region of the LQ frame from GT, and read only what it depends on if this is faster."""
+        """Make a region of the LQ frame from GT. Read only the GT pixels that it needs, if that is faster."""
         assert pair.gt is not None
         if self.gt_downscale == 1 and not self.storage.has_fast_crops(pair.gt):
             return self._lq_from_gt(self.gt(pair), region)
@@ -255,7 +255,7 @@ class PairReader:
         return _downscaled(self._gt_crop(pair, source), source, gt_size, self.scale, region)
 
     def _downscaled_gt_crop(self, pair: Pair, gt_region: Region) -> Planes:
-        """Make a region of the GT frame from the raw frame, in the same way."""
+        """Make a region of the GT frame from the raw frame. Read only the raw pixels that it needs, if possible."""
         assert pair.gt is not None
         if not self.storage.has_fast_crops(pair.gt):
             return _planes(imresize(self._whole_raw(pair), 1 / self.gt_downscale, region=gt_region))
@@ -388,7 +388,7 @@ def _copied(planes: Planes) -> Planes:
 def _source(size: tuple[int, int], factor: int, region: Region) -> Region:
     """Return the rectangle of an image on which ``region`` of its downscaled version depends."""
     height, width = size
-    rows = taps(height, 1 / factor, True)[0][region.top : region.bottom]  # those that each output row is made of
+    rows = taps(height, 1 / factor, True)[0][region.top : region.bottom]  # the input rows of each output row
     columns = taps(width, 1 / factor, True)[0][region.left : region.right]
     top, bottom = int(rows.min()), int(rows.max()) + 1
     left, right = int(columns.min()), int(columns.max()) + 1
@@ -396,7 +396,7 @@ def _source(size: tuple[int, int], factor: int, region: Region) -> Region:
 
 
 def _downscaled(pixels: Planes, source: Region, size: tuple[int, int], factor: int, region: Region) -> Planes:
-    """Return ``region`` of a downscaled image of ``size``, given the ``pixels`` of its ``source`` from ``_source``."""
+    """Return ``region`` of the downscaled image. ``pixels`` are the part ``source`` of the original of ``size``."""
     place = Placement(source.top, source.left, size)
     return _planes(imresize(pixels.transpose(1, 2, 0), 1 / factor, region=region, part_of=place))
 

@@ -7,7 +7,7 @@ Preparation scripts add these marks to the name of the original:
     0001T0           one of four smaller sizes: vsr, Real-ESRGAN; its sub-images are 0001T0_s001
     0001x4           a lower resolution: DIV2K, Flickr2K; the first EDVR names its sub-images 0001x4_s001
 
-The stereo patches of vsr and iPASSR are numbered through all pairs, so their names show no source.
+The stereo patches of vsr and iPASSR are numbered consecutively across all pairs, so their names do not show the source.
 """
 
 import re

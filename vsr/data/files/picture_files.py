@@ -1,7 +1,7 @@
 """Read pictures and arrays from files, with the channels and the range that ``color`` and ``arrays`` ask for.
 
-A frame of a clip array has a path like a file in a folder: 'clip.npy/00000003.npy'. So has a view of a
-picture that holds a stereo pair: '0001.png/left'.
+A frame of a clip array has a path like a file in a folder: 'clip.npy/00000003.npy'. The same holds for a view of a
+picture that contains both views of a stereo pair: '0001.png/left'.
 """
 
 import contextlib
@@ -47,8 +47,8 @@ from vsr.utils.text import amount
 log = logging.getLogger(__name__)
 
 
-SIDES = ("left", "right")  # the views in a packed picture; no picture has such a name, without a suffix
-RGB_BYTES = 3  # of a pixel of an ordinary picture
+SIDES = ("left", "right")  # the views in a packed picture; real files have a suffix, so these cannot clash
+RGB_BYTES = 3  # bytes per pixel of an ordinary picture
 FLOAT_BYTES = 4
 
 
@@ -85,11 +85,11 @@ def file_and_side(path: str) -> tuple[str, int | None]:
 
 
 class PicturesAndArrays:
-    """Reads the files of one side of a data set, GT or LQ. With color: bands all must have the bands of the first.
+    """Reads the GT files or the LQ files of a data set. With color: bands, all must have as many bands as the first.
 
     Args:
         reading: The options of a data set; None: all files are ordinary pictures of 8 or 16 bits, and read as RGB.
-        copies: Where crops of pictures are read faster.
+        copies: The tiled copies of PNG files, from which crops are faster to read.
     """
 
     def __init__(self, reading: Reading | None, copies: TileCopies | None = None, *, of_lq: bool = False) -> None:
@@ -98,11 +98,11 @@ class PicturesAndArrays:
         self._reading = reading or Reading()
         self._values = StoredValues(self._reading, of_lq=of_lq)
         self.keeps_bands = self._reading.keeps_bands
-        self._expects_ordinary_tiffs = False  # then TIFFs are not opened twice, to find out what they are
+        self._expects_ordinary_tiffs = False  # if true, TIFFs are read without first checking their type
 
     @property
     def pixel_bytes(self) -> int:
-        """The size of the largest pixel that was seen, in memory."""
+        """The largest size of a pixel in memory, in bytes, among the files that were opened so far."""
         return self._values.pixel_bytes
 
     def read(self, path: str, region: Region | None) -> Frame:
@@ -156,7 +156,7 @@ class PicturesAndArrays:
 
     def check_clips(self, clips: Collection[Clip]) -> None:
         """Raise ValueError if all clips of a root are arrays whose shape the options do not explain."""
-        # A stack that is not understood counts as one frame, and later errors would only speak of a short clip.
+        # A stack with an unknown layout counts as one frame, so later errors would only report a short clip.
         errors = []
         for clip in clips:
             is_array = not (clip.is_video or clip.numbered) and self.is_array(clip.path(0))
@@ -185,7 +185,7 @@ class PicturesAndArrays:
         return is_array
 
     def _raise_unless_array(self, path: str, error: ValueError) -> None:
-        """Raise the error of a file that is no ordinary picture, unless the file turns out to be an array."""
+        """Re-raise the error from reading a file as an ordinary picture, unless the file turns out to be an array."""
         if self._opens_as_array(path):
             return
         has_more_channels = "got an alpha channel" in str(error) or " bands. " in str(error)
@@ -197,19 +197,20 @@ class PicturesAndArrays:
 def holds_array(path: str, *, as_stored: bool) -> bool:
     """Return whether a file has to be read by ``vsr.media.arrays``, and not by ``vsr.media.images``.
 
-    Floats, signed integers, 12 bits, further bands and several pages make a TIFF an array. A damaged one is a picture.
+    A TIFF is an array if it has floats, signed integers, 12 bits, extra bands or several pages. A damaged TIFF counts
+    as a picture.
 
     Args:
-        as_stored: The options state the range, the bands or the axes of the files, so a picture is an array, too.
+        as_stored: Whether the options state the range, bands or axes of the files. Then a plain TIFF is an array, too.
     """
     if not path.lower().endswith(TIFF_SUFFIXES):
         return path.lower().endswith(NPY)
-    from vsr.media.array_tiff import holds_one_picture, open_tiff  # tifffile takes 0.1 s, and few sets need it
+    from vsr.media.array_tiff import holds_one_picture, open_tiff  # importing tifffile takes 0.1 s
 
     try:
         with open_tiff(path) as file:
             return not holds_one_picture(file, as_stored=as_stored)
-    except Exception:  # damaged files cause many kinds, and the reader of pictures reports them
+    except Exception:  # damaged files raise many types, and the picture reader reports them
         return False
 
 
@@ -219,7 +220,7 @@ class _Bands(NamedTuple):
 
 
 class StoredValues:
-    """Reads the files of GT or LQ that are no ordinary RGB: arrays, and pictures with color: bands."""
+    """Reads the GT or LQ files that are not ordinary RGB: arrays, and pictures with color: bands."""
 
     def __init__(self, reading: Reading, *, of_lq: bool) -> None:
         self.rules = reading.rules(of_lq=of_lq)
@@ -227,7 +228,7 @@ class StoredValues:
         self.pixel_bytes = RGB_BYTES * (FLOAT_BYTES if self.rules.unbounded else 1)
         self._color = reading.color
         self._bands: _Bands | None = None
-        self._confirmed = set[tuple[str, bool, bool]]()  # forms of ordinary pictures that have those bands
+        self._confirmed = set[tuple[str, bool, bool]]()  # the (suffix, grey, alpha) whose bands were checked
 
     def header(self, file: str | Path) -> ArrayHeader:
         return array_header(file, self.rules)

@@ -10,7 +10,7 @@ class _RefusedError(Exception):
 
 
 class _PlainUnpickler(pickle.Unpickler):
-    """An unpickler that imports nothing, so that a file has nothing to call but ``set``."""
+    """An unpickler that imports nothing, so that a pickle can call no function except ``set``."""
 
     def find_class(self, module: str, name: str) -> Any:
         if module in ("builtins", "__builtin__") and name == "set":  # how protocols below 4 store a set of keys

@@ -1,6 +1,6 @@
-"""Report what is wrong with the files of a data set: a training raises the first problem, `vsr data check` lists all.
+"""Report problems with the files of a data set. Training raises the first problem, and `vsr data check` lists all.
 
-Code that builds an index calls ``report`` in place of ``raise``, and goes on without the faulty files if that returns.
+Code that builds an index calls ``report`` instead of ``raise``. If ``report`` returns, it skips the faulty files.
 """
 
 import contextlib
@@ -14,7 +14,7 @@ from vsr.data.files.listing import setting
 
 @dataclass
 class Collected:
-    """The problems of a block, and each ``Index`` that it has begun: the data set itself may never be complete."""
+    """The problems reported in ``collecting``, and each ``Index`` built there, even if its data set then failed."""
 
     problems: list[str] = field(default_factory=list)
     indexes: list[Any] = field(default_factory=list)
@@ -24,17 +24,17 @@ _collected: ContextVar[Collected | None] = ContextVar("collected", default=None)
 
 
 def collecting() -> contextlib.AbstractContextManager[Collected]:
-    """Collect the problems that are reported in this block. Data sets that it builds are not fit for samples."""
+    """Collect the problems that are reported in this block. Do not read samples from data sets that it builds."""
     return setting(_collected, Collected())
 
 
 def collected() -> Collected | None:
-    """Return what ``collecting`` has so far; None outside of it."""
+    """Return the problems that ``collecting`` has gathered so far, or None outside ``collecting``."""
     return _collected.get()
 
 
 def report(error: Exception, details: Iterable[str] = ()) -> None:
-    """Raise an error. In ``collecting``, add its ``details``, a line for each faulty file, or else its own message."""
+    """Raise ``error``. In ``collecting``, record its ``details`` (a line per faulty file) or its message instead."""
     found = collected()
     if found is None:
         raise error

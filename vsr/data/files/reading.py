@@ -1,7 +1,7 @@
 """How data sets read their files: the options ``color`` and ``arrays``, which hold for a whole option file.
 
-``build_dataset`` states them with ``reading_as``. Storages and degradations take them when they are built, so that no
-class of data set has to pass them on, not even a user's subclass.
+``build_dataset`` sets them with ``reading_as``. Storages and degradations read them from a context variable when they
+are built, so that no data set class has to pass them on, not even a user's subclass.
 """
 
 from collections.abc import Sequence
@@ -51,7 +51,7 @@ _current: ContextVar[Reading | None] = ContextVar("reading", default=None)
 
 
 def current_reading() -> Reading:
-    """Return how a data set that is built now reads its files; outside ``reading_as`` as RGB."""
+    """Return the options that ``reading_as`` has set. Outside ``reading_as``, return the default, which is RGB."""
     return _current.get() or Reading()
 
 

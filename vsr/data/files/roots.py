@@ -45,7 +45,7 @@ def absolute(path: str | Path) -> Path:
 
 
 def named_clips(found: Mapping[str, Clip], path: Path, argument: str) -> dict[str, Clip]:
-    """Return clips in natural order of their names; images directly in the root, '.', are one clip with its name."""
+    """Return clips in natural order. Images directly in the root ('.') form one clip, named after the root."""
     itself = found.get(".")
     if itself is None:
         return {name: found[name] for name in in_order(list(found))}
@@ -138,9 +138,9 @@ class RootPair(NamedTuple):
 def pair_roots(dataroot_gt: Roots | None, dataroot_lq: Roots | None, name_level: int = 0) -> list[RootPair]:
     """Pair the roots of GT with those of LQ.
 
-    One GT root may go with several of LQ. Labels are the folder names of the GT roots (of the LQ roots if there is no
-    GT, or pairs share it) if they are distinct, else their numbers. With ``name_level`` they are the names of the
-    folders that many levels above, also for a single pair.
+    One GT root may go with several LQ roots. Each pair gets the folder name of its GT root as a label. If there is no
+    GT, or pairs share it, the name of the LQ root is used. If the names are not distinct, the pairs are numbered. With
+    ``name_level``, the label is the name of the folder that many levels above the root, even for a single pair.
     """
     if name_level < 0:
         raise ValueError(f"root_name_level: expected 0 or more, got {name_level}.")
@@ -180,7 +180,7 @@ def _labels(gt: Sequence[str], lq: Sequence[str], name_level: int) -> list[str]:
 
 
 def _names_above(roots: Sequence[Path], level: int) -> list[str]:
-    """Return the name of the folder ``level`` above each root; if some are equal, with those above: day1_walk."""
+    """Return the name of the folder ``level`` above each root. If names clash, prepend their parents: day1_walk."""
     above = [root.parts[1:-level] for root in roots]
     if not all(above):
         raise ValueError(f"root_name_level: expected a folder {level} levels above {roots[0]}, got none. Lower it.")

@@ -1,7 +1,7 @@
 """Find scenes that share a folder and differ by their names: scene1_Frame200.png, scene2_Frame200.png ...
 
-The last number of a name counts the frames, and what stands before it names the scene. Times name no scenes, such as
-202007011055.png or cam_2020-07-01T10-55-00.jpg.
+The last number of a name counts the frames, and the text before it names the scene. Timestamps do not name scenes, as
+in 202007011055.png or cam_2020-07-01T10-55-00.jpg.
 """
 
 import datetime
@@ -17,7 +17,7 @@ from typing import NamedTuple
 from vsr.data.files.listing import setting
 from vsr.data.files.roots import stem
 
-SHORTEST = 3  # frames of a typical scene; smaller groups are rather views or variants of one frame
+SHORTEST = 3  # least median length of the scenes; smaller groups are probably views or variants of one frame
 DATE_AND_TIME = len("yymmddhhmm")  # digits
 _COUNTER = re.compile(r"\d+\D*$")
 _DECIMAL_OR_TIMECODE = re.compile(r"(\d[.,]\d{1,3}|(?<!\d)\d\d?\D\d\d\D\d\d(\D\d{1,3})?)\D*$")
@@ -44,7 +44,7 @@ def scene_ranges(files: Sequence[str]) -> list[range]:
 
 
 def doubtful_times(files: Sequence[str]) -> str:
-    """Return a note if a folder stays whole only because its names may be times; else ''."""
+    """Return a note if a folder is not split into scenes only because its names may be timestamps; else ''."""
     scenes = _by_names(files)
     if not scenes or not _may_be_times(files, scenes):
         return ""
@@ -60,7 +60,7 @@ def splitting_scenes(rule: str) -> AbstractContextManager[str]:
 
 
 def scenes_of_clip(files: Sequence[str]) -> list[range]:
-    """Return ``scene_ranges`` by the present rule of ``splitting_scenes``."""
+    """Return the scenes of a folder, like ``scene_ranges``, but follow the current option split_scenes."""
     rule = _rule.get()
     if rule == "never":
         return []
@@ -68,7 +68,7 @@ def scenes_of_clip(files: Sequence[str]) -> list[range]:
 
 
 def note_on_rule(files: Sequence[str]) -> str:
-    """Return a note if the present rule gives a folder other clips than the default does; else ''."""
+    """Return a note if the option split_scenes splits a folder differently from the default; else ''."""
     if _rule.get() == "auto" or scenes_of_clip(files) == scene_ranges(files):
         return ""
     kept = "splits names that may be times into scenes" if scenes_of_clip(files) else "keeps its scenes in one clip"
@@ -121,14 +121,14 @@ def _may_be_times(files: Sequence[str], scenes: Sequence[range]) -> bool:
 
 
 class Times(NamedTuple):
-    """The times of some names, in seconds. They are certain if the year has four digits, which few counters mimic."""
+    """Names parsed as times, in seconds. ``is_certain`` means a four-digit year, which a counter rarely resembles."""
 
     seconds: list[float]
     is_certain: bool
 
 
 def times_of(names: Sequence[str]) -> Iterator[Times]:
-    """Yield each way to read all names as rising times. Besides the time they must be equal."""
+    """Yield each way to parse all names as increasing times. The names must be equal apart from the time."""
     first, last = (_DIGITS.findall(name) for name in (names[0], names[-1]))
     if len(first) != len(last):
         return
@@ -142,7 +142,7 @@ def times_of(names: Sequence[str]) -> Iterator[Times]:
 
 
 def _read_all(names: Sequence[str], part: slice, form: str) -> list[float]:
-    """Return the times of all names, or nothing if one does not have this form in these groups of its digits."""
+    """Parse the digit groups ``part`` of each name as a time in ``form``. Return [] if any name does not fit."""
     first, letters = _DIGITS.findall(names[0]), _DIGITS.split(names[0])
     seconds: list[float] = []
     for name in names:

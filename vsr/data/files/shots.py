@@ -2,12 +2,12 @@
 
     film 2400 (1080,1920,3) frames 120-245 rows 140-939 columns 0-1919
 
-A line is BasicSR's line of a clip, followed by the frames of the shot and the part of them that is within the bars.
+A line is BasicSR's line of a clip, followed by the shot's frames and the rows and columns within its black bars.
 Ranges count from 0 and include their end. This shot is named film@120.
 
     # scanned: 5f0c1e7a9b3d2c48 "../film.mp4"
 
-Such a line has a digest of the file or folder that was scanned, and its path from the list.
+Such a line has a hash of the file or folder that was scanned, and its path relative to the list.
 """
 
 import itertools
@@ -63,7 +63,7 @@ class Shot(NamedTuple):
         )
 
     def used(self, frames: Sequence[int] | None) -> range:
-        """Return those of the frames [first, last] that the shot has; -1 is its last."""
+        """Return the shot's frames within [first, last], counted from the shot's start; -1 is its last frame."""
         if frames is not None and len(frames) != 2:
             raise ValueError(f"frames: expected [first, last], got {list(frames)}.")
         first, last = frames or (0, -1)
@@ -97,10 +97,10 @@ class Shot(NamedTuple):
         return Region(top, left, bottom - top, right - left)
 
     def _factors(self, size: tuple[int, int]) -> tuple[float, float]:
-        """Return how many of the listed rows and columns make one of a version with this (height, width)."""
+        """Return the vertical and horizontal downscaling factors from the listed size to this (height, width)."""
         whole = max(self.size) // max(size)
         if whole and (self.size[0] // whole, self.size[1] // whole) == size:
-            return whole, whole  # a reduction by a whole factor drops the remainder, it does not stretch
+            return whole, whole  # downscaling by an integer drops the remaining pixels, and does not stretch
         return self.size[0] / size[0], self.size[1] / size[1]
 
 
@@ -140,12 +140,12 @@ def _shot(total: int, height: int, width: int, *ends: int) -> Shot | None:
 
 
 def scanned_line(clip: Clip, list_folder: Path) -> str:
-    """Return the line from which ``check_unchanged`` knows the content of a clip."""
+    """Return the '# scanned:' line with a clip's hash, which ``check_unchanged`` verifies."""
     return f"# scanned: {_clip_digest(clip)} {json.dumps(way_to(clip.folder, list_folder))}"
 
 
 def check_unchanged(path: str, clips: Iterable[Clip]) -> None:
-    """Raise ValueError if a clip is the very file or folder that was scanned for a list, but has other content now.
+    """Raise ValueError if a clip's file or folder has changed since it was scanned for the list.
 
     Other versions of a clip, such as its LQ or an LMDB, have other paths and are not compared.
     """

@@ -21,7 +21,7 @@ from vsr.utils.text import some
 log = logging.getLogger(__name__)
 
 # Suffixes of the names of the left and right view. A Middlebury scene of 2001 has im0 to im8, where 2 and 6 are the
-# pair; those of 2005 and 2006 have view0 to view6; those of 2014 im0 and im1.
+# pair. Scenes of 2005 and 2006 have view0 to view6, and scenes of 2014 have im0 and im1.
 MARKS = (
     ("_L", "_R"), ("_left", "_right"), ("view1", "view5"), ("im2", "im6"), ("im0", "im1"), ("hr0", "hr1"),
     ("left", "right"),
@@ -46,7 +46,7 @@ class Views(Sequence[str]):
     Args:
         keys: The names of the pairs, in order.
         same: Names of the two files in the folder of each pair, if they are the same everywhere.
-        files: The two files of each pair, relative to the root, if they are not.
+        files: The two files of each pair, relative to the root. It is used if ``same`` is None.
     """
 
     keys: list[str]
@@ -94,7 +94,7 @@ def find_views(names: Sequence[str], official: Files, argument: str, root: str, 
         official: Names of the two views, without suffix, in the folder of each pair, as in NAFSSR's patches. If there
             are none, pairs are detected by ``pairs_among``.
         argument, root: The option and its folder, for error messages.
-        packed: If no two images are a pair, each holds both views; see ``vsr.data.files.stereo_pairs``.
+        packed: If no two images form a pair, assume that each holds both views; see ``vsr.data.files.stereo_pairs``.
 
     Raises:
         ValueError: There are no pairs, a view has no partner, or it is ambiguous which two belong together.
@@ -162,7 +162,7 @@ def pairs_among(names: Sequence[str], place: str) -> dict[str, Files]:
 
 def in_two_folders(folders: Mapping[str, Sequence[str]], place: str) -> dict[str, Files]:
     """Pair the images in a folder of left views with those in a folder of right views."""
-    # By the path without the marks: the two folders by their marks.
+    # found[path without the mark][marks] is (left folder, right folder).
     found: dict[str, dict[Files, Files]] = defaultdict(dict)
     for left in folders:
         for common, marks, right in _partners(left, folders):

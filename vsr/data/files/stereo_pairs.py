@@ -46,7 +46,7 @@ def index_of_views(
 
 
 def _views(roots: Mapping[str, str], storage: Storage, *, is_degraded: bool) -> dict[str, Views]:
-    """Find the views below each root; ``roots`` and the result are by the name of the option."""
+    """Find the views below each root. ``roots`` and the result have the keys dataroot_gt and dataroot_lq."""
     packed = isinstance(storage, PackedViews)
     found: dict[str, Views] = {}
     images: dict[object, list[str]] = {}  # by folder, to list it once: patches have the same root for GT and LQ
@@ -104,7 +104,7 @@ def view_region(packing: FramePacking, size: tuple[int, int], side: int, file: s
 
 
 class PackedViews(RootStorage):
-    """Adds packed views to a storage that has opened no root yet; its own images are read as before."""
+    """Reads the two views of pictures that hold both, and other images as usual. Wrap ``storage`` before any use."""
 
     def __init__(self, storage: RootStorage, packing: FramePacking) -> None:
         require_known("frame_packing", get_args(FramePacking), packing)

@@ -1,7 +1,7 @@
 """Find clips and images below a root, and read them, whole or in part.
 
-A ``Storage`` hides where they are: in folders, videos or an LMDB. Arrays that may be too large to be read whole are
-looked at in ``strips``, or by their ``middle``.
+A ``Storage`` hides whether they are in folders, videos or an LMDB. Arrays may be too large to read whole, so
+``strips`` divides them into rows, and ``middle`` selects a centre crop.
 """
 
 import copy
@@ -41,7 +41,7 @@ class Storage(Protocol):
 
     @property
     def pixel_bytes(self) -> int:
-        """The size of a pixel in memory, judged by the files that were opened; 3 for ordinary RGB pictures."""
+        """The bytes per pixel in memory, judged by the files that were opened; 3 for ordinary RGB pictures."""
 
     @property
     def keeps_bands(self) -> bool:
@@ -85,7 +85,7 @@ class Storage(Protocol):
         """Return the file behind an image."""
 
     def video_of(self, path: str) -> StoredVideo | None:
-        """Return the video of a frame that is stored for a training; None for all other images."""
+        """Return the video of a frame that is cached for training crops; None for all other images."""
 
 
 class DiskStorage:
@@ -97,7 +97,7 @@ class DiskStorage:
 
     def __init__(self, reading: Reading | None = None) -> None:
         self.videos: dict[str, StoredVideo] = {}  # by the folder in the paths of their frames; shared with ``for_lq``
-        self._reading = repr(reading)  # what is found in a root depends on it
+        self._reading = repr(reading)  # a cache key, as search results depend on it
         self._copies = TileCopies()
         self._files = PicturesAndArrays(reading, self._copies)
         self._lq_files = PicturesAndArrays(reading, self._copies, of_lq=True)
@@ -138,7 +138,7 @@ class DiskStorage:
             clip = self.clip_of(path.stem, path)
             if clip.is_video and kind_of(path) != "video":
                 if self._files.is_array(str(path)):
-                    self._files.size(str(path))  # its own error says more
+                    self._files.size(str(path))  # may raise a more specific error
                 is_tiff = path.suffix.lower() in TIFF_SUFFIXES
                 advice = " Save the pages of a stack as a folder of numbered files." if is_tiff else unpack_hint(root)
                 raise ValueError(f"{argument}: expected a folder or a video file, got the file '{root}'.{advice}")
@@ -172,7 +172,7 @@ class DiskStorage:
         return named_clips(found, path, argument)
 
     def check_range_applies(self, files: Iterable[str], argument: str) -> None:
-        """Check the range of the root ``argument`` against its files."""
+        """Check that arrays.range applies to the files of a root. ``argument`` names the root's option."""
         (self._lq_files if "dataroot_lq" in argument else self._files).check_range_applies(files, argument)
 
     def images(self, root: str, argument: str) -> list[str]:
@@ -219,7 +219,7 @@ class DiskStorage:
         return _with_retries(partial(self._files.size, path), path)
 
     def video_of(self, path: str) -> StoredVideo | None:
-        if not self.videos:  # as in most sets, which this saves the splitting of every path
+        if not self.videos:  # most sets have no videos, so avoid splitting every path
             return None
         return self.videos.get(os.path.dirname(path))
 
@@ -231,7 +231,7 @@ class DiskStorage:
 
 
 def _with_retries(read: Callable[[], Result], path: str) -> Result:
-    """Return ``read()``; wait for a drive that is away, and decode a frame again that is missing in the cache."""
+    """Return ``read()``. Wait for an unavailable drive, and decode a frame again if it is missing from the cache."""
     note_file(path)
     file, _ = file_and_frame(path)
     return read_again(partial(read_cached, read, path), file)
@@ -248,7 +248,7 @@ class RootStorage:
     """Reads roots that are folders of files or LMDBs; GT and LQ may differ in this.
 
     Args:
-        expects_lmdb: Whether io_backend is lmdb; other roots then cause a warning, as reading files is slower.
+        expects_lmdb: Whether io_backend is lmdb. Other roots are then logged, as reading files is slower.
         reading: The argument of ``DiskStorage``.
     """
 
@@ -361,11 +361,11 @@ class VideosAsImages(DiskStorage):
 
     def __init__(self, reading: Reading) -> None:
         super().__init__(reading)
-        self._decoded: dict[str, Path] = {}  # where the frames are, by the folder that a video stands for
+        self._decoded: dict[str, Path] = {}  # maps a video's virtual folder to its folder in the cache
 
     def images(self, root: str, argument: str) -> list[str]:
         path = existing(root, argument)
-        with quick_start():  # the two share one listing
+        with quick_start():  # both calls share one cached listing
             if not self._has_only_videos(path):
                 return super().images(root, argument)
         clips = self.clips(root, argument).values()
@@ -411,7 +411,7 @@ def open_image_storage(io_backend: Mapping[str, Any] | None) -> RootStorage:
 
 # --- parts of large arrays ----------------------------------------------------------------------------
 
-PART_BYTES = 1 << 23  # in memory, of a strip or of the middle
+PART_BYTES = 1 << 23  # the memory limit for a strip or for the middle crop
 
 
 def strips(size: tuple[int, int], pixel_bytes: int) -> Iterator[Region]:
@@ -423,7 +423,7 @@ def strips(size: tuple[int, int], pixel_bytes: int) -> Iterator[Region]:
 
 
 def middle(size: tuple[int, int], pixel_bytes: int) -> Region:
-    """Return the middle of a picture of (height, width), of at most PART_BYTES; all of a smaller one."""
+    """Return a centre crop of at most PART_BYTES in a picture of (height, width), or all of a smaller picture."""
     if math.prod(size) * pixel_bytes <= PART_BYTES:
         return Region(0, 0, *size)
     side = max(1, math.isqrt(PART_BYTES // pixel_bytes))

@@ -1,10 +1,10 @@
 """Read crops of PNG files from their copies in tiles: ROOT.tiles/000/00000000.png.tiles for ROOT/000/00000000.png.
 
-A data set still lists the files, and reads whole pictures from them. A copy is used only while it is proven to be of
-its file. If it is missing, outdated or damaged, the file is decoded, so the copies affect nothing but the speed.
+A data set still lists the PNG files, and reads whole pictures from them. A copy is used only if it still matches its
+file. If it is missing, outdated or damaged, the file is decoded, so the copies affect nothing but the speed.
 
-A copy is the stamp of its file, the file's checksums, and a value of lmdb_encodings.py. It is not in an LMDB, because
-py-lmdb reads every page of a value that it returns: a whole frame for each crop, unless the set fits into RAM.
+A copy holds the file's stamp (``file_version``), the file's checksums, and the tiles from lmdb_encodings.py. Copies are
+not in an LMDB, because py-lmdb reads every page of a value. That is a whole frame per crop, unless the set fits in RAM.
 """
 
 import contextlib
@@ -89,16 +89,16 @@ def is_current(path: Path, copy: Path) -> bool:
 
 def write_copy(path: Path, copy: Path) -> None:
     """Write or replace the copy of a picture; raise ValueError if that cannot be decoded."""
-    stamp = _stamp(path)  # first, so that a change during the work outdates the copy
+    stamp = _stamp(path)  # before reading, so that a concurrent change outdates the copy
     content = read_bytes(path)
     value = encode(decode_image(content, path, most_bits=16), "tiles")
     copy.parent.mkdir(parents=True, exist_ok=True)
-    with replacing(copy, durable=False) as temporary:  # what a power failure damages fails its checksums
+    with replacing(copy, durable=False) as temporary:  # the checksums detect damage from a power failure
         temporary.write_bytes(_HEAD.pack(_FORMAT, stamp, _checksums(content)) + value)
 
 
 def _picture_in(file: BinaryIO, stamp: bytes, path: str | None = None) -> Picture:
-    """Return the picture in an open copy; raise ValueError unless it is that of the file with this stamp.
+    """Return the picture in an open copy. Raise ValueError unless the copy was made from the file with this stamp.
 
     Args:
         path: The file, to compare its bytes if the stamp differs. A set that was moved to another disk has new stamps,
@@ -119,7 +119,7 @@ def _size_in(copy: str, stamp: bytes) -> tuple[int, int]:
 
 
 def _stamp(path: str | Path) -> bytes:
-    """Return the numbers that change with a file, in 64 bits: dates may be negative, and inodes longer."""
+    """Pack a file's ``file_version`` into 64-bit numbers, modulo 2**64: times may be negative, and inodes longer."""
     return struct.pack("<4Q", *(number % 2**64 for number in file_version(path)))
 
 
@@ -129,7 +129,7 @@ def _checksums(content: bytes) -> bytes:
 
 
 class _ValueInFile:
-    """The value in an open copy. A slice reads only its own bytes from the disk."""
+    """The encoded picture in an open copy. Slicing it reads only the sliced bytes from the disk."""
 
     def __init__(self, file: BinaryIO) -> None:
         self._file = file

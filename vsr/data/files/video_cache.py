@@ -49,11 +49,11 @@ BYTES_A_PIXEL = 1.5  # estimated size of a frame as PNG
 BYTES_A_DEEP_PIXEL = 5  # the same with 16 bits per channel
 UNCOMPRESSED = 2  # an uncompressed frame takes at most this many times those estimates
 OVERESTIMATE = 3  # the factor by which those estimates are too high for cartoons and slides
-LARGE = 1e9  # bytes of frames from which the log names their folder
+LARGE = 1e9  # the log names the cache folder if the frames exceed this many bytes
 _FEWER_FRAMES = "Use shorter or fewer videos, or let `vsr recipes new` choose excerpts."
 
 _uncompressed: set[Path] = set()  # folders of frames
-_rooms: dict[Path, Room] = {}  # for each folder that is reserved but not decoded yet: the room of its data set
+_rooms: dict[Path, Room] = {}  # maps each reserved, not yet decoded folder to the ``Room`` of its data set
 
 
 class _Use(NamedTuple):
@@ -67,7 +67,7 @@ class _Use(NamedTuple):
     factor: int | None
 
     def joined(self, other: "_Use") -> "_Use":
-        """Return the use that needs the frames of both. None means 'to the end' or 'all', so it wins."""
+        """Return a ``_Use`` that covers the frames of both. None wins, because it means 'to the end' or 'all'."""
         last = None
         if self.last is not None and other.last is not None:
             last = max(self.last, other.last)
@@ -99,9 +99,9 @@ def frames_of_video(
         first: Number of the first required frame, from 0; 00000000.png is the video's first.
         last: Number of the last one, inclusive; None: the video's last.
         deinterlace: See ``VideoSource``; None: one picture per frame, deinterlaced if it is marked as interlaced.
-        only: The required numbers from first to last, best a set; None: all.
-        factor: Store the frames for a training, reduced by this factor, in a folder of their own; None: as PNG files.
-            ``StoredVideo`` reads them.
+        only: Decode only these frame numbers between first and last, preferably given as a set. None: all.
+        factor: Store the frames for training, downscaled by this factor, in a separate folder that ``StoredVideo``
+            reads. None: store PNG files.
 
     Raises:
         ValueError: The file cannot be decoded completely.
@@ -154,7 +154,7 @@ def video_length(path: Path, *, deinterlace: str | None = None) -> int:
 
 
 def frame_size(path: Path, *, deinterlace: str | None = None) -> tuple[int, int]:
-    """Return (height, width) of the decoded frames of a video, which may be turned or cropped.
+    """Return (height, width) of the decoded frames of a video, after any rotation or cropping.
 
     Raises:
         ValueError: The file is not a video, or damaged.
@@ -172,7 +172,7 @@ def frame_size(path: Path, *, deinterlace: str | None = None) -> tuple[int, int]
 
 def _remember(folder: Path, **facts: object) -> None:
     lease(folder.parent, [folder.name])
-    with contextlib.suppress(OSError):  # a read-only cache: they are found again next time
+    with contextlib.suppress(OSError):  # with a read-only cache, the facts are recomputed next time
         folder.mkdir(parents=True, exist_ok=True)
         write_record(folder, **facts)
 
@@ -180,16 +180,16 @@ def _remember(folder: Path, **facts: object) -> None:
 def reserve_videos(
     paths: Sequence[Path], *, whole: bool = True, deinterlace: str | None = None, factors: Mapping[Path, int] = {}
 ) -> None:
-    """Protect the cached frames of a set's videos, and warn if the set exceeds the cache's size limit.
+    """Protect the cached frames of a set's videos from eviction, and log if the set exceeds the cache's size limit.
 
-    Call this before decoding the first of them, which may remove frames of other videos. The frames of a set
-    that fits into memory are then stored without compression.
+    Call this before decoding the first video, because decoding may evict other videos. If the set fits into memory,
+    its frames are stored without compression.
 
     Args:
         paths: The videos.
-        whole: Whether all frames will be used; otherwise the size is unknown, and there is no warning.
+        whole: Whether all frames will be used. Otherwise the size is unknown, and is not checked.
         deinterlace: See ``frames_of_video``.
-        factors: Its argument ``factor``, for the videos that have one.
+        factors: The ``factor`` of ``frames_of_video``, for each video that has one.
 
     Raises:
         ValueError: All frames will be used, and they cannot fit on the disk.
@@ -240,7 +240,7 @@ def _check_disk(root: Path, needed: float) -> None:
 def _is_small(sizes: Iterator[float], root: Path) -> bool:
     """Return whether videos of these sizes, uncompressed, take at most a quarter of the free memory and of the disk.
 
-    Larger sets are read from the disk again and again, where their size counts more than their decoding.
+    Larger sets are read from the disk again and again, so a small file matters more for them than fast decoding.
     """
     if not root.is_dir():  # the cache is not writable, which is reported later
         return False
@@ -331,12 +331,12 @@ def _present(folder: Path, first: int, last: int | None, only: Collection[int] |
     if not there.issuperset(wanted):
         return None
     with contextlib.suppress(OSError):  # the cache may be read-only
-        os.utime(folder)  # the oldest are removed first
+        os.utime(folder)  # mark as recently used, for eviction
     return wanted
 
 
 def _complete(use: _Use, folder: Path) -> tuple[str, ...]:
-    """Decode the missing ones of the required frames; return the names of all."""
+    """Decode the required frames that are missing, and return the names of all required frames."""
     last = use.last if use.last is not None else _recorded_last(folder)
     if last is None:  # the length of the video shows only when it is decoded
         last = use.first + _decode(use, folder) - 1
@@ -355,7 +355,7 @@ def _recorded_last(folder: Path) -> int | None:
 
 
 def _missing(folder: Path, required: Collection[int]) -> Collection[int]:
-    """Return the numbers of the required frames that the cache lacks; warn if it has some of them."""
+    """Return the numbers of the required frames that the cache lacks. Log it if only some of them are missing."""
     if not folder.is_dir():
         return required
     stored = set(os.listdir(folder))
@@ -415,7 +415,7 @@ def _stored(folder: Path) -> int:
 
 
 def _size(path: Path, folder: Path, factor: int | None = None, frames: int | None = None) -> float:
-    """Estimate the bytes of so many ``frames`` of a video as files, from those in the cache if any; None: of all."""
+    """Estimate the bytes that ``frames`` frames take in the cache. None: all frames, judged by any cached ones."""
     if frames is None:
         known = read_record(folder).get("frames")
         frames = known if isinstance(known, int) else media.reader.estimated_frames(path)
@@ -428,13 +428,13 @@ def _size(path: Path, folder: Path, factor: int | None = None, frames: int | Non
 
 @dataclass(frozen=True, kw_only=True)
 class StoredVideo:
-    """The cached frames of a video as a training reads them: already reduced by gt_downscale, and quick to crop.
+    """The cached frames of a video for training. They are already reduced by gt_downscale, and fast to crop.
 
-    Its frames keep the paths of their PNG files, which need not exist: so all sets name a frame in the same way.
+    A frame is addressed by the path of its PNG file, which need not exist, so that all sets name it in the same way.
 
     Args:
         folder: The folder of the stored frames.
-        factor: By which they are reduced.
+        factor: The factor by which the stored frames are downscaled.
         size: (height, width) of the video's own frames.
     """
 
@@ -451,7 +451,7 @@ class StoredVideo:
         return read_again(lambda: read_cached(lambda: _read_frame(file, region), file), file)
 
     def original(self, path: str, region: Region | None = None) -> Frame:
-        """Return a frame at its own size. If it is stored reduced, this seeks in the video, which only suits checks."""
+        """Return a frame at full size. If it is stored downscaled, this seeks in the video, so use it for checks."""
         if self.factor == 1:
             return self.reduced(path, region)
         number = int(stem(os.path.basename(path)))
@@ -464,7 +464,7 @@ def _read_frame(file: str, region: Region | None) -> Frame:
     with open(file, "rb") as stream:
         if not os.fstat(stream.fileno()).st_size:
             raise ValueError(f"{file}: expected a frame, got an empty file. Delete its folder: vsr decodes it again.")
-        # The drive reads only the part of a map that the crop touches. It is closed with its last view.
+        # With mmap, only the pages that the crop touches are read. The map closes when its last view is freed.
         data = memoryview(mmap.mmap(stream.fileno(), 0, access=mmap.ACCESS_READ))
     picture = Picture(data, file)
     pixels = picture.read(region)

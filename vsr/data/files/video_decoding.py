@@ -26,16 +26,16 @@ from vsr.utils.resources import processors
 
 log = logging.getLogger(__name__)
 
-SECONDS_BETWEEN_LINES = 10.0  # of the progress log
+SECONDS_BETWEEN_LINES = 10.0  # the interval of the progress log
 COUNTED = (".mp4", ".mov", ".m4v", ".avi")  # for these, open_video returns the exact number of frames
-FRAMES_IN_FLIGHT = 16  # decoded but not yet written
+FRAMES_IN_FLIGHT = 16  # limit on the frames that are decoded but not yet written
 LOST_FRAMES = 2  # tolerated difference from the expected number before a file counts as truncated
 FOR_CROPS = ".crops"  # suffix of the frames that are stored with a factor, and of their folders
 
-TILE = 96  # pixels a side; smaller tiles take more space, and are no faster for crops of 256 pixels
-BAND = 32  # rows, of which every BANDS-th band shows how large the PNG of a frame would be
+TILE = 96  # tile side in pixels; smaller tiles take more space, and are no faster for crops of 256 pixels
+BAND = 32  # rows per band; a frame's PNG size is estimated from every BANDS-th band
 BANDS = 8
-CERTAIN = 0.8  # share of that estimate which the PNG surely takes
+CERTAIN = 0.8  # the real PNG is assumed to take at least this fraction of the estimate
 
 # Level 1 with the filter UP is twice as fast as the default filters, for writing and reading.
 PNG = [cv2.IMWRITE_PNG_COMPRESSION, 1]
@@ -43,7 +43,7 @@ PLAIN_PNG = [cv2.IMWRITE_PNG_COMPRESSION, 0]  # five times as fast again
 if hasattr(cv2, "IMWRITE_PNG_FILTER"):  # OpenCV 4.12
     PNG += [cv2.IMWRITE_PNG_FILTER, cv2.IMWRITE_PNG_FILTER_UP]
     PLAIN_PNG += [cv2.IMWRITE_PNG_FILTER, cv2.IMWRITE_PNG_FILTER_NONE]
-if hasattr(cv2, "IMWRITE_PNG_ZLIBBUFFER_SIZE"):  # OpenCV 4.13: a frame has few chunks to check, not hundreds
+if hasattr(cv2, "IMWRITE_PNG_ZLIBBUFFER_SIZE"):  # OpenCV 4.13; avoids hundreds of small chunks per frame
     PNG += [cv2.IMWRITE_PNG_ZLIBBUFFER_SIZE, 1 << 20]
     PLAIN_PNG += [cv2.IMWRITE_PNG_ZLIBBUFFER_SIZE, 1 << 20]
 
@@ -83,7 +83,7 @@ def decode_video(
         compress: Whether to compress the frames. False: PNG files of twice the size, which are much faster to write and
             read.
         deinterlace, only: See ``frames_of_video``.
-        change: A function that each frame passes before it is written.
+        change: A function that is applied to each frame before it is written.
 
     Raises:
         ValueError: The file cannot be decoded completely.
@@ -182,9 +182,9 @@ def open_video(path: Path, *, deep: bool = False) -> Iterator[tuple[Iterator[Fra
 def for_crops(bgr: Frame, factor: int, *, compress: bool) -> bytes:
     """Reduce a frame as gt_downscale does, and encode it as a value of ``vsr.data.files.lmdb_encodings``.
 
-    It takes the encoding that is quickest to crop among those that are no larger than the PNG of the whole frame:
-    raw, which suits most halved films, then tiles. If neither is, it takes the smaller of tiles and a PNG. Without
-    ``compress`` it is raw.
+    Use the encoding that is fastest to crop, as long as it is no larger than the PNG of the full-size frame. Try raw
+    first, which suits most films at factor 2, and then tiles. If both are too large, use the smaller of tiles and PNG.
+    Without ``compress``, always use raw.
     """
     reduced: Frame = bgr if factor == 1 else imresize(bgr, 1 / factor)
     rgb: Frame = cv2.cvtColor(reduced, cv2.COLOR_BGR2RGB)  # type: ignore[assignment]
@@ -204,6 +204,6 @@ def _png(bgr: Frame) -> bytes:
 
 
 def _estimated_png(bgr: Frame) -> float:
-    """Estimate the bytes of a frame's PNG from some of its rows, since all take as long as reducing the frame."""
+    """Estimate a frame's PNG size from some of its rows. Encoding all rows takes as long as reducing the frame."""
     rows = np.flatnonzero(np.arange(len(bgr)) // BAND % BANDS == 0)
     return len(_png(bgr[rows])) * len(bgr) / len(rows)
