@@ -1,10 +1,10 @@
-"""Detect validation pictures that were made from training pictures: copies, and other cuts of one source.
+"""Detect validation pictures that were made from training pictures: copies, and overlapping crops of one source.
 
-A copy is recompressed or resized. Two frames of a fixed camera may be as alike as a photo and its copy, but a frame
-also resembles others of its set.
+A copy is recompressed or resized. Two frames of a fixed camera may be as alike as a photo and its copy. But a frame
+also resembles its neighbours in the set, so such matches are ignored.
 
-Cuts have names like 0801_s003 and 0801, or 0801_s004. The names only propose a pair, as unrelated sets share names such
-as 0001. The pixels decide.
+Crops have names like 0801_s003, which may overlap 0801 or 0801_s004. The names only select candidates, as unrelated
+sets share names such as 0001. Each candidate is then compared by its pixels.
 """
 
 import functools
@@ -28,11 +28,11 @@ from vsr.utils.frame_indices import spread
 from vsr.utils.parallel_map import map_files
 
 SIDE = 32  # pixels of a thumbnail
-COPY, TWIN, ALIKE = 0.98, 0.8, 0.5  # correlations of thumbnails: of one photo, one view and one scene
-MOVED = 1.0  # difference of one pixel of two thumbnails, in their deviations, from which something has moved
-FLAT = 0.01  # deviation of a thumbnail's detail, relative to its mean, below which it shows too little
-PHOTOS = 500  # of a set to decode, at most
-PIXELS = 40_000_000  # the same in pixels, about a second
+COPY, TWIN, ALIKE = 0.98, 0.8, 0.5  # thumbnail correlations that mean the same photo, view and scene
+MOVED = 1.0  # something has moved if a thumbnail pixel differs by this many standard deviations
+FLAT = 0.01  # a thumbnail is flat if its detail's standard deviation is below this fraction of its mean
+PHOTOS = 500  # decode at most this many photos per set
+PIXELS = 40_000_000  # decode at most about this many pixels per set, which takes about a second
 
 
 class _Photo(NamedTuple):
@@ -47,7 +47,7 @@ class _Photo(NamedTuple):
 def copied_photo(train_set: Any, val_set: Any) -> str:
     """Describe a validation photo that is a copy of a training photo; '' if none is found.
 
-    Of large sets only a part is searched, first the photos whose names both sets have. Clips are not searched.
+    Large sets are searched only in part, starting with the names that occur in both sets. Clips are not searched.
     """
     train, val = _photos(train_set), _photos(val_set)
     if not train or not val:
@@ -74,10 +74,10 @@ def _beside(photos: Sequence[_Photo], at: int) -> list[_Photo]:
 
 
 def _thumbnails(photos: Sequence[_Photo], names: set[str]) -> dict[int, Array]:
-    """Return as many thumbnails as the start of a run has time for, by the positions of their photos."""
+    """Return {position: thumbnail} for as many photos as the limits PHOTOS and PIXELS allow."""
     named = [at for at, photo in enumerate(photos) if photo.name in names] if names else []
     named.sort(key=lambda at: photos[at].name)
-    others = sorted(spread(range(len(photos)), PHOTOS), key=lambda at: 0.618034 * at % 1)  # any beginning is spread
+    others = sorted(spread(range(len(photos)), PHOTOS), key=lambda at: 0.618034 * at % 1)  # every prefix spans the set
     chosen = list(_affordable(photos, list(dict.fromkeys([*named, *others]))[:PHOTOS]))
     return dict(zip(chosen, map_files(_thumbnail, [photos[at] for at in chosen]), strict=True))
 
@@ -95,7 +95,7 @@ def _affordable(photos: Sequence[_Photo], positions: Sequence[int]) -> Iterator[
 
 
 def _thumbnail(photo: _Photo) -> Array:
-    """Return the detail of a photo in grey, with a deviation of 1; zeros if it is unreadable, tiny or flat."""
+    """Return a photo's band-pass grey thumbnail with standard deviation 1; zeros if it is unreadable, tiny or flat."""
     nothing = np.zeros((SIDE, SIDE), np.float32)
     try:
         pixels = glimpse(photo.storage, photo.path)
@@ -105,7 +105,7 @@ def _thumbnail(photo: _Photo) -> Array:
         return nothing
     colours = np.ascontiguousarray(pixels[..., :3])
     small = np.atleast_3d(cv2.resize(colours, (SIDE, SIDE), interpolation=cv2.INTER_AREA)).mean(2, np.float32)
-    # A codec changes the finest detail, and the coarsest is alike in all skies and all vignettes.
+    # Drop the finest detail, which codecs change, and the coarsest, which is alike in all skies and vignettes.
     detail = cv2.GaussianBlur(small, (0, 0), 0.8) - cv2.GaussianBlur(small, (0, 0), SIDE / 10)
     return (detail - detail.mean()) / detail.std() if detail.std() > FLAT * small.mean() else nothing
 
@@ -121,13 +121,13 @@ def _is_copy(original: Array, candidate: Array) -> bool:
 # --- other cuts of one picture ------------------------------------------------------------------------
 
 SEARCHED = 20_000_000  # pixels to decode and to search in, about a second
-JPEG_ERROR = 0.1  # of a sub-image that was saved as JPEG again, as a share of its contrast
+JPEG_ERROR = 0.1  # the error allowed for a sub-image that was saved as JPEG again, relative to its contrast
 SMALLEST_PROBE = 8  # pixels
-Source: TypeAlias = tuple[Storage, str, str | Clip]  # with its name in the set: the path of an image, or a clip
+Source: TypeAlias = tuple[Storage, str, str | Clip]  # (storage, name in the set, image path or clip)
 
 
 def shared_part(train: Sequence[Source], val: Sequence[Source]) -> tuple[str, str] | None:
-    """Return the paths of a training picture and a validation picture that are overlapping cuts of one source."""
+    """Return the paths of a training picture and a validation picture that are overlapping crops of one source."""
     left = SEARCHED
     for one, other in _of_one_source(train, val):
         other_path = _frame(other)
@@ -150,7 +150,7 @@ def _name(source: Source) -> str:
 
 
 def _start(name: str) -> str:
-    """Return a beginning that all cuts of a picture share. It is quick to find, as a set may have a million names."""
+    """Return a name prefix that all crops of a picture share. This must be fast, as a set may have a million names."""
     return name.rpartition("/")[2].partition("_s")[0].partition(".")[0]
 
 
@@ -163,14 +163,14 @@ def _is_part(source: Source) -> bool:
 
 
 def _of_one_source(train: Sequence[Source], val: Sequence[Source]) -> Iterator[tuple[Source, Source]]:
-    """Yield validation pictures with training pictures whose names show one source, if either is a sub-image."""
+    """Yield (training, validation) pictures whose names show the same source, if at least one is a sub-image."""
     has_val_parts = any(map(_is_part, val))
     starts = {_start(name) for _, name, _ in val}
     similar = [source for source in train if _start(source[1]) in starts]
     by_whole = defaultdict(list)
     for source in similar if has_val_parts else filter(_is_part, similar):
         by_whole[os.path.basename(whole_name(_name(source)))].append(source)
-    # One pair for each source comes first, since a single source may have more parts than can be searched.
+    # Take the sources in turn, because a single source may have more sub-images than can be searched.
     pairs = defaultdict(list)
     for other in val if by_whole else ():
         whole = whole_name(_name(other))
@@ -184,7 +184,7 @@ def _of_one_source(train: Sequence[Source], val: Sequence[Source]) -> Iterator[t
 
 
 def _distance(one: Source, other: Source) -> tuple[int, int]:
-    """Order pictures by the last folders that their names share, then by the numbers of their parts."""
+    """Return a sort key: more shared trailing path parts come first, then closer sub-image numbers."""
     names = _name(one), _name(other)
     backwards = [reversed(whole_name(name).split("/")) for name in names]
     shared = sum(1 for _ in itertools.takewhile(bool, map(operator.eq, *backwards)))

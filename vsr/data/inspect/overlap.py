@@ -30,12 +30,12 @@ from vsr.utils.provenance import content_mark
 
 COMPARED = 100  # maximum number of clips or folders with equal names, and of validation pictures, to compare by pixels
 LOOKED_AT = 5000  # maximum number of training pictures to compare with them, whatever their names
-OF_LARGE_SET = 500  # the same if there are more
-OPENED = 300  # of those, to compare by pixels and not only by bytes
+OF_LARGE_SET = 500  # replaces LOOKED_AT if the training set has more pictures than that
+OPENED = 300  # this many of those training pictures are compared by pixels, and not only by bytes
 DECODED = 50_000_000  # RGB pixels to decode for this, about a second
-SAMPLED_BYTES = 4096  # of two files of one size, to compare before all others
-SIZED = 50_000  # files of a set whose sizes are compared with the record of a training set
-AGREEING = 3  # different sizes of files in which a clip or a set must agree with a recorded one
+SAMPLED_BYTES = 4096  # two files of equal size are first compared on this many bytes from their middle
+SIZED = 50_000  # compare the sizes of about this many files at most with a training set's inventory
+AGREEING = 3  # a clip or a set must match the inventory in this many distinct file sizes
 _ENDINGS = {"", *(suffix[1:] for suffix in (*IMAGE_SUFFIXES, *MORE_IMAGE_SUFFIXES, *ARRAY_SUFFIXES))}
 
 
@@ -64,10 +64,15 @@ class _Picture(NamedTuple):
 def shared_frames(train_set: Any, val_set: Any) -> str:
     """Describe which frames two data sets share; '' if none.
 
-    They share frames if they use the same files, even through links; if clips or folders with the same name have frames
-    with the same name and pixels, such as a copy, or a folder and its LMDB; or if pictures are equal under any name and
-    in any layout, including a single view of a stereo pair. For the last check only a part of a large set is searched.
-    Of large arrays only the middle is compared. They also share different cuts of a picture.
+    The sets share frames in each of these cases:
+
+    - They use the same files, even through links.
+    - Clips or folders with the same name have frames with the same name and pixels, as a folder and its LMDB do.
+    - Pictures are equal under any name and in any layout, including a single view of a stereo pair. This check
+      searches only a part of a large set.
+    - They have overlapping crops of one picture.
+
+    For large arrays, only the middle is compared.
     """
     if shared := _shared_files(train_set, val_set):
         return f"{len(shared)}, such as {_shown(val_set, min(shared))}"
@@ -117,7 +122,7 @@ def _clip_folders(part: Any) -> list[str]:
 
 
 def _identity(folder: str) -> Hashable:
-    """Return what is the same for all paths to a folder, also to one in an LMDB."""
+    """Return an ID that is the same for all paths to a folder, even for a folder inside an LMDB."""
     if facts := facts_of(folder):
         return facts.identity
     above, name = os.path.split(folder)
@@ -125,7 +130,7 @@ def _identity(folder: str) -> Hashable:
 
 
 def _of_one_name(train_set: Any, val_set: Any) -> Iterator[tuple[_Frames, _Frames]]:
-    """Yield frames of both sets, with ground truth, whose folders have the same name, ignoring parent folders."""
+    """Yield pairs of GT folders, one from each set, that have the same name apart from parent folders."""
     val = list(_folders(val_set))
     by_name = defaultdict(list)
     for known in _folders(train_set, {_last_name(found.clip.name) for found in val}):
@@ -223,18 +228,18 @@ def _position(files: tuple[str, ...], frame: str) -> int:
 def _copied(train: list[Source], val: Sequence[_Picture], frame: str) -> tuple[_Picture, _Picture] | None:
     """Return a training picture that is also a validation picture: compare first the files' bytes, then pixels."""
     parents = {picture.clip.clip.folder.parent if picture.clip else None for picture in val}
-    if len(parents) == 1 and None not in parents:  # ``_same_clip`` would reject those beside them
+    if len(parents) == 1 and None not in parents:  # ``_same_clip`` would reject clips in the same parent folder
         beside = str(parents.pop())
         train = [each for each in train if isinstance(each[2], str) or os.path.dirname(each[2].folder) != beside]
     if not val or not train:
         return None
     from vsr.data.files.stereo_layouts import VIEW_WORDS
 
-    # Views and endings do not distinguish pictures.
+    # The names of views and the file suffixes do not identify a picture.
     wanted = {word for picture in val for word in _words(picture.name)} - VIEW_WORDS - _ENDINGS
     similar = [source for source in train if not wanted.isdisjoint(_words(source[1]))]
     count = len(train) if len(train) <= LOOKED_AT else min(OF_LARGE_SET, LOOKED_AT)
-    first = spread(similar, count) if len(train) > min(OPENED, count) else []  # those with similar names
+    first = spread(similar, count) if len(train) > min(OPENED, count) else []  # sources with similar names
     chosen = [_picture(source, frame) for source in (*first, *spread(train, count))]
     opened = [*spread(chosen[: len(first)], OPENED), *spread(chosen[len(first) :], OPENED)]
     each_once = list({picture.path: picture for picture in opened}.values())
@@ -317,7 +322,7 @@ def _digest(picture: _Picture) -> bytes | None:
 def _same_clip(one: _Picture, other: _Picture) -> bool:
     """Return whether two clips with one equal frame are the same clip; True for single images.
 
-    Clips in the same folder are assumed to be different: users who select them by name know both.
+    Clips in the same parent folder are assumed to be different, because a user who selects them by name knows both.
     """
     if one.clip is None or other.clip is None:
         return True
@@ -343,7 +348,7 @@ def recorded_frames(train: Content, test_set: Any, *, has_whole_videos: bool) ->
 def _of_recorded_sizes(train: Content, test_set: Any) -> str:
     """Describe the images whose names are in the inventory, if all of them also have the recorded sizes.
 
-    This finds more than ``_of_recorded_bytes``, because the inventory has the sizes of more files than their bytes.
+    This finds more than ``_of_recorded_bytes``, because the inventory has more file sizes than content hashes.
     """
     files = (file for file in file_list(test_set) if file[0] in train.files and file[0].startswith("gt/"))
     images = {name: path for name, path in files if os.path.basename(name) == os.path.basename(path)}  # no videos
@@ -359,10 +364,10 @@ def _of_recorded_sizes(train: Content, test_set: Any) -> str:
 
 
 def _of_recorded_bytes(train: Content, test_set: Any, has_whole_videos: bool) -> str:
-    """Describe a file with recorded bytes, under any name."""
+    """Describe a test file whose content hash is in the inventory, under any name."""
     marked = defaultdict(list)
     for name in train.sampled:
-        if "lq" not in name.split("/")[:2]:  # it may follow the name of a part
+        if "lq" not in name.split("/")[:2]:  # 'lq' may follow the name of a MixedDataset's part
             marked[train.files[name]].append(name)
     sizes_in = defaultdict(set)
     for name, size in train.files.items():
@@ -402,7 +407,7 @@ def _stored_files(clip: str | Clip, videos: Mapping[Path, Path]) -> list[str]:
 
 
 def _shots_overlap(one: str, other: str) -> bool:
-    """Return whether two clips of one video overlap, by their names. That of a shot ends in @ and its first frame."""
+    """Return whether two clips of one video overlap, judged by name. A shot's name ends in @ and its first frame."""
     starts = {name.rpartition("@")[2] for name in (one, other) if "@" in name}
     return len(starts) < 2
 

@@ -1,4 +1,4 @@
-"""The checks of the data, which a training, a test and `vsr data check` run for each set. Each raises or logs.
+"""The data checks that training, testing and `vsr data check` run for each set. A check raises an error or logs.
 
 To add a check:
 
@@ -34,7 +34,7 @@ from vsr.registry import LOSSES, MODELS, NETWORKS
 log = logging.getLogger(__name__)
 
 Sets = Mapping[str, Any]  # the data sets that a run or a test reads, by their keys
-Check = Callable[[Options, str, Sets], None]  # of the set with this key
+Check = Callable[[Options, str, Sets], None]  # checks the set with the given key
 
 
 def _units(options: Options, key: str, sets: Sets) -> None:
@@ -45,7 +45,7 @@ def _units(options: Options, key: str, sets: Sets) -> None:
 
 
 def _ldl(options: Options, key: str, sets: Sets) -> None:
-    """Raise ValueError for BasicSR's ldl_opt, which names a pixel loss that only its model classes weight."""
+    """Raise ValueError for BasicSR's ldl_opt. It names a pixel loss, but only BasicSR's models add LDL's weights."""
     loss = options.training.losses.get("ldl") if key == "train" and options.train else None
     if loss and loss.type in LOSSES.table and options.model_type in MODELS.table and options.basicsr is None:
         raise ValueError(
@@ -55,7 +55,7 @@ def _ldl(options: Options, key: str, sets: Sets) -> None:
 
 
 def _untrained(options: Options, key: str, sets: Sets) -> None:
-    """Refuse a measured set that shares frames with the training, or has copies of its photos."""
+    """Refuse a validation or test set that shares frames with the training set, or has copies of its photos."""
     section = options.datasets[key]
     if key == "train" or "train" not in sets or section.allow_val_overlap:
         return
@@ -79,7 +79,7 @@ def _untrained(options: Options, key: str, sets: Sets) -> None:
 
 
 def _unvalidated(options: Options, key: str, sets: Sets) -> None:
-    """Refuse a set with test_only whose frames the training validates on."""
+    """Refuse a set with test_only that shares frames with a validation set."""
     section = options.datasets[key]
     if not section.test_only or section.allow_val_overlap or "train" not in sets:
         return
@@ -94,7 +94,7 @@ def _unvalidated(options: Options, key: str, sets: Sets) -> None:
 
 
 def _held_out(options: Options, key: str, sets: Sets) -> None:
-    """Check the sets with test_only for overlap before the training, which does not read them. They may be missing."""
+    """Check the test_only sets for overlap before training. Training does not read them, so they may be missing."""
     unread = [name for name, section in options.datasets.items() if section.test_only and name not in sets]
     for test_key in unread if key == "train" else ():
         try:
@@ -147,7 +147,7 @@ def check_sets(options: Options, sets: Sets, checks: Sequence[Check] = OF_THE_DA
 
 
 def _lq_among_truth(part: Any) -> str:
-    """Return ``lq_among`` for the GT of a data set that is no mix."""
+    """Return ``lq_among`` for the GT of a single data set, such as one part of a MixedDataset."""
     index = index_of(part)
     if index is None:
         return ""

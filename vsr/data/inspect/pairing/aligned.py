@@ -23,7 +23,7 @@ class Row(NamedTuple):
     Attributes:
         clip: The clip of the output if the frame is kept, else that of LQ.
         lq, gt: The names of the frames; gt is '' if none was found.
-        difference: The largest local difference in levels; None if the frames were not compared.
+        difference: The largest local difference, in levels of 255; None if the frames were not compared.
     """
 
     clip: str
@@ -51,7 +51,7 @@ class Example(NamedTuple):
 
 @dataclass(frozen=True)
 class Fit:
-    """How GT was brought to LQ.
+    """The transformation that aligned GT with LQ.
 
     Attributes:
         scale: GT size / LQ size of the written pairs.
@@ -59,7 +59,7 @@ class Fit:
         region: The part of LQ that was written.
         colour_change: The mean change of the colours, in levels.
         is_photo: The frame was aligned by itself, with perspective.
-        had_logo: The region avoids something that only one edition shows in most frames.
+        had_logo: The region excludes a logo or another overlay that only LQ or only GT shows in most frames.
     """
 
     scale: int

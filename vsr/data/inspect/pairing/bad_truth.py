@@ -1,4 +1,4 @@
-"""Detect GT that is no ground truth.
+"""Detect GT that is unsuitable as ground truth.
 
 - ``has_own_lq``: the LQ files are the GT files, so there is nothing to restore.
 - ``lq_among``: the root of GT also holds the LQ, as the names and the pixels show.
@@ -30,7 +30,8 @@ from vsr.media.images import Frame, in_groups, read_image
 from vsr.registry import DATASETS
 from vsr.utils.levels import in_unit_range
 
-COMPARED = 64  # pairs of a set: subtitles or scratches may be in few frames, and the first difference ends the search
+# The pairs to compare per set. Subtitles or scratches may occur in few frames. The first difference ends the search.
+COMPARED = 64
 OWN_LQ = "the LQ files are the GT files, and nothing degrades them, so there is nothing to restore"
 
 
@@ -38,7 +39,7 @@ def _are_copies(one: str, other: str) -> bool:
     """Return whether two paths lead to the same file, or to equal copies."""
     if os.path.realpath(one) == os.path.realpath(other):
         return True
-    with contextlib.suppress(OSError):  # an image in an LMDB is no file
+    with contextlib.suppress(OSError):  # an image in an LMDB is not a file
         return filecmp.cmp(one, other, shallow=False)
     return False
 
@@ -74,17 +75,17 @@ def _is_one_picture(image: Row) -> bool:
 
 # --- LQ among the GT ----------------------------------------------------------------------------------
 
-LOOKED_AT = 1000  # names of files, among which pairs are searched
-COMPARED_BY_NAME = 3  # pairs of names, and first pictures of each name
+LOOKED_AT = 1000  # pairs are searched among this many file names
+COMPARED_BY_NAME = 3  # compare this many pairs of names, and this many pictures of each name
 _SMALL = (48, 48)
-Pictures = Callable[[str], Iterable[Frame]]  # those of a file or folder, by its path below the root
+Pictures = Callable[[str], Iterable[Frame]]  # returns the pictures of a file or folder, given its path in the root
 
 
 def check_before_cutting(root: Path, files: Collection[str], *, keeps_names: bool = False) -> None:
-    """Raise ValueError if images for training, by their paths below a root, include the LQ of others.
+    """Raise ValueError if the training images ``files``, given relative to ``root``, include LQ versions of others.
 
     Args:
-        keeps_names: The parts keep these paths, so those of two folders with pictures of one size remain pairs.
+        keeps_names: The sub-images keep these paths. Then LQ of GT's size is allowed, as the sub-images stay paired.
     """
 
     def pictures(path: str) -> Iterable[Frame]:
@@ -96,7 +97,7 @@ def check_before_cutting(root: Path, files: Collection[str], *, keeps_names: boo
 
 
 def lq_among(folders: Collection[str], files: Iterable[str], pictures: Pictures, *, only_smaller: bool = False) -> str:
-    """Describe a path below a root that is named like the LQ of another one, and shows its pictures; else return ''.
+    """Describe a path whose name and pixels show that it is the LQ of another path in the same root; else return ''.
 
     Names alone prove nothing: clips may be called low and high.
     """
@@ -134,11 +135,11 @@ def _show_the_same(lq: Frame, gt: Frame) -> bool:
 
 # --- noisy GT -----------------------------------------------------------------------------------------
 
-NOISY = 8  # levels of 255; the median is below 1 for Set5, about 2 for the textures of T91, and 4 for film grain
-SAMPLED = 16  # pictures
+NOISY = 8  # threshold in levels of 255; the median is below 1 for Set5, about 2 for T91, and 4 for film grain
+SAMPLED = 16  # the number of pictures that are measured
 BLOCK = 16  # side in pixels
-CALM_SHARE = 0.1  # of the blocks: those with the least detail, in which noise is all that varies
-MOST_SIDE = 1024  # of the part of a picture that is measured
+CALM_SHARE = 0.1  # the noise is measured at this quantile of the blocks, where only noise varies
+MOST_SIDE = 1024  # only a centre crop of at most this side is measured
 # J. Immerkaer, Fast noise variance estimation, 1996. It ignores ramps and edges, and keeps white noise.
 _SECOND_DIFFERENCES = np.outer([1, -2, 1], [1, -2, 1]).astype(np.float32) / 6
 
@@ -177,7 +178,7 @@ def noisy_truth(options: Options, key: str, dataset: Any) -> str:
 
 
 def _shows_a_scene(picture: Frame) -> bool:
-    """Return whether a picture has more than noise; else that may be its content, such as a speckle pattern."""
+    """Return whether a picture has more than noise. Pure noise, such as a speckle pattern, may be real content."""
     return noise_level(picture) < 0.8 * 255 * float(in_unit_range(picture).std())
 
 
@@ -195,7 +196,7 @@ def _has_noise(option: Any) -> bool:
 
 
 def reduced(picture: Frame, factor: int) -> Frame:
-    """Return a picture with about the noise that gt_downscale leaves of it."""
+    """Downscale a picture quickly, so that it has about as much noise as after gt_downscale."""
     if factor == 1 or min(picture.shape[:2]) < factor:
         return picture
     size = picture.shape[1] // factor, picture.shape[0] // factor

@@ -3,9 +3,9 @@
 A fault counts only if undoing it removes most of the difference between LQ and GT. Noise, blur and compression leave a
 difference that no shift, other frame or change of colour removes, so they raise no alarm.
 
-LQ and GT count as exchanged only if a plain degradation turns "LQ" into "GT". That LQ is the sharper one proves
-nothing: snow, scratches and subtitles add edges to LQ, and a codec removes the grain of a master. So exchanged pairs
-with real blur or a video codec remain undetected.
+LQ and GT count as swapped only if a plain degradation turns "LQ" into "GT". A sharper LQ proves nothing, because snow,
+scratches and subtitles add edges to LQ, and a codec removes the grain of a master. So swapped pairs with real blur or
+a video codec remain undetected.
 
 In a stereo pair, depth moves a point only along its row. So the vertical distances of matched points come from the
 cameras alone, and a few numbers describe them in the whole picture.
@@ -39,17 +39,17 @@ from vsr.media.optical_flow import dis_flow
 SIDE = 256  # long side in pixels at which pictures are compared
 SMALLEST = 24  # side of LQ below which nothing can be measured
 FLAT = 4  # standard deviation, in levels, below which a picture shows too little
-SHIFT, STRETCH = 0.3, 0.5  # LQ pixels that count: in the centre, and further at the edges
-WHOLE = 0.85  # LQ pixels from which a displacement is a whole pixel, as far as it can be measured
-SHAKEN = 1.0  # ``_blur`` in LQ pixels from which the blur itself may shift a picture by any distance
-SHARED = 6.5  # ``_likeness`` from which two pictures share a part; few pairs of other pictures reach it
-LEVELS = 4  # mean difference of colour that counts if it has no known cause
-REMOVES = 0.6  # share of the mismatch that may be left after a fault is undone
+SHIFT, STRETCH = 0.3, 0.5  # thresholds in LQ pixels: for a shift, and for scale or rotation at the edges
+WHOLE = 0.85  # a displacement above this many LQ pixels counts as a whole pixel, given the measurement error
+SHAKEN = 1.0  # above this ``_blur`` in LQ pixels, the blur itself may shift a picture by any distance
+SHARED = 6.5  # above this ``_likeness``, two pictures share content; unrelated pictures rarely reach it
+LEVELS = 4  # a colour difference without a known cause counts from this mean, in levels of 255
+REMOVES = 0.6  # undoing a fault must reduce the mismatch below this fraction
 _SAME, _COARSE = np.eye(3), (16, 16)
 
 Frames = Callable[[int], Frame | None]
 
-FIRST_PIXEL = "first pixel"  # a kind of LQ, which is a fault only for weights that were trained on another
+FIRST_PIXEL = "first pixel"  # LQ keeps each block's first pixel; a fault only for weights trained on other LQ
 SUBPIXEL = "subpixel"  # a displacement that two cameras leave, however well they are aligned
 SMEARED = "smeared"  # a shift of a blurred picture, which a shaken camera leaves
 
@@ -65,7 +65,7 @@ def find_faults(lq_at: Frames, gt_at: Frames, other_view: Frame | None = None, *
     """Return the faults of a pair; None if it is too small, flat, noisy or still to judge.
 
     Args:
-        lq_at, gt_at: Return the pair's frame for 0, and else the one so many places later, if there is one.
+        lq_at, gt_at: Return the frame at an offset from the pair (0: the pair itself), or None if there is none.
         other_view: The right view's LQ, if the pair is a left view.
         reach: Neighbours to try on each side. The search continues while the frames get closer to GT.
     """
@@ -97,12 +97,12 @@ def find_faults(lq_at: Frames, gt_at: Frames, other_view: Frame | None = None, *
     frame = lq_at(offset)
     assert frame is not None
     if error > UNRELATED:
-        if _likeness(small_at(0), target) > SHARED:  # as beside the holes for inpainting
+        if _likeness(small_at(0), target) > SHARED:  # they still match in part, as around the holes for inpainting
             return faults
         is_near = np.abs(geometry - _SAME).max() < 0.1  # some small parts of any two pictures fit by chance
         geometries = (geometry, _SAME) if is_near else (_SAME,)
         coarse = min(mismatch(resized(own, _COARSE), resized(target, _COARSE), each) for each in geometries)
-        noise = _noise(own) * _COARSE[0] / min(size)  # what is left of it at that size
+        noise = _noise(own) * _COARSE[0] / min(size)  # the noise that remains at the coarse size
         is_unrelated = coarse > UNRELATED and noise < contrast / 4 and own.std() > FLAT
         return [Fault("unrelated")] if is_unrelated else None
     if offset and error > REMOVES * mismatch(own, small(gt_at(offset)), geometry):
@@ -118,7 +118,7 @@ def find_faults(lq_at: Frames, gt_at: Frames, other_view: Frame | None = None, *
 
 
 def _likeness(lq: Array, gt: Array) -> float:
-    """Return how far two grey pictures agree in their details, or in the places of their edges; by chance about 1."""
+    """Return how well two grey pictures agree in their details or edge positions. Unrelated ones give about 1."""
     of_details = _details(lq) * _details(gt)
     lq_edges, gt_edges = (np.hypot(*np.gradient(smooth(picture, 0.8))) for picture in (lq, gt))
     of_edges = _details(lq_edges) * _details(gt_edges)
@@ -126,7 +126,7 @@ def _likeness(lq: Array, gt: Array) -> float:
 
 
 def _details(picture: Array) -> Array:
-    """Return the fine details with the same contrast everywhere, so that strong damage hides no faint part."""
+    """Return the fine details with normalised local contrast, so that strong damage does not hide faint parts."""
     fine = smooth(picture, 0.8) - smooth(picture, 2)
     return np.asarray(fine / np.sqrt(smooth(fine * fine, 3) + 0.1))
 
@@ -140,7 +140,7 @@ class _Fit(NamedTuple):
 
 
 def _best_frame(lq_at: Callable[[int], Array], gt: Array, reach: int) -> _Fit:
-    """Return the LQ frame that shows GT; missing frames are NaN."""
+    """Return the fit of the LQ frame that matches GT best. ``lq_at`` returns NaN for missing frames."""
     errors: dict[int, float] = {}  # without any change of geometry
     wanted = set(range(-reach, reach + 1))
     while wanted:
@@ -183,7 +183,7 @@ def _displacement(geometry: Array, size: tuple[int, ...], scale: float, blur: fl
     first_pixel = (scale - 1) / (2 * scale)  # DUF's BD samples the first pixel of each block, not its centre
     is_first_pixel = first_pixel > SHIFT / 2 and np.abs(shift - first_pixel).max() <= SHIFT / 2
     shift_kind = SMEARED if blur > SHAKEN else "shift"
-    measured = (  # with the LQ pixels that each displaces, and those that count
+    measured = (  # (fault, its displacement in LQ pixels, threshold)
         (Fault(shift_kind, tuple(shift)), 0 if is_first_pixel else np.abs(shift).max(), SHIFT),
         (Fault("scale", tuple(100 * zoom)), np.abs((zoom - 1) * half).max(), STRETCH),
         (Fault("rotation", (np.degrees(turn),)), abs(turn) * half.max(), STRETCH),
@@ -202,7 +202,7 @@ def _to_yuv(red: float, blue: float) -> Array:
 
 
 _BT601, _BT709 = _to_yuv(0.299, 0.114), _to_yuv(0.2126, 0.0722)
-_CAUSES: dict[str, Callable[[Array], Array]] = {  # what makes the colours of LQ from those of GT
+_CAUSES: dict[str, Callable[[Array], Array]] = {  # each function maps GT's colours to LQ's
     "red and blue": lambda gt: gt[:, ::-1],
     "limited range": lambda gt: gt * 219 / 255 + 16,
     "full range": lambda gt: (gt - 16) * 255 / 219,
@@ -212,7 +212,7 @@ _CAUSES: dict[str, Callable[[Array], Array]] = {  # what makes the colours of LQ
 
 
 def _colour(lq_picture: Array, gt_picture: Array, height: int) -> list[Fault]:
-    """Return the difference of colour, by its cause if that is known; the pictures are reduced from ``height``."""
+    """Return the colour fault, named by its cause if that is known. ``height`` is LQ's height before downscaling."""
     # Clipped noise lifts black and dims white.
     noise = _noise(np.nan_to_num(lq_picture - gt_picture)) * min(3, height / len(lq_picture))
     lq, gt = colour_samples(lq_picture, gt_picture, margin=2 + 1.5 * noise)
@@ -249,22 +249,22 @@ def _crossed(left: Array, right: Array) -> bool:
 
 # --- exchanged LQ and GT ------------------------------------------------------------------------------
 
-MIDDLE_SIDE = 256  # of the middle of the frames, in which they are compared
-GRID = 16  # pixels of the largest blocks of JPEG
-DIFFERENT = 1.0  # root mean square, in levels, below which two pictures differ too little to show anything
-ROUNDED = 0.75  # the same for what a fitted filter may leave; each rounding to 8 bits adds 0.29
-IRREVERSIBLE = 5  # times as much must be left by the best filter in the other direction
-RADIUS = 10  # of a fitted filter, in pixels, at most
+MIDDLE_SIDE = 256  # the frames are compared in a centre crop of this side
+GRID = 16  # the side of JPEG's largest blocks, in pixels
+DIFFERENT = 1.0  # below this RMS difference, in levels, two pictures are too similar to judge
+ROUNDED = 0.75  # the RMS residual that a fitted filter may leave; each rounding to 8 bits adds 0.29
+IRREVERSIBLE = 5  # the best filter in the opposite direction must leave a residual this many times larger
+RADIUS = 10  # the largest radius of a fitted filter, in pixels
 PERIODS = (1, 4, 3)  # in pixels: a blur is the same everywhere, but resizing down and up repeats with its factor
 PER_WEIGHT = 4  # pixels that are fitted for each weight of a filter
 JPEG_SIDE = 64
 NOISY = 8  # standard deviation in levels; less may be the grain of a master
-NOISY_VALUES = 4000  # fewer give no sure statistics
-TOLERANCE = 0.2  # of the ratios of variances that are 1 for white noise
+NOISY_VALUES = 4000  # the noise statistics need at least this many values
+TOLERANCE = 0.2  # allowed deviation of the variance ratios, which are 1 for white noise
 
 
 def made_gt(lq_frame: Frame, gt_frame: Frame) -> str:
-    """Return 'blur', 'noise' or 'JPEG' if that makes GT from LQ, which is RGB of the same size; else ''."""
+    """Return 'blur', 'noise' or 'JPEG' if that degradation turns LQ into GT; else ''. Both are RGB of one size."""
     lq, gt = (levels(_middle(frame, MIDDLE_SIDE)) for frame in (lq_frame, gt_frame))
     if _rms(lq - gt) < DIFFERENT:
         return ""
@@ -276,10 +276,10 @@ def made_gt(lq_frame: Frame, gt_frame: Frame) -> str:
 
 
 def _is_blurred(original: Array, copy: Array) -> bool:
-    """Return whether a filter gives the copy up to rounding, and none leads back, as one does after sharpening."""
+    """Return whether a filter turns the original into the copy, and no filter undoes it, as it would sharpening."""
     edges, copied_edges = (np.abs(picture - smooth(picture, 1)) for picture in (original, copy))
     differs_at_edges = _correlation(np.abs(original - copy), smooth(copied_edges, 2)) > 0.1  # unlike noise
-    if _rms(copied_edges) > _rms(edges) or not differs_at_edges:  # it is quick, and most healthy pairs end here
+    if _rms(copied_edges) > _rms(edges) or not differs_at_edges:  # a quick exit for most correct pairs
         return False
     for period in PERIODS:
         left = _unexplained(original, copy, period)
@@ -289,7 +289,7 @@ def _is_blurred(original: Array, copy: Array) -> bool:
 
 
 def _unexplained(source: Array, target: Array, period: int) -> float:
-    """Return the deviation in levels that the best linear filter of ``source`` leaves; NaN if too few pixels tell."""
+    """Return the RMS residual of the best linear filter from ``source`` to ``target``; NaN with too few pixels."""
     radius = min(RADIUS, min(source.shape[:2]) // (4 + 3 * period))
     windows = sliding_window_view(source, (2 * radius + 1,) * 2, (0, 1))[::period, ::period]  # type: ignore[call-overload]
     wanted = target[radius:-radius:period, radius:-radius:period]
@@ -310,7 +310,8 @@ def _is_compressed(original: Array, copy: Array) -> bool:
         return False
     errors = {quality: _rms(_jpeg(original, quality) - copy) for quality in range(5, 96)}
     quality = min(errors, key=errors.__getitem__)
-    # JPEG also takes faint noise off a picture that was a JPEG before. Then it takes off more of that noise, too.
+    # JPEG also removes faint noise from a picture that was a JPEG before. Rule that out by adding more of the lost
+    # part: in that case JPEG would remove it, too.
     with_more = _rms(_jpeg(original + lost / 2, quality) - copy)
     return errors[quality] < 0.2 * _rms(lost) and with_more > 0.6 * _rms(lost)
 
@@ -355,11 +356,11 @@ def _correlation(one: Array, other: Array) -> float:
 # --- the rows of a stereo pair ------------------------------------------------------------------------
 
 MATCHED_SIDE = 800  # long side in pixels at which larger views are compared
-APART = 0.75  # LQ pixels from which rows count as different
-PRECISION = 0.3  # of the matches, in pixels of the compared pictures: less never counts
-AGREES = 1.0  # distance in these pixels within which a match supports a fit
-MATCHES = 16  # that must support it
-TRIALS = 200  # fits to random matches, of which the best is refined
+APART = 0.75  # rows count as misaligned from this many LQ pixels
+PRECISION = 0.3  # accuracy of the matches, in pixels of the compared pictures; smaller offsets never count
+AGREES = 1.0  # a match is an inlier of a fit within this many of those pixels
+MATCHES = 16  # the minimum number of inliers
+TRIALS = 200  # RANSAC trials; the best fit is refined
 
 
 class _Matches(NamedTuple):
@@ -371,7 +372,7 @@ class _Matches(NamedTuple):
 
 
 def row_faults(left: Frame, right: Frame, lq_height: int, scale: int) -> list[Fault] | None:
-    """Return why the rows of two RGB views differ; nothing if they correspond, None if too few points match.
+    """Return why the rows of two RGB views are misaligned: [] if they are aligned, None if too few points match.
 
     Args:
         left, right: The two views, in the size of LQ or of GT.
@@ -381,7 +382,7 @@ def row_faults(left: Frame, right: Frame, lq_height: int, scale: int) -> list[Fa
     matches = _match(grey(levels(left, size)), grey(levels(right, size)))
     if matches is None:
         return None
-    # What the right camera does if it is tilted, rolled, zoomed, and turned towards the left one.
+    # The four terms model a right camera that is tilted, rolled, zoomed, and turned towards the left camera.
     terms = np.stack([np.ones_like(matches.x), matches.x, matches.y, matches.x * matches.y], 1)
     fit, agree = _robust_fit(terms, matches.lower)
     if agree.sum() < max(MATCHES, len(agree) / 2):
@@ -408,7 +409,7 @@ def row_faults(left: Frame, right: Frame, lq_height: int, scale: int) -> list[Fa
 
 
 def _reach(distances: Array) -> float:
-    """Return the distance that a tenth of the matches exceed; where nothing matches, a fit is only a guess."""
+    """Return the 90th percentile of the distances at the matches. Away from the matches, a fit is only a guess."""
     return float(np.quantile(np.abs(distances), 0.9))
 
 
@@ -437,7 +438,7 @@ def _full_contrast(picture: Array) -> Array:
 
 
 def _robust_fit(terms: Array, target: Array) -> tuple[Array, Array]:
-    """Return the coefficients of the terms that fit most targets (RANSAC), and which ones these are."""
+    """Fit the coefficients of the terms to the targets by RANSAC. Return them and the mask of the inliers."""
     chosen = np.random.default_rng(0).integers(len(terms), size=(TRIALS, terms.shape[1]))
     trials = (np.linalg.pinv(terms[chosen]) @ target[chosen, None])[..., 0]
     errors = np.minimum(np.abs(trials @ terms.T - target), AGREES)

@@ -16,10 +16,10 @@ from vsr.media.images import Array, Frame
 Size = tuple[int, int]  # height, width
 
 COARSEST = 32  # long side in pixels at which a search begins
-UNRELATED = 0.3  # ``mismatch`` above which two pictures do not show the same
-_STEPS, _SETTLED = 12, 0.01  # steps at one size, and the last one in its pixels
-_POINTS = 12000  # pixels of a picture that a step uses, at least
-_FEATURE_SIDE, _FEATURES = 640, 12  # long side at which features are found; how many must agree
+UNRELATED = 0.3  # above this ``mismatch``, two pictures show different content
+_STEPS, _SETTLED = 12, 0.01  # most steps per pyramid level; a step below this many pixels ends the level
+_POINTS = 12000  # a step subsamples a large picture to no fewer than this many pixels
+_FEATURE_SIDE, _FEATURES = 640, 12  # long side at which features are detected; minimum number of inliers
 
 
 def levels(frame: Frame, size: Size | None = None) -> Array:
@@ -59,7 +59,7 @@ def in_pixels(geometry: Array, lq: Sequence[int], gt: Sequence[int]) -> Array:
 
 
 def warp(gt: Array, geometry: Array, size: Sequence[int]) -> Array:
-    """Return the levels of GT at the pixels of an LQ picture of ``size``; NaN where GT does not reach."""
+    """Warp GT onto the pixel grid of an LQ picture of ``size``. Pixels outside GT are NaN."""
     zoom = np.hypot(*geometry[:2, :2]).clip(0.25, 4)
     gt = resized(gt, (max(1, round(size[0] / zoom[1])), max(1, round(size[1] / zoom[0]))))
     matrix = in_pixels(geometry, size, gt.shape)
@@ -81,7 +81,7 @@ def mismatch(lq: Array, gt: Array, geometry: Array) -> float:
 
 
 def find_geometry(lq: Array, gt: Array, start: Array, *, perspective: bool = False) -> tuple[Array, float]:
-    """Return the geometry of two grey pictures and their mismatch, from a rough guess or else from their features."""
+    """Return the geometry and the mismatch of two grey pictures. Refine ``start``, and fall back on SIFT matches."""
     geometry = refine([(lq, gt)], start, coarsest=COARSEST, perspective=perspective)
     error = mismatch(lq, gt, geometry)
     guess = _by_features(lq, gt) if error > UNRELATED / 3 else None
@@ -120,7 +120,7 @@ def refine(
 
 
 def _step(pairs: Sequence[tuple[Array, Array]], perspective: bool) -> Array:
-    """Return the change of geometry, less the identity, that brings warped GT closer to LQ."""
+    """Return the update of the geometry, minus the identity matrix, that brings warped GT closer to LQ."""
     height, width = pairs[0][0].shape
     every = max(1, int(np.sqrt(height * width / _POINTS)))
     y, x = (2 * np.mgrid[:height:every, :width:every] + 1) / np.array([height, width])[:, None, None] - 1
@@ -176,7 +176,7 @@ _STRIP = 1 << 14  # pixels that are converted together, within a core's cache
 
 
 def colour_samples(lq: Array, gt: Array, margin: float = 2) -> Array:
-    """Return the colours of a pair of the same geometry, (2, n, 3), where it is smoothest and LQ is not clipped.
+    """Sample the colours (2, n, 3) of an aligned pair, in its smoothest parts and where LQ is not clipped.
 
     Args:
         margin: Distance from black and white, in levels, within which a colour counts as clipped.
@@ -191,8 +191,8 @@ def colour_samples(lq: Array, gt: Array, margin: float = 2) -> Array:
 def fit_colours(samples: Array) -> Array:
     """Return the coefficients for ``recoloured`` that take the GT colours of ``colour_samples`` to those of LQ.
 
-    The model is a cubic polynomial of the roots of red, green and blue, which covers range, matrix, gamma and most
-    grading. Colours that the samples lack follow the linear fit.
+    The model is a cubic polynomial in the square roots of red, green and blue, which covers range, matrix, gamma and
+    most grading. Colours that the samples lack follow the linear fit.
     """
     lq, gt = samples.astype(float)
     cube = np.array(list(itertools.product(np.linspace(0, 255, 5), repeat=3)))
@@ -216,7 +216,7 @@ def _terms(colours: Array) -> Array:
 
 
 def _robust(terms: Array, target: Array, prior: Array, expected: Array) -> Array:
-    """Solve ``terms @ x = target`` in spite of outliers, and ``prior @ x = expected`` where that leaves x open."""
+    """Solve ``terms @ x = target`` robustly against outliers, with ``prior @ x = expected`` as a weak regulariser."""
     weights = np.ones((len(terms), 1))
     weak = 1e-4 * len(terms) / len(prior) * prior
     for _ in range(4):

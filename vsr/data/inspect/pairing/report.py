@@ -21,18 +21,18 @@ from vsr.utils.text import some
 
 log = logging.getLogger(__name__)
 
-AT_START, AT_START_MOST = 12, 48  # pairs of a set that a run compares, and if they leave a doubt
-FEWEST = 3  # pairs that must show a fault: two decide nothing
+AT_START, AT_START_MOST = 12, 48  # pairs per set that a run compares: at first, and in total if they disagree
+FEWEST = 3  # at least this many pairs must show a fault
 SOME, HALF, NEARLY_ALL = 1 / 6, 0.5, 0.8  # shares of the compared pairs
-ALIKE = 0.2  # difference within which two values of a fault are the same: in pixels, degrees or per cent
-HALF_PIXEL = 0.45  # LQ pixels; two cameras displace some pairs so far, a wrong crop displaces all
-PIXELS = 16e6  # that a run decodes for one pair, at most
+ALIKE = 0.2  # two values of a fault count as equal within this many pixels, degrees or per cent
+HALF_PIXEL = 0.45  # LQ pixels; two cameras displace only some pairs this far, but a wrong crop displaces all
+PIXELS = 16e6  # a run skips pairs that need more decoded pixels than this
 _ALIGN = "Make true pairs with: vsr data align LQ GT OUT"
 _EXTRACT = "Extract the frames again with the right {}, or use: vsr data align LQ GT OUT"
 _EXCHANGE = "Exchange dataroot_gt and dataroot_lq."
 _ROWS = "the rows of the two views do not correspond: "
 _RECTIFY = "Stereo networks compare only equal rows. Rectify the pairs, for example with OpenCV's stereoRectify"
-FAULTS = {  # what was found, with the values of the fault, and what to do
+FAULTS = {  # kind: (message, formatted with the fault's values; advice)
     "time": ("LQ is offset in time: frame n of GT is frame n{:+.0f} of LQ", _ALIGN),
     "shift": ("LQ is shifted against GT by x {:+.1f}, y {:+.1f} LQ pixels", _ALIGN),
     SMEARED: ("LQ is blurred, and shifted against GT by x {:+.1f}, y {:+.1f} LQ pixels", _ALIGN),
@@ -76,7 +76,7 @@ class Proof(NamedTuple):
     share: float
 
 
-# Healthy pairs have the other kinds: those of two cameras, of low light, of a reduction by nearest neighbours.
+# The other kinds also occur in valid pairs, as from two cameras, low light or nearest-neighbour downscaling.
 PROOFS: Mapping[findings.Finding, Proof] = {
     "unrelated_pairs": Proof(("unrelated",), SOME),
     "shifted_pairs": Proof(("time", "shift", "scale", "rotation"), NEARLY_ALL),
@@ -146,7 +146,7 @@ def compare_rows(dataset: Any, count: int | None, *, pixels: float = np.inf) -> 
 
 
 def _scattered(length: int, count: int | None) -> Sequence[int]:
-    """Return ``count`` indices, in an order of which every beginning is spread over the whole length."""
+    """Return ``count`` indices, ordered so that every prefix of the list is spread over the whole length."""
     if count is None:
         return range(length)
     # Twice as many draws hit nearly all places of a small set.
@@ -172,7 +172,7 @@ def describe(compared: Sequence[Compared]) -> list[str]:
 
 def check_pairs(key: str, dataset: Any) -> None:
     """Compare some pairs of ``datasets.<key>``, and refuse the faults that enough of them prove; see ``PROOFS``."""
-    # A network cannot learn from rows that differ, but it is rightly measured on them.
+    # A network cannot learn from misaligned rows, but testing on them is valid.
     comparisons = (compare_pairs, compare_rows) if key == "train" else (compare_pairs,)
     for part, compare in itertools.product(parts_of(dataset).values(), comparisons):
         try:
@@ -190,7 +190,7 @@ def check_pairs(key: str, dataset: Any) -> None:
 
 
 def _leave_doubt(compared: Sequence[Compared]) -> bool:
-    """Return whether some of the pairs have a fault that can be refused, but not all."""
+    """Return whether some of the pairs, but not all, have a fault that can lead to a refusal."""
     kinds = [kind for proof in PROOFS.values() for kind in proof.kinds]
     return 0 < _faulty(_with_faults(compared, [*kinds, SMEARED])) < len(compared)
 
@@ -199,12 +199,12 @@ def _proven(compared: Sequence[Compared]) -> Iterator[tuple[findings.Finding, li
     """Yield each finding that the pairs prove, and the pairs with only the faults of that finding."""
     for finding, (kinds, share) in PROOFS.items():
         if finding == "unrelated_pairs" and _faulty(_with_faults(compared, kinds)):
-            kinds = (*kinds, "time")  # of names that are off by one, only the last has no partner beside it
+            kinds = (*kinds, "time")  # if names are off by one, all but the last pair show as 'time'
         if finding == "shifted_pairs" and all(map(_is_displaced, compared)):
             kinds = (*kinds, SUBPIXEL)
         is_proven = _faulty(_with_faults(compared, kinds)) >= max(FEWEST, share * len(compared))
         if finding == "shifted_pairs":
-            # Two cameras or a shaken one displace each pair in another way; a wrong crop or a late clip, alike.
+            # Two cameras or camera shake displace each pair differently. A wrong crop or a time offset is constant.
             kinds = (*kinds, SMEARED)
             is_proven |= _most_alike(_with_faults(compared, kinds)) >= max(FEWEST, SOME * len(compared))
         if is_proven:
@@ -217,7 +217,7 @@ def _faulty(compared: Sequence[Compared]) -> int:
 
 
 def _most_alike(compared: Sequence[Compared]) -> int:
-    """Return the largest number of pairs that have one fault with the same values."""
+    """Return the largest number of pairs that have the same fault with about the same values."""
     faults = [fault for pair in compared for fault in pair.faults]
 
     def are_alike(one: Fault, other: Fault) -> bool:
@@ -258,7 +258,7 @@ def pair_faults(
     reach: int,
     pixels: float,
 ) -> list[Fault] | None:
-    """Compare LQ with GT in the item ``index`` of ``length``, given the ``views`` of each; see ``find_faults``."""
+    """Run ``find_faults`` on item ``index`` of ``length`` items. ``views`` returns the views of an item."""
     pair, *right = views(index)
     factor = reader.scale * reader.gt_downscale
     if pair.gt is None or pair.lq in (None, pair.gt):
@@ -281,7 +281,7 @@ def pair_faults(
 
 
 def view_faults(reader: PairReader, left: Pair, right: Pair, pixels: float) -> list[Fault] | None:
-    """Compare the views in LQ, which the network gets; in GT if LQ has no files, or too few details."""
+    """Compare the rows of the LQ views, which the network gets. Use GT if LQ has no files, or too little detail."""
     pictures = PairPictures(reader, left, reader.lq_storage.read)
     for file, read, factor in ((left.lq, pictures.lq, 1), (left.gt, pictures.gt, reader.scale)):
         if file is None or 2 * pictures.area * factor**2 > pixels:
@@ -294,7 +294,7 @@ def view_faults(reader: PairReader, left: Pair, right: Pair, pixels: float) -> l
 
 
 class PairPictures:
-    """Reads files of the size of those of ``pair``; of large arrays only the middle.
+    """Reads LQ and GT files that have the same size as ``pair``. For large arrays, it reads only the middle.
 
     Args:
         read_lq: Returns a whole picture of LQ, given its path.
@@ -336,7 +336,7 @@ class PairPictures:
 
 
 def _in_integers(frame: Frame) -> Frame:
-    """Return floats in [0, 1] with 16 bits, and integers as they are."""
+    """Convert floats in [0, 1] to uint16, and return integers unchanged."""
     return np.rint(65535 * frame.clip(0, 1)).astype(np.uint16) if frame.dtype.kind == "f" else frame
 
 

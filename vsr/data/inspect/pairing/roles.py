@@ -1,4 +1,4 @@
-"""Read what the name of a folder or file says: GT or LQ, and training, validation or test."""
+"""Infer from the name of a folder or file whether it holds GT or LQ, and training, validation or test data."""
 
 import functools
 import re
@@ -29,7 +29,7 @@ MOST_OTHER_WORDS = 1  # DIV2K_valid_HR is named after its role, the_test_of_time
 
 
 class Role(NamedTuple):
-    """What a name says.
+    """The role that a folder's or file's name indicates.
 
     Attributes:
         side: GT, LQ or ''. LQ wins, as in train_sharp_bicubic.
@@ -45,13 +45,13 @@ class Role(NamedTuple):
 
     @property
     def is_only_a_role(self) -> bool:
-        """Whether the name says something, and names nothing: train_blur, X4."""
+        """Whether the name consists only of role words, such as train_blur or X4, without a clip's or set's name."""
         return bool(self.split or self.variant) and not self.others
 
 
 @functools.lru_cache(maxsize=4096)
 def role_of(name: str) -> Role:
-    """Return what the name of a folder, or of a video without its suffix, says."""
+    """Return the role of a folder's name, or of a video's name without its suffix."""
     splits, variant, others = set(), set(), set()
     for word in _words(name.removesuffix(".lmdb")):
         bare = _SCALE.sub("", word).rstrip("0123456789")
@@ -110,7 +110,7 @@ def folders_named(meaning: str, root: PurePath, below: Iterable[PurePath]) -> li
 
 
 def misleading_name(root: PurePath) -> str:
-    """Return why an absolute path is a doubtful root of GT for training, 'test is named like a test set'; or ''."""
+    """Return why an absolute path is a doubtful GT root for training, as 'test is named like a test set'; or ''."""
     names = list(_telling_names(root))
     nearest_side = next((name for name in names if role_of(name).side), "")
     if role_of(nearest_side).side == LQ:
@@ -120,7 +120,7 @@ def misleading_name(root: PurePath) -> str:
 
 
 def _telling_names(root: PurePath) -> Iterator[str]:
-    """Yield the name of a root and of its parent, and those above them as long as they have a role."""
+    """Yield the name of a root, and then the names of its parent folders as long as each indicates a role."""
     yield root.stem
     for folder in root.parents:
         role = role_of(folder.name)
