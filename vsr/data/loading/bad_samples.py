@@ -21,7 +21,7 @@ log = logging.getLogger(__name__)
 
 REPLACEMENTS = 10  # attempts per sample; if all fail, more than a few files are damaged
 SHOWN = 20  # errors that are logged individually
-_OF_A_SAMPLE = re.compile(r"(^|: )sample ", re.MULTILINE)  # as ``naming`` begins an error
+_OF_A_SAMPLE = re.compile(r"(^|: )sample ", re.MULTILINE)  # matches the prefix that ``naming`` adds to an error
 _OF_A_FILE = re.compile(rf"({'|'.join(map(re.escape, IMAGE_SUFFIXES))}): expected an? (\w+ )?image", re.IGNORECASE)
 _CHECK = "`vsr data check -opt FILE --full` finds all bad files"
 
@@ -34,7 +34,7 @@ def with_advice_on_bad_samples(on_bad_sample: str) -> AbstractContextManager[Non
 
 
 def with_advice_on_bad_files() -> AbstractContextManager[None]:
-    """Do the same for the files that the start of a run reads, to which on_bad_sample does not apply."""
+    """Add similar advice to errors about files that a run reads at its start, where on_bad_sample does not apply."""
     return _with_advice(_OF_A_FILE, "exclude_clips or a list in meta_info_file leaves them out")
 
 
@@ -75,7 +75,7 @@ class ReplacingDataset(Wrapper):
             ValueError: Neither the sample nor any of REPLACEMENTS others can be read.
         """
         index, draw = index_and_draw(item)
-        # The first number separates this stream from those of the sample, (seed, draw, index), and of MixedDataset.
+        # The 2 separates these random numbers from those of the sample, (seed, draw, index), and of MixedDataset.
         rng = np.random.default_rng((2, self._seed, draw, index))
         wrong: list[tuple[str, str]] = []
         while True:

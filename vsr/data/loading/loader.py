@@ -22,7 +22,7 @@ from vsr.data.worker_status import prefixed
 from vsr.interfaces import DataSet, with_defaults
 from vsr.processes import dist
 
-SMALL_SAMPLE = 2**17  # bytes of a sample that is read sooner than a worker hands it over
+SMALL_SAMPLE = 2**17  # a sample below this many bytes is faster to read than to receive from a worker
 
 
 SampleOrFrame = tuple[int, int | None]  # the index of a sample, and the position of a frame if it is a whole clip
@@ -33,8 +33,8 @@ def build_train_loader(
 ) -> WatchedLoader:
     """Return a loader of the batches, lists of (index, draw), that ``sampler`` yields.
 
-    Its workers run as long as it exists. ``check_shared_memory`` raises ValueError if they would need too much.
-    ``pin_memory`` also says that a GPU trains, which leaves more cores to the workers.
+    Its workers run as long as the loader exists. ``check_shared_memory`` raises ValueError if their batches do not fit.
+    ``pin_memory`` also indicates training on a GPU, which leaves more cores to the workers.
     """
     bytes_per_batch = batch_bytes(dataset, sampler.batch_size)
     workers = worker_count(options, bytes_per_batch, on_gpu=pin_memory)
@@ -47,12 +47,12 @@ def build_train_loader(
 
 
 def batch_bytes(dataset: Any, batch_size: int) -> int:
-    """Return the size of the largest batch of a data set; 0: unknown."""
+    """Return the size in bytes of the largest batch of a data set; 0: unknown."""
     return batch_size * with_defaults(dataset, DataSet).sample_bytes
 
 
 def share_of(total: int, rank: int, world_size: int) -> range:
-    """Return the items that a process validates: contiguous ranges that together cover the set."""
+    """Return the contiguous range of items that a process validates. The ranges of all ranks cover the set."""
     return range(rank * total // world_size, (rank + 1) * total // world_size)
 
 
@@ -75,7 +75,7 @@ def build_val_loader(
     is_open = options.num_worker_per_gpu in ("auto", None)
     if is_open and only_reads_files and 0 < batch_bytes(dataset, 1) < SMALL_SAMPLE:
         workers = 0
-    prefetch = 1  # item per worker: a whole clip is large
+    prefetch = 1  # one item per worker, because a whole clip is large
     _check_room(key, batch_bytes(dataset, 1), workers, prefetch)
     return _loader(Subset(dataset, indices), options, key, workers, prefetch, batch_size=1, pin_memory=pin_memory)
 
@@ -130,7 +130,7 @@ def _loader(
 class EpochSampler(Sampler[tuple[int, int]]):
     """Yields (index, draw) for every sample of a training set in random order, with other draws in each pass.
 
-    The passes follow the stream of ``TrainSampler``. Several processes take turns, and all get the same number.
+    The passes follow the stream of ``TrainSampler``. Processes take draws in turn, and each gets equally many.
 
     Attributes:
         epoch: Number of the next pass, from 0.
@@ -189,7 +189,7 @@ def build_loader(dataset: Any, *, seed: int = 0, epoch: int = 0, **arguments: An
 def items_of(dataset: Any, rank: int, world_size: int) -> list[SampleOrFrame]:
     """Return the items of one process's share of a test set, for ``read_item``.
 
-    A whole clip is split into its frames where that reads the same, so that memory does not grow with its length.
+    If it gives the same pixels, a whole clip is split into frames, so that memory does not grow with its length.
     """
     clips = clips_of(dataset)
     share = share_of(len(dataset), rank, world_size)

@@ -12,14 +12,14 @@ from vsr.data.checks import check_at_least
 
 
 class TrainSampler(Sampler[list[tuple[int, int]]]):
-    """Batches of (index, draw): the share of one process in an endless stream of draws.
+    """Yields batches of (index, draw): one process's share of an endless stream of samples, which ``draw`` numbers.
 
-    The stream only depends on (seed, length, enlarge_ratio). Draw d belongs to epoch d // N
-    with N = length * enlarge_ratio and takes the sample ``permutation[d % N] % length``, where the
-    permutation of N comes from (seed, epoch): an epoch takes every sample enlarge_ratio times. Step
-    k of rank r takes the draws start_draw + (k * world_size + r) * batch_size + 0, 1, 2 ... So a run
-    that resumes at its last draw neither repeats nor skips a sample, with any number of processes and
-    any batch size.
+    The stream depends only on (seed, length, enlarge_ratio). An epoch has N = length * enlarge_ratio draws, and takes
+    every sample enlarge_ratio times. Draw d belongs to epoch d // N and takes the sample
+    ``permutation[d % N] % length``, where the permutation of N is seeded by (seed, epoch).
+
+    Step k of rank r takes the draws start_draw + (k * world_size + r) * batch_size + 0, 1, 2 ... So a resumed run
+    neither repeats nor skips a sample, even with another number of processes or another batch size.
 
     Args:
         length: Number of samples in the data set.
@@ -35,7 +35,7 @@ class TrainSampler(Sampler[list[tuple[int, int]]]):
         ValueError: An argument is out of range.
     """
 
-    MAX_EPOCH = 1 << 31  # draws; the permutation of an epoch needs 8 bytes of memory for each
+    MAX_EPOCH = 1 << 31  # the most draws per epoch; its permutation takes 8 bytes of memory per draw
 
     def __init__(
         self,

@@ -13,12 +13,12 @@ from vsr.utils.progress import size_text
 from vsr.utils.resources import own_cores, processes_here
 from vsr.utils.text import amount
 
-USUAL_WORKERS = 2  # unless the options state any
-MOST_WORKERS = 16  # they feed any GPU
-MOST_SPAWNED = 4  # each imports PyTorch again, which takes seconds and much memory
-FEWEST_BY_MEMORY = 2  # the estimate of the memory may be wrong, and a single worker starves a GPU
+USUAL_WORKERS = 2  # the default if num_worker_per_gpu is not set
+MOST_WORKERS = 16  # enough to feed any GPU
+MOST_SPAWNED = 4  # each spawned worker imports PyTorch again, which takes seconds and much memory
+FEWEST_BY_MEMORY = 2  # a lower bound: the memory estimate may be wrong, and a single worker starves a GPU
 WORKER_MEMORY = 2**29  # bytes that a worker may take
-SHARED_MEMORY = "/dev/shm"  # through which workers hand over their batches
+SHARED_MEMORY = "/dev/shm"  # workers pass their batches through it
 
 
 class _Limit(NamedTuple):
@@ -52,7 +52,7 @@ def _automatic(options: DatasetOptions, batch_bytes: int, on_gpu: bool) -> _Limi
 
 
 def workers_in_shared_memory(batch_bytes: int, prefetch: int = DatasetOptions.num_prefetch_queue) -> int:
-    """Return how many workers have room for their batches in half of the shared memory: Docker gives only 64 MB."""
+    """Return how many workers' batches fit into half of the free shared memory. Docker's default is only 64 MB."""
     if not batch_bytes or not os.path.isdir(SHARED_MEMORY):
         return MOST_WORKERS
     batches = shutil.disk_usage(SHARED_MEMORY).free // 2 // (batch_bytes * processes_here())
@@ -60,7 +60,7 @@ def workers_in_shared_memory(batch_bytes: int, prefetch: int = DatasetOptions.nu
 
 
 def advice_for_slow_data(options: DatasetOptions, batch_bytes: int, *, on_gpu: bool) -> str:
-    """Return what would make the batches of the training set come faster on this machine."""
+    """Return advice on how to load the training batches faster on this machine."""
     workers = worker_count(options, batch_bytes, on_gpu=on_gpu)
     useful = _by_cores_and_memory(options, on_gpu).workers
     possible = min(useful, workers_in_shared_memory(batch_bytes, options.num_prefetch_queue))

@@ -39,10 +39,10 @@ from vsr.utils.signals import blocked, start_fork_server, start_resource_tracker
 log = logging.getLogger(__name__)
 
 POLL = 1.0  # seconds between checks of workers while waiting for a batch
-FEWEST_POLLS = 10  # within a timeout
+FEWEST_POLLS = 10  # check the workers at least this often within one timeout
 GRACE = 1.0  # seconds for workers to exit by themselves when the loader is closed
 LAST_SECONDS = 20  # how long a worker continues after a signal to stop
-SHARE = 0.7  # of dist.timeout: a loader times out before other processes, because it can name the sample
+SHARE = 0.7  # a loader times out at this fraction of dist.timeout, before other ranks, as it can name the sample
 # Schedulers and terminals send these to all processes of a job. The workers survive them, because the main process
 # still needs batches.
 _SIGNALS = [number for number in signal.Signals if number.name in ("SIGINT", "SIGTERM", "SIGUSR1", "SIGHUP")]
@@ -118,7 +118,7 @@ class WatchedLoader(DataLoader[Any]):
             log.info("%s: a worker has met a breakpoint, so the samples are now loaded without workers", self._key)
             yield from rest
         else:
-            next(rest, None)  # raises the user's error as itself, of which the worker has sent only the text
+            next(rest, None)  # reload here to raise the user's original error; the worker sent only its text
             raise of_worker
 
     def _loaded_here(self, first: int) -> Iterator[Any]:
@@ -151,7 +151,7 @@ class WatchedLoader(DataLoader[Any]):
     def close(self) -> None:
         """Stop the workers; kill those that do not exit by themselves."""
         running, self._running, self._iterator = self._running, None, None
-        if running is None or not torch_private.knows_workers(running):  # PyTorch stops those of a dropped iterator
+        if running is None or not torch_private.knows_workers(running):  # PyTorch then stops the workers itself
             return
         killer = threading.Timer(GRACE, _kill, [running._workers])
         killer.daemon = True
@@ -167,7 +167,7 @@ class WatchedLoader(DataLoader[Any]):
             _join_feeders(running)
 
     def _next(self, batches: Any) -> Any:
-        waited = 0.0  # a sum of polls: a clock would also count the time in which the job is suspended
+        waited = 0.0  # a sum of polls, because a clock would also count the time while the job is suspended
         work = self._activity.work_done()
         while True:
             try:
@@ -182,7 +182,7 @@ class WatchedLoader(DataLoader[Any]):
                 if not late:
                     raise
                 waited += self.timeout
-                if work != self._activity.work_done():  # a worker decodes a video again
+                if work != self._activity.work_done():  # a heartbeat: a worker is decoding a video again
                     work = self._activity.work_done()
                     waited = 0.0
                     note_progress()
@@ -205,7 +205,7 @@ class WatchedLoader(DataLoader[Any]):
         return f"{self._key}: {_worker_name(batches, number)} {how} {at}. {advice}"
 
     def _hanging(self, batches: Any, waited: float) -> str:
-        """Describe what the workers are doing that return no batch."""
+        """Describe what the workers are doing, for the error when no batch arrives in time."""
         doing = [(i, self._activity.of(i)) for i in range(self.num_workers)]
         busy = sorted(((i, what) for i, what in doing if what), key=lambda pair: -pair[1].seconds)
         activities = "; ".join(
@@ -225,7 +225,7 @@ class _Named(Dataset[Any]):
         self.dataset, self._key = dataset, key
 
     def __getstate__(self) -> dict[str, Any]:
-        return {"_snapshot": ForWorker(), **vars(self)}  # first: a spawned worker imports the classes from it
+        return {"_snapshot": ForWorker(), **vars(self)}  # unpickled first: a worker imports classes from it
 
     def __len__(self) -> int:
         return len(self.dataset)
@@ -370,14 +370,14 @@ def _prepare(notes: activity.Activity, worker: int, *, die_with_parent: bool) ->
 
 
 def _leave_to_main_process() -> NoReturn:
-    """Raise what a debugger raises that has no keyboard, as in a worker. The loader then loads the sample itself."""
+    """Raise BdbQuit, as pdb does without a terminal. The main process then loads the sample itself."""
     raise bdb.BdbQuit
 
 
 def _begin(inherited: _Inherited) -> None:
     """Let a worker log, exit and handle signals like a forked one, whatever its start method."""
     unblock(_SIGNALS)
-    # The system does not end this worker with the run if the fork server is its parent, or if the run is already dead.
+    # The OS does not kill this worker with the run if its parent is the fork server, or if the run is already dead.
     parent = multiprocessing.parent_process()
     if parent is not None and parent.pid != os.getppid():
         threading.Thread(target=_end_after, args=(parent.sentinel,), daemon=True).start()
