@@ -32,8 +32,9 @@ class FMANetDataset(TrainClips):
     """Training set for FMA-Net. A sample is a window of blurred LQ frames, with the GT, the sharp LQ and the optical
     flow of each frame.
 
-    All are cropped and flipped alike: horizontally and vertically, each at random; a flip turns the flow.
-    With val_partition the roots may be nested as REDS's archives unpack, and a clip is called by its last folder.
+    All entries get the same crop and the same random horizontal and vertical flips. A flip also negates the matching
+    component of the flow. With val_partition, the roots may be nested as REDS's archives unpack, and a clip is named
+    after its last folder.
 
     Args:
         dataroot_gt: Root folder of the sharp GT clips, as in VideoTrainDataset. vsr does not infer the path of one root
@@ -219,7 +220,7 @@ class FMANetTestDataset(VideoTestDataset):
         self.val_partition = val_partition
         self._has_ends = padding != "drop"
         if not self._has_ends:
-            padding = "reflection_circle"  # pads no window, but asks for clips of at least num_frame frames
+            padding = "reflection_circle"  # no window is padded, but this mode requires clips of num_frame frames
         super().__init__(
             dataroot_gt=dataroot_gt, dataroot_lq=dataroot_lq, scale=scale, num_frame=num_frame,
             padding=padding, gt_downscale=gt_downscale, filename_tmpl=filename_tmpl,
@@ -235,7 +236,7 @@ class FMANetTestDataset(VideoTestDataset):
             _log_missing_val_clips(self.file_index, val_partition)
         self.all_gt = gt_frames == "all"
         skipped = 0 if self._has_ends else num_frame // 2  # frames at each end of a clip
-        self._centres: list[tuple[ClipPair, int]] = []  # of each sample: the clip, and the position in it
+        self._centres: list[tuple[ClipPair, int]] = []  # (clip, centre position) of each sample
         for clip in self.file_index.clips:
             self._centres += [(clip, centre) for centre in range(skipped, len(clip) - skipped)]
         if self.all_gt:

@@ -17,7 +17,7 @@ from vsr.data.worker_status import prefixed
 from vsr.interfaces import DataSet, with_defaults
 from vsr.registry import DATASETS, parameters_of
 
-PARTIAL_GT = "partial_gt"  # replaces the entry gt if only some parts have GT; it is black in the others
+PARTIAL_GT = "partial_gt"  # replaces the entry gt if only some parts have GT; it is black in parts without GT
 _OWN = {"name": "", "weight": None, "degradations": ()}  # keys of a part that are not arguments of its data set
 
 
@@ -27,16 +27,16 @@ class MixedDataset(Dataset[Sample]):
     proportional to the weight of that set.
 
     An item is ``dataset[index, draw]``, as in every training set. Each part gets a range of indices in proportion to
-    its weight. The ranges are so long that an epoch takes every sample of every part at least once. For example, a part
-    with 100 samples and 250 indices gives each sample twice, and 50 more that are drawn from (seed, draw, index).
-    Without weights the parts follow each other, and an epoch takes each sample once.
+    its weight. The ranges are long enough that an epoch takes every sample of every part at least once. For example, a
+    part with 100 samples and 250 indices gives each sample twice, and 50 more that are drawn from (seed, draw, index).
+    Without weights the parts are concatenated, and an epoch takes each sample once.
 
     Args:
         datasets: The data sets to mix. Each entry has a ``type`` and the arguments of that type, and may have
             ``weight``, ``name`` and ``degradations``.
-        label: Name of an entry of each sample that says from which data set it is, such as task. The entry is the
-            number of that set in datasets, counted from 0. null: samples have no such entry. A mix of sets with and
-            without GT needs it. Its samples have the entry partial_gt instead of gt, which is black without GT.
+        label: Name of an entry that is added to each sample, such as task. It holds the position of the sample's data
+            set in datasets, counted from 0. null: no entry is added. A mix of sets with and without GT requires a
+            label. Its samples then have the entry partial_gt instead of gt, which is black if the set has no GT.
         scale: Upscaling factor of all the data sets: GT size / LQ size.
         seed: Random seed of the run.
 
@@ -77,7 +77,7 @@ class MixedDataset(Dataset[Sample]):
                 f"datasets: expected an epoch of at most {TrainSampler.MAX_EPOCH} samples, got {len(self)}, from the "
                 f"weights {weights} and lengths {lengths}. Raise the weight of the longest part."
             )
-        self._black_gt: Tensor | None = None  # if only some parts have GT
+        self._black_gt: Tensor | None = None  # the dummy GT, if only some parts have GT
         self._compare_first_samples()
         self.sample_bytes = max(part.sample_bytes for part in self._views.values())
 
@@ -101,7 +101,7 @@ class MixedDataset(Dataset[Sample]):
         place, length = index - int(self._ends[number]) + self.counts[number], len(self._sets[number])
         if place < self.counts[number] // length * length:
             return number, place % length
-        # The first number separates this stream from that of the sample, (seed, draw, index).
+        # The 1 separates these random numbers from those of the sample, (seed, draw, index).
         return number, int(np.random.default_rng((1, self.seed, draw, index)).integers(length))
 
     def __getitem__(self, item: Item) -> Sample:
@@ -115,7 +115,7 @@ class MixedDataset(Dataset[Sample]):
         return self._with_partial_gt(sample)
 
     def _with_partial_gt(self, sample: Any) -> Sample:
-        """Rename GT if some parts lack it, so that no loss takes a black picture for GT by default."""
+        """Rename gt to partial_gt if some parts lack GT, so that no loss uses the black dummy GT by accident."""
         if self._black_gt is not None:
             sample[PARTIAL_GT] = sample.pop("gt", self._black_gt)
         return cast(Sample, sample)

@@ -35,10 +35,10 @@ TEST_DIGITS = "t10k-images-idx3-ubyte"
 TEST_FILE = "mnist_test_seq.npy"
 IDX_HEADER = struct.Struct(">4I")  # magic number, count, height, width
 IDX_OF_IMAGES = 0x803  # the magic number for bytes with three axes
-FILE_FRAMES, FILE_SEQUENCES = 20, 10_000  # of the fixed test file
-MOST_FRAMES = 100  # a longer first axis of a test file, beside a shorter second one, counts sequences
+FILE_FRAMES, FILE_SEQUENCES = 20, 10_000  # the size of the standard test file
+MOST_FRAMES = 100  # a first axis longer than this and than the second axis counts sequences, not frames
 NUM_DIGIT = 2
-SPEED = 0.1  # the way of a digit in a frame, as a share of the free space
+SPEED = 0.1  # the distance that a digit moves per frame, as a fraction of the free space
 VAL_SHARE = 12  # the last twelfth of the training digits, 5,000 in MNIST, is the partition val
 
 
@@ -119,7 +119,7 @@ class MovingMNISTDataset(ArraySet):
         index, draw = index_and_draw(item, is_train=self.is_train)
         if not 0 <= index < len(self):
             raise IndexError(f"index: expected 0 to {len(self) - 1}, got {index}.")
-        if self._digits is None:  # mapped anew, since a map that is kept would be copied to workers that are spawned
+        if self._digits is None:  # map the file each time, because a stored map would be copied to spawned workers
             frames = np.array(map_npy(self._file)[: self.shape[0], index], order="C")
         else:
             rng = np.random.default_rng((self.seed, draw, index, PARTITIONS.index(self.partition)))
@@ -167,7 +167,7 @@ class MovingMNISTDataset(ArraySet):
 
 
 def moving_digits(digits: Pixels, shape: tuple[int, int, int], rng: np.random.Generator) -> Pixels:
-    """Return frames of this shape (t, h, w) in which two of the digits (n, h', w') move; the brighter pixel shows."""
+    """Return frames (t, h, w) in which two of the digits (n, h', w') move. Overlaps take the brighter pixel."""
     frames = np.zeros(shape, np.uint8)
     length, height, width = shape
     digit_height, digit_width = digits.shape[1:]
@@ -183,7 +183,7 @@ def moving_digits(digits: Pixels, shape: tuple[int, int, int], rng: np.random.Ge
 
 
 def bouncing(position: float, velocity: float, length: int, free: int) -> list[int]:
-    """Return the pixel after each of ``length`` steps along one axis. A step ends at an edge, and the next one returns.
+    """Return the pixel position after each of ``length`` steps along one axis. It stops at an edge, then reverses.
 
     Args:
         position, velocity: The start and the speed, as shares of the free space.

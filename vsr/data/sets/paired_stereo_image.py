@@ -34,7 +34,7 @@ from vsr.data.sets.base import CHECKED_AT_START, IndexedSet, lq_root
 from vsr.data.worker_status import naming
 from vsr.registry import DATASETS
 
-CHECKED_OF_MANY = 250  # pairs whose sizes are compared, of more than CHECKED_AT_START
+CHECKED_OF_MANY = 250  # a set with more than CHECKED_AT_START pairs checks the sizes of about this many
 
 
 class _Images(NamedTuple):
@@ -42,7 +42,7 @@ class _Images(NamedTuple):
 
     Args:
         gt: Empty without GT.
-        maps: The values that degradations with the option extra have drawn, as maps (2, h, w), equal in both views.
+        maps: The random parameters of degradations with the option ``extra``, as maps (2, h, w), equal in both views.
     """
 
     lq: Sequence[Planes]
@@ -59,14 +59,14 @@ class _Images(NamedTuple):
 class PairedStereoImageDataset(IndexedSet):
     """GT and LQ of stereo pairs, in one folder per pair: ``0001/{hr0,hr1}.png`` and ``0001/{lr0,lr1}.png``.
 
-    0 is the left view, 1 the right one. Both roots may be one folder, as of patches: ``000001/{hr0,hr1,lr0,lr1}.png``.
-    Other pairs are read as they lie: in two folders below each root (``left/0001.png`` and ``right/0001.png``, KITTI's
-    image_2 and image_3 ...), or in one folder (``0001_L.png`` and ``0001_R.png``, ``scene/im0.png`` and ``im1.png``).
-    Two videos, such as ``left.mp4`` and ``right.mp4``, count as two folders of frames.
-    A sample's ``lq`` is (6, h, w), the left view's red, green, blue, then the right one's; ``gt`` alike.
+    0 is the left view, and 1 the right view. Both roots may be the same folder, as for patches:
+    ``000001/{hr0,hr1,lr0,lr1}.png``. Other layouts are detected, too: two folders below each root (``left/0001.png``
+    and ``right/0001.png``, KITTI's image_2 and image_3 ...), or one folder (``0001_L.png`` and ``0001_R.png``,
+    ``scene/im0.png`` and ``im1.png``). Two videos, such as ``left.mp4`` and ``right.mp4``, count as two folders.
 
-    With a crop size it is a training set of random crops, and a sample is ``dataset[index, draw]``: all
-    that is random depends on (seed, draw, index) alone. Without, a sample is a whole pair.
+    A sample's ``lq`` is (6, h, w): the RGB of the left view, then the RGB of the right view. ``gt`` has the same order.
+    With a crop size it is a training set of random crops, and a sample is ``dataset[index, draw]``. All random choices
+    depend only on (seed, draw, index). Without a crop size, a sample is a whole pair.
 
     Args:
         dataroot_gt: Folder of the GT pairs. null: there is no GT, which is allowed in tests, and in training with
@@ -223,7 +223,7 @@ class PairedStereoImageDataset(IndexedSet):
     def _read(self, views: Sequence[Pair], regions: Sequence[Region | None]) -> _Images:
         """Read a region of each view; None: all of it."""
         lq, gt = [], []
-        # View by view, because LQ may be made from the GT, which the reader then still has.
+        # Read view by view: if LQ is made from GT, the reader still has that GT in its cache.
         for view, region in zip(views, regions, strict=True):
             lq.append(self.reader.lq(view, region))
             if self.has_gt:
@@ -271,7 +271,7 @@ class PairedStereoImageDataset(IndexedSet):
         return 2 * view_bytes + disparity_bytes
 
     def _check_sizes(self) -> dict[tuple[int, int], str]:
-        """Compare the sizes of all pairs, or of some; return each LQ size of samples with a file that has it."""
+        """Check the sizes of all pairs, or of a sample of a large set. Return {LQ size: a file with that size}."""
         sizes = {}
         widest = 0
         stride = 1 if len(self) <= CHECKED_AT_START else len(self) // CHECKED_OF_MANY
@@ -306,7 +306,7 @@ def _joined(views: Sequence[Planes], flips: StereoFlips) -> Planes:
 
 
 def _of_views(extra: Extra, index: int, regions: Sequence[Region | None], flips: StereoFlips) -> Planes:
-    """Return a further entry of a pair: maps as (2c, h, w), other values of two files as (2, ...)."""
+    """Return an extra entry of a pair. Maps are (2c, h, w). Other values with one file per view are (2, ...)."""
     if not extra.per_frame:
         return extra.of_image(index)
     left, right = (extra.read(index, side, region) for side, region in enumerate(regions))

@@ -44,7 +44,7 @@ class Motion(NamedTuple):
         return cls(speed * np.exp(2j * np.pi * rng.random()), spin)
 
     def reach(self, side: int, time: float) -> int:
-        """Return how far from its centre a picture is seen, at most ``time`` frames before or after time 0."""
+        """Return the distance from a picture's centre that can become visible within ``time`` frames of time 0."""
         return math.ceil(abs(self.shift) * time + side / 2 * math.exp(1.5 * abs(self.spin) * time)) + 2
 
     def view(self, picture: Picture, side: int, time: float, border: int = cv2.BORDER_REFLECT) -> Picture:
@@ -65,7 +65,7 @@ class Motion(NamedTuple):
 
 
 class Cutout(NamedTuple):
-    """A part of the photo with the number ``photo``, in LQ pixels; it is reduced by ``factor`` and flipped."""
+    """A ``region``, in LQ pixels, of the photo with the index ``photo``, downscaled by ``factor`` and flipped."""
 
     photo: int
     region: Region
@@ -95,7 +95,7 @@ class Layer(NamedTuple):
 
 
 class Scene(NamedTuple):
-    """The layers of one shot, or of two: before and after the time ``cut``. Frames have ``side`` GT pixels a side."""
+    """The layers of one shot, or of two shots with a cut at the time ``cut``. Frames are ``side`` GT pixels square."""
 
     shots: Sequence[Sequence[Layer]]
     cut: float
@@ -103,7 +103,7 @@ class Scene(NamedTuple):
     scale: int
 
     def renderer(self, read: Callable[[int, Region], Planes]) -> Callable[[float, Region], Planes]:
-        """Return a function that renders a region of the frame at a time, given one that reads a region of a photo.
+        """Return a function that renders a region of the frame at a given time. ``read`` returns a region of a photo.
 
         Regions are in LQ pixels, and planes are (c, h, w).
         """
@@ -135,7 +135,7 @@ class Scene(NamedTuple):
         return np.stack((flow.real, flow.imag)).astype(np.float32)
 
     def _covers(self, mask: Picture, motion: Motion, time: float, region: Region) -> Picture:
-        """Return which LQ pixels of a region a layer covers for the most part."""
+        """Return the mask of the LQ pixels in a region at which a layer is more than half opaque."""
         opacity = region.scaled(self.scale).of(motion.view(mask, self.side, time, cv2.BORDER_CONSTANT))
         return cv2.resize(opacity, (region.width, region.height), interpolation=cv2.INTER_AREA) > 0.5
 
@@ -147,7 +147,7 @@ class Photos(PairedImageDataset):
 
     def read_part(self, pair: Pair, region: Region) -> Planes:
         """Return a region, in LQ pixels, of a photo."""
-        # The layers read several parts, so decode a picture once. Arrays may be huge, and LMDBs may have tiles.
+        # The layers read several parts, so decode a picture file once. Read only the region of arrays and LMDBs.
         if os.path.isfile(pair.name) and not self.reader.storage.is_array(pair.name):
             return region.scaled(self.reader.scale).of(self.reader.gt(pair))
         return self.reader.gt(pair, region)
@@ -175,19 +175,19 @@ class PhotoClipDataset(MadeOfPhotos):
     """Windows of frames made of photos, with the GT of the centre frame, for window networks such as EDVR.
 
     The camera pans, and zooms and turns a little. Layers, which are cut from other places of the photo, move in front
-    of it and hide parts of it. An item is ``dataset[index, draw]``: index is the number of a photo, and all that is
-    random depends on (seed, draw, index) alone.
+    of the photo and occlude parts of it. An item is ``dataset[index, draw]``, where index is the number of a photo. All
+    random choices depend only on (seed, draw, index).
 
     Args:
         dataroot_gt: Folder of the photos, or a list of folders.
-        extra: Further entries of samples, such as {mask: datasets/masks}: for each a folder or LMDB with a picture or
-            an array (.npy) for each photo. Maps are moved and interpolated with their photo.
-        with_flow: Add the true optical flow to samples, as dataroot_flow does in sets of clips; zero across a cut.
+        extra: Further entries of each sample, such as {mask: datasets/masks}. Each name maps to a folder or LMDB that
+            has a picture or an array (.npy) for each photo. Maps are moved and interpolated with their photo.
+        with_flow: Add the true optical flow to samples, as dataroot_flow does in sets of clips. It is zero at a cut.
         scale: GT size / LQ size.
-        num_frame: Frames of a sequence; odd for windows.
+        num_frame: Number of frames in a sample. It must be odd if a sample is a window.
         gt_size: Side of the frames, or [height, width], in GT pixels; multiples of scale.
-        speed_range: [min, max] GT pixels per frame, of the camera and of each layer. Each factor of two in this range
-            is equally likely.
+        speed_range: [min, max] speed of the camera and of each layer, in GT pixels per frame. The speed is drawn
+            log-uniformly.
         still_prob: Probability that the camera stands still. Layers move anyway.
         layer_range: [min, max] number of layers.
         cut_prob: Probability of a cut to another photo, which teaches a network to ignore frames that do not fit.
@@ -261,7 +261,7 @@ class PhotoClipDataset(MadeOfPhotos):
     def sample_arrays(self, item: Item) -> SampleArrays:
         index, draw = index_and_draw(item, is_train=self.is_train)
         rng = np.random.default_rng((self.seed, draw, index))
-        # The crop lies anywhere in the blocks of a codec, as in a real frame.
+        # Offset the crop randomly against the codec's block grid, as for a crop of a real frame.
         region = draw_region(rng, (self.crop[0] + BLOCK - 1, self.crop[1] + BLOCK - 1), self.crop)
         side = max(self.crop) + max(region.top, region.left)
         around = self.degradations.neighbours
@@ -330,7 +330,7 @@ class PhotoClipDataset(MadeOfPhotos):
         return layers
 
     def _cutout(self, photo: int, side: int, rng: Rng) -> Cutout:
-        """Draw a square of the reduced photo; it is smaller than ``side`` where the photo is."""
+        """Draw a square cutout of the downscaled photo. It is smaller than ``side`` if the photo is too small."""
         size = self._named[photo][1].size
         factor = min(log_uniform(rng, self.factors), max(1.0, self.scale * min(size) / side))
         height, width = (min(length, math.ceil(side * factor / self.scale)) for length in size)  # in LQ pixels
@@ -347,7 +347,7 @@ class PhotoClipRecurrentDataset(PhotoClipDataset):
 
 @DATASETS.register
 class PhotoClipTestDataset(PhotoClipRecurrentDataset):
-    """One clip of each photo, always the same for a ``manual_seed``: to validate video networks without videos."""
+    """Test set with one clip per photo, to validate video networks without videos. ``manual_seed`` fixes the clips."""
 
     is_train = False
 
@@ -361,7 +361,7 @@ class PhotoClipTestDataset(PhotoClipRecurrentDataset):
 
 
 def blend(near: Picture, far: Picture, opacity: Picture) -> Picture:
-    """Return a float32 picture (h, w, c) in front of another."""
+    """Blend the float32 picture ``near`` (h, w, c) over ``far``, with ``opacity`` as its alpha."""
     if near.shape[2] > OPENCV_CHANNELS:
         blended: Picture = far + opacity[..., None] * (near - far)
         return blended
@@ -374,7 +374,7 @@ def log_uniform(rng: Rng, within: tuple[float, float]) -> float:
 
 
 def draw_mask(size: tuple[int, ...], frame: tuple[int, int], rng: Rng) -> Picture:
-    """Return the mask of a random shape, round or with corners, that overlaps a frame of (h, w) in its middle."""
+    """Return a mask of ``size`` with a random round or angular shape that overlaps the central ``frame`` (h, w)."""
     angles = np.sort(rng.uniform(0, 2 * np.pi, rng.choice([4, 6, 200])))
     waves = sum(rng.uniform(0, 0.4 / n) * np.cos(n * angles + rng.uniform(0, 2 * np.pi)) for n in range(2, 7))
     centre = complex(size[1], size[0]) / 2 + complex(*rng.uniform(-0.4, 0.4, 2) * frame[::-1])

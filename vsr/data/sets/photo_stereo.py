@@ -19,14 +19,14 @@ from vsr.data.worker_status import naming
 from vsr.registry import DATASETS
 
 Size = tuple[int, int]  # height and width
-LEFT, RIGHT = 0.5, -0.5  # the share of its disparity by which a view shows a point further right than the scene does
-STEEPEST = (0.25, 0.5)  # change of a plane's disparity from one column to the next, and from one row to the next
+LEFT, RIGHT = 0.5, -0.5  # a view shifts each point to the right by this fraction of its disparity
+STEEPEST = (0.25, 0.5)  # the largest change of a plane's disparity per column, and per row
 MARGIN = 3  # columns at each side of a picture that interpolation needs
 LARGEST_ROW_OFFSET = 4  # GT pixels; the views of a rectified pair agree far better
 
 
 class Camera(NamedTuple):
-    """The LEFT or the RIGHT camera. It looks ``down`` by some pixels, and ``gains`` (3,) multiply its colours."""
+    """The LEFT or the RIGHT camera. ``down`` is its vertical offset in pixels. ``gains`` (3,) scale its colours."""
 
     side: float
     down: float
@@ -97,8 +97,8 @@ class PhotoStereoDataset(MadeOfPhotos):
     """Rectified stereo pairs made of single photos, to train stereo networks without many real pairs.
 
     A background and layers, which are cut from other places of the photo, lie on planes at different depths. Nearer
-    layers hide other parts in each view. Samples are like those of PairedStereoImageDataset. An item is
-    ``dataset[index, draw]``: index is the number of a photo, and all that is random depends on (seed, draw, index).
+    layers occlude different parts in each view. Samples are like those of PairedStereoImageDataset. An item is
+    ``dataset[index, draw]``, where index is the number of a photo. Random choices depend only on (seed, draw, index).
 
     Args:
         dataroot_gt: Folder of the photos, or a list of folders.
@@ -177,7 +177,7 @@ class PhotoStereoDataset(MadeOfPhotos):
         index, draw = index_and_draw(item, is_train=self.is_train)
         rng = np.random.default_rng((self.seed, draw, index))
         region = Region(0, 0, *self.crop)
-        if self.degradations.stages:  # the crop lies anywhere in the blocks of a codec, as in a real view
+        if self.degradations.stages:  # offset the crop against the codec's block grid, as for a real crop
             region = draw_region(rng, (self.crop[0] + BLOCK - 1, self.crop[1] + BLOCK - 1), self.crop)
         lq_size = region.top + region.height, region.left + region.width
         size = self.scale * lq_size[0], self.scale * lq_size[1]
@@ -186,7 +186,7 @@ class PhotoStereoDataset(MadeOfPhotos):
             layers = self._layers(index, size, rng)
             gains = rng.uniform(*self.gains, (2, 3)).astype(np.float32)
             order = rng.permutation(3)
-            # Without row_offset nothing is drawn, so the degradations of existing runs keep their random numbers.
+            # Draw a random number only with row_offset, so that the option does not change other runs' degradations.
             offset = rng.normal(0, self.row_offset) if self.row_offset else 0.0
             cameras = Camera(LEFT, offset / 2, gains[0]), Camera(RIGHT, -offset / 2, gains[1])
             views = [render(layers, size, camera) for camera in cameras]
@@ -211,12 +211,12 @@ class PhotoStereoDataset(MadeOfPhotos):
             plane = Plane.draw_slanted(rng, far, near, size) if is_slanted else Plane(rng.uniform(far, near))
             picture = self._picture(photo, (size[0], plane.width_seen(size)), rng)
             mask = draw_mask(picture.shape[:2], size, rng) if number else None
-            # Without the phase, an odd disparity would blur both views, and an even one neither.
+            # The random subpixel phase blurs all layers alike. Without it, only odd disparities would be interpolated.
             layers.append(Layer(picture, mask, plane, phase=rng.random()))
         return layers
 
     def _picture(self, photo: int, size: Size, rng: Rng) -> Picture:
-        """Draw a part (h, w, 3) of the reduced and flipped photo; it is smaller than ``size`` where the photo is."""
+        """Draw a part (h, w, 3) of the downscaled, flipped photo. It is smaller than ``size`` if the photo is small."""
         _, pair = self._named[photo]
         flips = draw_flips(rng, use_hflip=self.use_hflip, use_rot=self.use_rot)
         wanted = np.array(size[::-1] if flips.transposed else size) / self.scale  # in LQ pixels, as the photo's size

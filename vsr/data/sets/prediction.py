@@ -1,7 +1,7 @@
 """Data sets for frame prediction: sequences of frames from whole clips, resized.
 
-The ``query`` of a sample is the position of its last input frame in the clip, and the ``target`` that of the first
-frame to predict.
+The ``query`` of a sample is the position of its last input frame in the clip. The ``target`` is the position of the
+first frame to predict.
 """
 
 import contextlib
@@ -43,8 +43,8 @@ from vsr.utils.text import and_more, require_known
 log = logging.getLogger(__name__)
 
 INTERVAL, SIDE = 50, 64  # the defaults of frame_interval, and of W and H
-SIZED_CLIPS = 32  # of which the log names the sizes
-RECENT_BYTES = 64 << 20  # size of the cache of resized frames: neighbouring samples share most of theirs
+SIZED_CLIPS = 32  # the frame sizes in the log come from this many clips
+RECENT_BYTES = 64 << 20  # size of the cache of resized frames; neighbouring samples share most frames
 
 
 class _NextFrames(IndexedSet):
@@ -52,23 +52,23 @@ class _NextFrames(IndexedSet):
 
     With S = input_size and d = frame_interval, the sample of a clip's frame t has
 
-        lq   (S, 3, H, W)   frames t-(S-1)d, ..., t-d, t: the sentences of the memory, the last one being its query
+        lq   (S, 3, H, W)   frames t-(S-1)d, ..., t-d, t: the input; a memory network uses the last as its query
         gt   (3, H, W)      frame t+d, the target
         key                 'clip/name of the target frame'
-        interval            d, or what was drawn for it; says that gt follows lq
+        interval            d, or the drawn distance with random_interval; it marks gt as a future frame
         flow (2, H, W)      with_flow: from t to t+d, (dx, dy) in pixels, float32, by DIS (``vsr.data.files.flow``)
 
-    All have one size, so the scale is 1. Every frame t for which all of them exist has a sample. A clip needs S*d + 1
-    frames, and shorter ones are skipped. A network that maps a window to one frame predicts gt from lq.
+    LQ and GT have the same size, so the scale is 1. A frame t has a sample if all these frames exist. So a clip needs
+    S*d + 1 frames, and shorter clips are skipped. A network that maps a window to one frame predicts gt from lq.
     ``torch.cat([lq, gt[None]])`` is the whole sequence in order, for a memory that also holds the target. To learn the
     change instead of the frame, use ``gt - lq[-1]``. The flow starts at ``lq[-1]``, too.
 
-    With frames_ahead = N above 1, gt is (N, 3, H, W), the frames t+d, ..., t+Nd; flow is (N, 2, H, W), to each from the
-    frame before; the key names the first of them, and ``frames`` is ahead_01, ahead_02 ... A clip needs (S+N-1)*d + 1
-    frames.
+    With frames_ahead = N above 1, gt is (N, 3, H, W) and holds the frames t+d, ..., t+Nd. flow is (N, 2, H, W), with
+    the flow to each target from the frame before it. The key names the first target, and ``frames`` is ahead_01,
+    ahead_02 ... A clip needs (S+N-1)*d + 1 frames.
 
-    The partition train is a training set, a sample of which is ``dataset[index, draw]``; the others are test sets,
-    whose samples are in order and the same at every time.
+    The partition train is a training set, whose samples are ``dataset[index, draw]``. The partitions val and test are
+    test sets, whose samples are ordered and deterministic.
 
     Args:
         dataroot: Folder of the data set. It may also be the folder that holds the clips (as folders of frames or as
@@ -213,7 +213,7 @@ class _NextFrames(IndexedSet):
         """Return a resized frame (H, W, c), from memory if it is there."""
         if self._preloaded:
             return self._preloaded[path]
-        if self.is_train:  # the next sample comes from elsewhere
+        if self.is_train:  # samples are shuffled, so a cache would not help
             return self._read_resized(path)
         if path in self._recent:
             self._recent.move_to_end(path)
@@ -237,7 +237,7 @@ class _NextFrames(IndexedSet):
 
     @property
     def gt_files(self) -> list[str]:
-        """The location of each clip, as sets that share a clip share frames; with ``frames``, the frames."""
+        """The clips' folders, because sets that share a clip overlap. With ``frames``, the files of the used frames."""
         if self._frames is None:
             return [os.path.realpath(clip.folder) for clip in self.clips]
         return self.file_index.gt_files()
@@ -288,7 +288,7 @@ class _NextFrames(IndexedSet):
         )
 
     def _queries(self, total: int, count: int | None) -> Sequence[int]:
-        """Return the queries of a clip of ``total`` frames: ``count`` of them, evenly spread, or for None all."""
+        """Return ``count`` evenly spaced queries of a clip of ``total`` frames, or all queries if ``count`` is None."""
         first = (self.input_size - 1) * self.frame_interval
         possible = total - self._intervals * self.frame_interval
         if count is None or count >= possible:
@@ -340,8 +340,8 @@ class CharadesDataset(_NextFrames):
     """The Charades data set, for frame prediction. It reads the frames
     <dataroot>/Charades_v1_480_img/<clip>/<frame>.jpg, or the videos in <dataroot>/Charades_v1_480.
 
-    Without csv lists 80 % of the clips train, 10 % validate and 10 % test, by a hash of the name: a clip's partition
-    is the same on every machine, whatever other clips there are.
+    Without csv lists, a hash of each clip's name assigns 80 % of the clips to train, 10 % to val and 10 % to test. So a
+    clip's partition is the same on every machine, whatever other clips there are.
     """
 
     layout = Layout(("Charades_v1_480_img", "Charades_v1_480", "Charades_v1_rgb"), charades_name, "by hash")
@@ -364,8 +364,8 @@ class NextFrameDataset(_NextFrames):
     """Your own clips, for frame prediction. A clip is a folder of images or a video file, at any depth below
     <dataroot>. <dataroot> may also be a single clip.
 
-    A clip's name is its path. The partition says whether the set trains. Without csv lists all clips belong to it:
-    partitions have roots, meta_info_files or ``frames`` of their own.
+    A clip's name is its path. The partition determines whether this is a training set. Without csv lists, a partition
+    has all clips. So separate the partitions by dataroot, meta_info_file or ``frames``.
     """
 
     layout = Layout((), charades_name, "all")
@@ -379,7 +379,7 @@ def _flows_to_next(frames: Sequence[Frame]) -> Flow:
 
 
 class InputFrames:
-    """Completes the samples of a set for prediction. The target is not degraded, and has no further entries.
+    """Degrades the input frames of prediction samples, and adds their extra entries. The target gets neither.
 
     Args:
         degradations, extra, cache_data: The options of the data set.

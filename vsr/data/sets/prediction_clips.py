@@ -118,7 +118,7 @@ class Choice:
         return root
 
     def _names(self, known: list[str], lists_folder: Path, clips_root: Path) -> list[str]:
-        """Return those of the ``known`` names that belong to the partition."""
+        """Return the ``known`` names that belong to the partition."""
         if self.meta_info_file is not None:
             file = existing(self.meta_info_file, "meta_info_file")
             if not file.is_file():
@@ -162,7 +162,7 @@ class Choice:
         return folder, files[used]
 
     def _used_images(self, name: str, clip: Clip) -> tuple[str, ...]:
-        """Return the files of the used frames of a folder; ``report`` one that is there twice, or missing."""
+        """Return the files of the used frames of a folder. ``report`` duplicate and missing frames."""
         files = tuple(each_once(clip.files, clip.folder))
         files = files[used_range(name, len(files), None, self.frames)]
         missing = [] if self.allow_gaps else gaps(files)
@@ -178,7 +178,7 @@ class Choice:
 
 
 def _as_written(root: str) -> str:
-    """Return the root, or the only folder beside it whose name differs only in upper and lower case."""
+    """Return the root. If it is missing, return its only sibling whose name differs just in case, if there is one."""
     path = Path(os.path.expanduser(root))
     if path.exists() or not path.parent.is_dir():
         return root
@@ -195,7 +195,7 @@ def charades_name(name: str) -> str:
 
 
 def humaneva_name(name: str) -> str:
-    """Return 'S1_Box_1_(C1)' for itself, for S1/Box_1_(C1) and for S1/Image_Data/Box_1_(C1), the official layout."""
+    """Normalise a clip's name: S1/Box_1_(C1) and the official S1/Image_Data/Box_1_(C1) become S1_Box_1_(C1)."""
     return "_".join(part for part in charades_name(name).split("/") if part.lower() != "image_data")
 
 
@@ -237,7 +237,7 @@ def split_by_scene(names: Sequence[str]) -> dict[str, list[str]]:
 
 
 def split_by_people(names: Sequence[str], *, train: Mapping[str, str], test: Collection[str]) -> dict[str, list[str]]:
-    """Split Charades as its authors do, who keep people apart. A tenth of the people of their training validate.
+    """Split Charades by the official lists, which share no people. A tenth of the training people go to val.
 
     Args:
         train: The person in each clip of the official training list.
@@ -273,7 +273,7 @@ def list_name(partition: str) -> str:
 def read_list(file: Path, known: Collection[str], naming: Naming, *, root: str | Path) -> list[str]:
     """Read the names of clips from the first column of a csv file, with or without a header and video suffixes.
 
-    Each must be there once, and be among the ``known`` clips in ``root`` after ``naming`` has normalised it.
+    Each name must occur once. After ``naming`` has normalised it, it must be among the ``known`` clips in ``root``.
     """
     names = _names_in(file, known, naming, root=root)
     if not names:
@@ -284,7 +284,7 @@ def read_list(file: Path, known: Collection[str], naming: Naming, *, root: str |
 def settle_lists(folder: Path, known: Collection[str], naming: Naming, split: Split, *, dry_run: bool) -> list[str]:
     """Check the lists in a folder, or write those of ``split`` if there are none; return a line about each.
 
-    The checks are those of ``read_list``, that all lists exist, and that no clip is in two of them.
+    All lists must exist and pass the checks of ``read_list``, and no clip may be in two lists.
     """
     check_listable(known, folder)
     made = split(sorted(known, key=natural_key))
@@ -353,7 +353,7 @@ def _check_disjoint(parts: Mapping[str, Sequence[str]], files: Mapping[str, Path
 
 
 def named_once(names: Iterable[str], naming: Naming, *, root: str | Path) -> dict[str, str]:
-    """Return the found names by their normalised names; raise ValueError if two are equal."""
+    """Return {normalised name: name}. Raise ValueError if two names normalise to the same name."""
     found: dict[str, str] = {}
     for name in names:
         own = naming(name)

@@ -32,7 +32,7 @@ _VAL_ARCHIVE = re.compile(r"/val_(sharp|blur)[^/]*(/X4[^/]*)?/0[012]\d[^/]*$")  
 
 
 def reds_partition(val_partition: str | None, *, take: bool) -> Partition | None:
-    """Return which clips a set uses; None without a partition, when it uses all. Sub-images count as their clip.
+    """Return the clips that a set uses, or None (all clips) without val_partition. Sub-images count as their clip.
 
     Args:
         take: Use only the validation clips. False: use all other clips.
@@ -55,7 +55,7 @@ def reds_clips(arguments: Mapping[str, Any], val_partition: str | None, *, take:
     """Find the clips, name each after its last folder, and apply val_partition; see ``reds_partition``.
 
     Raises:
-        ValueError: Validation clips are left under names that the partition does not match.
+        ValueError: The training clips still include validation clips, under names that the partition does not match.
     """
     found = ClipSet(**arguments, depth=1, partition=reds_partition(val_partition, take=take))
     if val_partition is None or take:
@@ -70,7 +70,7 @@ def reds_clips(arguments: Mapping[str, Any], val_partition: str | None, *, take:
 
 
 def _missed(clips: Sequence[ClipPair], val_partition: str) -> list[str]:
-    """Return the clips with the frames of REDS whose paths show a validation clip: 000-1, 000/left, val_sharp/007."""
+    """Return REDS clips that seem to be validation clips under another name, as 000-1, 000/left or val_sharp/007."""
     val_clips = PARTITIONS[val_partition]
     of_reds = [clip for clip in clips if _FRAME.search(clip.main.files[0])]
     flat_starts = tuple(f"{name}_0000" for name in val_clips)  # 011_00000007, in one of several folders
@@ -84,16 +84,16 @@ def _missed(clips: Sequence[ClipPair], val_partition: str) -> list[str]:
             missed.add(clip.name)
         if match := _NUMBER_AND_ENDING.fullmatch(folders[-1]):
             by_ending[match[2]].append((match[1], clip.name))
-    # A script gives many clips one ending. Own clips, 000_beach and 001_city, have one each.
+    # A suffix that several clips share comes from a script. The user's own clips, 000_beach and 001_city, share none.
     missed |= {name for alike in by_ending.values() if len(alike) > 1 for number, name in alike if number in val_clips}
     return [clip.name for clip in of_reds if clip.name in missed]
 
 
 class _REDS(TrainClips):
-    """Clips of REDS, less those of a validation partition.
+    """Clips of REDS, without the clips of a validation partition.
 
-    The roots may be nested as the archives unpack (train_sharp/train/train_sharp/000): a clip is called by its last
-    folder, so that ``exclude_clips`` and lists need no more than 000. Any number of clips and of frames will do.
+    The roots may be nested as the archives unpack (train_sharp/train/train_sharp/000). A clip is named after its last
+    folder, so ``exclude_clips`` and lists only need 000. The set accepts any number of clips and frames.
 
     Args:
         val_partition: Validation clips to exclude from training: REDS4 (000, 011, 015, 020) or official (240 to 269,

@@ -1,7 +1,7 @@
 """Base class of all training sets of clips: random sequences of frames, cropped and flipped consistently.
 
-A ``position`` is the number of a frame in its clip. The ``anchor`` of a sample is the position that names it: the
-centre of a window, or the first frame of a sequence.
+A ``position`` is the number of a frame in its clip. The ``anchor`` of a sample is the position of the frame that gives
+the sample its key: the centre of a window, or the first frame of a sequence.
 """
 
 import itertools
@@ -28,9 +28,9 @@ if TYPE_CHECKING:
 class TrainClips(IndexedSet):
     """Sequences of frames at random positions, intervals, crops and flips.
 
-    A sample is ``dataset[index, draw]``: index is the number of a frame within the set, the centre or
-    the first one of the sequence, and all that is random depends on (seed, draw, index) alone. ``dataset[index]``
-    takes a new draw from PyTorch's generator.
+    A sample is ``dataset[index, draw]``. ``index`` numbers the sample's anchor among all frames of the set, and
+    ``draw`` selects one random variant of the sample. All random choices depend only on (seed, draw, index).
+    ``dataset[index]`` takes a new draw from PyTorch's generator.
 
     Args:
         dataroot_gt: Root of the ground truth (GT) clips. A root is a folder of clip folders, a folder of video files, a
@@ -68,13 +68,13 @@ class TrainClips(IndexedSet):
             its end. null: all frames.
         cache_data: Cache the decoded frames in memory (RAM).
         io_backend: How the frames are stored. {type: disk}: as files. {type: lmdb}: each dataroot is an LMDB.
-        allow_gaps: Accept clips with missing frames, such as a clip whose frames are numbered 7, 8, 10. Also take
-            a folder as one clip although the names of its frames show several scenes.
+        allow_gaps: Accept clips with missing frames, such as a clip whose frames are numbered 7, 8, 10. It also keeps a
+            folder as one clip, even if the names of its frames show several scenes.
         deinterlace: How video files are deinterlaced: auto, off, frames, fields or film, as in `vsr restore`. null:
             videos that are marked as interlaced are deinterlaced, and each frame gives one picture.
         degradations: Degradations that make LQ from GT, instead of bicubic downscaling.
-        root_name_level: Name each root after the folder this many levels above it: 1 names the clips of [a/sharp,
-            b/sharp] a and b. 0: after its own folder.
+        root_name_level: Which folder names a root. 0: the root itself. 1: its parent, so the roots [a/sharp, b/sharp]
+            are named a and b. 2: the parent's parent, and so on.
         seed: Random seed of the run.
 
     Raises:
@@ -84,7 +84,7 @@ class TrainClips(IndexedSet):
 
     file_index: ClipSet
     is_train = True
-    window: bool  # True: the anchor is the centre, and only it has GT; False: it is the first frame, and all have GT
+    window: bool  # True: only the centre frame (the anchor) has GT; False: all frames have GT, and the anchor is first
     all_gt = False  # whether all frames of a window have GT, not only the centre
     even_windows = False  # whether windows may have an even number of frames, with another definition of the centre
 
@@ -148,7 +148,7 @@ class TrainClips(IndexedSet):
         self.file_index.require(
             longest_span + 1, f"num_frame {num_frame} with interval_list {interval_list}", self.crop
         )
-        self.sample_sizes: dict[tuple[int, int], str] = {}  # each LQ size of samples, with a clip that gives it
+        self.sample_sizes: dict[tuple[int, int], str] = {}  # maps each LQ size of samples to a clip that has it
         for clip in self.file_index.sized_clips:
             self._check_size(clip)
             self.sample_sizes[self.crop or clip.size] = clip.name
@@ -161,7 +161,7 @@ class TrainClips(IndexedSet):
             self.extras.require_order("interval_list", "[1]")
         self.flows = open_flows(dataroot_flow, self.file_index)
 
-        self._area = max(height * width for height, width in self.sample_sizes)  # of an LQ frame of a sample
+        self._area = max(height * width for height, width in self.sample_sizes)  # LQ pixels of a sample's frame
         self.sample_bytes = self._area * self._bytes_per_lq_pixel()
         if cache_data:
             self.file_index.preload(with_gt=self.has_gt)
@@ -187,7 +187,7 @@ class TrainClips(IndexedSet):
             else:
                 with_gt = [self.has_gt] * len(positions)
 
-            maps: dict[str, Planes] = {}  # of the values that degradations with the option extra have drawn
+            maps: dict[str, Planes] = {}  # the random parameters of the degradations with the option extra
             if self.degradations:
                 sources = affecting_frames(self.degradations, clip, positions)
                 degraded, gt = self.degradations.degrade_crop(
@@ -219,7 +219,7 @@ class TrainClips(IndexedSet):
     def _positions(self, rng: np.random.Generator, total: int, anchor: int, interval: int) -> tuple[list[int], int]:
         """Return the positions of a sample's frames in a clip of ``total`` frames, and its anchor.
 
-        A sample that would leave the clip gets a random anchor with which it fits. Source: BasicSR's REDSDataset.
+        If the frames would reach beyond the clip, draw a new anchor that fits. Source: BasicSR's REDSDataset.
         """
         span = (self.num_frame - 1) * interval  # from the first frame to the last
         before = span // 2 if self.window else 0
@@ -237,7 +237,7 @@ class TrainClips(IndexedSet):
     ) -> tuple[list[Planes], list[Planes]]:
         """Return the LQ crops of frames, and the GT crops of those that need one."""
         lq, gt = [], []
-        # Frame by frame, because LQ may be made from the GT frame, which the reader then still has.
+        # Read frame by frame: if LQ is made from GT, the reader still has that GT frame in its cache.
         for position, needs_gt in zip(positions, with_gt, strict=True):
             pair = clip.pair(position)
             lq.append(self.file_index.reader.lq(pair, region))
@@ -264,7 +264,7 @@ class TrainClips(IndexedSet):
         return ClipSet(**arguments)
 
     def _check_degradations(self) -> None:
-        """Refuse samples that may be transposed, although a degradation works on the lines of a frame."""
+        """Refuse random transposition if a degradation, such as Interlace, works on the rows of a frame."""
         if self.degradations is None or not self.degradations.of_lines:
             return
         may_be_square = self.crop is None or self.crop[0] == self.crop[1]

@@ -58,7 +58,7 @@ class TestClips(IndexedSet):
     ) -> None:
         self.file_index = self.clips = clips
         self.degradations = degradations
-        # A name seeds the degradations of a clip: its own, or the one that spread_degradations gives it.
+        # A clip's degradations are seeded by its name, or by the name that spread_degradations assigns to it.
         self._seed_names = {}
         if spread:
             from vsr.data.degradations.pipeline import spread_draws
@@ -81,7 +81,7 @@ class TestClips(IndexedSet):
     def _inputs(self, clip: ClipPair, positions: Sequence[int], key: str) -> SampleArrays:
         """Return a sample with the LQ and the further entries of these frames."""
         reader = self.file_index.reader
-        maps: dict[str, Planes] = {}  # of the values that degradations with the option extra have drawn
+        maps: dict[str, Planes] = {}  # the random parameters of the degradations with the option extra
         if self.degradations:
             sources = affecting_frames(self.degradations, clip, positions)
             keys = [clip.key(position) for position in positions]
@@ -121,8 +121,8 @@ class VideoTestDataset(TestClips):
         num_frame: Number of frames in a window; it must be odd.
         padding: How to pad windows that reach beyond the ends of a clip: replicate, reflection, reflection_circle or
             circle. ``vsr.utils.frame_indices`` describes these modes.
-        spread_degradations: Spread the degradations over the clips, from mild to strong, and skip those that do
-            next to nothing. false: the name of each clip chooses them at random.
+        spread_degradations: Assign degradation strengths to the clips evenly from mild to strong, and skip strengths
+            that hardly change a clip. false: each clip gets random strengths, seeded by its name.
         extra, scale, gt_downscale, filename_tmpl, meta_info_file, clips, exclude_clips: Same meaning as in
             VideoTrainDataset.
         frames, cache_data, io_backend, allow_gaps, deinterlace, degradations: Same meaning as in VideoTrainDataset.
@@ -194,7 +194,7 @@ class VideoTestDataset(TestClips):
         return self.file_index.locate(index)
 
     def _window_gt(self, clip: ClipPair, centre: int, window: Sequence[int]) -> Planes:
-        """Return the GT of a window: that of its centre frame, (c, s*h, s*w)."""
+        """Return the GT (c, s*h, s*w) of a window's centre frame."""
         return copied(self._gt(clip.pair(centre)))
 
     def _clip_set(self, **arguments: Any) -> ClipSet:
@@ -285,7 +285,7 @@ class VideoRecurrentTestDataset(TestClips):
     def frame(self, index: int, position: int) -> "Sample":
         """Return one frame of the clip ``index``, as a clip of one frame.
 
-        Its ``flow`` is (2, 1, 2, h, w): that between the frame before and this one, zero for the first.
+        Its ``flow`` (2, 1, 2, h, w) is the flow between the previous frame and this frame, or zero for the first frame.
         """
         return as_tensors(self.frame_arrays(index, position))
 

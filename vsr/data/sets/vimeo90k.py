@@ -36,7 +36,7 @@ _SEPTUPLET = re.compile(r"\d{5}/\d{4}")
 
 
 class _Vimeo90K(TrainClips):
-    """One item a septuplet: its middle frames, cut and flipped at random."""
+    """Each septuplet gives one sample: its middle frames, cropped and flipped at random."""
 
     even_windows = True
 
@@ -148,7 +148,7 @@ class Vimeo90KRecurrentDataset(_Vimeo90K):
         if flip_sequence:
             self.extras.require_order("flip_sequence", "false")
             self.sample_bytes *= 2
-            self.sample_bytes += 2 * FLOW_BYTES * self._area if self.flows else 0  # at the turn
+            self.sample_bytes += 2 * FLOW_BYTES * self._area if self.flows else 0  # the two flows at the turning point
 
     def sample_arrays(self, item: Item) -> SampleArrays:
         sample = super().sample_arrays(item)
@@ -264,7 +264,7 @@ def _septuplets(arguments: dict[str, Any], *, train: bool, single_gt: int | None
 def _list(given: str | None, roots: Roots | None, *, train: bool) -> str | None:
     """Return the list to use: the given one, or else the archive's, in the root or its parent folder.
 
-    It also replaces BasicSR's lists of the whole archive, which have the same content, if these are missing.
+    If ``given`` names one of BasicSR's official lists, and that file is missing, use the archive's equivalent list.
     """
     if given is not None and (Path(given).name != OFFICIAL[train] or os.path.exists(os.path.expanduser(given))):
         return given
@@ -280,11 +280,11 @@ def _list(given: str | None, roots: Roots | None, *, train: bool) -> str | None:
 
 
 def _official_split(gt: Roots | None, lq: Roots | None, *, train: bool) -> Partition | None:
-    """Return the set's side of the split for roots that no single list describes; None if the archive's lists are lost.
+    """Return the train or test partition for roots that no single list describes; None if no list is found.
 
-    These are several roots, a root above or beside the folder vimeo_septuplet, and one with only the other side's list.
+    This covers several roots, a root above or beside vimeo_septuplet, and a root with only the other partition's list.
     """
-    lists: dict[str, tuple[set[str], bool]] = {}  # by the root's label: septuplets, and whether they are of this side
+    lists: dict[str, tuple[set[str], bool]] = {}  # root label -> (septuplets, whether they are this partition)
     for roots in pair_roots(gt, lq) if gt or lq else ():
         root = existing(str(roots.gt or roots.lq), roots.argument("dataroot_gt" if roots.gt else "dataroot_lq"))
         folders = [above / name for above in (root, root.parent) for name in ("", "vimeo_septuplet")]
