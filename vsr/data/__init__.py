@@ -1,12 +1,12 @@
-"""The data sets, and all that makes batches of their files.
+"""The data sets, and the code that turns their files into batches.
 
 - ``sets/`` has the data sets, ``files/`` finds and reads their images, and ``degradations/`` makes LQ from GT.
 - ``loading/`` makes batches.
 - ``inspect/`` refuses data that would give a wrong result. Add a check of the data in ``inspect/refusals.py``.
 
 Read ``sample_arrays`` in ``sets/train_clips.py`` first: it makes a sample of REDS and of all other sets of clips. Then
-read ``files/index.py``: all that concerns the files of a set reads its index. The package may import ``config``,
-``media``, ``ops`` and all below them.
+read ``files/index.py``, which defines the index through which other code finds the files of a data set. This package
+may import ``config``, ``media``, ``ops`` and the packages that those may import.
 """
 
 from typing import TYPE_CHECKING

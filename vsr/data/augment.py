@@ -1,6 +1,6 @@
 """Random crops, flips and rotations, applied consistently to frames, flow fields and stereo pairs.
 
-A ``crop`` is a size, (height, width). A ``Region`` is a crop at its place in a picture: ``draw_region`` draws it.
+A ``crop`` is a size, (height, width). A ``Region`` also has a position in the image. ``draw_region`` picks one.
 """
 
 from typing import Any, Literal, NamedTuple, TypeAlias
@@ -11,10 +11,10 @@ import numpy.typing as npt
 from vsr.utils.flow_vectors import turn_vectors
 
 Planes: TypeAlias = npt.NDArray[Any]  # (..., h, w): uint8, uint16, or float32 with white at 1
-Flow: TypeAlias = npt.NDArray[np.float32]  # (..., 2, h, w): pixel (y, x) of a frame is (y + dy, x + dx) of the other
+Flow: TypeAlias = npt.NDArray[np.float32]  # (..., 2, h, w): pixel (y, x) moves to (y + dy, x + dx) in the other frame
 GtSize: TypeAlias = int | list[int] | Literal["whole"]  # the option gt_size: a side, [height, width], or no crop
 
-RGB = (0, 1, 2)  # the order of colour channels that are not permuted
+RGB = (0, 1, 2)  # the channel order without a permutation
 
 
 class Region(NamedTuple):
@@ -44,7 +44,7 @@ class Region(NamedTuple):
         return Region(*(factor * side for side in self))
 
     def within(self, outer: "Region") -> "Region":
-        """Return the same rectangle, measured from the corner of a larger one."""
+        """Return the same rectangle in coordinates relative to the top left corner of ``outer``."""
         return Region(self.top - outer.top, self.left - outer.left, self.height, self.width)
 
     def contains(self, inner: "Region") -> bool:
@@ -182,8 +182,8 @@ def draw_stereo_regions(
 ) -> tuple[Region, Region]:
     """Draw crops with the same rows in both views; the right one is shifted by up to ``max_shift`` columns.
 
-    A shift of d columns to the right adds d to every disparity of the crop; one to the left subtracts d, so that
-    distant points may get a negative one. Near the border the range of shifts is smaller.
+    A shift of d columns to the right adds d to every disparity of the crop. A shift to the left subtracts d, so distant
+    points may get a negative disparity. Near the border the range of shifts is smaller.
 
     Args:
         size: (height, width) of a view.

@@ -1,8 +1,8 @@
 """Augmentation of whole batches on the device: Mixup, CutMix, CutBlur, channel shuffling.
 
-A batch has float images ``lq`` (b, ..., c, h, w) and ``gt`` (b, ..., c, s*h, s*w); further entries of their sizes, such
-as masks, change with them. Only a few random numbers are drawn on the host; pixels stay on the device. They depend only
-on (seed, step, rank), and so are the same after a resume.
+A batch has float images ``lq`` (b, ..., c, h, w) and ``gt`` (b, ..., c, s*h, s*w). Other entries with the size of LQ or
+GT, such as masks, are augmented with them. The pixels stay on the device, and only a few random numbers are drawn on
+the CPU. These numbers depend only on (seed, step, rank), so a resumed run gets the same augmentations.
 """
 
 import copy
@@ -22,8 +22,10 @@ from vsr.interfaces.network_io import flows_among
 from vsr.registry import BATCH_AUGMENTS
 
 Rng = np.random.Generator
-CHECKED_STEPS = 20  # in which a run checks that maps move with the images: a random flip may skip some
-_POSITION_UNIT = 2**14  # pixels; so positions are exact, and in [0, 1] like the images that an augmentation expects
+# Check for this many steps that maps move with the images. A random flip does not occur in every step.
+CHECKED_STEPS = 20
+# Pixel positions are divided by this power of two, so that they stay exact and lie in [0, 1], like image values.
+_POSITION_UNIT = 2**14
 
 
 class BatchAugment:
@@ -32,10 +34,11 @@ class BatchAugment:
     Attributes:
         prob: Probability of changing a batch.
         mixes: Whether it needs other samples of the batch.
-        keeps_real: The discriminator gets GT as it was before, as the entry ``real`` of the batch. It must be the last.
-        moves_pixels: Whether it flips or shifts the images. Like one that mixes, it is then applied to masks, too.
-            The vectors of flows are turned as the pixels are. It must keep the order of the frames.
-        needs_gt: Whether it has no meaning for a batch without GT. The others get LQ in the place of GT then.
+        keeps_real: Whether the discriminator gets the GT from before this augmentation, as the batch entry ``real``.
+            Such an augmentation must be the last in the list.
+        moves_pixels: Whether it flips or shifts the images. If it does, or if it mixes, it is applied to masks, too.
+            Flow vectors are rotated with the pixels. The augmentation must keep the order of the frames.
+        needs_gt: Whether it requires GT. If not, it gets a copy of LQ as ``gt`` when the batch has no GT.
         adds: Names of the entries that ``apply_to_batch`` adds.
     """
 
@@ -53,7 +56,7 @@ class BatchAugment:
         """Look at a batch as it was loaded, before any augmentation changes it."""
 
     def apply_to_batch(self, batch: Mapping[str, Any], rng: Rng) -> dict[str, Any]:
-        """Return the changed batch. Further entries are changed by calling ``apply`` again with the same numbers."""
+        """Return the augmented batch. Other entries, such as masks, go through ``apply`` with a copy of ``rng``."""
         result = dict(batch)
         for name in further_images(batch):
             if self.changes(batch[name]):
@@ -72,12 +75,12 @@ class BatchAugment:
 
 
 def with_attributes(augment: object) -> BatchAugment:
-    """Return an augmentation with all attributes of ``BatchAugment``, from which a user's class need not inherit."""
+    """Fill in default attributes from ``BatchAugment``, because a user's class need not inherit from it."""
     return with_defaults(augment, BatchAugment, prob=1.0)
 
 
 def further_images(batch: Mapping[str, Any]) -> list[str]:
-    """Return the names of the entries, other than LQ and GT, that have the size of one of these for each sample."""
+    """Return the names of the other entries, such as masks, that hold a map of LQ's or GT's size for each sample."""
     lq = batch["lq"]
     return [
         name
@@ -173,7 +176,7 @@ class CutMixup(BatchAugment):
 class CutBlur(BatchAugment):
     """CutBlur: replace a rectangle of LQ, or everything outside it, by downscaled GT, which needs no restoration.
 
-    For data whose LQ is more than GT reduced (blur, noise, compression); LQ that is just that hardly changes.
+    Use it if LQ has blur, noise or compression. If LQ is only downscaled GT, CutBlur hardly changes it.
     Source: Yoo et al. (CVPR 2020).
 
     Args:
@@ -232,12 +235,12 @@ def build_batch_augments(
     """Build the augmentations of ``train.batch_augment``.
 
     Args:
-        options: Each a ``type`` and its arguments.
+        options: One dict per augmentation, with ``type`` and its arguments.
         batch_size: Samples of a batch; None: not known.
         color: color from the option file.
 
     Raises:
-        ValueError: One is unknown, has an invalid argument, or has nothing to mix.
+        ValueError: An augmentation is unknown, has an invalid argument, or mixes samples at batch size 1.
     """
     augments: list[BatchAugment] = []
     for number, option in enumerate(options):
@@ -269,7 +272,7 @@ def augment_batch(
 
     Args:
         flows: Names of the entries that are flows, besides 'flow'.
-        maps: Names of the entries that must stay aligned with the images. Checking that waits for a GPU.
+        maps: Names of the entries that must stay aligned with the images. The check synchronises with the GPU.
     """
     if augments and "gt" not in batch:
         return _augmented_without_gt(augments, batch, seeds, flows, maps)
@@ -317,11 +320,11 @@ def _augmented_without_gt(
 def _applied_with_flows(
     augment: BatchAugment, batch: Mapping[str, Any], rng: Rng, declared: Collection[str]
 ) -> dict[str, Any]:
-    """Return the changed batch, in which the vectors of flows fit the changed frames."""
-    if type(augment).apply_to_batch is not BatchAugment.apply_to_batch:  # it decides about all entries itself
+    """Return the augmented batch, with flow vectors that match the augmented frames."""
+    if type(augment).apply_to_batch is not BatchAugment.apply_to_batch:  # the class handles all entries itself
         return augment.apply_to_batch(batch, rng)
     names = flows_among({name: batch[name] for name in further_images(batch)}, declared)
-    if not (augment.mixes or augment.moves_pixels):  # several flows may have as many channels as colours
+    if not (augment.mixes or augment.moves_pixels):  # flows with 6 channels must not be treated as colours
         return augment.apply_to_batch(batch, rng) | {name: batch[name] for name in names}
     sources = {}
     for name in names if augment.moves_pixels else ():
@@ -331,16 +334,17 @@ def _applied_with_flows(
 
 
 def _positions(flow: Tensor) -> Tensor:
-    """Return a map like a flow (..., 2n, h, w) that has the (x, y) of each pixel, divided by _POSITION_UNIT."""
+    """Return the (x, y) of each pixel, divided by _POSITION_UNIT, in the shape of the flow (..., 2n, h, w)."""
     rows, columns = (torch.arange(side, device=flow.device) / _POSITION_UNIT for side in flow.shape[-2:])
     grid = torch.stack(torch.meshgrid(columns, rows, indexing="xy"))
     return grid.repeat(*flow.shape[:-3], flow.shape[-3] // 2, 1, 1)
 
 
 def _turned(flow: Tensor, sources: Tensor) -> Tensor:
-    """Return the vectors of a moved flow in the axes of the moved frames, given the moved ``_positions``.
+    """Transform the vectors of an augmented flow. ``sources`` is ``_positions`` after the same augmentation.
 
-    How the positions change from pixel to pixel shows any flip, rotation or zoom. The median ignores seams and borders.
+    The position differences between neighbouring pixels reveal any flip, rotation or zoom. Their median ignores seams
+    and borders.
     """
     # Sorted, because torch.median along an axis is refused in deterministic runs on a GPU.
     differences = [sources.diff(dim=axis).flatten(-2).sort().values for axis in (-1, -2)]
@@ -351,13 +355,13 @@ def _turned(flow: Tensor, sources: Tensor) -> Tensor:
     determinant = x_by_column * y_by_row - x_by_row * y_by_column
     dx, dy = flow.unflatten(-3, (-1, 2)).unbind(-3)
     turned = [(y_by_row * dx - x_by_row * dy) / determinant, (x_by_column * dy - y_by_column * dx) / determinant]
-    is_known = determinant != 0  # not if most of the image was erased
+    is_known = determinant != 0  # false if most of the image was erased
     vectors = [new.where(is_known, old) for new, old in zip(turned, (dx, dy), strict=True)]
     return torch.stack(vectors, -3).flatten(-4, -3)
 
 
 def _is_silent(augment: BatchAugment) -> bool:
-    """Return whether an augmentation is the user's, and does not state how further entries have to change."""
+    """Return whether a user's augmentation fails to declare how other entries, such as masks, must change."""
     classes = [kind for kind in type(augment).__mro__ if kind is not BatchAugment]
     is_ours = any(kind.__module__.startswith("vsr.") for kind in classes)
     states = any(name in vars(kind) for kind in classes for name in ("mixes", "moves_pixels", "apply_to_batch"))
@@ -389,7 +393,7 @@ def _partners(rng: Rng, lq: Tensor) -> Tensor:
 
 
 def _blend(images: Tensor, other: Tensor, share: float) -> Tensor:
-    """Blend each sample with its partner. Labels and boolean masks cannot be blended: the larger share wins."""
+    """Blend each sample with its partner. For labels and boolean masks, take the sample with the larger weight."""
     if images.is_floating_point():
         return torch.lerp(images[other], images, share)
     return images if share >= 0.5 else images[other]

@@ -39,14 +39,14 @@ def build_dataset(
     """Build a data set; with on_bad_sample: skip, wrap it into ``ReplacingDataset``.
 
     Args:
-        options: A section of ``datasets``: of loaded options, or a dict with ``type`` and the other keys.
+        options: One section of ``datasets``, as ``DatasetOptions`` or as a dict with ``type`` and the other keys.
         scale: GT size / LQ size, from the option file.
         seed: manual_seed from the option file.
         key: Key of the section: 'train' for a training set, any other, such as 'val', for a test set.
         color: color from the option file: 'gray' for images with one channel, 'bands' for the channels of the
             files as they are.
         arrays: The section arrays of the option file, or a dict with its keys.
-        flows: Names of the entries of extra that are flows: flow_inputs of the network.
+        flows: Names of the entries of ``extra`` that are optical flows, as in the network's ``flow_inputs``.
 
     Raises:
         ValueError, FileNotFoundError: The data set's constructor has failed. The message names the section.
@@ -156,7 +156,7 @@ def _component(option: Any, table: Registry, where: str) -> Component:
 
 def _check_one_size(dataset: Any, batch_size: int) -> None:
     """Raise ValueError if whole pictures of different sizes would have to share a batch."""
-    sizes: dict[tuple[int, int], str] = {}  # the LQ sizes of the samples, each with a file or clip
+    sizes: dict[tuple[int, int], str] = {}  # maps each LQ size to a file or clip that has it
     for part in parts_of(dataset).values():
         sizes |= part.sample_sizes if index_of(part) and hasattr(part, "sample_sizes") else {}
     if batch_size > 1 and len(sizes) > 1:
@@ -171,7 +171,7 @@ def _check_one_size(dataset: Any, batch_size: int) -> None:
 
 _REDS = "reds --root datasets/REDS"
 _STEREO = "datasets/StereoSR"
-# The arguments of `vsr data prepare`, by the start of the paths in the recipes. The first match counts.
+# Maps the start of a path in the recipes to the arguments of `vsr data prepare`. The first match counts.
 _BY_PATH = {
     "datasets/REDS/prepared/train_flow": f"{_REDS} --flow dis",
     "datasets/REDS/prepared": _REDS,
@@ -208,7 +208,7 @@ _ARCHIVE = re.compile(r"\.(zip|tar|tgz|gz)$", re.IGNORECASE)
 
 
 def with_advice(error: Exception, dataset: Component) -> str:
-    """Return the message of an error in building a set; if its files are missing, with the command that makes them."""
+    """Return the message of a data set's error. If its files are missing, add the command that prepares them."""
     roots = [value for key, value in dataset.args.items() if key.startswith("dataroot") and isinstance(value, str)]
     unprepared = [root for root in roots if _is_unprepared(Path(root).expanduser())]
     if not unprepared or "vsr data prepare" in str(error):
@@ -224,7 +224,7 @@ def with_advice(error: Exception, dataset: Component) -> str:
 
 
 def _reds_archives(paths: Sequence[str]) -> str:
-    """Return which archives of REDS these roots need: the command prepares only those that it finds."""
+    """Name the REDS archives that these roots need, because the command only prepares the archives that it finds."""
     kinds = [match[1] for path in paths if (match := _KIND_OF_REDS.search(path))]
     archives = [f"{split}_{kind}.zip" for kind in kinds for split in ("train", "val")]
     return f", which must include {', '.join(archives)}" if archives else ""

@@ -45,7 +45,7 @@ def check_shares(name: str, shares: Sequence[float], count: int, of: str) -> Non
 
 
 def check_extra_name(name: str | None) -> str | None:
-    """Return the name of a further entry of samples; raise ValueError unless a network can have such an argument."""
+    """Return the name of an extra sample entry. Raise ValueError if it is reserved or not a Python identifier."""
     if name is not None and (not str(name).isidentifier() or name in RESERVED):
         advice = "Choose another name, such as mask or sigma."
         if name == "flow":

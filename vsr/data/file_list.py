@@ -27,27 +27,27 @@ from vsr.utils.own_files import OwnFiles
 from vsr.utils.progress import Progress
 from vsr.utils.provenance import content_mark
 
-SMALL = 5000  # files of a set of which the start of a run looks at all
-SAMPLED_FILES = 1000  # of a larger set
+SMALL = 5000  # a run checks all files of a set with at most this many
+SAMPLED_FILES = 1000  # the number of files that a run checks in a larger set
 
-MOST_FOLDERS = 2000  # to list for one argument, which may name a whole drive
-MOST_FILES = 200_000  # after which no further folder is listed
+MOST_FOLDERS = 2000  # limit per argument, because an argument may name a whole drive
+MOST_FILES = 200_000  # no further folder is listed after this many files
 
-# What a run or its data set writes is no data: arguments, folders and files with these words, and texts.
+# Arguments, folders and files with these words in their names are outputs, not data. Text files are ignored, too.
 _WRITTEN = re.compile(
     r"cache|(?<![a-z])(logs?|tmp|temp|debug|save|lock|experiments|results|tb_logger|wandb|venv)(?![a-z])", re.IGNORECASE
 )
 _TEXTS = (".txt", ".csv", ".json", ".jsonl", ".yml", ".yaml", ".md", ".out", ".py", ".pyc", ".ipynb", ".sh")
 
-_places: dict[int, list[str]] = {}  # by the id of a data set: vsr adds no attribute to an object of the user
+_places: dict[int, list[str]] = {}  # the key is id(dataset), so that vsr adds no attribute to a user's object
 
 
 class Group(NamedTuple):
     """Files whose names in the set begin with ``prefix``, such as the frames of a clip.
 
     Args:
-        folder: The folder that the paths are relative to; None: they are complete.
-        paths: The path of each file; empty: its name.
+        folder: The folder that the paths are relative to. None: the paths are used as they are.
+        paths: The path of each file. If this is empty, the names serve as paths.
     """
 
     prefix: str
@@ -79,7 +79,7 @@ class FileList:
         return len(self) <= SMALL
 
     def sample(self) -> dict[str, str]:
-        """Return the paths by name of all files of a small set, or of a fixed sample from all over a large set."""
+        """Return {name: path} of all files of a small set, or of a fixed, evenly spaced sample of a large set."""
         if self.is_small:
             return dict(self)
         found = {}
@@ -90,7 +90,7 @@ class FileList:
         return found
 
     def digest_of_names(self, further: Sequence[str] = ()) -> tuple[int, str]:
-        """Return the number of different names, and the SHA-256 of their sorted list as JSON, followed by ``further``.
+        """Return the number of distinct names, and the SHA-256 of a JSON list of the sorted names and ``further``.
 
         Runs have stored this digest, so it must not change.
         """
@@ -112,13 +112,13 @@ class FileList:
 
 
 def file_list(dataset: Any) -> FileList:
-    """Return the files of a data set, without a call to the drive; none if it does not list them."""
+    """Return the files of a data set without disk access. The list is empty if the set does not list its files."""
     parts = parts_of(dataset).items()
     return FileList(group for name, part in parts for group in _groups(f"{name}/" if name else "", part))
 
 
 def group_of(paths: Mapping[str, str], prefix: str = "") -> Group:
-    """Return the group of files that are given by their names."""
+    """Return a ``Group`` for a mapping from names to paths."""
     return Group(prefix, tuple(paths), paths=list(paths.values()))
 
 
@@ -138,13 +138,14 @@ def _groups(prefix: str, part: Any) -> Iterator[Group]:
     files = dict(index.others)
     for group in index.pictures:
         sides = [_named(kind, group.label, side) for kind, side in (("gt", group.gt), ("lq", group.lq)) if side]
-        # The order decides the sample of a large set, which runs have stored: GT and LQ in turn, but views by root.
+        # Keep this order, because it determines the sample of a large set that runs have stored.
+        # GT and LQ files alternate, but a stereo set lists all GT files first.
         files.update(itertools.chain.from_iterable(zip(*sides, strict=True) if index.views == 1 else sides))
     yield group_of(files, prefix)
 
 
 def _rooted_index(part: Any) -> Index | None:
-    """Return the index of a data set if it has its files by their paths below its roots."""
+    """Return the index of a data set if the index holds paths relative to the set's roots, else None."""
     index = index_of(part)
     if index is None or any(group.lq and not group.lq.folder for group in index.pictures):
         return None
@@ -160,14 +161,14 @@ def _named(kind: str, label: str, side: Side) -> Iterator[tuple[str, str]]:
 
 
 def _of_clip(name: str, clip: Clip, videos: Mapping[Path, Path]) -> Group:
-    if clip.numbered:  # cached frames, which other versions may write in other sizes
+    if clip.numbered:  # cached frames; their file sizes may differ between versions
         is_array = clip.folder.is_file()
         return group_of({name: str(clip.folder if is_array else videos.get(clip.folder, ""))})
     return Group(f"{name}/", clip.files, clip.folder)
 
 
 def marks_of(paths: Mapping[str, str]) -> dict[str, str]:
-    """Return the ``content_mark`` of each file by its name, if it is a file of its own and can be read."""
+    """Return {name: ``content_mark``}. Skip unreadable files and paths that are not files, such as LMDB entries."""
     marks = {}
     progress = Progress("reading parts of files", len(paths), unit="files")
     for name, path in paths.items():
@@ -177,11 +178,11 @@ def marks_of(paths: Mapping[str, str]) -> dict[str, str]:
     return marks
 
 
-# --- a user's own set, which need not list its files: those in the folders that its arguments name -
+# --- a user's data set need not list its files, so search the folders that its arguments name ---------
 
 
 def note_places(dataset: Any, option: Mapping[str, Any]) -> None:
-    """Record the paths in the option of a data set, if it has parts of the user that do not list their files."""
+    """Record the paths in a data set's arguments, if the set contains a user's class that does not list its files."""
     if all(_rooted_index(part) is not None for part in parts_of(dataset).values()):
         return
     if places := list(dict.fromkeys(_paths_in(option, is_own=False))):
@@ -191,7 +192,7 @@ def note_places(dataset: Any, option: Mapping[str, Any]) -> None:
 
 
 def named_files(dataset: Any) -> FileList:
-    """Return the files at the places of ``note_places``; those of the second and later places are numbered."""
+    """Return the files at the paths that ``note_places`` recorded. Later paths prefix their names: '2:', '3:' ..."""
     places = enumerate(_places.get(id(dataset), ()), start=1)
     return FileList(_files_at(place)._replace(prefix="" if number == 1 else f"{number}:") for number, place in places)
 
@@ -218,12 +219,12 @@ def _is_data(name: str) -> bool:
 
 def _files_at(place: str) -> Group:
     if not os.path.isdir(place):
-        return group_of({f"the file{os.path.splitext(place)[1]}": place})  # it may be renamed, as a folder may
+        return group_of({f"the file{os.path.splitext(place)[1]}": place})  # the user may rename the file
     return once(("named files", place), lambda: group_of(_files_below(place)))
 
 
 def _files_below(root: str) -> dict[str, str]:
-    """Return the paths of files by their names in a folder, those of the upper folders first; none of vsr's."""
+    """Return {relative name: path} of the files below a folder, breadth first. Skip the files that vsr wrote."""
     found: dict[str, str] = {}
     own = OwnFiles(root, kind_of)
     pending = deque([""])
@@ -234,7 +235,7 @@ def _files_below(root: str) -> dict[str, str]:
         below = pending.popleft()
         progress.step()
         folder = os.path.normpath(os.path.join(root, below))
-        with contextlib.suppress(OSError), os.scandir(folder) as listing:  # the set reports it
+        with contextlib.suppress(OSError), os.scandir(folder) as listing:  # the data set reports errors
             entries = {entry.name: entry for entry in listing}
             names = sorted(filter(_is_data, entries)) if own.enter(folder, entries) else []
             pending += [f"{below}{name}/" for name in names if entries[name].is_dir()]

@@ -15,8 +15,8 @@ Its five fields are:
 The sample has all n images, in natural order of their keys. If there are more than SAMPLED, it has those at the
 positions round(i * (n - 1) / (SAMPLED - 1)).
 
-For each image of the sample, the hash gets GT and then LQ. Each is its size in ASCII, a line feed, and its pixels row
-by row, in RGB. A value of 16 bits has its lower byte first. Floats are float32, after the mapping to [0, 1].
+For each sampled image, the hash gets GT and then LQ. Each contributes its size in ASCII, a line feed, and its RGB
+pixels row by row. 16-bit values are little-endian. Floats are float32, after the mapping to [0, 1].
 
 So the fingerprint is the same for files and LMDBs of any encoding, and on other machines. Names only matter for the
 order of the images. JPEG files are an exception: decoders may differ in the last bit.
@@ -50,7 +50,7 @@ def images_of(dataset: Any, *, with_sizes: bool = True) -> list[Row]:
     """Return all images that a data set uses, in order. ``with_sizes`` reads the headers of their files.
 
     Raises:
-        TypeError: A part of the set has no index, and does not list them by ``named_pairs()`` and ``reader``.
+        TypeError: A part of the set has neither an index nor ``named_pairs()`` and ``reader``.
         ValueError, OSError: A header cannot be read, or the sizes of GT and LQ do not match.
     """
     found: list[Row] = []
@@ -67,7 +67,7 @@ def _rows_of(part: Any, with_sizes: bool) -> Iterator[Row]:
         in_clip = bool(with_defaults(part, DataSet).clip_names)
         return (Row(key, gt, lq, part.reader, size, in_clip) for key, (gt, lq, size) in part.named_pairs())
     index = index_of(part)
-    if not index:  # that of Moving MNIST is empty
+    if not index:  # the index of Moving MNIST is empty
         own_set = part.dataset if isinstance(part, Wrapper) else part
         raise TypeError(f"{type(own_set).__name__}: expected a data set with named_pairs() and reader, got another.")
     if not with_sizes:
@@ -76,7 +76,7 @@ def _rows_of(part: Any, with_sizes: bool) -> Iterator[Row]:
 
 
 def some_images(dataset: Any, count: int) -> list[Row]:
-    """Return about ``count`` images from all over each part of a data set.
+    """Return about ``count`` evenly spaced images from each part of a data set.
 
     It raises the errors of ``images_of``, but reads only the headers of the images that it returns.
     """
@@ -95,7 +95,7 @@ def has_deep_gt(dataset: Any) -> bool:
     try:
         rows = some_images(dataset, 1)
         return any(glimpse(row.reader.storage, row.gt).itemsize > 1 for row in rows if row.gt)
-    except (TypeError, ValueError, OSError):  # it lists no files; damaged ones are reported elsewhere
+    except (TypeError, ValueError, OSError):  # the set lists no files, or one is damaged (reported elsewhere)
         return False
 
 
@@ -118,7 +118,7 @@ class Sources(NamedTuple):
 
 
 def sources_of(dataset: Any) -> dict[str, Sources]:
-    """Return the files of each image by its key, 'image' or 'clip/frame'; nothing if the set does not list them."""
+    """Return the files of each image by its key, 'image' or 'clip/frame'; {} if the set does not list its files."""
     try:
         images = images_of(dataset, with_sizes=False)
     except TypeError:
@@ -178,7 +178,7 @@ def _add_pixels(digest: Any, storage: Storage, path: str) -> str:
 
 
 def check_fingerprint(found: str | None, expected: str | None, key: str) -> None:
-    """Refuse a set whose section, ``datasets.<key>``, expects another fingerprint."""
+    """Refuse a data set whose fingerprint differs from the expected one in ``datasets.<key>``."""
     text = differs(found, expected)
     if text:
         findings.found("other_fingerprint", f"datasets.{key}: {text}")

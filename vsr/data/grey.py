@@ -62,7 +62,7 @@ def studio_luma_array(image: Planes) -> Planes:
 def with_grey_noise(option: Any) -> Any:
     """Return the option of a data set or of degradations with equal noise in R, G and B.
 
-    The luma of independent noise would be weaker by a third than the option states.
+    With independent noise per channel, the noise in the luma would be a third weaker than the option states.
     """
     if isinstance(option, Mapping):
         noise = {"gray_noise_prob": 1.0} if option.get("type") == "Noise" else {}

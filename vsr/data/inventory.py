@@ -1,4 +1,4 @@
-"""Record the files of a run's data sets in its states, so that a resumed run can report changes."""
+"""Record the files of a run's data sets in its training states, so that a resumed run can report changes."""
 
 import base64
 import functools
@@ -20,25 +20,25 @@ from vsr.utils.progress import Progress
 
 FORMAT = 3
 UNKNOWN = -1
-SHOWN = 3  # names in a message
-OPENED = 256  # files of a set of which parts are read
-MOST_CLIPS = 20_000  # of a large set, to keep a checksum for each
+SHOWN = 3  # the number of example names in a message
+OPENED = 256  # the number of files per set whose content is partly hashed
+MOST_CLIPS = 20_000  # a large set gets a checksum per clip only up to this many clips
 
-Inventory = str  # its ``Content`` as JSON, compressed, in base64
+Inventory = str  # a ``Content`` as compressed JSON in base64
 
 
 @dataclass(frozen=True, kw_only=True)
 class Content:
-    """What an inventory knows of a data set.
+    """The decoded content of a data set's inventory.
 
     Args:
         count: The number of its files.
         names: The SHA-256 of all their names; see ``FileList.digest_of_names``.
-        files: The size of each file by its name, or UNKNOWN; for a large set only those of a sample.
-        clips: For a large set a checksum of the names in each clip.
-        marks: For a user's own set a digest of the bytes of each file that its arguments name, or of a sample of them.
-        named: The number of those files.
-        sampled: A digest of parts of some of ``files``. It shows arrays that were made again with the same sizes.
+        files: The size of each file by its name, or UNKNOWN. A large set records only a sample of its files.
+        clips: A checksum of the frame names of each clip. Only large sets have these.
+        marks: For a user's data set, a hash of each file that its arguments name, or of a sample of those files.
+        named: The number of files that the arguments of a user's data set name.
+        sampled: Partial content hashes of some ``files``. They detect arrays that were regenerated with the same size.
     """
 
     format: int = FORMAT
@@ -65,8 +65,8 @@ def inventories(datasets: Mapping[str, Any]) -> dict[str, Inventory]:
 def inventory(dataset: Any) -> Inventory:
     """Return the number of samples of a data set, and the names and sizes of its files; see ``Content``.
 
-    Names are relative to the roots, so that a data set may be moved. For an LMDB it is the names of its images and
-    their total size, for a video its own size.
+    Names are relative to the roots, so that a data set may be moved. For an LMDB, the inventory has the names of its
+    images and their total size. For a video, it has the size of the video file.
     """
     files = file_list(dataset)
     paths = files.sample()
@@ -90,12 +90,12 @@ def inventory(dataset: Any) -> Inventory:
 
 
 def content_of(found: Inventory) -> Content:
-    """Return what an inventory knows."""
+    """Decode an inventory."""
     return Content(**_upgraded(json.loads(zlib.decompress(base64.b64decode(found)))))
 
 
 def _upgraded(stored: dict[str, Any]) -> dict[str, Any]:
-    """Return a stored inventory with today's entries. The first format had the name of every file."""
+    """Convert a stored inventory to the current format. Format 1 lists the name of every file."""
     if format_of(stored, FORMAT, "the record of the run's data") > 1:
         return stored
     names = hashlib.sha256(json.dumps(list(stored["files"])).encode()).hexdigest()
@@ -173,7 +173,7 @@ def _sizes(paths: Iterable[str], count: int) -> Iterator[int]:
 
 
 def _held(database: Path) -> int:
-    """Return the total size of all values in an LMDB. None is read; the file's own size only grows in large steps."""
+    """Return the total size of an LMDB's values without reading them. The file itself only grows in large steps."""
     from vsr.data.files.lmdb_reader import open_database  # the package lmdb is optional
 
     opened = open_database(database)

@@ -1,4 +1,4 @@
-"""The format of samples as tensors, and their batches. sample_arrays.py has what comes before."""
+"""Define the format of tensor samples, and collate them into batches. sample_arrays.py has the NumPy stage."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any, TypedDict
@@ -12,10 +12,10 @@ WHITE = {torch.uint8: 255, torch.uint16: 65535}
 
 
 class Sample(TypedDict, total=False):
-    """A sample of a data set; RGB, uint8 or uint16 as the files are, s is the scale.
+    """A sample of a data set. Images are RGB, and uint8 or uint16 like their files. s is the scale.
 
     With `color: gray` there is one channel instead of 3, with `color: bands` any number. Arrays of other types or with
-    a stated range are float32, white at 1, and so is lq after `Noise` with `clip: false`.
+    a stated range become float32, with white at 1. So does lq after `Noise` with `clip: false`.
     Further entries, from the option ``extra`` of a data set or of a degradation, are laid out like lq.
 
     Args:
@@ -24,10 +24,10 @@ class Sample(TypedDict, total=False):
             absent if there is no ground truth.
         key: Name of the image, 'clip/frame' or 'clip'.
         frames: Names of the frames of a whole clip, or of several frames to predict, for which gt is (t, 3, h, w).
-        interval: Frames from the last one of lq to gt, which follows it. Present in sets for prediction.
-        flow: float32, (dx, dy) in LQ pixels, cut and flipped as lq is: (t, 2, h, w) from a window's centre to each of
-            its frames, zero for itself; (2, t - 1, 2, h, w) of a clip, from each frame to the next and from the
-            next to it. Present if the data set has flows.
+        interval: The distance in frames from the last frame of lq to gt. Present in sets for prediction.
+        flow: float32, (dx, dy) in LQ pixels, cropped and flipped like lq. Present if the data set has flows. A window
+            has (t, 2, h, w): the flow from its centre to each frame, which is zero for the centre itself. A clip has
+            (2, t - 1, 2, h, w): first the flows from each frame to the next, then the flows in the opposite direction.
         lq_sharp: (t, 3, h, w), what lq would be without its blur. Present in FMA-Net's training sets.
         disparity: float32 (s*h, s*w) of a whole pair's left view, x_left - x_right in GT pixels, 0 where it is unknown.
             Present if the data set has disparities.
@@ -86,7 +86,7 @@ def _collated_entry(name: str, samples: Sequence[Mapping[str, Any]]) -> Any:
 
 
 def _check_entry(name: str, samples: Sequence[Mapping[str, Any]]) -> None:
-    """Raise ValueError unless all samples have an entry, in the shape that it has in the first."""
+    """Raise ValueError unless all samples have the entry ``name``, with the same shape as in the first sample."""
     first = samples[0]
     has_shape = isinstance(first[name], Tensor | np.ndarray)
     for sample in samples:

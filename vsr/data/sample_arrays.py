@@ -1,7 +1,7 @@
 """Build samples from NumPy arrays, so that a command can read a data set without importing PyTorch.
 
-An ``item`` is what a data set takes in brackets: an ``index``, in training with a ``draw``, which counts the samples of
-the run. A ``sample`` is what the data set returns for it.
+An ``item`` is the argument in ``dataset[item]``: an ``index``, or ``(index, draw)`` in training. ``draw`` counts the
+samples of the run, and selects the random crop and augmentation. A ``sample`` is the dict that the data set returns.
 """
 
 from collections.abc import Sequence
@@ -16,7 +16,7 @@ from vsr.media.images import OPENCV_CHANNELS
 Item: TypeAlias = tuple[int, int] | int  # (index, draw), or the index
 SampleArrays: TypeAlias = dict[str, Any]  # the entries of a ``Sample``, with arrays instead of tensors
 
-FLOW_BYTES = 8  # of a pixel of a flow: dx and dy in float32
+FLOW_BYTES = 8  # bytes per pixel of a flow: dx and dy in float32
 QUICK_SIDE = 128  # side in pixels above which OpenCV is faster than numpy in spite of its call overhead
 _FLIP_CODES = {(True, False): 0, (False, True): 1, (True, True): -1}  # of cv2.flip, by (vertical, horizontal)
 
@@ -67,7 +67,7 @@ def joined_views(views: Planes) -> Planes:
 
 
 def without_single_time(frames: Planes) -> Planes:
-    """Return frames (t, ...), or the only one without an axis of time."""
+    """Return frames (t, ...) unchanged, but drop the time axis if t is 1."""
     return frames.squeeze(0) if len(frames) == 1 else frames
 
 
@@ -96,7 +96,7 @@ def _copy_with_opencv(image: Planes, target: Planes) -> None:
     interleaved = len(image) > 1 and abs(image.strides[0]) < image.strides[2]
     planes = cv2.split(image.transpose(1, 2, 0)) if interleaved else image
 
-    # OpenCV does it again, and its last step writes into the target.
+    # Redo the flips and the transposition with OpenCV. The last step writes into the target.
     flip_code = _FLIP_CODES.get((vertical, horizontal))
     for plane, target_plane in zip(planes, target, strict=True):
         if transposed:

@@ -13,10 +13,11 @@ from typing import NamedTuple
 
 from vsr.utils.progress import note_progress
 
-_FIELDS = {"item": (16, 128), "key": (144, 368), "file": (512, 512)}  # name: (first byte, bytes); numbers come before
+# Maps each field to its (offset, size) in bytes. The first 16 bytes of a record hold _TIME and _WORK.
+_FIELDS = {"item": (16, 128), "key": (144, 368), "file": (512, 512)}
 _BYTES = 1024  # per worker
 _TIME = struct.Struct("<d")  # when the worker started with the sample; 0: it is idle
-_WORK = struct.Struct("<Q")  # follows the time; see ``note_work``
+_WORK = struct.Struct("<Q")  # the counter of ``note_work``, stored after the time
 
 _own: memoryview | None = None  # record of this process, if it is a worker
 
@@ -58,7 +59,7 @@ class Activity:
         return sum(_WORK.unpack_from(row, _TIME.size)[0] for row in rows)
 
     def note_as(self, worker: int) -> None:
-        """Write to a worker's record from now on."""
+        """Make this process write its status to the record of ``worker``."""
         global _own
         _own = self._row(worker)
 
@@ -86,7 +87,7 @@ def note_file(path: str) -> None:
 
 
 def note_work() -> None:
-    """Record a piece of long work for a sample, so that neither the loader nor the watch takes it for a hang."""
+    """Send a heartbeat during a slow sample, so that neither the loader nor the watchdog reports a hang."""
     note_progress()
     if _own is not None:
         (count,) = _WORK.unpack_from(_own, _TIME.size)

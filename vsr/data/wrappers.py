@@ -15,16 +15,15 @@ from vsr.processes.errors import progress_of
 from vsr.utils.breakpoints import skipping_breakpoints
 from vsr.utils.seeds import derive_seed, seeded
 
-# The draw with which a set is probed. A set that returns array[item] would accept (0, 0), but fails with this number.
+# The draw that tests whether a set takes (index, draw). A set that returns array[item] accepts (0, 0), but not this.
 _LARGE_DRAW = 1_000_003
 
 
 class PlainDataset(Wrapper):
     """Adds ``key`` to samples, turns arrays into tensors, and images of float64 into float32.
 
-    A training set that expects only an index does not know the number of the draw. So Python's, numpy's and torch's
-    random numbers are seeded for each sample from (seed, draw, index): it has another crop in each epoch, and a resumed
-    run gets the same ones.
+    A training set that expects only an index never sees the draw. So the wrapper seeds Python, NumPy and PyTorch for
+    each sample from (seed, draw, index). A sample then gets a new crop in each epoch, and resuming repeats the crops.
 
     Args:
         draws: Whether the set expects (index, draw).
@@ -56,8 +55,8 @@ def _is_double(sample: Mapping[str, Any]) -> bool:
 def _first_sample(dataset: Any, *, train: bool) -> tuple[Any, bool]:
     """Return a sample, or the error of reading it, and whether the set expects (index, draw).
 
-    If the set has a bug, both an index and (index, draw) raise an error. Then it is assumed to expect the kind of item
-    with which its code ran further.
+    If the set has a bug, both an index and (index, draw) raise an error. Then assume that the set expects the form with
+    which its code got further before it failed.
     """
     with_draw = _sample_or_error(dataset, (0, _LARGE_DRAW)) if train else None
     if train and not isinstance(with_draw, Exception):
@@ -84,18 +83,18 @@ def _sample_or_error(dataset: Any, item: Item) -> Any:
 
 
 def _progress(error: Exception) -> tuple[list[int], bool]:
-    return progress_of(error), not isinstance(error, TypeError)  # which the wrong kind of item usually causes
+    return progress_of(error), not isinstance(error, TypeError)  # the wrong kind of item usually causes a TypeError
 
 
 def completed(dataset: Any, *, seed: int, train: bool) -> Any:
-    """Return a user's data set with complete samples: itself, or a ``PlainDataset`` of it."""
+    """Return a user's data set, wrapped in ``PlainDataset`` unless its items and samples already have vsr's format."""
     if not len(dataset):
         raise ValueError(f"expected samples in {type(dataset).__name__}, got none. Check its paths.")
     sample, draws = _first_sample(dataset, train=train)
     if isinstance(sample, ValueError | OSError):  # a damaged file, which on_bad_sample may skip
         return dataset if draws == train else PlainDataset(dataset, seed=seed, draws=draws, train=train)
     if isinstance(sample, Exception):
-        dataset[(0, 0) if draws else 0]  # again, so that a breakpoint before the error is met
+        dataset[(0, 0) if draws else 0]  # read it again, so that the user's breakpoints before the error are hit
         raise sample
     if not isinstance(sample, Mapping) or "lq" not in sample:
         got = f"a dict with {', '.join(map(str, sample))}" if isinstance(sample, Mapping) else type(sample).__name__
@@ -111,7 +110,7 @@ def completed(dataset: Any, *, seed: int, train: bool) -> Any:
 
 
 class CroppedDataset(Wrapper):
-    """Crops samples that are larger than ``size``, height and width of GT, at a position from (seed, draw, index).
+    """Crops samples to the GT ``size`` (height, width). The random position depends on (seed, draw, index).
 
     All tensors with the size of LQ or GT are cropped, such as optical flows.
     """
@@ -129,7 +128,7 @@ class CroppedDataset(Wrapper):
                 "sample {}: expected GT of at least {}x{}, the gt_size of the schedule, got {}x{}. Lower it, or set "
                 "larger samples in the data set.".format(sample["key"], *crop * scale, *size * scale)
             )
-        # The first number separates this stream from those of the sample, of MixedDataset and of ReplacingDataset.
+        # The 3 separates these random numbers from those of the sample, of MixedDataset and of ReplacingDataset.
         corner = np.random.default_rng((3, self._seed, draw, index)).integers(size - crop + 1)
         for name, value in sample.items():
             factor = scale if name == "gt" else size_factor(value, tuple(size), scale)  # GT may have a few more pixels
