@@ -1,4 +1,4 @@
-"""``vsr.train``, ``vsr.test`` and ``vsr.load_run``. They leave the program's settings as they were."""
+"""``vsr.train``, ``vsr.test`` and ``vsr.load_run``. They restore the caller's logging, RNG state and torch settings."""
 
 import atexit
 import contextlib
@@ -46,7 +46,7 @@ from vsr.utils.snapshot import Snapshot
 
 log = logging.getLogger(__name__)
 
-_FLAGS = {  # of the commands, which messages name, and their forms in Python
+_FLAGS = {  # the command-line flags that messages mention, with their Python equivalents
     "--fresh": "fresh=True",
     "--keep": "keep=True",
     "--all-stages": "all_stages=True",
@@ -58,7 +58,8 @@ _FLAGS = {  # of the commands, which messages name, and their forms in Python
 }
 # Logging, random numbers and PyTorch's settings belong to the process. A callback may call vsr again.
 _ONE_AT_A_TIME = threading.RLock()
-_FROZEN_BY_PYTHON = 1000  # objects at most: Python 3.12 hides a few hundred from the garbage collector by itself
+# Python 3.12 calls gc.freeze on a few hundred objects itself. A count above this means that the caller froze them.
+_FROZEN_BY_PYTHON = 1000
 
 
 def train(
@@ -87,10 +88,10 @@ def train(
         seed: manual_seed.
         hours, fraction: Shorten or stretch the recipe to this time, or by this factor.
         callback: Called with a ``Validated`` after each validation. If it returns True, the run finishes at that step.
-            What it raises reaches the caller, after the state is saved.
+            An exception in the callback reaches the caller after the training state is saved.
         fresh: Start over, and archive the folder of the earlier run.
-        keep, force: Go on with the run of this name although it was trained in another way, or a callback has
-            finished it. Both names mean the same.
+        keep, force: Resume the run of this name even if it was trained with other options, code or data, or a callback
+        has finished it. The two arguments are synonyms.
         all_stages: First train the earlier stages that are not finished.
 
     Raises:
@@ -112,11 +113,11 @@ def train(
             stages = read_stages(RecipeStage(file, loaded, source=options), texts)
             outcome = train_all_stages(stages, fresh=fresh, keep=keep, began=began, callback=callback)
         else:
-            known = None if isinstance(options, Options) else texts  # loaded options may have had others
+            known = None if isinstance(options, Options) else texts  # loaded options may contain unknown overrides
             outcome = training.train(loaded, fresh=fresh, keep=keep, began=began, overrides=known, callback=callback)
         if outcome is not training.Outcome.FINISHED:
             raise InterruptedError(f"{run_root(loaded)}: a signal has stopped the run. The same call resumes it")
-        with logs.muted(logging.WARNING):  # the training has logged the same
+        with logs.muted(logging.WARNING):  # the training already logged these warnings
             trained = as_finished(loaded, keep=False)
         return _result_of_run(trained)
 
@@ -134,7 +135,7 @@ def _result_of_run(options: Options) -> TrainResult:
 
 
 def _stored_in(root: Path, options: Options) -> dict[str, Any]:
-    """Return those fields of a ``TrainResult`` that a run folder with weights holds, as plain data."""
+    """Read the weights' path, step, metrics and history of a ``TrainResult`` from a run folder, as plain data."""
     weights = run_weights(root / MODELS)
     assert weights is not None, "the run has weights"
     step = step_of(weights)
@@ -152,8 +153,8 @@ def _stored_in(root: Path, options: Options) -> dict[str, Any]:
 def load_run(folder: str | Path) -> TrainResult:
     """Return the result of an earlier training, as ``vsr.train`` has returned it.
 
-    It trains nothing and writes nothing. It needs neither the data nor the code of the run. A run that is not finished
-    gives its weights and its history so far, with a warning. So does a run that was copied only in part.
+    It trains nothing and writes nothing. It needs neither the data nor the code of the run. For an unfinished or
+    partly copied run, it logs a warning and returns the weights and the history so far.
 
     Args:
         folder: The run folder, such as 'experiments/mine'.
@@ -184,7 +185,7 @@ def load_run(folder: str | Path) -> TrainResult:
 def _options_of_run(file: Path) -> Options:
     try:
         refuse_imports(file)
-        with logs.muted(logging.WARNING):  # the training has logged the same
+        with logs.muted(logging.WARNING):  # the training already logged these warnings
             return load_options(file)
     except (ValueError, OSError) as error:
         log.debug("%s: read as it is stored, since today's code does not take it: %s", file, error)
@@ -202,9 +203,10 @@ def test(
         options: The path of an option file, the name of a recipe, a dict with the keys of such a file, or the result
             of ``load_options``. Or a run folder or the result of ``train``, to test that run.
         overrides: Changes of the options: ``{"val.save_img": False}``, or ``["val.save_img=false"]``.
-        weights: A checkpoint, a run folder, the result of ``train``, a published name or an address. None: the weights
-            of the run, if the options have a section ``train``, and else path.pretrain_network_g.
-        keep: Test a run with today's code. If its network computes something else now, the results go to NAME_edited.
+        weights: A checkpoint, a run folder, the result of ``train``, the name of published weights, or a URL. None: the
+            run's weights if the options have a section ``train``, otherwise path.pretrain_network_g.
+        keep: Test a run with the current code instead of its stored copy. If the network's output has changed, the
+            results go to NAME_edited.
 
     Raises:
         ValueError, OSError: The options, the data or the weights have a mistake, which the message names.
@@ -214,7 +216,7 @@ def test(
     if isinstance(options, TrainResult):
         source = to_data(options.options)  # ``load_run`` may have left them unchecked
         if weights is None and not names_weights(source, texts):
-            of_result = os.fspath(options)  # which raises if they are lost
+            of_result = os.fspath(options)  # raises if the weights no longer exist
             weights = None if _stands_for_its_run(options) else of_result
     else:
         source = options_in(options)
@@ -245,7 +247,7 @@ def test(
     )
 
 
-test.__test__ = False  # type: ignore[attr-defined]  # as for TestResult
+test.__test__ = False  # type: ignore[attr-defined]  # pytest must not collect this function
 
 
 def _stands_for_its_run(result: TrainResult) -> bool:
@@ -260,7 +262,7 @@ def _stands_for_its_run(result: TrainResult) -> bool:
 
 @contextlib.contextmanager
 def _as_a_guest() -> Iterator[None]:
-    """Train or test in this block, inside another program: show the log, and restore what a run changes."""
+    """Run a training or test inside the user's program: show vsr's log, and restore global settings afterwards."""
     launcher.adopt_srun()
     own = None
     with _ONE_AT_A_TIME, logs.shown(), keeping_tf32(), keeping_denormals(), keeping_random_state(), torch.enable_grad():
@@ -269,7 +271,7 @@ def _as_a_guest() -> Iterator[None]:
             with _collecting_only_new_objects(), leaving_no_memory(), Snapshot():
                 yield
         except Exception as error:
-            atexit.unregister(dist.shutdown)  # NCCL would wait in it for processes that wait for this one
+            atexit.unregister(dist.shutdown)  # shutdown would deadlock in NCCL: the other ranks wait for this one
             log.debug("traceback of the error", exc_info=error)
             own = users_error(error)
             if own is None and (note := _note_on_flags(str(error))):
@@ -278,17 +280,17 @@ def _as_a_guest() -> Iterator[None]:
                 raise
     if own is not None:  # outside of the except block, which would chain vsr's error to it
         raise own
-    if torch.distributed.is_initialized() and not had_group:  # it stays for the next call
+    if torch.distributed.is_initialized() and not had_group:  # the next call reuses the process group
         atexit.register(dist.shutdown)
 
 
 @contextlib.contextmanager
 def _collecting_only_new_objects() -> Iterator[None]:
-    """Hide the program's objects from the garbage collector, which takes 0.2 s to search those of PyTorch's modules.
+    """Freeze the existing objects, because the garbage collector takes 0.2 s to scan PyTorch's modules.
 
-    Not on a machine with a GPU: there the program's garbage may hold memory that the run needs.
+    Nothing is frozen on a machine with a GPU, where the program's garbage may hold VRAM that the run needs.
     """
-    if available_kinds() != ["cpu"] or gc.get_freeze_count() > _FROZEN_BY_PYTHON:  # the program's choice stays
+    if available_kinds() != ["cpu"] or gc.get_freeze_count() > _FROZEN_BY_PYTHON:  # or the program uses gc.freeze
         yield
         return
     gc.freeze()
@@ -299,7 +301,7 @@ def _collecting_only_new_objects() -> Iterator[None]:
 
 
 def _note_on_flags(message: str) -> str:
-    """Return how to write in Python the flags that a message names; '' if it names none."""
+    """Return a note with the Python form of each flag in a message, as in '--fresh is fresh=True'; '' if none."""
     forms = []
     for flag, form in _FLAGS.items():
         message, count = re.subn(rf"{flag}\b", "", message)

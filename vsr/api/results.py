@@ -12,11 +12,11 @@ from vsr.runs.places import REPLACED, Content, Place, moved_away, refuse_lost, r
 from vsr.utils.log_names import IN_LOG
 from vsr.utils.records import Record
 
-_NOT_IN_HISTORY = ("keys", "origin", "best_again")  # of log.jsonl: they are no values of one step
+_NOT_IN_HISTORY = ("keys", "origin", "best_again")  # keys of log.jsonl that are not values of a step
 
 
 class FollowedPath:
-    """A field of a result that stays the path of the same file when the folder of that file is archived."""
+    """A path field of a result that follows its file when the run folder is archived."""
 
     def __set_name__(self, _: type, name: str) -> None:
         self._name = name
@@ -32,7 +32,7 @@ class FollowedPath:
 
 
 class FollowedWeights(FollowedPath):
-    """A field of a result that stays the path of the same weights, also when their run continues."""
+    """A path field of a result that keeps pointing to the same weights, even if their run is resumed."""
 
     def __get__(self, result: object, _: type | None = None) -> Path:
         path = super().__get__(result)
@@ -46,22 +46,22 @@ class FollowedWeights(FollowedPath):
 
 @dataclass(frozen=True, kw_only=True)
 class TrainResult:
-    """A finished training run. It serves wherever weights are asked for.
+    """A finished training run. You can pass it to any argument that takes weights.
 
-    If a later run takes its name with ``fresh=True``, ``folder`` and ``weights`` follow it into its archive. If the run
-    continues and finds better weights, ``weights`` becomes the checkpoint of ``step``. Without such a file, the result
-    no longer serves as weights.
+    If a later run reuses the name with ``fresh=True``, this run is archived, and ``folder`` and ``weights`` point into
+    the archive. If the run is resumed and finds better weights, ``weights`` points to the checkpoint of ``step``. If
+    that checkpoint does not exist, the result can no longer be passed as weights.
 
     Args:
         folder: The run folder.
         weights: The checkpoint that ``vsr.test`` and ``vsr.restore`` take from this folder: the best one by
             validation, or else the last one.
         step: The step of these weights; None if it is unknown.
-        metrics: The validation results of these weights, by the name of the set and then of the metric; only those
-            that were measured on the sets and by the metrics of ``options``. A value that is not finite is None.
+        metrics: The validation results of these weights, as ``metrics[set_name][metric_name]``. Only the sets and
+            metrics in ``options`` are included. A value that is not finite is None.
         options: The options of the run, with the overrides.
-        history: The logged steps and validations in their order, for ``pandas.DataFrame``. Each dict has ``step``; that
-            of a step has the losses and ``lr``, and that of a validation the metrics, and its set's name in ``val``.
+        history: The logged training steps and validations in order, for ``pandas.DataFrame``. Each dict has ``step``. A
+            training step adds the losses and ``lr``. A validation adds the metrics, and the set's name as ``val``.
     """
 
     folder: FollowedPath = FollowedPath()
@@ -77,7 +77,8 @@ class TrainResult:
             raise replaced(self.folder, f"the weights of step {self.step}")
         refuse_lost(weights)
         place: Place = vars(self)["folder"]
-        if place.root is not None and not os.path.lexists(place.root) and not weights.exists():  # None: never seen here
+        # None: not on this machine
+        if place.root is not None and not os.path.lexists(place.root) and not weights.exists():
             raise moved_away(self.folder, "nothing")
         return str(weights)
 
@@ -94,7 +95,7 @@ class TestResult:
         records: The key and the metrics of each frame, by the name of the set.
     """
 
-    __test__ = False  # for pytest, in programs that import this name
+    __test__ = False  # pytest must not collect this class
 
     folder: FollowedPath = FollowedPath()
     weights: FollowedWeights = FollowedWeights()
@@ -104,7 +105,7 @@ class TestResult:
 
 
 def history_of(entries: Iterable[dict[str, Any]]) -> list[dict[str, Any]]:
-    """Return the entries of a log.jsonl that count. A run that repeats steps replaces what it has logged of them."""
+    """Return the history in a log.jsonl. If a resumed run repeated steps, the later entries replace the earlier."""
     history: list[dict[str, Any]] = []
     for entry in entries:
         step = entry["step"]
