@@ -1,8 +1,8 @@
 """Interfaces of networks, data sets, metrics, losses and model classes.
 
 Inherit from a class, override the defaults that differ and register it: see docs/extending.md. Inheriting is optional,
-also for a module or function given to ``vsr.restore``: the framework reads the attributes through ``spec_of`` and
-``with_defaults``, which add missing ones. Only ``RecurrentNetwork`` and ``WindowNetwork`` must be inherited.
+even for a module or function given to ``vsr.restore``, because ``spec_of`` and ``with_defaults`` supply the missing
+attributes. Only ``RecurrentNetwork`` and ``WindowNetwork`` must be inherited.
 
 Attributes without a default are required unless their comment says otherwise.
 
@@ -50,7 +50,7 @@ if TYPE_CHECKING:
     from vsr.interfaces.sets import EvaluationSet as EvaluationSet
     from vsr.interfaces.sets import TrainingSet as TrainingSet
 
-# The names that need PyTorch, by module. They are imported at their first use, so that metrics of arrays do without.
+# The names that need PyTorch, by module. They are imported lazily, so that NumPy metrics do not import PyTorch.
 _LAZY = {
     "network_io": ("example_extras", "has_frames", "outputs_of", "size_factor"),
     "networks": (
@@ -85,17 +85,17 @@ class Metric:
     needs_gt: bool = True  # Whether the metric needs GT. If not, ``target`` is None for frames without GT.
     follows: bool = False  # Whether the metric needs the previous frame. The first frame of a clip then has no value.
     min_size: int = 1  # The smallest side of a frame, in pixels.
-    # Whether the metric measures a stereo pair (h, w, 6) as a whole. Others may average over its views.
+    # Whether the metric measures a stereo pair (h, w, 6) as a whole. Other metrics may average over the two views.
     of_pairs: bool = False
     left_only: bool = False  # Whether the metric measures only the left view of a stereo pair.
-    # Whether the metric also takes grey images (h, w, 1), and floats in [0, 255] for finer GT.
+    # Whether the metric also takes grey images (h, w, 1), and floats in [0, 255] if GT has more than 8 bits.
     any_picture: bool = False
     takes_unclamped: bool = False  # Whether predicted frames come as floats with white at 255, not clamped or rounded.
     # Whether ``measure`` may run in other threads, while the network restores further frames.
     thread_safe: bool = False
 
-    # For metrics of a whole data set, such as FID: returns the value for all frames since the last call, on all
-    # processes, which must call it together; None if there were none. The results of ``measure`` are ignored then.
+    # For metrics of a whole data set, such as FID. It returns the value for all frames since the last call, or None if
+    # there were no frames. All ranks must call it together. The results of ``measure`` are then ignored.
     total: Callable[[], float | None] | None = None
 
     # For metrics whose value for a frame depends on the previous and the next one, such as VMAF: validation calls it
@@ -127,8 +127,8 @@ class OwnMetric(Metric):
     Args:
         definition: The text that is printed with the results. Change it when you change the computation.
         higher_is_better: Whether a higher value is a better one.
-        of_baselines: Whether baselines, such as the input, get a value too. That is right only if ``own_values``
-            judges the frames that it gets, and does not call the network.
+        of_baselines: Whether baselines, such as the input, get a value too. Set it only if ``own_values`` measures the
+            frames that it is passed, without calling the network.
     """
 
     needs_gt = False
@@ -178,7 +178,7 @@ class Model:
 
 
 def has_own_objective(kind: type) -> bool:
-    """Return whether a model class decides itself what it learns from: it says so, or a user's class may do so."""
+    """Return whether a model class sets ``own_objective``, or the user's class overrides a method such as losses."""
     users = [each for each in kind.__mro__ if each.__module__.partition(".")[0] != "vsr"]
     methods = ("losses", "train_step", "accumulate", "arranged", "prepare")  # the last two may supply GT
     return getattr(kind, "own_objective", False) or any(name in vars(each) for each in users for name in methods)
@@ -205,9 +205,9 @@ def viewed(view: object) -> object:
 def as_metric(thing: Any) -> Metric:
     """Return ``thing`` with the call signature of ``Metric.measure``.
 
-    Without a ``measure``, it is called itself: a function of two images is a metric. If ``measure`` has no parameter
-    ``before`` or ``disparity``, these are omitted. If it has neither although ``follows`` or ``of_pairs`` is set, the
-    previous frame or the disparity is passed as the third argument.
+    If ``thing`` has no ``measure``, it is called directly, so a function of two images is a metric. ``before`` and
+    ``disparity`` are passed only if ``measure`` has parameters of these names. If it has neither, but ``follows`` or
+    ``of_pairs`` is set, the previous frame or the disparity is passed as the third argument.
 
     Raises:
         ValueError: ``thing`` has no ``measure`` and cannot be called.

@@ -11,12 +11,12 @@ from vsr.interfaces.network_spec import name_of
 class Loss(nn.Module):
     """Maps (restored, target), of the same shape and in [0, 1], to a scalar, or to a dict of scalar terms."""
 
-    loss_weight: float  # The weight that the result includes. It is optional, and lets vsr log the value without it.
+    loss_weight: float  # Optional: the weight that the result includes, so that vsr can log the unweighted value.
     reduction: str = "mean"  # The reduction over the values. With 'sum', the mean is logged, too.
     decibels: bool = False  # Whether the unweighted value is the negative PSNR.
     adversarial: bool = False  # Whether the loss is called with the outputs of a discriminator, like GANLoss.
     parts: Callable[[Tensor, Tensor], Mapping[str, Tensor]]  # Returns the terms by name, to log each of them; optional.
-    part_weights: Mapping[str, float | None]  # The weights of the named terms, to log them without; optional.
+    part_weights: Mapping[str, float | None]  # Optional: the weight of each term, to log the unweighted terms.
 
     # Optional, for losses of more than two tensors: called instead of the loss itself, with all outputs of the model
     # class's ``forward`` ('restored' and others), the batch, and network_g.
@@ -24,7 +24,7 @@ class Loss(nn.Module):
 
 
 def as_loss(thing: Any) -> nn.Module:
-    """Return ``thing`` as a module; one that is not may be any function of (restored, target).
+    """Return a loss as an ``nn.Module``. A plain function of (restored, target) is wrapped in one.
 
     Raises:
         ValueError: ``thing`` cannot be called.
@@ -44,7 +44,7 @@ class _CalledLoss(nn.Module):
     def forward(self, restored: Tensor, target: Tensor) -> Tensor:
         return self.thing(restored, target)
 
-    def __getattr__(self, name: str) -> Any:  # the attributes of ``Loss`` are those of the thing
+    def __getattr__(self, name: str) -> Any:  # forward attributes such as loss_weight to the function
         try:
             return super().__getattr__(name)
         except AttributeError:

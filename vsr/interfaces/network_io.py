@@ -39,7 +39,7 @@ def size_factor(entry: Any, lq_size: tuple[int, ...], scale: int | None, *, batc
 def has_frames(entry: Any, lq: Any, *, batched: bool = False) -> bool:
     """Return whether an entry has a value for each frame of LQ, so that it is windowed and chunked with the frames.
 
-    It has if it is laid out like LQ: (t, c, h, w), or (t, 1, 1, 1) for a number per frame.
+    Such an entry has the layout of LQ: (t, c, h, w), or (t, 1, 1, 1) for one number per frame.
     """
     time_axis = 1 if batched else 0
     shape = getattr(entry, "shape", ())
@@ -83,9 +83,9 @@ def flow_there_and_back(flow: Tensor) -> Tensor:
 
 
 def example_extras(network: object, x: Tensor) -> dict[str, Any]:
-    """Return extra inputs that go with a batch x if there is no data: the network's own, else one channel like x.
+    """Return dummy extra inputs for a batch x, for calls of the network without a data set.
 
-    Flows are zero.
+    The network's ``example_inputs`` take precedence. Otherwise flows are zero, and other inputs are one channel of x.
     """
     names = extra_inputs_of(network)
     if not names:
@@ -117,7 +117,7 @@ def check_taken(network: object, extras: Extras, steps: Mapping[str, int]) -> No
     """Raise TypeError if an extra input would be ignored.
 
     Args:
-        steps: The methods that may take it, each with the number of its usual arguments.
+        steps: The names of the methods that may take extra inputs, each with its number of regular arguments.
     """
     taken = {name for step, usual in steps.items() for name in extras_for(getattr(network, step), extras, after=usual)}
     for name in extras:

@@ -1,4 +1,4 @@
-"""The facts that a network states about itself, read once into a frozen record."""
+"""Read the attributes that a network declares, such as ``scale`` and ``num_frame``, into a frozen dataclass."""
 
 import math
 from dataclasses import dataclass
@@ -16,7 +16,7 @@ class NetworkSpec:
 
     Attributes:
         channels: Channels of the input; of both views together for a stereo network.
-        channels_attribute: The attribute that states them, for error messages.
+        channels_attribute: The attribute that declares the channels, such as 'num_in_ch', for error messages.
         fixed_size: The only height and width that the network takes, from ``input_size`` or ``fixed_size``.
     """
 
@@ -48,7 +48,7 @@ class NetworkSpec:
         return self.channels or 3 * views
 
     def valid_side(self, side: int) -> int:
-        """Return the shortest side, from ``side`` on, that the network accepts."""
+        """Return the smallest height or width that the network accepts and that is at least ``side``."""
         return math.ceil(max(side, self.min_size) / self.size_multiple) * self.size_multiple
 
 
@@ -116,13 +116,13 @@ def _fixed_size(network: object) -> tuple[int, int] | None:
 
 
 def _positive_integer(value: Any) -> int | None:
-    """Return None for other values: networks from elsewhere use a name such as ``scale`` for layers and factors."""
+    """Return a positive whole number as int, else None. In third-party networks, ``scale`` may be a layer or 0.1."""
     if isinstance(value, Real) and float(value) >= 1 and float(value).is_integer():
         return int(float(value))
     return None
 
 
 def name_of(thing: Any) -> str:
-    """Return the name of a function, also of one whose options are set, or of the class of an object."""
+    """Return the name of a function or ``functools.partial``, or the class name of any other object."""
     function = getattr(thing, "func", thing)  # of functools.partial
     return getattr(function, "__name__", type(thing).__name__)

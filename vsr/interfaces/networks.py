@@ -1,4 +1,4 @@
-"""The interfaces of networks: any network, those of windows, and recurrent ones. Read ``Network`` first."""
+"""Base classes of networks: ``Network``, ``WindowNetwork`` and ``RecurrentNetwork``. Read ``Network`` first."""
 
 import copy
 import functools
@@ -16,14 +16,14 @@ from vsr.utils import torch_private
 
 Forward = TypeVar("Forward", bound=Callable[..., Tensor])
 
-# The methods that get the extra inputs which they name, each with the number of its usual arguments
+# The methods that can take extra inputs by name, each with its number of regular arguments.
 WINDOW_STEPS = {"extract": 1, "reconstruct": 2}
 RECURRENT_STEPS = {"encode": 1, "encode_clip": 3, "update": 4, "decode": 1}
 ARGUMENTS = "_built_with"  # the attribute in which a network of vsr keeps the arguments of its constructor
 
 
 class Network(nn.Module):
-    """Maps an image (b, c, h, w), or frames (b, t, c, h, w), to the same at ``scale`` times the size.
+    """Maps an image (b, c, h, w), or frames (b, t, c, h, w), to an output of ``scale`` times the height and width.
 
     ``forward`` returns the picture, a dict with 'restored' and further outputs, or a list that ends with the picture.
     """
@@ -32,38 +32,38 @@ class Network(nn.Module):
     kind: str = "restoration"
     # The only model class that can train the network; None: any model class for its kind.
     model_type: str | None = None
-    # The input: 'image'; 'window', frames for their centre frame; or 'clip', frames for the same number of frames.
+    # 'image': one image in and out. 'window': several frames in, the centre frame out. 'clip': t frames in, t out.
     temporal: Temporal = "image"
     scale: int  # Output size / input size. It is optional; the default is the scale of the option file.
-    size_multiple: int = 1  # The number of which the sides of an input must be multiples.
+    size_multiple: int = 1  # The height and width of an input must be multiples of this.
     min_size: int = 1  # The smallest side of an input, in pixels.
     channels_last: bool = False  # Whether the network is faster in this memory format on CPUs.
     checkpointed: tuple[type[nn.Module], ...] = ()  # The modules that train.checkpoint_activations recomputes.
     extra_inputs: tuple[str, ...] = ()  # The entries of the sample that ``forward`` gets as keyword arguments.
-    # The entries with the channels dx, dy, which turn with the frames, as 'flow' does.
+    # The entries with the channels (dx, dy). Flips and rotations also transform their vectors, as for 'flow'.
     flow_inputs: tuple[str, ...] = ()
 
     # Window networks
     num_frame: int  # The length of the window; required.
     center_frame_idx: int  # The index of the restored frame. It is optional; the default is the middle one.
-    # Whether the network was trained on still pictures too, so that the pictures of a folder are photos.
+    # Whether the network was also trained on still images. If so, the images in a folder are restored as photos.
     takes_photos: bool = False
 
     # Optional
-    num_in_ch: int  # The channels of an image, for error messages and costs.
+    num_in_ch: int  # The number of input channels, for error messages and for counting FLOPs.
     in_chans: int  # An alias of ``num_in_ch``.
     img_channel: int  # An alias of ``num_in_ch``.
     input_size: int  # The only allowed height and width of an input.
     fixed_size: tuple[int, int]  # The height and width that the network was built for; (0, 0): any size.
     # Returns the shapes of all inputs, for a height and width.
     input_shapes: Callable[[tuple[int, int]], tuple[tuple[int, ...], ...]]
-    # Returns extra inputs for a batch x; the default is one channel like x.
+    # Returns dummy extra inputs for a batch x. By default, each is one channel of x.
     example_inputs: Callable[[Tensor], Mapping[str, Any]]
     frames_first: Callable[[], Any]  # Returns a function of (b, t, c, h, w), if ``forward`` has another layout.
 
     def __init_subclass__(cls, **keywords: Any) -> None:
         super().__init_subclass__(**keywords)
-        # `vsr restore` knows vsr's own networks by their arguments, so that anyone may tidy their code.
+        # `vsr restore` identifies built-in networks by their constructor arguments, so refactoring does not affect it.
         if cls.__module__.startswith("vsr.archs.") and "__init__" in vars(cls):
             cls.__init__ = _keeping_arguments(cls.__init__)  # type: ignore[method-assign]
 
@@ -78,10 +78,10 @@ def _keeping_arguments(constructor: Callable[..., None]) -> Callable[..., None]:
 
 
 def cacheable(forward: Forward) -> Forward:
-    """Mark a ``forward`` that passes all frames to ``extract``, so that inference may reuse those of the last window.
+    """Mark a ``forward`` that passes all frames to ``extract``, so that inference may cache each frame's features.
 
-    ``forward`` still runs for every window. vsr reuses nothing if, on small frames, it gives another result than
-    ``extract`` and ``reconstruct`` alone.
+    ``forward`` still runs for every window. vsr first compares it with ``extract`` plus ``reconstruct`` on small
+    frames, and disables the cache if the results differ.
     """
     vars(forward)["cacheable"] = forward  # not True, which ``functools.wraps`` would copy to a wrapper
     return forward
@@ -98,19 +98,19 @@ class WindowNetwork(Network):
     Neighbouring windows share frames, so inference extracts each frame only once. A network with hooks, or with its
     own ``forward`` that is not ``cacheable``, gets every window through ``forward`` instead.
 
-    Both methods get the ``extra_inputs`` that they name as further arguments: ``extract`` with an entry for each of its
-    frames, ``reconstruct`` as ``forward`` got them.
+    Both methods may name ``extra_inputs`` as further arguments. ``extract`` gets one entry per frame, and
+    ``reconstruct`` gets the inputs as they were passed to ``forward``.
     """
 
     temporal = "window"
-    flow_guided: bool = False  # Whether the network aligns by a flow, for which ``extract`` also returns the frames.
+    flow_guided: bool = False  # Whether the network aligns by optical flow. ``extract`` then also returns the frames.
 
     def __init_subclass__(cls, **keywords: Any) -> None:
         super().__init_subclass__(**keywords)
         _refuse_skipped_forward(cls)
 
     def extract(self, frames: Tensor) -> list[Tensor]:
-        """Map frames (n, c, h, w), each by itself, to their features: tensors of n entries each."""
+        """Map frames (n, c, h, w) independently to their features, a list of tensors (n, ...)."""
         raise NotImplementedError
 
     def reconstruct(self, pyramid: Sequence[Tensor], center: Tensor) -> Tensor:
@@ -129,7 +129,7 @@ class WindowNetwork(Network):
 
 
 def _refuse_skipped_forward(kind: type) -> None:
-    """Raise TypeError for a mixin whose ``forward`` never runs, as it follows a base that does not call it."""
+    """Raise TypeError if a mixin's ``forward`` never runs, because an earlier base class does not call it."""
     bases = kind.__mro__[: kind.__mro__.index(WindowNetwork)]
     owners = [base for base in bases if "forward" in vars(base)]
     for first, skipped in itertools.pairwise(owners):
@@ -166,7 +166,7 @@ class AdjustableLevels:
 
 
 def _for_each_frame(entry: Any, x: Tensor) -> Any:
-    """Return an extra input of windows x (b, t, c, h, w) for the b*t frames."""
+    """Reshape or repeat an extra input of windows x (b, t, c, h, w), so that it has an entry for each of b*t frames."""
     if has_frames(entry, x, batched=True):
         return entry.flatten(0, 1)
     if isinstance(entry, Tensor) and entry.shape[:1] == x.shape[:1]:
@@ -175,14 +175,14 @@ def _for_each_frame(entry: Any, x: Tensor) -> Any:
 
 
 class RecurrentNetwork(Network):
-    """Takes features from frame to frame, in one or more branches. Define ``update`` and ``decode``, not ``forward``.
+    """Propagates features between frames, in one or more branches. Define ``update`` and ``decode``, not ``forward``.
 
-    The loop over the frames is in ``vsr.interfaces.propagation``. It trains the network, and restores videos of any
-    length in chunks. A network with its own ``forward`` gets overlapping chunks through that instead.
+    The loop over the frames is in ``vsr.interfaces.propagation``. It serves both training and the chunked inference of
+    long videos. If a network overrides ``forward``, inference passes overlapping chunks to ``forward`` instead.
 
-    ``encode``, ``update`` and ``decode`` get the ``extra_inputs`` that they name as further arguments: of those that
-    have frames, the entry of their frame. ``decode`` may return further outputs, as ``forward`` of any network.
-    With the extra input 'flow', ``update`` gets the data set's flows instead of those of ``flows``.
+    ``encode``, ``update`` and ``decode`` may name ``extra_inputs`` as further arguments. If an input has a frame axis,
+    they get the slice for the current frame. Like any ``forward``, ``decode`` may return further outputs.
+    With the extra input 'flow', ``update`` gets the data set's flows instead of the result of ``flows``.
     """
 
     temporal = "clip"
@@ -193,7 +193,7 @@ class RecurrentNetwork(Network):
     context: int = 0  # The number of frames that ``encode_clip`` needs before and after a frame.
     # The clip length above which features and output stay in CPU memory; None: no limit.
     cpu_cache_length: int | None = None
-    fade: float = propagation.FADE  # The share of its state that the ``stabilized`` network loses in each frame.
+    fade: float = propagation.FADE  # The fraction by which a ``stabilized`` network decays its state per frame.
     fades: bool = False  # Whether the state fades; ``stabilized`` sets it.
 
     def __init__(self) -> None:
@@ -205,7 +205,7 @@ class RecurrentNetwork(Network):
         return None, None
 
     def encode(self, frame: Tensor) -> Features:
-        """Return the features that a frame (b, c, h, w) has by itself."""
+        """Return the features of a single frame (b, c, h, w), before any propagation."""
         return {}
 
     def update(self, branch: str, features: Features, state: Any, flow: Tensor | None) -> tuple[Features, Any]:
@@ -213,10 +213,10 @@ class RecurrentNetwork(Network):
 
         Args:
             branch: One of ``branches``.
-            features: 'frame', and what ``encode`` and the earlier branches returned for it.
-            state: Returned for the frame that the branch comes from; None at its first frame. The propagated features
-                (b, c, h, w), or a tuple that starts with them.
-            flow: Warps that frame onto this one; None without a state, or without ``flows``.
+            features: The frame as 'frame', and the features that ``encode`` and the earlier branches returned for it.
+            state: The hidden state from the branch's previous frame, or None at its first frame. It is the propagated
+                features (b, c, h, w), or a tuple that starts with them.
+            flow: The flow that warps the branch's previous frame onto this one. None without a state or ``flows``.
         """
         raise NotImplementedError
 
@@ -233,7 +233,7 @@ class RecurrentNetwork(Network):
     def continue_clip(self, x: Tensor, state: Any, **extras: Any) -> tuple[Tensor, Any]:
         """Restore the next piece (b, t, c, h, w) of clips; return its frames, and the state for the piece after it.
 
-        ``state`` is None for the first piece. Backward branches and ``encode_clip`` take each piece for a whole clip.
+        ``state`` is None for the first piece. Backward branches and ``encode_clip`` treat each piece as a whole clip.
         """
         frames = range(x.shape[1])
         chunk = Chunk(frames, frames, states=state or {}, exact=True, extras=extras)
@@ -246,13 +246,13 @@ class RecurrentNetwork(Network):
         if chunk is not None and chunk.extras:
             steps = dict(RECURRENT_STEPS)
             has_own_encode_clip = type(self).encode_clip is not RecurrentNetwork.encode_clip
-            del steps["encode" if has_own_encode_clip else "encode_clip"]  # that one decides what ``encode`` gets
+            del steps["encode" if has_own_encode_clip else "encode_clip"]  # an override chooses what encode gets
             taken_by_loop = {FLOW} if propagation.uses_given_flow(self, x, chunk.extras) else set()
             check_taken(self, {name: chunk.extras[name] for name in chunk.extras.keys() - taken_by_loop}, steps)
         return propagation.propagate(self, x, chunk)
 
     def encode_clip(self, x: Tensor, frames: range, start: int) -> Iterator[Features]:
-        """Yield ``encode`` of these frames of x. Override it if that needs their neighbours or numbers.
+        """Yield ``encode`` of these frames of x. Override it if encoding needs neighbouring frames or frame indices.
 
         x begins with frame ``start`` of the clip, and has ``context`` frames around ``frames`` unless the clip ends.
         The extra inputs that an override names are laid out like x.

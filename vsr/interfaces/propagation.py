@@ -16,8 +16,8 @@ from vsr.interfaces.network_spec import FLOW
 from vsr.utils.torch_private import tree_flatten, tree_map, tree_unflatten
 
 Features = dict[str, Tensor]  # of one frame, by name; 'frame' is the frame itself
-FADE = 0.2  # share of its state that a stabilized network loses in each frame; see benchmarks/footage.py
-BATCH_PIXELS = 2**18  # a GPU trains ``encode`` and ``decode`` on groups of frames with up to this many pixels
+FADE = 0.2  # a stabilized network decays its state by this fraction per frame; see benchmarks/footage.py
+BATCH_PIXELS = 2**18  # in GPU training, ``encode`` and ``decode`` take frames in batches of up to this many pixels
 
 
 @dataclasses.dataclass
@@ -25,19 +25,18 @@ class Chunk:
     """A part of a clip, as indices into the frames x (b, t, c, h, w) that the loop gets.
 
     Attributes:
-        frames: The branches run over these. x has the network's ``context`` around them, as far as the clip does.
+        frames: The frames over which the branches run. x has ``context`` more on each side, unless the clip ends.
         keep: The part of ``frames`` that is restored. Earlier frames only warm up the forward branches, later ones the
             backward branches.
-        states: The states by branch: for a forward branch the final state of the chunk before, for a backward branch
-            that of the chunk after. A branch without an entry starts as at the end of a clip. The loop does not change
-            them.
+        states: The initial state of each branch. A forward branch continues from the previous chunk, and a backward
+            branch from the next chunk. A branch without an entry starts with no state. The loop does not change them.
         start: Number of the first frame of x in the clip.
         depth: Run only the first ``depth`` branches; None: all. Frames are restored only if all branches run.
-        exact: The final states must reproduce the whole clip, however large they are.
-        offload: Features wait in CPU memory.
+        exact: Keep the full final states, without ``compact_state``, so that the chunks reproduce the whole clip.
+        offload: Keep the features in CPU memory between the branches.
         report: Called after each update, with the branch, the index, and (frame, state); see ``updates``.
         left: See ``final_states``.
-        resident: The number of first frames whose features stay on the device with ``offload``.
+        resident: With ``offload``, the features of this many leading frames stay on the device.
         extras: The network's extra inputs, laid out like x.
         forward_only: Skip the backward branches, which is enough to warm up a network that is not ``coupled``.
     """
@@ -94,7 +93,7 @@ class Chunk:
 
 
 class Step(nn.Module):
-    """Calls ``encode``, ``update`` or ``decode``; as a module it can be among a network's ``checkpointed`` ones."""
+    """Calls ``encode``, ``update`` or ``decode``. It is a module so that activation checkpointing can wrap it."""
 
     def forward(self, function: Callable[..., Any], *args: Any) -> Any:
         return function(*args)
@@ -170,12 +169,12 @@ def propagate(network: Recurrent, x: Tensor, chunk: Chunk | None) -> Iterator[Te
 
 
 def uses_given_flow(network: Recurrent, x: Tensor, extras: Extras) -> bool:
-    """Return whether ``update`` gets the extra input 'flow' instead of ``flows``: unless ``encode_clip`` takes it."""
+    """Return whether ``update`` gets the data set's 'flow'. It does not if ``encode_clip`` takes that input."""
     return is_clip_flow(extras.get(FLOW), x) and FLOW not in extras_for(network.encode_clip, extras, after=3)
 
 
 class _Flows:
-    """The optical flows between the visited frames, and from the frames at which the branches' states were left."""
+    """The optical flows between the visited frames, and across the borders to the neighbouring chunks."""
 
     def __init__(self, network: Recurrent, x: Tensor, chunk: Chunk, visited: range) -> None:
         if uses_given_flow(network, x, chunk.extras):
@@ -206,7 +205,7 @@ class _Flows:
         return {} if flows is None else dict(enumerate(flows.unbind(1), first))
 
     def onto(self, i: int, branch: str) -> Tensor | None:
-        """Return the flow that warps the frame which a branch comes from onto frame i."""
+        """Return the flow that warps the branch's previous frame onto frame i."""
         flows = self._to_next if is_backward(branch) else self._to_previous
         return flows.get(i)
 
@@ -303,7 +302,7 @@ def encoded(network: Recurrent, x: Tensor) -> Iterator[Features]:
 
 
 def stacked(frames: Iterator[Any], *, on_cpu: bool) -> Any:
-    """Return frames (b, c, h, w) as contiguous clips (b, t, c, h, w); of dicts or lists, each output by itself."""
+    """Stack frames (b, c, h, w) into contiguous clips (b, t, c, h, w). Dicts and lists are stacked entry by entry."""
 
     def collect(frame: Tensor) -> Tensor:
         return (frame.cpu() if on_cpu else frame).contiguous()
@@ -320,7 +319,7 @@ def offloads(network: Recurrent, frames: int) -> bool:
 
 
 def frames_at_once(x: Tensor) -> int:
-    """Return how many frames of clips x share a call of ``encode`` or ``decode``, which saves launches on a GPU."""
+    """Return how many frames of x to batch in one call of ``encode`` or ``decode``, to save GPU kernel launches."""
     if x.device.type == "cpu" or not torch.is_grad_enabled():
         return 1
     batch, _, _, height, width = x.shape
@@ -337,7 +336,7 @@ def _split(batch: Any, frames: int) -> list[Any]:
 
 
 def _fade(state: Any, share: float) -> Any:
-    """Return a state whose first tensor, the propagated features, has lost a share of its values."""
+    """Return the state with its first tensor, the propagated features, multiplied by 1 - share."""
     leaves, layout = tree_flatten(state)
     if not leaves or not isinstance(leaves[0], Tensor):
         return state

@@ -43,9 +43,9 @@ class EvaluationSet(DataSet):
     keys: Sequence[str]  # The name of each sample: 'image', 'clip/frame' or 'clip'.
     has_gt: bool = True  # Whether the samples have GT.
     has_disparity: bool = False  # Whether the samples have the true disparity.
-    consecutive: bool = False  # Whether each sample is a frame, followed by the next frame of the clip.
+    consecutive: bool = False  # Whether consecutive samples are consecutive frames of a clip.
     baseline_frame: int | None = None  # The index of the frame of lq that serves as the baseline of a prediction.
-    protocol_note: str = ""  # The variant of a benchmark that the samples are. It ends the definition of each metric.
+    protocol_note: str = ""  # Names the variant of the benchmark. It is appended to each metric's definition.
 
     def __getitem__(self, item: int) -> Any:
         """Return the sample with this index."""
@@ -53,7 +53,7 @@ class EvaluationSet(DataSet):
 
 
 class Wrapper(AnyDataset):
-    """Has the attributes and the length of another data set."""
+    """Wraps a data set, and forwards its attributes and its length."""
 
     def __init__(self, dataset: Any) -> None:
         self.dataset = dataset
