@@ -1,7 +1,7 @@
-"""Work in several processes: ranks, their rendezvous, their logs, and the watch for hangs.
+"""Distributed training: ranks, their rendezvous, their logs, and the watchdog for hangs.
 
-Read ``dist.py`` first. A process learns its rank in ``launcher.py``, and meets the others in ``rendezvous.py``. Then
-``heartbeat.py`` notices a lost process, and ``hangs.py`` one that makes no progress.
+Read ``dist.py`` first. ``launcher.py`` finds the rank of a process, and ``rendezvous.py`` connects it to the other
+ranks. ``heartbeat.py`` then detects a lost process, and ``hangs.py`` a process that makes no progress.
 
 The package may import ``interfaces``, ``utils`` and ``registry``.
 """

@@ -1,9 +1,9 @@
 """Let PyTorch's threads sleep between two operators while other programs take some of their cores.
 
-By default they spin, which is fastest on free cores. On a shared core, a thread spins while the one that it waits for
-cannot run, and two threads are several times slower than one. GNU OpenMP reads OMP_WAIT_POLICY only at its start. But
-it stops spinning while it has more threads than there are cores (see GOMP_SPINCOUNT in its manual), so idle ones are
-added for that time. The threads that compute stay the same, and so do all results.
+By default, OpenMP threads spin-wait, which is fastest on free cores. On a shared core, a spinning thread blocks the
+thread that it waits for, and two threads are several times slower than one. GNU OpenMP reads OMP_WAIT_POLICY only at
+startup. But it stops spinning while it has more threads than cores (see GOMP_SPINCOUNT in its manual), so this module
+adds idle threads while the cores are busy. The computing threads stay the same, and so do all results.
 """
 
 import contextlib
@@ -19,13 +19,13 @@ import torch
 
 from vsr.utils.resources import processors
 
-PAUSE = 0.25  # seconds between two looks
-LACKING = 0.3  # of a core; background services take less
+PAUSE = 0.25  # seconds between two checks
+LACKING = 0.3  # the cores are busy if more than this fraction of a core is missing; background services use less
 
 
 @contextlib.contextmanager
 def sharing_cores() -> Iterator[None]:
-    """Watch the cores during this block, unless the user has said how threads wait."""
+    """Monitor the CPU load in this block, unless the user has set OMP_WAIT_POLICY or GOMP_SPINCOUNT."""
     is_stated = "OMP_WAIT_POLICY" in os.environ or "GOMP_SPINCOUNT" in os.environ
     threads = torch.get_num_threads()
     if sys.platform != "linux" or threads == 1 or is_stated:
@@ -54,7 +54,7 @@ def _watch(threads: int, cores: set[int], ended: threading.Event) -> None:
 
 
 def _available_cores(cores: set[int], ended: threading.Event) -> Iterator[float]:
-    """Yield, after each pause, how many cores were idle in it or have worked for this process."""
+    """Yield the number of cores that were idle or used by this process, averaged over each PAUSE."""
     began, before = time.monotonic(), _idle_and_own_seconds(cores)
     while not ended.wait(PAUSE):
         now, seconds = time.monotonic(), _idle_and_own_seconds(cores)
@@ -64,7 +64,7 @@ def _available_cores(cores: set[int], ended: threading.Event) -> Iterator[float]
 
 def _idle_and_own_seconds(cores: set[int]) -> float:
     of_cores: list[Any] = psutil.cpu_times(percpu=True)
-    if max(cores) < len(of_cores):  # otherwise a container lists only its own ones
+    if max(cores) < len(of_cores):  # otherwise this is a container that lists only its own cores
         of_cores = [of_cores[core] for core in cores]
     return float(sum(times.idle + times.iowait for times in of_cores)) + time.process_time()
 

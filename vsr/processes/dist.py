@@ -40,20 +40,20 @@ log = logging.getLogger(__name__)
 
 Item = TypeVar("Item")
 
-_hosts: torch_dist.ProcessGroup | None = None  # gloo besides NCCL, for data on the hosts; None: there is one group
+_hosts: torch_dist.ProcessGroup | None = None  # a gloo group for CPU data, beside NCCL; None: use the default group
 _heartbeat: Heartbeat | None = None
-_has_called = False  # whether this process has tried to meet the others
+_has_called = False  # whether this process has attempted the rendezvous
 _store: Store | None = None
 _timeout = math.inf  # of the process group, in seconds
 _alone = False  # see ``alone``
 
-sigterm_received = False  # SIGTERM was received and recorded, but not obeyed yet: torchrun stops processes this way
+sigterm_received = False  # True if SIGTERM has arrived but was not acted on yet. torchrun stops processes by SIGTERM.
 on_loss: Callable[[float], None] | None = None  # see ``Heartbeat``; set it before ``init``
 
 GRACE = 5.0  # seconds within which torchrun stops the remaining processes after one has failed
 _NO_TIMEOUT = datetime.timedelta(days=365)
 
-# NCCL raises one type of error for everything. Its text shows whether a connection that worked has ended.
+# NCCL raises the same error type for everything. Only the message shows whether a working connection was lost.
 _OF_A_LOST_PROCESS = re.compile(r"remote process|ncclRemoteError|aborted|timed? ?out|connection (closed|reset)", re.I)
 _OF_A_FIRST_CONNECTION = re.compile(r"socket(Start|Poll)Connect|connection refused|no route to host", re.I)
 _NCCL_HANGS = (
@@ -74,8 +74,8 @@ def init(timeout: float, device: str | torch.device | None = None) -> torch.devi
         device: The device, as for ``choose_device``; 'cuda' is the GPU of this process's local rank.
 
     Raises:
-        ValueError: More processes than GPUs on this machine, or GPUs that PyTorch cannot use; or another process has
-            failed before it came here.
+        ValueError: This machine has more processes than GPUs, PyTorch cannot use the GPUs, or another process failed
+            before the rendezvous.
         TimeoutError: Other processes did not connect.
     """
     hangs.set_timeout(timeout)
@@ -83,11 +83,10 @@ def init(timeout: float, device: str | torch.device | None = None) -> torch.devi
     device = _own_device(device)
     if device.type == "cpu" and not is_chosen:
         _check_idle_gpus()
-    die_with_torchrun()  # otherwise they would continue to train, and block the next run
+    die_with_torchrun()  # orphaned ranks would keep training, and block the next run
     if is_one_of_several() and not torch_dist.is_initialized():
-        # If imported later, as torch._dynamo does, its default arguments (group=group.WORLD) would keep a reference to
-        # the group. The group's threads would then outlive shutdown(), and crash the process when the interpreter
-        # exits.
+        # Import this before the group exists. If torch._dynamo imported it later, its default arguments
+        # (group=group.WORLD) would hold the group, whose threads would outlive shutdown() and crash the exit.
         importlib.import_module("torch.distributed.nn.functional")
         limit = datetime.timedelta(seconds=timeout)
         store, rank, world_size = meet_others(timeout)
@@ -133,7 +132,7 @@ def _own_device(asked: str | torch.device | None) -> torch.device:
 
 
 def _check_idle_gpus() -> None:
-    """Report a GPU that PyTorch cannot use. Several processes are meant for GPUs, so they stop."""
+    """Warn about a GPU that PyTorch cannot use. With several processes, raise ValueError instead."""
     reason = unused_gpu()
     if reason and is_one_of_several():
         raise ValueError(
@@ -152,7 +151,7 @@ def meet_others(timeout: float, fault: str = "") -> tuple[Store, int, int]:
 
 
 def is_expected() -> bool:
-    """Return whether other processes wait for this one to meet them."""
+    """Return whether other ranks are still waiting for this process at the rendezvous."""
     return is_one_of_several() and not _has_called and not torch_dist.is_initialized()
 
 
@@ -172,12 +171,12 @@ def _connect(store: Store, rank: int, world_size: int, device: torch.device, lim
             of_heartbeat = _gloo(limit)
         if connections.can_end:
             # PyTorch's timeouts also count the time in which a job is suspended, or another process compiles. The
-            # heartbeat and the watch for hangs take their place.
+            # heartbeat and the hang watchdog replace them.
             hangs.end_exchanges = connections.end
             hangs.has_given_up = False
             for each in filter(None, (torch_dist.group.WORLD, _hosts, of_heartbeat)):
                 each.set_timeout(max(limit, _NO_TIMEOUT))
-        if on_gpus:  # a broken link between GPUs shows only in an exchange
+        if on_gpus:  # a broken link between GPUs shows only in a collective call
             mean(torch.ones(1, device=device)).item()
     _heartbeat = Heartbeat(of_heartbeat, limit.total_seconds(), on_loss)
 
@@ -210,7 +209,7 @@ def while_others_answer(items: Iterable[Item]) -> Iterator[Item]:
     """Yield the items of this process's share of some work; each one counts as progress.
 
     Raises:
-        LostProcessError: Another process was lost, so the rest of the items would be in vain.
+        LostProcessError: Another process was lost, so the remaining items would be wasted work.
     """
     for item in items:
         check_others()
@@ -243,13 +242,13 @@ def shutdown() -> None:
 
 
 def agree(key: str, proposal: str) -> str:
-    """Return what the first process proposed under ``key``. Nobody waits, and not all processes need to call it."""
+    """Return the first value that any rank proposed for ``key``. It does not block, and not all ranks need call it."""
     return proposal if _store is None else _store.compare_set(key, "", proposal).decode()
 
 
 @contextlib.contextmanager
 def alone() -> Iterator[None]:
-    """Behave as a single process in this block: nothing is exchanged, so a failure leaves no other process waiting."""
+    """Act as a single process in this block. vsr makes no collective calls, so a failure blocks no other rank."""
     global _alone
     before = _alone
     _alone = True
@@ -263,7 +262,7 @@ def alone() -> Iterator[None]:
 def hidden() -> Iterator[None]:
     """Hide the process group from torch.distributed in this block, which only this process runs.
 
-    Unlike ``alone``, this covers the user's code: a call of ``all_reduce`` there would wait for the others in vain.
+    Unlike ``alone``, this also covers the user's code, where an ``all_reduce`` would wait forever for the other ranks.
     """
     members = torch_dist.GroupMember
     group, members.WORLD = members.WORLD, None
@@ -292,7 +291,7 @@ def barrier() -> None:
 def wait_for_all() -> None:
     """Wait until every process has called this, as long as all of them are alive.
 
-    For work that may keep one process much longer than another. If that process hangs, ``hangs`` ends it.
+    Use it after work that may take one rank much longer than another. If that rank hangs, ``hangs`` ends it.
 
     Raises:
         LostProcessError: Another process has exited, or has not answered within dist.timeout.
@@ -330,7 +329,7 @@ def host_group() -> torch_dist.ProcessGroup | None:
 
 
 def host_data_device() -> str:
-    """Return where ``host_group`` needs its tensors: a program that has made its own group may have only NCCL."""
+    """Return the device for tensors of ``host_group``: 'cpu', or 'cuda' if the user's own group has only NCCL."""
     return "cuda" if _hosts is None and torch_dist.get_backend() == "nccl" else "cpu"
 
 

@@ -17,10 +17,10 @@ from vsr.utils.logins import without_logins
 IN_A_WORKER = "Your data set has raised this in a worker of the loader."  # PyTorch passes on only the text of an error
 _FROM_A_WORKER = "Original Traceback"
 
-_BLOCKS = ("vsr.archs.", "vsr.ops.", "vsr.losses.", "vsr.metrics.")  # the user calls these as he calls PyTorch
-_WRONG_PATHS = (errno.ENOENT, errno.EISDIR, errno.ENOTDIR)  # other numbers are the machine's, such as a full disk
+_BLOCKS = ("vsr.archs.", "vsr.ops.", "vsr.losses.", "vsr.metrics.")  # the user's code calls these like PyTorch
+_WRONG_PATHS = (errno.ENOENT, errno.EISDIR, errno.ENOTDIR)  # other codes, such as a full disk, are not the user's
 
-users_packages: set[str] = set()  # those that the options import: they are the user's even if they are installed
+users_packages: set[str] = set()  # packages that the options import; they count as user code even if installed
 
 
 class SharedError(ValueError):
@@ -28,9 +28,9 @@ class SharedError(ValueError):
 
 
 def users_error(error: BaseException) -> BaseException | None:
-    """Return the error in the user's code that this one is, or quotes; None if there is none.
+    """Return ``error`` if the user's code raised it, or the user's error that it wraps. Otherwise return None.
 
-    On its way up, vsr may have put the option or the sample before its text. That becomes a note of the true error.
+    vsr may have wrapped the error to prefix its message with an option or a sample. That prefix becomes a note.
     """
     cause: BaseException | None = error
     while cause is not None and not _is_users(cause):
@@ -45,7 +45,7 @@ def users_error(error: BaseException) -> BaseException | None:
 
 
 def users_traceback(error: BaseException) -> str:
-    """Return the report of a ``users_error``: Python's traceback, without the calls of vsr that lead to the user's."""
+    """Format the traceback of a ``users_error``, without vsr's frames above the user's code."""
     if isinstance(error, bdb.BdbQuit):
         return "stopped: you have quit the debugger"
     first = next(filter(_is_in_users_code, _calls(error)), None)
@@ -60,7 +60,7 @@ def users_line(error: BaseException) -> str:
 
 
 def progress_of(error: BaseException) -> list[int]:
-    """Return how far the user's code came before an error. Of two trials of a function, the later one is larger."""
+    """Return how far the user's code ran before an error. Of two calls, the one that got further compares larger."""
     return [call.tb_lasti for call in _calls(error) if _is_in_users_code(call)]
 
 
@@ -76,7 +76,7 @@ def where_traceback_is(error: BaseException, log_file: Path | None = None) -> st
     Args:
         log_file: The log that has the traceback. None: it is written to a temporary file.
     """
-    # Of another process, only the text of the traceback arrives. Its ValueError is that of a bad sample or file.
+    # From another process, only the text of the traceback arrives. A ValueError there means a bad sample or file.
     is_remote = _FROM_A_WORKER in str(error) or type(error.__cause__).__name__.endswith("RemoteTraceback")
     is_bad_input = is_remote and isinstance(error, ValueError)
     if not isinstance(error, ValueError | RuntimeError) or _is_raised_by_vsr(error) or is_bad_input:
@@ -93,7 +93,7 @@ def where_traceback_is(error: BaseException, log_file: Path | None = None) -> st
 
 
 def _is_users(error: BaseException) -> bool:
-    """Return whether an error comes from the user's code, or from a library or a block of vsr that this has called."""
+    """Return whether an error comes from the user's code, or from a library or vsr block that the user called."""
     if isinstance(error, SyntaxError):  # the file has not run, so it is in no traceback
         return bool(error.filename) and _is_users_file(str(error.filename))
     if isinstance(error, bdb.BdbQuit) or IN_A_WORKER in str(error):
@@ -106,12 +106,12 @@ def _is_users(error: BaseException) -> bool:
 
     below = [_module(call) for call in calls[own[-1] :]]
     is_back_in_vsr = any(name.startswith("vsr.") and not name.startswith(_BLOCKS) for name in below)
-    is_refusal = is_back_in_vsr and _is_raised_by_vsr(error)  # as by the base class of the user's data set
+    is_refusal = is_back_in_vsr and _is_raised_by_vsr(error)  # for example in the base class of the user's data set
     return not is_refusal and not out_of_memory(error)
 
 
 def _quotes_its_cause(error: BaseException) -> bool:
-    """Return whether vsr has only added words to another error. Otherwise it has replaced that one by a refusal."""
+    """Return whether vsr only wrapped the error's cause with more words, as opposed to replacing its message."""
     is_plain = type(error).__module__ in ("builtins", "vsr.config.reader")  # or an OptionError
     if error.__cause__ is None or not is_plain:
         return False

@@ -1,4 +1,4 @@
-"""How one of several processes fails: it tells those that wait for it, and it does not wait for a lost one."""
+"""Handle the failure of one rank: notify the ranks that wait for it, and do not wait for a lost rank."""
 
 import logging
 import threading
@@ -13,8 +13,8 @@ log = logging.getLogger(__name__)
 
 Result = TypeVar("Result")
 
-MEETING_TIME = 15.0  # seconds that a process which could not start waits for the others, to report that
-LAST_SHARE = 2  # of dist.timeout: how long a process may take to save and exit after it has lost another one
+MEETING_TIME = 15.0  # seconds that a rank which failed at startup waits for the other ranks, to report its error
+LAST_SHARE = 2  # after losing another rank, a process has this many times dist.timeout to save and exit
 
 
 class MachineLeftError(RuntimeError):
@@ -22,10 +22,10 @@ class MachineLeftError(RuntimeError):
 
 
 def within(seconds: float, call: Callable[[], Result]) -> Result | None:
-    """Return the result of a call to the store of the processes; None if it fails, or takes longer.
+    """Return the result of a call to torch.distributed's store, or None if it fails or exceeds ``seconds``.
 
-    The store's own timeout does not apply if the link to its machine is cut. So the call runs in a thread, which is
-    left behind in that case.
+    The store's own timeout does not apply if the link to its machine is cut. So the call runs in a daemon thread,
+    which is abandoned in that case.
     """
     results = []
 
@@ -42,7 +42,7 @@ def within(seconds: float, call: Callable[[], Result]) -> Result | None:
 
 
 def announce(fault: str) -> list[str]:
-    """Report why this process cannot start to the others, which would wait for it until dist.timeout.
+    """Send this rank's startup error to the other ranks, which would otherwise wait until dist.timeout.
 
     Returns:
         The faults of the lower ranks, '' for each one that has none; empty if the processes did not meet.
@@ -59,9 +59,9 @@ def announce(fault: str) -> list[str]:
 
 
 def exit_if_stuck(timeout: float) -> None:
-    """Exit, unless this process ends by itself soon after it has lost another one; for ``dist.on_loss``.
+    """Start a timer that exits if this process still runs long after another rank was lost; for ``dist.on_loss``.
 
-    It may be blocked for good, for example in a folder that the lost machine has served.
+    The process may be blocked forever, for example on a network folder that the lost machine served.
     """
 
     def wait_and_exit() -> None:

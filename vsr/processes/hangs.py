@@ -1,14 +1,16 @@
-"""End a process that makes no progress, so that its launcher ends or restarts the job.
+"""A watchdog that ends a process without progress, so that its launcher ends or restarts the job.
 
-Progress is a call of ``note_progress``. Most code never calls that, least of all the user's. So a new state of the
-working thread's stack is progress, too: a slow scan keeps changing its variables, and a blocked read does not. So is
-the work of child processes, such as compilers, and the progress of another process of the run, for which this one may
-have to wait. A call that holds Python's lock stops the watching thread, too: see ``outside_watch.py``.
+A call of ``note_progress`` counts as progress. Most code never calls it, so three more things count:
+- The stack of the working thread changes. A slow scan keeps changing its variables, but a blocked read does not.
+- Child processes, such as compilers, use the CPU.
+- Another rank makes progress, since this rank may have to wait for it.
 
-All times are sums of pauses, not readings of a clock: a job that was suspended for a night does not hang.
+A call that holds the GIL also stops the watchdog thread. ``outside_watch.py`` handles that case.
 
-This file does not import torch: the watch begins before that. The functions at its end read the stacks of running
-threads. They open no file, because a disk may be what blocks these threads.
+All times are sums of short waits instead of clock readings, so a job that was suspended overnight is not a hang.
+
+This file does not import torch, because the watchdog starts before that import. The functions at its end read the
+stacks of running threads. They open no file, because the disk may be what blocks these threads.
 """
 
 import contextlib
@@ -26,26 +28,26 @@ from vsr.processes.launcher import is_one_of_several, report_to_launcher
 from vsr.processes.outside_watch import Orders, OutsideWatch
 from vsr.utils.progress import note_progress, noted_progress
 
-DEFAULT_TIMEOUT = 600.0  # of dist.timeout, in seconds
+DEFAULT_TIMEOUT = 600.0  # the default of dist.timeout, in seconds
 
 # Times without progress, as multiples of dist.timeout.
-READ_STACK_AFTER = 0.25  # not sooner: before Python 3.13, a variable that was read stays in memory for longer
+READ_STACK_AFTER = 0.25  # not sooner: before Python 3.13, reading a frame's locals keeps them alive longer
 PRINT_STACKS_AFTER = 0.8  # before the other processes give up, and the launcher kills this one
-GIVE_UP_AFTER = 1  # the wait for another process
+GIVE_UP_AFTER = 1  # stop waiting for the other ranks
 EXIT_AFTER = 3
 
-# Shares of a core from which processor time counts as work.
+# CPU usage, as a fraction of one core, above which a process counts as working.
 BUSY_CHILDREN = 0.05  # idle workers and loggers take less
-BUSY_SELF = 0.2  # the threads of gloo, of the heartbeat and of the watch take less
+BUSY_SELF = 0.2  # the threads of gloo, the heartbeat and the watchdog take less
 
 LOOKS_PER_TIMEOUT = 20
-LONGEST_PAUSE = 1.0  # seconds between two looks
-LONGEST_LOCK = 10.0  # seconds for which a healthy call may hold Python's lock, as the import of a large library does
+LONGEST_PAUSE = 1.0  # seconds between two checks
+LONGEST_LOCK = 10.0  # seconds for which a healthy call may hold the GIL, as the import of a large library does
 REPORT_TIME = 5.0  # seconds for the last message: stderr may be a file on the disk that blocks
 
-log_file: Path | None = None  # of the run; it also gets the reason of an exit
-end_exchanges: Callable[[], None] | None = None  # lets all exchanges with the other processes fail; ``dist`` sets it
-has_given_up = False  # this process has ended the exchanges itself, which gloo reports as a crash of another one
+log_file: Path | None = None  # the run's log, to which the reason of an exit is also written
+end_exchanges: Callable[[], None] | None = None  # makes all collective calls fail; ``dist`` sets it
+has_given_up = False  # this process has called ``end_exchanges``, which gloo reports as a crash of another rank
 
 _timeout = DEFAULT_TIMEOUT
 _is_timeout_checked = False
@@ -53,7 +55,7 @@ _watch: "_Watch | None" = None
 _overdue = ""  # see ``within_timeout``
 _has_watched_command = False
 
-FIRST_ENTRIES = 8  # of a tuple, list or dict: enough for the fields of a sample
+FIRST_ENTRIES = 8  # how many entries of a tuple, list or dict are hashed; enough for the fields of a sample
 DEBUGGERS = ("bdb", "pdb")  # modules on which ipdb, pudb and the debuggers of IPython build
 EXCHANGES = ("torch.distributed", "torch.nn.parallel", "torch.autograd", "vsr.processes.transfer")  # DDP: in backward
 
@@ -61,7 +63,7 @@ EXCHANGES = ("torch.distributed", "torch.nn.parallel", "torch.autograd", "vsr.pr
 def set_timeout(seconds: float) -> None:
     """Set dist.timeout of the run."""
     global _timeout, _is_timeout_checked
-    note_progress()  # the watch has not read the stack as early as a shorter timeout needs
+    note_progress()  # restart the count: a shorter timeout would have needed earlier readings of the stack
     _timeout = seconds
     _is_timeout_checked = True
     if _watch:
@@ -69,7 +71,7 @@ def set_timeout(seconds: float) -> None:
 
 
 def expect_timeout(seconds: float) -> None:
-    """Use the dist.timeout of an option file until ``set_timeout`` is called: a run also reads files of other runs."""
+    """Use an option file's dist.timeout, unless ``set_timeout`` was called: the file may belong to another run."""
     global _timeout
     if not _is_timeout_checked:
         note_progress()  # see ``set_timeout``
@@ -102,7 +104,7 @@ def watching(*, is_command: bool = False) -> Iterator[None]:
 
 @contextlib.contextmanager
 def within_timeout(reason: str) -> Iterator[None]:
-    """End the process with this reason if the block makes no progress for dist.timeout, not for three times that."""
+    """Exit with this reason if the block makes no progress for dist.timeout, instead of the usual 3 x dist.timeout."""
     global _overdue
     note_progress()
     _overdue = reason
@@ -113,7 +115,7 @@ def within_timeout(reason: str) -> Iterator[None]:
 
 
 def watch_exit() -> None:
-    """Watch a command that was watched until its process ends: Python still joins threads and closes files."""
+    """Keep watching a command while the interpreter exits, because joining threads and closing files can hang, too."""
     global _watch
     if _has_watched_command and _watch is None:
         _watch = _Watch()
@@ -126,13 +128,13 @@ def own_progress() -> int:
 
 
 def excuse() -> None:
-    """Record that this process has a good reason to wait. Unlike progress, that excuses no other process."""
+    """Reset the watchdog's timer, because this process has reason to wait. The other ranks' timers keep running."""
     if watch := _watch:
         watch.is_excused = True
 
 
 def give_up_waiting() -> None:
-    """Let all exchanges with the other processes fail, if this system allows that."""
+    """Make all collective calls fail by closing the connections, if this system allows that."""
     global has_given_up
     if end_exchanges:
         has_given_up = True
@@ -158,11 +160,11 @@ def exit_now(reason: str) -> NoReturn:
 
 
 class _Watch:
-    """The thread that looks for the progress of the thread that has created it.
+    """The watchdog thread. It checks the progress of the thread that created it.
 
     Attributes:
-        progress: The number of looks that have found progress.
-        is_excused: See ``excuse``; since the last look.
+        progress: The number of checks that found progress.
+        is_excused: Whether ``excuse`` was called since the last check.
     """
 
     def __init__(self) -> None:
@@ -170,7 +172,7 @@ class _Watch:
         self.is_excused = False
         self._watched = threading.get_ident()
         self._noted = noted_progress()
-        self._seen: set[int] = set()  # see ``_state_of``; since the last call of ``note_progress``
+        self._seen: set[int] = set()  # the hashes from ``_state_of`` since the last ``note_progress``
         self._since_note = 0.0
         self._since_progress = 0.0
         self._own_load = _Load(time.process_time, BUSY_SELF)
@@ -190,7 +192,7 @@ class _Watch:
             self._outside.close()
 
     def show_life(self) -> None:
-        """Tell the process that watches from outside that Python still runs, and how long it may fail to."""
+        """Send a heartbeat to the ``OutsideWatch`` process, with the time limits for the next heartbeat."""
         if self._outside is None:
             return
         end_after = max(EXIT_AFTER * _timeout, LONGEST_LOCK)
@@ -199,7 +201,7 @@ class _Watch:
         self._outside.send(Orders(show_after, end_after, error, str(log_file) if log_file else None))
 
     def may_end_process(self) -> bool:
-        """Return False for a single process whose user sees it."""
+        """Return False for a single process that runs in a terminal or a debugger, where the user sees a hang."""
         return is_one_of_several() or not (os.isatty(0) or _is_in_debugger(self._watched))
 
     def _run(self) -> None:
@@ -227,7 +229,7 @@ class _Watch:
             return
         if before < PRINT_STACKS_AFTER * _timeout <= self._since_progress:
             self._print_stacks()
-        # A backward pass looks the same whether it computes or waits for the gradients of the others.
+        # The stack of a backward pass is the same whether it computes or waits for other ranks, so check the CPU load.
         is_computing = self._own_load.is_busy
         is_overdue = self._since_progress >= GIVE_UP_AFTER * _timeout
         if is_overdue and not is_computing and _is_in_exchange(self._watched):
@@ -261,10 +263,10 @@ class _Watch:
 
 
 class _Load:
-    """Measures whether a processor time grows, over spans of READ_STACK_AFTER.
+    """Measures CPU usage over intervals of READ_STACK_AFTER x dist.timeout.
 
     Attributes:
-        is_busy: It has grown by the share ``busy`` of the last span.
+        is_busy: The usage in the last interval was at least ``busy``, a fraction of one core.
     """
 
     def __init__(self, seconds_used: Callable[[], float], busy: float) -> None:
@@ -291,7 +293,7 @@ class _Load:
 
 
 def _time_of_children(watch: OutsideWatch | None) -> float:
-    """Return the processor time of all processes below this one but the watch, including those that have ended."""
+    """Return the CPU time of all child processes, running or ended, except the ``OutsideWatch`` process."""
     import psutil  # every command imports this file, and few are watched
 
     own = os.times()
@@ -328,7 +330,7 @@ def _print(text: str) -> None:
 
 
 def _append_to_log(text: str) -> None:
-    """Write to the log file, also without ``logging``. Every rank may: the one that hangs knows the most."""
+    """Append to the log file without ``logging``. Any rank may do so, because only the hung rank has its stacks."""
     if log_file is None or not os.path.isfile(log_file):  # another machine may have the run folder
         return
     with contextlib.suppress(OSError), log_file.open("a", encoding="utf-8", errors="replace") as file:
@@ -351,9 +353,8 @@ def _stacks_text() -> str:
 def _state_of(thread: int) -> int:
     """Return a hash of the lines in the stack of a thread, and of the names and numbers in its local variables.
 
-    A loop over files or frames keeps giving new hashes. A loop that only waits soon repeats them: its clock is a float,
-    and floats do not count. Threads that PyTorch has started count as part of the thread: on a GPU, they run and
-    compile its backward pass.
+    A loop over files or frames keeps giving new hashes. A loop that only waits soon repeats them, because floats such
+    as its clock are not hashed. PyTorch's own threads are included, since they run and compile a GPU's backward pass.
     """
     of_python = {each.ident for each in threading.enumerate() if not isinstance(each, threading._DummyThread)}
     working = [frame for each, frame in sys._current_frames().items() if each == thread or each not in of_python]
@@ -361,7 +362,7 @@ def _state_of(thread: int) -> int:
     for frame, line in chain.from_iterable(map(walk_stack, working)):
         state += [frame.f_code.co_filename, line]
         for variable in list(frame.f_locals.values()):
-            # The thread runs on: a path may be half made, and a dict may grow. No variable may end the watch for hangs.
+            # The thread keeps running, so a path may be half built or a dict may grow. The watchdog must survive that.
             with contextlib.suppress(Exception):
                 state += _names_and_numbers(variable)
     return hash(tuple(state))
@@ -369,7 +370,7 @@ def _state_of(thread: int) -> int:
 
 def _is_in_debugger(thread: int) -> bool:
     """Return whether a thread stands at the prompt of a debugger, or may do so."""
-    if "pydevd" in sys.modules:  # that of VS Code and PyCharm, whose compiled frames are in no stack
+    if "pydevd" in sys.modules:  # the debugger of VS Code and PyCharm, whose compiled frames are in no stack
         return True
     return any(module in DEBUGGERS for module in _modules(thread))
 

@@ -1,11 +1,11 @@
-"""Wait for slow processes without a time limit, notice a lost one, and end the exchanges that wait for it.
+"""Detect a lost rank by a heartbeat, abort the calls that wait for it, and wait for slow ranks without a time limit.
 
-A machine that loses its power or its link closes no connection. It differs from a slow one only in that it no longer
-answers. So a thread of each process exchanges three numbers with all the others, about once a second. They also tell
-the watch for hangs whether any process makes progress.
+A machine that loses power or its network link closes no connection. It differs from a slow machine only in that it no
+longer answers. So a thread in each process all-reduces three numbers about once a second. The numbers also show the
+hang watchdog whether any rank makes progress.
 
-gloo can abort an exchange only by its timeout, which a suspended job would exceed, too. But an exchange fails as soon
-as its connection ends. So ``Connections`` ends them, and the process can then save its state and report the error.
+gloo can abort a collective call only by its timeout, which a suspended job would exceed, too. But the call fails as
+soon as its connection closes. So ``Connections`` closes them, and the process can save its state and report the error.
 """
 
 import atexit
@@ -33,7 +33,7 @@ class LostProcessError(RuntimeError):
 
 
 class Heartbeat:
-    """The thread that answers the other processes, and the barrier that it serves.
+    """The heartbeat thread, which also implements the barrier ``wait_for_all``.
 
     Args:
         group: A gloo group of all processes, which nothing else uses.
@@ -68,7 +68,7 @@ class Heartbeat:
             self._entered += 1
             self._changed.notify_all()
             while not self._changed.wait_for(lambda: not self._is_waiting() or self._has_ended, self._pause):
-                hangs.excuse()  # the process that is late has its own watch
+                hangs.excuse()  # the late rank has its own watchdog
             if self._is_waiting():
                 raise LostProcessError(self._loss or "it has left the run while this process waited for it")
 
@@ -78,7 +78,7 @@ class Heartbeat:
             raise LostProcessError(self._loss)
 
     def close(self) -> None:
-        """End the thread, and those of the other processes."""
+        """Stop the heartbeat thread. The threads of the other ranks then stop, too."""
         atexit.unregister(self.close)
         with self._changed:
             self._is_closing = True
@@ -114,8 +114,8 @@ class Heartbeat:
             self._on_loss(self._timeout)
 
     def _wait_for_answers(self, exchange: torch_dist.Work) -> None:
-        """Wait in short pauses, so that a suspension costs only one of them."""
-        pause = datetime.timedelta(seconds=max(self._pause, 0.001))  # PyTorch takes 0 ms for no limit
+        """Wait for the all-reduce in short intervals, so that a suspension of the job counts as only one interval."""
+        pause = datetime.timedelta(seconds=max(self._pause, 0.001))  # for PyTorch, 0 ms means no limit
         waited = 0.0
         while waited < self._timeout:
             with contextlib.suppress(RuntimeError):  # the pause has passed, or the exchange has failed
@@ -130,7 +130,7 @@ class Heartbeat:
 
 
 class _Socket(NamedTuple):
-    """An open socket. The inode tells it from a later one with the same descriptor."""
+    """An open socket. The inode distinguishes it from a later socket that reuses the descriptor."""
 
     descriptor: int
     inode: int
@@ -170,7 +170,7 @@ class Connections:
 def _open_sockets() -> set[_Socket]:
     found = set()
     for name in os.listdir(_DESCRIPTORS) if os.path.isdir(_DESCRIPTORS) else ():
-        with contextlib.suppress(OSError):  # that of the listing itself is closed by now
+        with contextlib.suppress(OSError):  # the descriptor that listdir used is closed by now
             status = os.fstat(int(name))
             if stat.S_ISSOCK(status.st_mode):
                 found.add(_Socket(int(name), status.st_ino))

@@ -1,4 +1,4 @@
-"""What torchrun or SLURM's srun tells a process in its environment, and what the process reports to it.
+"""Read the rank and world size from the environment of torchrun or SLURM's srun, and report failures to torchrun.
 
 ``adopt_srun`` sets torchrun's variables from those of srun, so that all other code reads only torchrun's. It calls no
 program and no shell: SLURM_NODELIST is untrusted text. This file does not import torch.
@@ -30,7 +30,7 @@ def is_one_of_several() -> bool:
 
 
 def continue_alone() -> bool:
-    """Before the processes meet, let rank 0 forget the others; return whether this is rank 0. The others must exit."""
+    """Turn rank 0 into a single process before the rendezvous. Return whether this is rank 0; other ranks must exit."""
     is_first = is_main()
     if is_first and is_one_of_several():
         os.environ.update(WORLD_SIZE="1", LOCAL_WORLD_SIZE="1")
@@ -38,7 +38,7 @@ def continue_alone() -> bool:
 
 
 def rank() -> int:
-    """Return this process's rank in the run: that in its process group, or before there is one, the launcher's."""
+    """Return this process's rank: from the process group if there is one, otherwise from $RANK."""
     groups = sys.modules.get("torch.distributed")  # without this module there is no group
     return int(groups.get_rank() if groups and groups.is_initialized() else os.environ.get("RANK", "0"))
 
@@ -83,7 +83,7 @@ def srun_variables(environment: Mapping[str, str]) -> dict[str, str]:
     """Return the variables that ``adopt_srun`` sets; existing values of MASTER_ADDR and MASTER_PORT are kept."""
     if "SLURM_PROCID" not in environment or "RANK" in environment or "WORLD_SIZE" in environment:
         return {}
-    # Prefer the number of the step: in a shell opened by salloc, SLURM_NTASKS is that of the job.
+    # Prefer the step's task count. In a shell opened by salloc, SLURM_NTASKS counts the tasks of the whole job.
     tasks = _number(environment, "SLURM_STEP_NUM_TASKS", _number(environment, "SLURM_NTASKS", 1))
     rank = _number(environment, "SLURM_PROCID")
     if tasks == 1:
@@ -133,7 +133,7 @@ def _in_interactive_shell(environment: Mapping[str, str]) -> bool:
         return False
     try:
         program, *arguments = psutil.Process(int(environment["SLURM_TASK_PID"])).cmdline()
-    except (KeyError, ValueError, psutil.Error):  # a container hides the task; a shell is mostly a job's first step
+    except (KeyError, ValueError, psutil.Error):  # in a container, guess: a shell is usually a job's first step
         return environment.get("SLURM_STEP_ID") == "0"
     runs_a_script = any(not argument.startswith("-") for argument in arguments)
     return PurePath(program).name.lstrip("-") in _SHELLS and not runs_a_script

@@ -58,7 +58,7 @@ class _Stream:
 
 
 class _Formatter(logging.Formatter):
-    """Removes the logins of addresses, which a message or a traceback may quote."""
+    """Removes user names and passwords from the URLs in a message or traceback."""
 
     def format(self, record: logging.LogRecord) -> str:
         text: str = without_logins(super().format(record))
@@ -160,14 +160,14 @@ class _OwnHandlers(logging.Handler):
 
 
 def _own_screen_lock() -> None:
-    """Replace tqdm's lock, which forks share: a worker that is killed while it logs would block all others for ever."""
+    """Replace tqdm's lock, which forks share. A worker killed while it logs would otherwise block all the rest."""
     tqdm.set_lock(threading.RLock())
 
 
 @functools.cache  # once in a process
 def _renew_lock_in_forks() -> None:
     if sys.platform != "win32":
-        os.register_at_fork(after_in_child=_own_screen_lock)  # another thread may hold the parent's at the fork
+        os.register_at_fork(after_in_child=_own_screen_lock)  # another thread may hold the lock during a fork
 
 
 def setup() -> None:
@@ -221,9 +221,9 @@ def shown() -> Iterator[None]:
 
 @contextlib.contextmanager
 def muted(level: int, *, exactly: bool = False) -> Iterator[None]:
-    """Drop log lines up to this level in the block: for work that is repeated, and logged the other time.
+    """Drop log lines up to this level in the block. Use it for repeated work that is logged elsewhere.
 
-    With ``exactly``, the lines above it are logged even within a block that drops them.
+    With ``exactly``, lines above the level are logged even if an outer ``muted`` block drops them.
     """
     before = logging.root.manager.disable
     logging.disable(level if exactly else max(level, before))

@@ -1,4 +1,4 @@
-"""The machines of a run: which processes each of them has, and what messages call it."""
+"""Group the ranks of a run by machine, and name the machines in messages."""
 
 import os
 import socket
@@ -32,12 +32,12 @@ def are_several() -> bool:
 
 
 def is_first_here() -> bool:
-    """Return whether this process is the first of its machine, which does what each machine needs to do once."""
+    """Return whether this is local rank 0, which does the work that is needed once per machine."""
     return dist.is_main() or os.environ.get("LOCAL_RANK", "0") == "0"
 
 
 def gather(value: Any) -> list[tuple[Machine, Any]]:
-    """Return each different ``value`` of each machine, in the order of the ranks. All processes call it."""
+    """Return the distinct values of ``value`` on each machine, in rank order. All ranks must call it."""
     groups: list[tuple[str, Any, list[int]]] = []
     for rank, (host, each) in enumerate(dist.gather_json([socket.gethostname(), value])):
         ranks = next((ranks for *known, ranks in groups if known == [host, each]), None)

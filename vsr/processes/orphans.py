@@ -18,7 +18,7 @@ MARK = "TORCHELASTIC_RUN_ID"  # set by torchrun for its processes, and inherited
 POLL = 2.0  # seconds between checks of the parent, on systems without a signal for its death
 _SET_PARENT_DEATH_SIGNAL = 1  # PR_SET_PDEATHSIG of sys/prctl.h
 
-_parent = (os.getpid(), os.getppid())  # of the process that imported this; a forked one has a different parent
+_parent = (os.getpid(), os.getppid())  # (pid, parent's pid) at import; a forked process has a different parent
 
 
 def by_torchrun() -> bool:
@@ -28,7 +28,7 @@ def by_torchrun() -> bool:
 def die_with_torchrun() -> None:
     """Kill this process when torchrun ends, if torchrun is its direct parent.
 
-    A process that a script in between has started in the background survives the script, as it would without torchrun.
+    If torchrun runs a script that starts this process in the background, the process survives the script as usual.
     """
     with contextlib.suppress(OSError):  # no /proc, or the parent has exited
         if MARK.encode() in Path(f"/proc/{os.getppid()}/environ").read_bytes():
@@ -38,7 +38,7 @@ def die_with_torchrun() -> None:
 
 
 def die_with_parent() -> None:
-    """Kill this process when its parent ends, which may not be able to do it itself."""
+    """Kill this process when its parent ends. A parent that is killed cannot stop its children itself."""
     parent = _parent[1] if _parent[0] == os.getpid() else os.getppid()
     if sys.platform == "linux":
         ctypes.CDLL(None).prctl(_SET_PARENT_DEATH_SIGNAL, signal.SIGKILL)

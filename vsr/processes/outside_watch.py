@@ -1,8 +1,8 @@
-"""End a process that hangs in a call which holds Python's lock, such as one into a stuck driver.
+"""Kill a process that hangs in a call that holds the GIL, such as a call into a stuck driver.
 
-No thread of that process can run, so a small second process watches it. It runs this file, and reads ``Orders`` from a
-pipe. Each of them is also a sign of life. The timer of ``faulthandler`` would do without a process, but it would end a
-job that was only suspended.
+No thread of that process can run, so a small second process watches it. The watcher runs this file, and reads
+``Orders`` from a pipe. Each message is also a heartbeat. The timer of ``faulthandler`` needs no second process, but it
+would also kill a job that was only suspended.
 
 This file imports nothing of vsr: the second process may not find the package.
 """
@@ -25,13 +25,13 @@ if TYPE_CHECKING or __name__ == "__main__":  # only the second process needs it,
 
 if sys.platform != "win32":
     SHOW_STACKS = signal.SIGVTALRM  # a signal that no scheduler sends
-PAUSE = 0.5  # seconds between two looks
-GRACE = 1.0  # seconds in which the stacks arrive
+PAUSE = 0.5  # seconds between two checks
+GRACE = 1.0  # extra seconds before the kill, so that the stacks can arrive
 REPORT_TIME = 5.0  # seconds for a message: stderr may be a file on the disk that blocks
 
 
 class Orders(NamedTuple):
-    """What to do if no further orders come.
+    """A heartbeat message. It tells the watcher what to do if no further message arrives.
 
     Attributes:
         show_after, end_after: Seconds until the stacks are printed, and until the process is killed.
@@ -59,16 +59,17 @@ class OutsideWatch:
         self._pipe = self._process.stdin
         self.pid = self._process.pid
         if sys.platform != "win32":
-            faulthandler.register(SHOW_STACKS, file=self._pipe)  # its handler needs no lock
-            signal.pthread_sigmask(signal.SIG_UNBLOCK, {SHOW_STACKS})  # a watched parent has passed on its mask
+            faulthandler.register(SHOW_STACKS, file=self._pipe)  # its handler does not need the GIL
+            # This process may have inherited a mask that blocks the signal, if its parent is watched, too.
+            signal.pthread_sigmask(signal.SIG_UNBLOCK, {SHOW_STACKS})
 
     def spare_this_thread(self) -> None:
-        """Let another thread write the stacks: a signal would interrupt a slow call of this one."""
+        """Block the signal in this thread, where it would interrupt a slow call. Another thread dumps the stacks."""
         if sys.platform != "win32":
             signal.pthread_sigmask(signal.SIG_BLOCK, {SHOW_STACKS})
 
     def send(self, orders: Orders) -> None:
-        with contextlib.suppress(OSError):  # a scheduler's signal has ended it
+        with contextlib.suppress(OSError):  # a scheduler's signal may have killed the watcher
             self._pipe.write(f"{json.dumps(orders)}\n".encode())
 
     def close(self) -> None:
@@ -85,7 +86,7 @@ def watch(process: "psutil.Process") -> None:
     threading.Thread(target=_read_into, args=(lines,), daemon=True).start()
     orders = Orders(math.inf, math.inf, "", None)
     stacks = ""
-    silence = 0.0  # a sum of pauses, so that a suspension of both processes does not count either
+    silence = 0.0  # a sum of short waits, so it does not grow while both processes are suspended
     while process.is_running():  # forked workers may keep the pipe open
         with contextlib.suppress(queue.Empty):
             line = lines.get(timeout=PAUSE)
@@ -112,7 +113,8 @@ def watch(process: "psutil.Process") -> None:
 def _read_into(lines: queue.SimpleQueue[str]) -> None:
     for line in sys.stdin:
         lines.put(line)
-    os._exit(0)  # at once: whoever reads the stderr of the watched process waits for this one, too
+    # Exit at once. This process shares the watched process's stderr, whose reader waits until both have closed it.
+    os._exit(0)
 
 
 def _report(text: str, log_file: str | None) -> None:

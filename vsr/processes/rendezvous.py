@@ -1,4 +1,4 @@
-"""Let the processes of a run meet, and choose the network interface that connects their machines.
+"""The rendezvous of a run's processes, and the choice of the network interface that connects their machines.
 
 ``meet`` ignores the data of earlier attempts. torchrun keeps one store across restarts (pytorch/pytorch#135712),
 including the addresses of processes that no longer exist. A process that starts early would read those, and fail to
@@ -48,16 +48,16 @@ class StartError(SharedError):
 def meet(store: Store, rank: int, world_size: int, timeout: float, fault: str = "") -> Store:
     """Wait for the other processes, and return a part of ``store`` that only this attempt uses.
 
-    Each process writes a new random token. Rank 0 answers with its own token and all that it reads, including old ones,
-    until every process has found its token in the answer and confirmed this with the token of rank 0.
+    Each rank writes a new random token. Rank 0 replies with its own token and all tokens that it reads, which may be
+    stale. A rank that finds its token in the reply confirms with rank 0's token. Rank 0 repeats until all confirm.
 
     Args:
         timeout: The timeout, in seconds.
-        fault: The error with which this process has failed, if it comes only to report that.
+        fault: This process's startup error, if it joins only to report that error.
 
     Raises:
         TimeoutError: Not all processes arrived in time.
-        StartError: One of them has come with a fault.
+        StartError: A process has reported a startup error.
     """
     word = uuid.uuid4().hex
     waited = 0.0
@@ -91,7 +91,7 @@ def _exchange_faults(store: Store, rank: int, world_size: int, timeout: float, f
     if not any(faults):
         return
     store.set(f"read/{rank}", "")
-    if rank == 0:  # the store may end with this process
+    if rank == 0:  # rank 0 may host the store, so it must exit last
         store.wait([f"read/{other}" for other in range(world_size)], datetime.timedelta(seconds=timeout))
     raise StartError(faults, [host for host, _, _ in reports])
 
@@ -101,7 +101,7 @@ def _names(ranks: list[int], world_size: int) -> str:
 
 
 def _read(store: Store, key: str) -> str:
-    """Return the value of a key, or '' if it is missing, for which ``get`` would wait."""
+    """Return the value of a key, or '' if it is missing. ``store.get`` alone would block on a missing key."""
     return store.get(key).decode() if store.check([key]) else ""
 
 
@@ -119,8 +119,8 @@ def _pause(waited: float, missing: str, timeout: float) -> float:
 def choose_interface(store: Store, rank: int, world_size: int, master: str) -> None:
     """Set $GLOO_SOCKET_IFNAME to the interface that leads to the other machines, unless it is set or none is found.
 
-    All processes call it. For those on the machine of ``master``, the route to it may only use the loopback interface:
-    they use the interface that leads to any of the other processes.
+    All ranks must call it. On the machine of ``master``, the route to ``master`` may be the loopback interface. The
+    ranks there use the interface that leads to any other rank.
 
     Args:
         master: MASTER_ADDR, a host name or an address.

@@ -25,7 +25,7 @@ log = logging.getLogger(__name__)
 
 HANDED_OVER = "VSR_SNAPSHOT"  # 'DIGEST:FILE', which a sweep sets for its runs
 RESTARTED = "VSR_RESTARTED"  # a batch script sets it before it repeats a command that has failed
-DAYS_KEPT = 90  # the snapshot of a job of SLURM
+DAYS_KEPT = 90  # the snapshot of a SLURM job is deleted after this many days
 
 _OF_ONE_START = ("--fresh", "--where", "--local_rank", "--local-rank")  # flags that a restart may drop or change
 
@@ -36,7 +36,7 @@ class _Kept:
 
     snapshot: Snapshot
     files: list[Path]
-    saved: int = 0  # of its texts
+    saved: int = 0  # the number of the snapshot's texts that are already saved
 
 
 _kept: list[_Kept] = []
@@ -44,10 +44,10 @@ _kept: list[_Kept] = []
 
 @contextlib.contextmanager
 def holding_files(command: Sequence[str]) -> Iterator[bool]:
-    """Run a command in this block with one snapshot: that of its sweep, that of its first start, or a new one.
+    """Run a command with one snapshot of the user's files: its sweep's, the one from before a restart, or a new one.
 
     Yields:
-        Whether it is a part of another command.
+        Whether the command is part of another command, such as a sweep.
     """
     if snapshot.current() is not None:
         yield True
@@ -92,7 +92,7 @@ def remember() -> None:
 
 
 def note_done() -> None:
-    """Note that the command has not failed: if the batch script gives it once more, that is no restart."""
+    """Mark the command as finished, so that the same command later in the batch script does not count as a restart."""
     for file in _kept[-1].files if _kept else ():
         if file.parent == _slurm_folder():
             with contextlib.suppress(OSError):
@@ -100,16 +100,16 @@ def note_done() -> None:
 
 
 def torchrun_folder() -> Path | None:
-    """Return the log folder of this process's torchrun, which lasts as long as that does.
+    """Return the log folder of this process's torchrun. It stays the same across torchrun's restarts.
 
-    TORCHELASTIC_RESTART_COUNT does not show all restarts: it does not count those for a machine that joins.
+    TORCHELASTIC_RESTART_COUNT cannot replace it, because it omits the restarts caused by a machine that joins.
     """
     error_file = Path(os.environ.get("TORCHELASTIC_ERROR_FILE", ""))  # LOGS/attempt_0/LOCAL_RANK/error.json
     return error_file.parents[2] if error_file.parent.parent.name.startswith("attempt_") else None
 
 
 def _slurm_folder() -> Path | None:
-    """Return the folder for the snapshots of this job; None outside a job, and for a command that is typed in one."""
+    """Return the folder for this SLURM job's snapshots. None outside a job, and for an interactive command."""
     job = os.environ.get("SLURM_JOB_ID")
     if job is None or (sys.stdin is not None and sys.stdin.isatty()):
         return None
@@ -137,7 +137,7 @@ def _remove_old_jobs() -> None:
 
 
 def hand_over(folder: Path) -> str:
-    """Store the active snapshot in a folder; return the value of HANDED_OVER with which a command takes it."""
+    """Save the active snapshot in a folder, and return the value of $VSR_SNAPSHOT that makes a command load it."""
     active = snapshot.current() or Snapshot()
     file = folder.absolute() / f"{os.urandom(8).hex()}.json"
     return f"{active.save(file)}:{file}"

@@ -14,7 +14,7 @@ from vsr.processes import dist
 from vsr.processes.errors import SharedError
 from vsr.utils.files import atomic_write
 
-PART = 1 << 26  # bytes in one exchange, which has to end within dist.timeout
+PART = 1 << 26  # bytes per message; each message must arrive within dist.timeout
 
 
 def on_rank_0(decide: Callable[[], Any]) -> Any:

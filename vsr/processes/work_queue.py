@@ -24,7 +24,7 @@ def claim_segments(
         for segment in (segment for segment in segments if not has(segment)):
             try:
                 lock = FileLock(folder / f"{segment.start:08d}.lock").acquire(timeout=0)
-            except (Timeout, FileNotFoundError, FileExistsError):  # or the folder is being removed
+            except (Timeout, FileNotFoundError, FileExistsError):  # the last two: the folder is being removed
                 busy.append(segment)
                 continue
             with lock:
