@@ -1,4 +1,4 @@
-"""What a run is: its folder, its status, its record, and the weights that it stands for.
+"""The stored data of a run: its folder, status, record and weights.
 
 Read ``record.py`` first, and then ``differences.py``. The package may import ``weights`` and all below it.
 """

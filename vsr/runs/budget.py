@@ -11,7 +11,7 @@ from vsr.utils import names
 from vsr.utils.files import atomic_write, format_of, read_json
 
 FORMAT = 1
-EMA_SHARE = 0.1  # of a run, over which its average looks back at most
+EMA_SHARE = 0.1  # the EMA averages over at most this fraction of a run's steps
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -20,15 +20,15 @@ class Budget:
 
     Args:
         recipe_steps: train.total_iter, after train.scale_iterations.
-        steps: What train.fraction or train.hours make of it.
+        steps: The number of steps after train.fraction or train.hours is applied.
         ended_at: The last step of a run that `vsr train --finish` ends earlier.
         fraction, hours: The options train.fraction and train.hours.
-        min_val_freq, min_save_freq: The shortest intervals at which the time suffices; set with hours.
+        min_val_freq, min_save_freq: The shortest validation and checkpoint intervals that fit the time; set with hours.
         seconds: The forecast of the run's time; set with hours.
         shared_with: The names of all stages that share the hours.
-        measured_for: A digest of the options and processes whose speed was measured; set with hours.
-        limits_average: The average spans at most EMA_SHARE of the run. Otherwise it spans the share that it has in the
-            recipe, if that is more: with accept: [long_average], and in runs from before 0.5.0.
+        measured_for: A hash of the options and processes for which the speed was measured; set with hours.
+        limits_average: Whether the EMA spans at most EMA_SHARE of the run. If False, it may span the same fraction as
+            in the recipe. It is False with accept: [long_average], and in runs from before 0.5.0.
     """
 
     recipe_steps: int
@@ -58,8 +58,8 @@ class Budget:
         return ""
 
     def ema_decay(self, decay: float) -> float:
-        """Return what the run uses for train.ema_decay: less, if the average would end near the first weights."""
-        horizon = 1 / (1 - decay)  # steps over which it averages
+        """Return the EMA decay to use. It is lowered if the run is so short that the EMA would stay near the start."""
+        horizon = 1 / (1 - decay)  # the number of steps over which the EMA averages
         in_recipe = 0 if self.limits_average else horizon * self.steps / self.recipe_steps
         longest = max(in_recipe, EMA_SHARE * self.steps, 2)
         if horizon <= longest or math.isclose(horizon, longest):

@@ -1,4 +1,4 @@
-"""Read the checkpoints of a run, and find their digests and the steps that they belong to."""
+"""Read the checkpoints of a run, and find their digests (hashes) and their steps."""
 
 import contextlib
 import hashlib
@@ -38,7 +38,7 @@ def checkpoint_digests(path: Path) -> set[str]:
 
 
 def step_of(path: Path, state: ValidationState | None = None) -> int | None:
-    """Return the step of a checkpoint in a run folder; None if it is unknown. ``state``: instead of the stored one."""
+    """Return the step of a run's checkpoint, or None if unknown. ``state`` replaces the stored validation state."""
     if path.name != names.BEST_WEIGHTS:
         return next((step for step, file in numbered_weights(path.parent).items() if file.name == path.name), None)
     root = root_of(path)
@@ -70,12 +70,12 @@ def weights_digest(weights: Mapping[str, Any]) -> str:
 
 
 def start_of(weights: Path | None) -> Start | None:
-    """Return the record of a checkpoint, or of a start from random weights; None if it is no single file."""
+    """Describe the initial weights of a run; ``weights`` None means random. Return None if the path is not a file."""
     if weights is None:
         return Start(digest=NO_WEIGHTS)
     if not weights.is_file():
         return None
-    # By the tensors, where the format allows it: the bytes of two files with the same weights may differ.
+    # Hash the tensors if the format allows it, because two files with the same weights may differ in their bytes.
     digests = checkpoint_digests(weights)
     digest = digest_of(sorted(digests)) if digests else sha256(weights)[:DIGITS]
     if not is_of_run(weights):

@@ -1,4 +1,4 @@
-"""``conflicts``: the differences for which a stored run is refused, and the words that show them."""
+"""Find the differences that prevent a stored run from resuming, and format them for messages."""
 
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -12,15 +12,18 @@ from vsr.utils import names
 from vsr.utils.source_files import Files, module_of
 
 BUDGET_KEYS = keys_that_decide("budget")
-SHARING_A_STEP = ("datasets.train.batch_size_per_gpu", "train.accumulate", "train.fit_batch")  # among batches
+# These options only decide how the samples of a step are split into batches.
+SHARING_A_STEP = ("datasets.train.batch_size_per_gpu", "train.accumulate", "train.fit_batch")
 EARLY_STOP = "val.early_stop"
 
 
 def conflicts(before: Record, now: Record, reached: int, *, finished: bool) -> list[Difference]:
-    """Return why a run that has ``reached`` a step cannot become ``now``: any difference but that of its length.
+    """Return the differences that prevent a run at step ``reached`` from resuming with the record ``now``.
+
+    A new length counts only if it is below ``reached``, drops the budget, or would have stopped a finished run sooner.
 
     Args:
-        finished: The run has ended as it was asked to then.
+        finished: The run has finished under its earlier options.
     """
     return min((_conflicts(version, now, reached, finished) for version in before.versions), key=len)
 
@@ -40,7 +43,7 @@ def _conflicts(before: Record, now: Record, reached: int, finished: bool) -> lis
 
 
 def is_of_length(change: Difference, before: Record, now: Record) -> bool:
-    """Return whether a difference is one of the length. The steps of a schedule grow with train.total_iter."""
+    """Return whether a difference only changes the run's length, including the scheduler's steps if total_iter grew."""
     if change.affects == "length" or change.key in BUDGET_KEYS:
         return True
     old, new = ((each.options.get("train") or {}).get("total_iter", 0) for each in (before, now))
@@ -48,7 +51,7 @@ def is_of_length(change: Difference, before: Record, now: Record) -> bool:
 
 
 def stops_sooner(options: Mapping[str, Any], other: Mapping[str, Any]) -> bool:
-    """Return whether the val.early_stop of some options may end a run that the other's lets continue."""
+    """Return whether val.early_stop in ``options`` can stop a run earlier than val.early_stop in ``other``."""
     rule, other_rule = ((each.get("val") or {}).get("early_stop") for each in (options, other))
     if rule is None or other_rule is None:
         return rule is not None and bool(other)
@@ -56,7 +59,7 @@ def stops_sooner(options: Mapping[str, Any], other: Mapping[str, Any]) -> bool:
 
 
 def edits_before_test(test: Record, trained: Record) -> list[Difference]:
-    """Return how the code of a test differs from the one for which its run counts."""
+    """Return the differences between the code of the test and the code in the record of the training."""
     return differences(trained, Record(options={}, source=test.source, version=test.version))
 
 

@@ -1,6 +1,6 @@
-"""The arguments of built-in data sets that are in the digest of results also at their defaults.
+"""The arguments of built-in data sets that enter the hash of results even when they have their default values.
 
-Never change this list: stored results would no longer count. Any other argument counts only if it is set.
+Never change this list, because that would invalidate all stored results. Other arguments are hashed only if set.
 """
 
 _COUNTED = {

@@ -1,6 +1,6 @@
-"""``differences``: how two records differ, and what each difference affects. It runs nothing, and reads no file.
+"""Compare two run records, and classify what each difference affects. This runs no network and reads no file.
 
-Whatever compares runs, tests or restore jobs asks it; see docs/resume.md.
+Every comparison of runs, tests or restore jobs uses ``differences``; see docs/resume.md.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -31,8 +31,8 @@ class Difference:
         part: The part of the ``Record``.
         key: The key path of an option, or words around one: 'the content of datasets.train'.
         before, now: The values of the first and of the second record, as plain data; None: not set.
-        words: What follows the key in a message, if the values would say nothing.
-        definitions: Those that were edited, in this run or in an earlier stage.
+        words: The text that follows the key in a message, such as 'was edited', if the values are not informative.
+        definitions: The classes and functions that were edited, in this run or in an earlier stage.
     """
 
     part: Part
@@ -50,9 +50,9 @@ class Difference:
 
 
 def differences(before: Record, now: Record, effects: Collection[Effect] = EFFECTS) -> list[Difference]:
-    """Return the differences that have one of these effects. What either has not recorded is no difference.
+    """Return the differences that have one of these effects. A field that either record lacks is ignored.
 
-    Of the training, the closest of the versions counts that the user has accepted.
+    If the user accepted changes by --keep, a record has several versions. For the training, the closest pair counts.
     """
     found = [each for each in _between(before, now) if each.affects in effects]
     if not (before.kept or now.kept):
@@ -91,23 +91,24 @@ def _of_options(before: Record, now: Record) -> Iterator[Difference]:
 
 
 def _recipe_batch(run: Record) -> int | None:
-    """Return the batch of one GPU whose gradient a run takes. It is stated only where the run has another."""
+    """Return the recipe's batch size per GPU. train.reference_batch_per_gpu holds it only if the run uses another."""
     own = ((run.options.get("datasets") or {}).get("train") or {}).get("batch_size_per_gpu")
     return (run.options.get("train") or {}).get("reference_batch_per_gpu") or own
 
 
 def _effect(option: Difference, before: Record, now: Record, of_start: Sequence[Difference]) -> Effect:
-    """Return what an option affects. One that only says where something lies counts by what lies there."""
+    """Return what a changed option affects. A changed path affects only the 'place' if its content is the same."""
     if option.key.startswith(STARTING_WEIGHTS) and before.start and now.start:
         return _effect_of_start(option, of_start)
-    if option.key == "imports" or (option.key == "basicsr" and option.before and option.now):  # the source decides
+    # the code is compared instead
+    if option.key == "imports" or (option.key == "basicsr" and option.before and option.now):
         return "place"
     return "place" if _has_moved(option, before, now) else option.affects
 
 
 def _effect_of_start(option: Difference, of_start: Sequence[Difference]) -> Effect:
     is_same_file = PureWindowsPath(str(option.before)).name == PureWindowsPath(str(option.now)).name
-    if option.key == f"{STARTING_WEIGHTS}.weights":  # the best and the last weights of a stage are two things
+    if option.key == f"{STARTING_WEIGHTS}.weights":  # a stage's best and last weights differ
         return option.affects
     if not of_start:
         return "place"
@@ -117,7 +118,7 @@ def _effect_of_start(option: Difference, of_start: Sequence[Difference]) -> Effe
 
 
 def _has_moved(option: Difference, before: Record, now: Record) -> bool:
-    """Return whether two paths hold the same."""
+    """Return whether a changed path option still points to the same content."""
     old = before.paths.get(option.key)
     new = now.paths.get(option.key)
     if None in (option.before, option.now) or (old and new and old != new):
@@ -183,7 +184,7 @@ def _of_source(before: Record, now: Record, options: Sequence[Difference]) -> It
 
 
 def _only_in(one: Mapping[str, str], other: Mapping[str, str]) -> list[str]:
-    """Return the definitions that the other source lacks. It goes by their digests, so a file may be renamed."""
+    """Return the definitions that ``other`` lacks. They are matched by hash, so a renamed file makes no difference."""
     known = set(other.values())
     return [label for label, digest in one.items() if label not in other and digest not in known]
 
@@ -195,7 +196,7 @@ def _of_output(before: Record, now: Record, options: Sequence[Difference]) -> It
 
 
 def _of_start(before: Record, now: Record) -> Iterator[Difference]:
-    """Yield how the runs differ that have trained the starting weights; if that is unknown, that the weights do."""
+    """Yield the differences between the runs that trained the initial weights, or else between the weights' hashes."""
     old = before.start
     new = now.start
     if old is None or new is None or old.digest == new.digest != "":

@@ -37,14 +37,14 @@ def has_started(root: Path) -> bool:
 
 
 def is_test(root: Path) -> bool:
-    """Return whether a folder is that of a test, not of a training run."""
+    """Return whether a folder belongs to a test, as opposed to a training run."""
     return not ((root / names.LOG).exists() or (root / names.STATES).exists())
 
 
 def read_options(root: Path, *, level: int = logging.DEBUG) -> dict[str, Any]:
     """Return the options with which a run was last started, as plain data; empty if they are missing or damaged.
 
-    They are not checked. ``level`` is that of the log line about a damaged file.
+    The options are not validated. A damaged file is logged at ``level``.
     """
     path = root / names.OPTIONS
     if not path.is_file():
@@ -57,9 +57,9 @@ def read_options(root: Path, *, level: int = logging.DEBUG) -> dict[str, Any]:
     return upgraded(options)
 
 
-@functools.lru_cache(2**13)  # a table reads all its runs before it asks for the first one again
+@functools.lru_cache(2**13)  # large, because `vsr table` reads all its runs before it reads any again
 def _read_once(path: Path, content: bytes) -> Node:
-    """Read an option file once for each content: tables and sweeps ask for it many times."""
+    """Parse an option file, cached by its content. Tables and sweeps read the same file many times."""
     return read_file(path)
 
 
@@ -84,7 +84,7 @@ def best_weights(models: Path) -> Path | None:
 
 
 def newest_weights(models: Path) -> Path | None:
-    """Return the weights of a run's last step, also if the code of 2019 took it; ``models`` is in the run folder."""
+    """Return the newest checkpoint in a run's ``models`` folder. The names of EDVR's 2019 code (STEP_G.pth) count."""
     weights = numbered_weights(models) or _by_number(models, names.weights_name_of_2019("*"))
     return weights[max(weights)] if weights else None
 

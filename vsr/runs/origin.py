@@ -1,4 +1,4 @@
-"""``Origin``: which weights made a stored result, and how it was measured."""
+"""``Origin`` records which weights produced a stored result, and how the result was measured."""
 
 import hashlib
 import json
@@ -8,8 +8,9 @@ from typing import Any, cast
 
 from vsr.config.dump import flatten
 
-DIGITS = 16  # of a digest
-_STORED_TYPES: dict[str, Any] = {"definitions": dict, "uncounted": dict, "auto_tile": int | None}  # others are text
+DIGITS = 16  # the number of hex digits in a digest
+# All other fields are strings.
+_STORED_TYPES: dict[str, Any] = {"definitions": dict, "uncounted": dict, "auto_tile": int | None}
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -24,9 +25,9 @@ class Origin:
         lq: The scale, and how LQ is made.
         method: The options of inference that change results, such as tiles; '': none is set.
         section: Digest of everything else that changes the values of the same network, such as the frames per window.
-        uncounted: The number of frames, by metric, that a run keeps out of its totals since their value was infinite.
-        auto_tile: The side of the tiles that val.auto_tile fell back to; 0: it did not; None: unknown. It is no part of
-            ``definition``: it depends on the free memory, and is not known before a set is measured.
+        uncounted: For each metric, the number of frames that the run's totals omit because of an infinite value.
+        auto_tile: The tile size that val.auto_tile fell back to; 0: no fallback; None: unknown. ``definition`` omits
+            it, because it depends on the free memory and is not known before a set is measured.
     """
 
     weights: str
@@ -41,12 +42,12 @@ class Origin:
 
     @property
     def inference(self) -> str:
-        """The method in words, with the tiles that a lack of memory has forced."""
+        """The inference method in words, including the tiling that running out of memory has forced."""
         forced = f"tiles of {self.auto_tile} pixels by val.auto_tile" if self.auto_tile else ""
         return ", ".join(filter(None, (self.method, forced)))
 
     def definition(self, metric: str) -> str:
-        """Return a digest that is equal for two values of a run if only their weights differ."""
+        """Return a hash of how a metric was measured. Two values of a run are comparable if their hashes are equal."""
         of_metric = (self.definitions.get(metric), self.uncounted.get(metric, 0))
         return digest_of([*of_metric, self.totals, self.data, self.lq, self.method, self.section])
 

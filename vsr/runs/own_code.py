@@ -1,7 +1,7 @@
-"""Run the copy of the user's code that a run keeps, if this user's vsr has made that copy.
+"""Import the user's modules from the copy in a run folder, but only if this user's vsr wrote that copy.
 
-``source_code/files.json`` has the digest and the origin of each file of the copy. vsr notes the digest of that list in
-the user's cache, where no sender of a folder can write. So a run may move, but none of these files may change.
+``source_code/files.json`` lists the hash and the original path of each copied file. vsr stores the hash of that list in
+the user's cache, so a folder from someone else is never trusted. A run folder may move, but these files may not change.
 """
 
 import contextlib
@@ -56,20 +56,20 @@ FORMAT = 1
 LIST = "files.json"  # in the copy
 LARGEST_LIST = 2**24  # bytes
 
-_asked_for: list[str] = []  # the modules of --import that only the copy of a run has
-_noted: list[Path] = []  # the runs of the open blocks of ``_noting_unused_copy``
+_asked_for: list[str] = []  # the modules of --import that exist only in a run's copy
+_noted: list[Path] = []  # the runs for which a ``_noting_unused_copy`` block is open
 
 
 @dataclass(frozen=True, kw_only=True)
 class Listing:
-    """What a copy holds.
+    """The content of ``files.json``, which describes a run's copy of the code.
 
     Args:
         digests: The SHA-256 of each file, by its name in the copy.
-        paths: Where those files lay that are the user's own, and not installed.
-        left_out: Those of them that the copy lacks, or has without their passwords.
-        imports, basicsr: The options that have chosen the code.
-        classes: What that code has registered.
+        paths: The original path of each file that is the user's own, as opposed to installed.
+        left_out: The files of ``paths`` that the copy lacks, or from which passwords were removed.
+        imports, basicsr: The run's options of these names, which selected the code.
+        classes: The classes that this code registered.
     """
 
     digests: Mapping[str, str] = field(default_factory=dict)
@@ -84,7 +84,7 @@ class Listing:
 
 
 def store_code(root: Path, options: Options, files: Files) -> None:
-    """Replace the copy of a run by these files and what their imports need, and note that it is the user's own.
+    """Copy these files and the modules that they import into the run folder, and mark the copy as trusted.
 
     Raises:
         OSError: The run folder cannot be written.
@@ -95,7 +95,7 @@ def store_code(root: Path, options: Options, files: Files) -> None:
     write_copy(folder, files)
     found = {name: file_of(name_of_file(name)) for name in files if name not in scripts} | scripts
     paths = {name: path for name, path in found.items() if path and snapshot.is_users_file(name_of_file(name), path)}
-    # The classes of a script or a notebook cannot be made again, and hold on to the modules of today.
+    # Classes from a script or notebook cannot be imported again, and they keep references to the current modules.
     if not paths or "__main__.py" in files or any(NO_FILE in text or NOT_LOADED in text for text in files.values()):
         return
 
@@ -141,7 +141,7 @@ def _note_of(listing: bytes) -> Path:
 
 
 def run_of(named: object) -> Path | None:
-    """Return the run folder, given itself, its options.yml or a checkpoint; None if it has no copy of the code."""
+    """Return the run folder for a path to it, its options.yml or a checkpoint. None if it has no copy of the code."""
     if not isinstance(named, str | os.PathLike):
         return None
     path = Path(os.path.expanduser(named))
@@ -153,7 +153,7 @@ def run_of(named: object) -> Path | None:
 
 
 def _own_copy(root: Path) -> tuple[Listing, Files] | None:
-    """Return a copy that this user's vsr has made, and whose run still asks for the same code."""
+    """Return a run's copy if this user's vsr wrote it, it is unchanged, and the run's options name the same code."""
     file = root / names.SOURCE / LIST
     try:
         data = file.read_bytes() if file.is_file() and file.stat().st_size <= LARGEST_LIST else b""
@@ -182,7 +182,7 @@ def _imports(options: Mapping[str, object]) -> list[str]:
 
 @contextlib.contextmanager
 def importing(modules: Sequence[str], arguments: Sequence[str]) -> Iterator[None]:
-    """Import the modules of --import. One that Python does not find comes from the copy of a run that is named."""
+    """Import the modules of --import. If Python cannot find one, take it from the copy of a run in ``arguments``."""
     roots = list(filter(None, map(run_of, arguments))) if modules else []
     count = len(_asked_for)
     try:
@@ -201,7 +201,7 @@ def _asked_copy(root: Path) -> tuple[Listing, Files] | None:
     files = read_copy(root / names.SOURCE) if _asked_for else {}
     by_module = {name_of_file(name): name for name in files}
     waiting = [module for module in by_module if module.partition(".")[0] in _tops(_asked_for)]
-    for module in waiting:  # which grow
+    for module in waiting:  # the list grows during the loop
         imported = imports_in(files[by_module[module]], module_of(by_module[module]).rpartition(".")[0])
         tops = {top for top in _tops(imported) if is_users(top) and working_folder.find_module(top) is None}
         waiting += [other for other in by_module if other.partition(".")[0] in tops and other not in waiting]
@@ -214,7 +214,7 @@ def _tops(modules: Collection[str]) -> set[str]:
 
 
 def can_run(root: Path) -> bool:
-    """Return whether vsr would run the copy of a run unasked."""
+    """Return whether a run's copy of the code is trusted, so that vsr runs it without --import."""
     return _own_copy(root) is not None
 
 
@@ -226,7 +226,7 @@ def is_in_use(root: Path) -> bool:
 
 
 def way_to_own_code(root: Path, changes: Sequence[Difference]) -> str:
-    """Return the line of a refusal that continues a run with its own code; '' if that would not help."""
+    """Return the hint on how to resume a run with its stored code, for an error message; '' if it would not help."""
     if not any(change.part in ("source", "output") for change in changes) or not can_run(root) or is_in_use(root):
         return ""
     return f"\nTo go on with the run's own code: vsr train -opt {shlex.quote(str(root / names.OPTIONS))}"
@@ -239,13 +239,13 @@ def way_to_own_code(root: Path, changes: Sequence[Difference]) -> str:
 def code_of_run(
     named: object, *, keep: bool | None = None, restores: bool = False, measuring: Source | None = None
 ) -> Iterator[None]:
-    """In this block, import the user's modules from the copy of a run, if today's differ or are gone.
+    """In this block, import the user's modules from a run's copy if the current files differ or are missing.
 
     Args:
-        named: What ``run_of`` takes. Anything else leaves the imports as they are.
-        keep: Take today's code. None: the caller has no such flag.
-        restores: The block needs neither the data sets nor the metrics of the run.
-        measuring: Definitions that the block needs as they are today. Their files are not taken from the copy.
+        named: A run folder, its options.yml or a checkpoint. Any other value leaves the imports unchanged.
+        keep: Use the current code instead of the copy. None: the calling command has no --keep.
+        restores: The block only runs inference, so it needs neither the data sets nor the metrics of the run.
+        measuring: Definitions that the block needs in their current version. Their files are not taken from the copy.
     """
     root = None if keep else run_of(named)
     copy = (_own_copy(root) or _asked_copy(root)) if root else None
@@ -281,21 +281,22 @@ def code_of_run(
 def code_for_test(
     source: OptionSource, overrides: Sequence[str], weights: object, *, keep: bool
 ) -> contextlib.AbstractContextManager[None]:
-    """Like ``code_of_run``, for options that test the weights of a run. Their sets and metrics stay today's."""
+    """Like ``code_of_run``, for a test of a run's weights. The test's data sets and metrics use the current code."""
     root = None if keep else run_of(weights)
     if root is None or not (can_run(root) or _asked_for):
         return contextlib.nullcontext()
     own: list[object] = []
-    if run_of(source) is None:  # else they are those of a run
-        with logs.muted(logging.ERROR), contextlib.suppress(ValueError, OSError):  # the test reports its options
-            with contextlib.suppress(OptionError):  # the classes are imported, even if today's network is another
+    if run_of(source) is None:  # otherwise the options belong to a run
+        with logs.muted(logging.ERROR), contextlib.suppress(ValueError, OSError):  # the test logs these errors later
+            with contextlib.suppress(OptionError):  # this imports the classes, even if network_g is now invalid
                 load_options(source, overrides)
             stated = to_data(source) if isinstance(source, Options) else source
             chain = read_chain(read_dict(stated) if isinstance(stated, Mapping) else option_file(stated))
             for layer in (*chain, *map(read_override, overrides)):
                 own += [section for key, section in plain(layer.section("datasets")).items() if key != "train"]
                 own.append(plain(layer.get("val")))
-                if layer.get("model_type") != read_options(root).get("model_type"):  # it may be what is to be measured
+                # the test may be meant to measure it
+                if layer.get("model_type") != read_options(root).get("model_type"):
                     own.append(layer.get("model_type"))
     return code_of_run(root, keep=keep, measuring=source_of_classes(own))
 
@@ -324,7 +325,7 @@ def _is_copied(root: Path, module: str) -> bool:
 
 
 def _newer_files(definitions: Source, files: Files) -> list[str]:
-    """Return the files of those definitions that the copy has in another form, or lacks."""
+    """Return the files in which these definitions are missing from the copy, or differ from it."""
     named = {label: digest for label, digest in definitions.items() if not label.endswith(OTHER_STATEMENTS)}
     stored = source_of([], files, [label.rpartition(".")[2] for label in named])
     modules = {label.rpartition(".")[0] for label, digest in named.items() if stored.get(label) != digest}
@@ -332,7 +333,7 @@ def _newer_files(definitions: Source, files: Files) -> list[str]:
 
 
 def _after_a_move(listing: Listing) -> dict[str, str]:
-    """Return the paths of the files, with those of a project that has moved in its new place."""
+    """Return the original paths of the copied files, updated if the project folder has moved."""
     paths = dict(listing.paths)
     for name, path in listing.paths.items():
         module = name_of_file(name)
@@ -345,7 +346,7 @@ def _after_a_move(listing: Listing) -> dict[str, str]:
 
 
 def _text_of_today(name: str, listing: Listing) -> str | None:
-    """Return the text that an import of a file of the copy would run now; None if there is none."""
+    """Return the current source text of a copied module, as an import would load it; None if it is not found."""
     module = name_of_file(name)
     path = Path(listing.paths[name])
     is_of_fork = listing.basicsr is not None and path.is_relative_to(listing.basicsr)

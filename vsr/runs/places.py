@@ -1,4 +1,4 @@
-"""Follow a folder when a later run or test takes its name, and follow weights when their run continues."""
+"""Keep the paths in a result valid when its run folder is archived, or when a resumed run replaces its weights."""
 
 import contextlib
 import os
@@ -11,13 +11,13 @@ from vsr.runs.checkpoints import checkpoint_digests, validated_step
 from vsr.runs.folder import has_started, is_of_run, root_of
 from vsr.utils import names
 
-# A result whose files are lost has a path without a file, which ends in one of these. Its real path is another's now.
-REPLACED = "_was_replaced"  # of weights that their run no longer has
-DELETED = "_was_deleted"  # of a folder whose name another run has taken
+# If a result's files are lost, other files now have their path. The result gets a nonexistent path with such a suffix.
+REPLACED = "_was_replaced"  # for weights that the resumed run has overwritten
+DELETED = "_was_deleted"  # for a folder whose name another run has taken
 
 
 def refuse_lost(path: Path) -> None:
-    """Raise an error that names the real folder if a path stands for the lost files of a result."""
+    """Raise an error that names the real folder if a path has the suffix REPLACED or DELETED."""
     if os.path.lexists(path):
         return
     for folder in (path, *path.parents):
@@ -54,7 +54,7 @@ class Place:
 
     Args:
         root: That folder, as an absolute path; None: the path lies in no such folder.
-        inside: The path from that folder on.
+        inside: The path relative to that folder.
         id: The ID of that folder; '' if it has none.
     """
 
@@ -73,7 +73,7 @@ class Place:
         return cls(path)
 
     def now(self) -> Path:
-        """Return the path, or where it lies since its folder was archived."""
+        """Return the current path, which is inside the archive if the folder was archived."""
         if self.root is None or (self.root.is_dir() and _read_id(self.root) == self.id):
             return self.path
         newest_first = sorted(self.root.parent.glob(f"*{names.ARCHIVED}*"), reverse=True)
@@ -81,18 +81,18 @@ class Place:
             has_its_name = self.root.name.startswith(folder.name.rpartition(names.ARCHIVED)[0])  # a long one is cut
             if has_its_name and _read_id(folder) == self.id:
                 return folder / self.inside
-        if self.root.exists():  # the files there are another run's
+        if self.root.exists():  # another run has taken the name
             return self.root.with_name(f"{self.root.name}{DELETED}") / self.inside
         return self.path
 
 
 @dataclass(frozen=True)
 class Content:
-    """What a run's checkpoint has held. The run replaces its best weights when it continues.
+    """Identifies the weights in a run's checkpoint file, which a resumed run may overwrite with better weights.
 
     Args:
-        stamp: The size and the time of the file. While they stay, it is not read again.
-        digests: Those of its weights.
+        stamp: The size and the modification time of the file. While they are unchanged, the file is not read again.
+        digests: The hashes of its weights.
     """
 
     stamp: tuple[int, int]
@@ -106,7 +106,7 @@ class Content:
         return cls(_stamp(path), frozenset(checkpoint_digests(path)))
 
     def find(self, path: Path) -> Path:
-        """Return ``path`` while it has this content, else the checkpoint of that step, else a path without a file."""
+        """Return ``path`` if it still has these weights, else the checkpoint of their step, else a nonexistent path."""
         if not path.is_file() or self._is_in(path):
             return path
         step = validated_step(root_of(path), self.digests)

@@ -1,4 +1,4 @@
-"""``Record``: what makes two runs the same experiment. ``vsr.runs.differences`` compares two of them."""
+"""A ``Record`` identifies an experiment by its options, data, code and initial weights. See ``differences.py``."""
 
 import json
 import logging
@@ -25,9 +25,9 @@ from vsr.utils.source_files import Source
 log = logging.getLogger(__name__)
 
 TRAINING: tuple[Effect, ...] = ("rates", "result", "length", "seed")  # the effects that change the weights
-NO_WEIGHTS = "none"  # in place of a digest
-FOLDER = "folder"  # likewise
-MOST_KEPT = 4  # the newest versions
+NO_WEIGHTS = "none"  # replaces the digest of the initial weights if they are random
+FOLDER = "folder"  # replaces the digest of a path that is a folder
+MOST_KEPT = 4  # ``Record.kept`` holds at most this many versions
 
 
 FORMAT = 3
@@ -39,7 +39,7 @@ _OF_DATA = ("samples", "names", "sized", "sizes", "named")
 
 @dataclass(frozen=True, kw_only=True)
 class DataRecord:
-    """The files of a data set, wherever they lie.
+    """A fingerprint of the files of a data set. It does not depend on their location.
 
     Args:
         names: Digest of their names.
@@ -80,7 +80,7 @@ class Start:
         digest: The digest of the weights; NO_WEIGHTS: the run started from random ones; '': unknown.
         run: The record of the run that trained them, such as a first stage; None: they lie in no run folder.
         cut_at: The step of the weights, if that run had not finished, or they are a checkpoint from before its end.
-        fits: Whether a training has loaded all of them, but for whole parts as stages add and drop them; None: unknown.
+        fits: Whether the training loaded all tensors, apart from whole parts that a stage adds or drops; None: unknown.
     """
 
     digest: str
@@ -91,7 +91,7 @@ class Start:
 
 @dataclass(frozen=True)
 class Edit:
-    """A change with which a run was resumed after ``step``, in words."""
+    """A change of options, code or data with which a run was resumed after ``step``. ``text`` describes it."""
 
     step: int
     text: str
@@ -99,24 +99,24 @@ class Edit:
 
 @dataclass(frozen=True, kw_only=True)
 class Record:
-    """What a run, a test or the networks of a restore job are. A part that is None or empty is unknown.
+    """Identifies a run, a test, or the networks of a restore job. A field that is None or empty is unknown.
 
     Args:
-        options: The options with which the newest steps were trained, and its results measured, as plain data.
+        options: The options with which the latest steps were trained and the results were measured, as plain data.
         steps: The last step, after every scaling.
         samples: The samples per step, over all processes.
         data: The record of each data set, by its key.
-        paths: For each option that names a file, a digest of that; FOLDER for a folder.
-        source: The definitions that train; in a test or a job, those that restore.
-        measuring: The definitions of the metrics, and of the sets that they measure.
-        version: That of vsr.
-        output: What network_g makes of noise.
+        paths: For each option that names a file, the hash of that file; FOLDER for a folder.
+        source: The hashes of the classes and functions used for training. In a test or a job: those used for inference.
+        measuring: The same for the metrics and the validation or test sets.
+        version: The version of vsr.
+        output: The fingerprint of network_g's output on a fixed noise input.
         start: The weights in path.pretrain_network_g.
         teacher: The digest of the weights of train.teacher.
         edits: The changes of its training since its first step; (): there were none.
         overruled: The differences that the user has accepted with --keep, in words.
-        kept: Later records for which the run counts, too, by that decision; the newest first.
-        retrained: The user has replaced an earlier run by this one, although they did not differ.
+        kept: Later records that the user has accepted with --keep as the same run, the newest first.
+        retrained: The user has replaced an earlier run by this one, although their records were equal.
     """
 
     options: Mapping[str, Any]
@@ -137,8 +137,8 @@ class Record:
 
     @property
     def versions(self) -> list["Record"]:
-        """All that the run counts for, the newest first."""
-        if self.kept and self.source is None:  # it would agree with any code
+        """This record and the ``kept`` records, the newest first. The run matches each of them."""
+        if self.kept and self.source is None:  # without a source, this record would match any code
             return list(self.kept)
         return [*self.kept, replace(self, kept=())]
 
@@ -149,11 +149,11 @@ class Record:
         return [*self.overruled, *(f"in an earlier stage, {words}" for words in earlier)]
 
     def overruling(self, differences: Sequence[object]) -> "Record":
-        """Return the record with the words of more accepted differences."""
+        """Return a copy of the record with these differences added to ``overruled``."""
         return replace(self, overruled=tuple(dict.fromkeys([*self.overruled, *map(str, differences)])))
 
     def keeping(self, now: "Record", differences: Sequence[object]) -> "Record":
-        """Return the record of a run that also counts for ``now``, in spite of these differences."""
+        """Return a copy of the record that also accepts ``now`` as the same run, despite these differences."""
         version = replace(
             now,
             samples=now.samples or self.samples,
@@ -171,7 +171,7 @@ class Record:
 
     @cached_property
     def _options_text(self) -> str:
-        """The options as YAML, since JSON would turn keys that are numbers into strings. Each save needs them."""
+        """The options as YAML, since JSON would turn numeric keys into strings. Cached, as every save needs them."""
         return yaml.dump(without_logins(self.options), Dumper=TextDumper, sort_keys=False)
 
     def to_json(self) -> dict[str, Any]:
@@ -190,7 +190,7 @@ class Record:
 
     @classmethod
     def from_json(cls, content: Any, root: Path | None = None) -> "Record | None":
-        """Read what ``to_json`` has returned, and was stored in the folder ``root``; None: missing or damaged."""
+        """Parse the result of ``to_json``, as stored in the folder ``root``. Return None if missing or damaged."""
         if not content:
             return None
         try:
@@ -219,9 +219,9 @@ def write_record(root: Path, record: Record) -> None:
 
 
 def read_record(root: Path, *, level: int = logging.DEBUG) -> Record:
-    """Return all that the folder of a run or a test says about it.
+    """Return the record of a run or a test, combined from its stored record, its options.yml and its status.
 
-    ``level`` is that of the log line about a damaged options.yml.
+    A damaged options.yml is logged at ``level``.
     """
     latest = read_options(root, level=level)
     content = read_json(root / names.RECORD, dict) or NO_RECORD
@@ -232,15 +232,15 @@ def read_record(root: Path, *, level: int = logging.DEBUG) -> Record:
     if is_test(root):
         return replace(stored, options=options)
     status = status_of(root)
-    steps = status.last_step and max(status.last_step, status.step or 0)  # a smaller budget takes back no step
+    steps = status.last_step and max(status.last_step, status.step or 0)  # a smaller budget undoes no step
     return replace(stored, options=options, steps=steps)
 
 
 def as_trained(
     trained: Mapping[str, Any], latest: Mapping[str, Any], prefix: str = "", options: Any = None
 ) -> dict[str, Any]:
-    """Return the ``latest`` options, but with the options of training as they were when the run was ``trained``."""
-    options = options or latest  # of which the two are the sections at ``prefix``
+    """Return the ``latest`` options, except that each option that affects the weights has its ``trained`` value."""
+    options = options or latest  # the whole options; in the recursion, trained and latest are sections
     section = {}
     for name in {**latest, **trained}:
         old = trained.get(name)
@@ -256,7 +256,7 @@ def as_trained(
 
 
 def _upgraded(content: Mapping[str, Any], root: Path | None) -> Mapping[str, Any]:
-    """Return a stored record in today's format. ``root`` is the folder that holds it; None: a state or a record."""
+    """Convert a stored record to the current format. ``root`` is its folder; None if a state or record holds it."""
     if format_of(content, FORMAT, names.RECORD) == FORMAT:
         return content
     checks = read_json(root / names.CHECKS, dict) if root else {}
@@ -286,7 +286,7 @@ def _upgraded(content: Mapping[str, Any], root: Path | None) -> Mapping[str, Any
 
 
 def _upgraded_output(probe: Mapping[str, Any] | None) -> dict[str, Any] | None:
-    """Return the readings of a probe that are still taken in the same way."""
+    """Convert an old format's ``probe`` to an ``Output``. Only the readings with trained weights are still valid."""
     if not probe:
         return None
     of_network = probe["readings"].get("network_g", {})

@@ -1,4 +1,4 @@
-"""The source of a run: find the files and definitions that its options lead to, keep a copy, and show edits."""
+"""Find the source files and definitions that a run's options use, keep a copy of them, and show later edits."""
 
 import contextlib
 import difflib
@@ -33,14 +33,14 @@ from vsr.utils.source_files import (
 log = logging.getLogger(__name__)
 
 LARGEST_FILE = 2**20  # characters; larger files are compared, but not copied
-LARGEST_COPY = 10 * 2**20  # of all files of a run
-SHOWN_LINES = 24  # of the edits in one message
+LARGEST_COPY = 10 * 2**20  # characters of all copied files together
+SHOWN_LINES = 24  # a message shows at most this many lines of the diff
 
 _READ_BY_OTHERS = stat.S_IRGRP | stat.S_IROTH
 
 
 def files_of_run(options: Options) -> Files:
-    """Return the files that the options lead to: ``imports``, those of the named classes, and their imports."""
+    """Return the source files that the options use: ``imports``, the named classes' files, and their imports."""
     entries = _named_entries(options)
     modules = [*options.imports, *_modules_of_fork(options.basicsr)]
     hold_imports([*modules, *(entry.__module__ for entry in entries)])
@@ -59,16 +59,16 @@ def check_loaded_code(files: Files) -> None:
 
 
 def has_own_code(options: Options) -> bool:
-    """Return whether the options lead to any code of the user's."""
+    """Return whether the options use any code of the user's, including a fork of BasicSR."""
     modules = [entry.__module__ for entry in _named_entries(options)]
     return bool(options.basicsr) or any(map(is_users, [*options.imports, *modules]))
 
 
 def variables_read(options: Options) -> list[str]:
-    """Return the names of the outer variables that the user's code reads; no record has their values."""
+    """Return the names of the global and closure variables that the user's code reads. No record has their values."""
     waiting = [entry for entry in _named_entries(options) if is_users(entry.__module__)]
     names = set()
-    for entry in waiting:  # which grow
+    for entry in waiting:  # the list grows during the loop
         functions = vars(entry).values() if inspect.isclass(entry) else [entry]
         for function in filter(inspect.isfunction, functions):
             with contextlib.suppress(ValueError):  # one of its variables is not assigned
@@ -82,7 +82,7 @@ def variables_read(options: Options) -> list[str]:
 
 
 def training_source(options: Options, files: Files) -> Source:
-    """Return the definitions that train."""
+    """Return the hashes of the classes and functions that the training uses."""
     of_steps = [options.train, options.datasets.get("train"), options.network_d, options.extra]
     # A fork also runs code that no option names.
     of_fork = re.findall(r"\w+", " ".join(files.values())) if options.basicsr else []
@@ -114,7 +114,7 @@ def _words(options: Any) -> set[str]:
 
 
 def _named_entries(options: Any) -> list[Any]:
-    """Return the registered classes and functions whose names stand in options or a part of them, and their bases."""
+    """Return the registered classes and functions that the options, or a section, name, with their base classes."""
     words = _words(options)
     entries: list[Any] = []
     for table in vars(registry).values():
@@ -166,7 +166,7 @@ def _mode_of_copy(name: str) -> int:
 
 
 def _is_private(name: str) -> bool:
-    """Return whether only its owner may read a file, as one with passwords."""
+    """Return whether only its owner may read a file, as is usual for files with passwords."""
     path = file_of(name_of_file(name))
     return path is not None and path.exists() and not path.stat().st_mode & _READ_BY_OTHERS
 

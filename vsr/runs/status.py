@@ -47,7 +47,7 @@ class Status:
 
     @property
     def why_unfinished(self) -> str:
-        """Return 'it is unfinished (20 of 30 steps)'. That a run has diverged is a result, and is said so."""
+        """The reason for a message: 'it is unfinished (20 of 30 steps)', or 'it has diverged'."""
         if self.diverged:
             return "it has diverged"
         of_total = f" of {self.last_step:,}" if self.last_step else ""
@@ -88,9 +88,9 @@ def status_of(root: Path, options: Options | None = None, *, last_step: int | No
 
 
 def missing_files(root: Path) -> list[str]:
-    """Return the files that a run's other files prove to have existed, and that are missing or cut short.
+    """Return the files of a run that are missing or truncated, judging by its other files, as after a partial copy.
 
-    States are not among them: a result needs none, and users delete them.
+    Training states are not checked, because a result does not need them and users often delete them.
     """
     validation = read_state_or_empty(root)
     entries = list(read_log(root / names.LOG))
@@ -116,9 +116,9 @@ def missing_files(root: Path) -> list[str]:
 
 
 def _progress_without_records(root: Path, validation: ValidationState) -> tuple[int | None, int | None]:
-    """Return the newest saved and the newest validated step by the weights and the log.
+    """Return the newest saved step and the newest validated step, inferred from the checkpoints and the log.
 
-    For runs of BasicSR, for runs without a budget or without states, and for copies of the logs.
+    This serves runs of BasicSR, runs without budget.json or training states, and copies of only the logs.
     """
     logged = validated = None
     for entry in read_log(root / names.LOG):
@@ -134,7 +134,7 @@ def _progress_without_records(root: Path, validation: ValidationState) -> tuple[
 def _last_step(root: Path, options: Mapping[str, Any], step: int | None) -> int | None:
     if budget := read_budget(root):
         return budget.last_step
-    # Without a budget, the scaled number of steps stands only beside the states.
+    # Without budget.json, only the .json file beside a training state has the scaled number of steps.
     train = options.get("train") or {}
     total = train.get("total_iter")
     if train.get("scale_iterations"):

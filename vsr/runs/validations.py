@@ -1,4 +1,4 @@
-"""``validation.json`` in a run folder: the best values of a run, and the course of its validations."""
+"""``validation.json`` in a run folder: the best values of a run, and its validation history."""
 
 import json
 import math
@@ -34,7 +34,7 @@ class BestCheckpoint:
 
 @dataclass(frozen=True)
 class StartValue:
-    """The value that the weights before the first step have, by this definition of the selecting metric."""
+    """The value of the best-checkpoint metric before the first step, and the definition by which it was measured."""
 
     definition: str
     value: float
@@ -42,18 +42,18 @@ class StartValue:
 
 @dataclass
 class ValidationState:
-    """What a run keeps of its validations. The keys of the tables are names of sets, and then of metrics.
+    """The stored validation results of a run. Nested dicts are indexed as ``[set_name][metric_name]``.
 
     Args:
         step: The step of the last validation.
         bests: The best value of each metric.
-        definitions: A digest of all that must stay the same for these values to remain valid.
+        definitions: For each best value, a hash of how it was measured. The value is valid while this hash is the same.
         best: The result of net_g_best.pth.
         weights: The digest of the measured weights in that file; None: unknown.
         uncounted: Keys of the frames that do not count for a metric, since their value was infinite.
         files: The inventory of each set.
         revisions: How often the files of each set have changed.
-        history: Step and value of each validation, of the metric that selects the best weights; None: not finite.
+        history: (step, value) of each validation, for the metric that selects the best weights; None: not finite.
         history_of: Set, name and definition of that metric.
         stopped_at: The step at which val.early_stop or a callback has finished the run.
         by_callback: Whether it was a callback.
@@ -175,7 +175,7 @@ def beats(value: float, best: BestValue | BestCheckpoint | None, *, higher: bool
 def since_improvement(course: Sequence[Sequence[Any]], min_delta: float, *, higher: bool) -> int:
     """Return the number of validations after the last one that improved by more than ``min_delta``.
 
-    ``course`` has their steps and values; None, for a value that is not finite, is no improvement.
+    ``course`` has the (step, value) of each validation. A value of None (not finite) is not an improvement.
     """
     sign = 1 if higher else -1
     count = 0

@@ -1,4 +1,4 @@
-"""The weights of runs: which checkpoint a run folder stands for, and whether today's network still fits it.
+"""Choose the checkpoint of a run folder, load it, and check that the current network still matches it.
 
-Read ``load.py`` first. ``vsr.weights`` reads the files, and knows of no run.
+Read ``load.py`` first. ``vsr.weights`` reads the checkpoint files themselves, and does not depend on runs.
 """

@@ -43,9 +43,9 @@ def describe_file(path: str | Path) -> str:
 
 
 def describe_use(path: str | Path, content: str | None = None) -> list[str]:
-    """Return how to use weights: their network in the form of an option file, and the command; or why they do not load.
+    """Return lines that show how to use weights (their ``network_g`` and the command), or why they do not load.
 
-    Empty for files without weights of a network that restores. ``content`` is the result of ``describe_file``.
+    The list is empty unless the file has weights of a restoration network. ``content`` is ``describe_file``'s result.
     """
     if not (content or describe_file(path)).endswith("for path.pretrain_network_g"):
         return []

@@ -45,12 +45,12 @@ def _checkpoint_at(path: Path, named: Named) -> Path:
 
 
 def weights_to_hand_out(named: Named) -> Path:
-    """Return ``find_weights`` for restoring, exporting or publishing, which refuse a run that has only done harm."""
+    """Like ``find_weights``, but refuse a fine-tuning that got worse. Restore, export and publish use this."""
     return _checkpoint_at(path_to_hand_out(named), named)
 
 
 def path_to_hand_out(named: Named) -> Path:
-    """Return ``local_path``; refuse a run that has only done harm, unless ``named`` is one of its files."""
+    """Return ``local_path``, but refuse a fine-tuning that got worse, unless ``named`` is a checkpoint file."""
     path = local_path(named)
     is_result = not isinstance(named, str | Path)  # of ``vsr.train``
     if is_result or os.path.isdir(os.path.expanduser(named)):
@@ -101,7 +101,7 @@ def not_found(path: Path, otherwise: str = "Check the path.") -> str:
 
 
 def _similar_runs(path: Path) -> list[str]:
-    """Return the runs that a mistyped path may mean: beside it, or by their name alone in the default place."""
+    """Return the run folders with a name similar to a mistyped path, from its parent folder and from experiments/."""
     folders = dict.fromkeys([path.parent, Path(PathOptions().experiments_root)])
     runs = {run.parent.name: str(run.parent) for folder in folders for run in folder.glob(f"*/{MODELS}")}
     return [runs[name] for name in difflib.get_close_matches(path.name, runs, cutoff=0.7)]

@@ -40,7 +40,7 @@ from vsr.weights.trained_with import PARTS_FROM, Restorer, TrainedWith, stored_w
 
 log = logging.getLogger(__name__)
 
-# They may name classes whose modules restoring does not import.
+# Inference drops these options, because they may name classes whose modules it does not import.
 _NOT_FOR_RESTORING = (
     "train",
     "network_d",
@@ -52,7 +52,7 @@ _NOT_FOR_RESTORING = (
 )
 
 
-# No attribute of the network: that would count for the identity of a restore job, which names results on users' disks.
+# Maps a network to its checkpoint. As an attribute, it would change the hash that names a restore job's results.
 _CHECKPOINTS = WeakIdKeyDictionary()
 
 
@@ -67,10 +67,10 @@ def load_network(
 ) -> nn.Module:
     """Build a network and load a checkpoint, ready for inference; see also ``build_network``.
 
-    ``vsr.restore`` finds the range and the bands of the training in the network's attribute ``array_settings``. Its
-    ``forward`` takes and returns that range as 0 to 1; with ``unbounded``, clip neither. A predictor has
-    ``prediction_settings``: unless their ``test_type`` is 'nextframe', its ``forward`` returns differences to the last
-    frame, or flows.
+    The network's attribute ``array_settings`` holds the value range and the bands of the training, for ``vsr.restore``.
+    ``forward`` takes and returns that range scaled to [0, 1]. With ``unbounded``, clamp neither input nor output.
+    A frame predictor has ``prediction_settings``. Unless their ``test_type`` is 'nextframe', its ``forward`` returns
+    differences to the last frame, or flows.
 
     Args:
         path: A .pth or .safetensors file from vsr, BasicSR, NAFNet, KAIR, OpenMMLab (mmagic), Lightning, or from early
@@ -78,17 +78,17 @@ def load_network(
             FMA-Net writes two files, model_D_best.pt and model_R_best.pt: name the second, or the folder with both.
             A published name, a URL or hf://owner/repo/file is downloaded once. A run folder or the result of
             ``vsr.train`` stands for its weights.
-        options: The network's ``{"type": ..., **arguments}``, or an option file or its path. None: the options.yml
-            beside the checkpoint or in its run folder; without one, the network that a checkpoint of vsr names. Any
-            other network is detected from the tensors, and assumptions are logged.
+        options: The network's ``{"type": ..., **arguments}``, loaded options, or the path of an option file. With None,
+            vsr tries the options.yml beside the checkpoint or in its run folder, and then the network type stored in a
+            vsr checkpoint. Otherwise it detects the network from the tensors, and logs its assumptions.
         device: Device for the network.
-        param_key: Entry of the checkpoint; None: params_ema, else params, else the whole. With ``val.weights: raw`` in
-            the option file, params come first.
-        bgr: Whether the network was trained on BGR images, like NAFSSR in NAFNet's code; it is then converted to RGB.
-            None: RGB for files of vsr; else path.bgr_g of ``options``; else BGR for the files that NAFNet and
-            FMA-Net publish or write, and RGB with a warning for other files of these networks.
-        keep: Load the weights of a run into today's class, even if that computes something else. Otherwise an edited
-            or missing class is taken from the run's own code, and your imports stay as they are.
+        param_key: The entry of the checkpoint to load. None: params_ema, else params, else the whole file. With
+            ``val.weights: raw`` in the option file, params comes first.
+        bgr: Whether the network was trained on BGR images, like NAFSSR in NAFNet's code. It is then converted to RGB.
+            With None, vsr's files are RGB, and other files follow path.bgr_g of ``options``. Without that, the files
+            that NAFNet and FMA-Net publish or write are BGR, and other files of these networks are RGB with a warning.
+        keep: Load a run's weights into the current class, even if its output has changed. By default, an edited or
+            missing class is taken from the run's copy of the code. Your own imports are not affected.
 
     Raises:
         FileNotFoundError: The checkpoint does not exist.
@@ -110,7 +110,7 @@ def load_network(
 def code_of_weights(
     path: Path, options: object = None, *, keep: bool | None = None
 ) -> contextlib.AbstractContextManager[None]:
-    """Take the code of a checkpoint's run in this block, unless the caller's own options name today's classes."""
+    """Use the code stored with a checkpoint's run in this block, unless the caller passes options from elsewhere."""
     return code_of_run(path if options is None else options, keep=keep, restores=options is None)
 
 
@@ -122,7 +122,7 @@ def add_facts(
     *,
     keep: bool,
 ) -> None:
-    """Check a network that holds the weights of ``path`` against their run, and note on it how they were trained."""
+    """Check a loaded network against the run of ``path``, and attach the training's settings as attributes."""
     if isinstance(options, Options):
         log_other_network(path, options)
         check_network(path, options, keep=keep)
@@ -135,7 +135,8 @@ def add_facts(
     channels = spec_of(network).input_channels
     trained = _settings(path, options)
     returns_frames = trained.prediction is None or trained.prediction.test_type == "nextframe"
-    if lines := trained.lines(bare=False):  # a program shows only warnings, and would take differences for frames
+    # If the output is not frames, log a warning, because a user's program shows no info lines.
+    if lines := trained.lines(bare=False):
         log.log(logging.INFO if returns_frames else logging.WARNING, "%s: %s", path, "; ".join(lines))
     if trained.prediction:
         network.prediction_settings = trained.prediction  # type: ignore[assignment]
@@ -179,10 +180,10 @@ def options_beside(path: Path) -> Options | None:
 
 
 def options_to_restore(path: Path, *, bare: bool = False) -> Options | None:
-    """Return ``options_beside`` without the code that only the training needs; for a lone checkpoint, its own options.
+    """Like ``options_beside``, but without training-only code. A checkpoint without options.yml gives its own options.
 
     Args:
-        bare: A lone checkpoint does not need the user's model class.
+        bare: For such a lone checkpoint, do not require the user's model class.
 
     Raises:
         ValueError: See ``options_beside``. Or a lone checkpoint names a class that is not imported.
@@ -198,14 +199,14 @@ def options_to_restore(path: Path, *, bare: bool = False) -> Options | None:
     is_as_trained = classes == (restorer.model_type, restorer.network["type"]) and not stated.get("base")
     if not is_as_trained or stated.get("basicsr") or restorer.base is None:
         return options_beside(path)
-    if restorer.needs_class and not restorer.training_imports and is_of_run(path):  # it may read any option
+    if restorer.needs_class and not restorer.training_imports and is_of_run(path):  # the class may read any option
         return options_beside(path)
 
-    # The checkpoint can only take modules away: those that stay are named by the file, and need the user's consent.
+    # The checkpoint can only remove imports. The remaining ones come from the file, and need the user's consent.
     imports = [module for module in stated.get("imports") or () if module not in restorer.training_imports]
     refuse_code({"imports": imports}, file.parent)
     if any(module not in sys.modules and find_module(module) is None for module in imports):
-        return options_beside(path)  # its error names the line of the file, and no override
+        return options_beside(path)  # so that the error names the file's line instead of an override
     changes: dict[str, Any] = {"imports": imports, **dict.fromkeys(_NOT_FOR_RESTORING)}
     if not restorer.needs_class:
         changes |= {"model_type": restorer.base, "extra": None}
@@ -225,7 +226,7 @@ def _option_file(path: Path) -> Path | None:
 
 
 def takes_average(path: Path, options: Options | Mapping[str, Any] | None = None) -> bool:
-    """Return whether params_ema comes before params: unless the results of the run are those of its raw weights."""
+    """Return whether to prefer params_ema to params. False if the run was validated with its raw weights."""
     if options is None:
         with contextlib.suppress(ValueError):  # a conversion does not need the run's code
             options = options_to_restore(path, bare=True)
@@ -240,7 +241,7 @@ def averaged_entry(path: Path, options: Options) -> str | None:
 
 
 def _settings(path: Path, options: Options | Mapping[str, Any] | None) -> TrainedWith:
-    """Return how a checkpoint was trained. It knows best: its run may have been resumed with another range."""
+    """Return a checkpoint's training settings. They override the options, which may have changed on a resume."""
     if not isinstance(options, Options):
         return trained_with(path)
     stored = stored_with(path)
@@ -273,7 +274,7 @@ def _with_option(
 def _network_option(
     options: Options | Mapping[str, Any] | None, weights: Mapping[str, Tensor], source: str
 ) -> dict[str, Any]:
-    """Return the network in ``options``, or the one detected from ``weights``, without checkpoints for its parts."""
+    """Return the network in ``options``, else detect it from ``weights``. Drop arguments such as spynet_path."""
     if isinstance(options, Options):
         options = options.network_g.as_option()
     if options is None:
@@ -334,7 +335,7 @@ def _converted(
     if isinstance(options, Mapping):
         trained = replace(trained, restorer=Restorer.of({"network_g": NETWORKS.named(options)}))
     elif options is None and trained.restorer:
-        with contextlib.suppress(ValueError):  # without the user's class, the tensors may still show a network
+        with contextlib.suppress(ValueError):  # without the user's class, detect the network from the tensors
             options = trained.restorer.network_option(path)
     weights = fitting_option(_network_option(options, weights, str(path)), weights, str(path))
     return weights, trained

@@ -1,4 +1,4 @@
-"""Run a network on one fixed noise. That shows a change which no text does, such as that of a variable."""
+"""Fingerprint a network by running it on fixed noise. This detects changes outside the source, as in a global."""
 
 import contextlib
 import functools
@@ -36,15 +36,15 @@ from vsr.weights.trained_with import PARTS_FROM
 
 log = logging.getLogger(__name__)
 
-# Of a sketch. Stored runs hold sketches of the noise, so both must stay as they are.
-_WIDTH = 4099  # prime, so that no side of a picture repeats the directions
+# The size of a sketch. Existing runs store sketches, so never change these numbers or the noise.
+_WIDTH = 4099  # a prime, so that the directions do not repeat with the rows of an image
 _DIRECTIONS = 4
 
 Found = TypeVar("Found")
 
 
 def output_of(option: Mapping[str, Any], inputs: Shapes, device: torch.device, root: Path | None) -> Output | None:
-    """Return the output of a new network; None if it fails: perhaps only its model class knows how to call it.
+    """Build a network and return its fingerprint. Return None if it fails, as when only its model class can call it.
 
     Args:
         root: A run folder, whose last and best weights are used, too.
@@ -66,11 +66,11 @@ def output_of(option: Mapping[str, Any], inputs: Shapes, device: torch.device, r
 def output_like(
     record: Record, root: Path, options: Options, option: Any = None, device: torch.device | None = None
 ) -> Output | None:
-    """Return today's output, taken like that in the record of the run in ``root``; None: it cannot be compared.
+    """Recompute the fingerprint in the record of the run in ``root`` with the current code. None: not comparable.
 
     Args:
-        option: That of the network; None: network_g.
-        device: None: of the kind that has computed the stored output, if that is at hand.
+        option: The network's option; None: network_g.
+        device: None: the type of device that computed the stored fingerprint, if it is available.
     """
     stored = record.output
     if stored is None:
@@ -85,7 +85,7 @@ def output_like(
     output = output_of(*arguments)
     if output and output.differs_from(stored):
         again = output_of(*arguments)
-        if again is None or again.differs_from(output):  # it draws random numbers that no seed fixes
+        if again is None or again.differs_from(output):  # the network is random, even with a fixed seed
             return None
     return output
 
@@ -104,14 +104,14 @@ def _weights_to_read(network: nn.Module, root: Path | None) -> Iterator[tuple[st
 
 
 def _noise_like(name: str, parameter: Tensor) -> Tensor:
-    """Return weights that no seed and no initialisation changes. None is 0, which would hide the layers before it."""
+    """Return pseudo-random weights that depend only on the name and shape. Zeros would hide the earlier layers."""
     size = 1 / math.sqrt(parameter[0].numel()) if parameter.dim() > 1 and parameter.numel() else 0.5
     return size * torch.as_tensor(noise(parameter.shape, zlib.crc32(name.encode())))
 
 
 @torch.no_grad()
 def reading_of(network: Callable[..., Any], inputs: Shapes, device: torch.device) -> Reading:
-    """Return what a network makes of noise between 0 and 1; call it in ``attempt``."""
+    """Return the ``sketch`` of a network's output on noise in [0, 1]. Call it inside ``attempt``."""
     given: dict[str, Tensor] = {}
     for seed, (name, shape) in enumerate(inputs.items()):
         given[name] = torch.from_numpy(noise(shape, seed)).to(device) / 2 + 0.5
@@ -122,15 +122,15 @@ def reading_of(network: Callable[..., Any], inputs: Shapes, device: torch.device
             torch.cuda.manual_seed(0)
         result = network(*positional, **given)
     try:
-        return sketch([outputs_of(result)["restored"]])  # an output that was added for a figure is no change
+        return sketch([outputs_of(result)["restored"]])  # ignore auxiliary outputs, such as one added for a figure
     except ValueError:  # only its model class knows which output is the picture
         return sketch([each for each in tree_leaves(result) if isinstance(each, Tensor)])
 
 
 def attempt(find: Callable[[], Found]) -> Found | None:
-    """Return what ``find`` returns with seed 0, or None if it fails. It leaves no trace in logs or random numbers.
+    """Call ``find`` with seed 0, and return its result, or None if it fails. Logs and the RNG state are unaffected.
 
-    What the user's code prints stays on the screen: it may be the prompt of a debugger.
+    The user's code can still print, because its output may be the prompt of a debugger.
     """
     try:
         with (
@@ -151,7 +151,7 @@ def attempt(find: Callable[[], Found]) -> Found | None:
 
 
 def sketch(tensors: Iterable[Tensor]) -> Reading:
-    """Return the reading of many numbers: their root mean square, and their projections on fixed random directions.
+    """Reduce tensors to a few numbers: their root mean square, and their projections on fixed random directions.
 
     A change of the numbers moves each projection by about the root mean square of that change.
 

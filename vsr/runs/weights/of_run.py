@@ -16,11 +16,11 @@ from vsr.utils import names
 log = logging.getLogger(__name__)
 
 SHARPEN_GT = "SharpenGT"
-OF_STEP = "_step_"  # with a step, ends the name of a test of another checkpoint than the run stands for
-# The fall of a metric that ruins a fine-tuning: 1 dB, and about as much of others. Noise between steps is far smaller.
+OF_STEP = "_step_"  # a test of a checkpoint other than the run's default is named NAME_step_N
+# A fine-tuning has failed if its metric drops by more than this, about 1 dB. The noise between steps is far smaller.
 _FAR_BELOW = {"psnr": 1.0, "ssim": 0.03}
-_FAR_SHARE = 0.12  # of the starting value of any other metric; an error grows by that with each dB
-# By their names, so that a user's own classes count, too, and nothing has to be imported.
+_FAR_SHARE = 0.12  # the relative limit for any other metric; 1 dB increases an error by 12 %
+# Losses and metrics are matched by name, which also covers the user's classes and needs no import.
 _TEXTURE_LOSS = re.compile(r"(?i:perceptual|lpips|dists|vgg|contextual)|GAN")
 _PERCEPTUAL_METRIC = re.compile(r"(?i:lpips|dists|niqe|musiq|iqa|brisque|ntire|(^|_)fid($|_))")
 
@@ -28,8 +28,8 @@ _PERCEPTUAL_METRIC = re.compile(r"(?i:lpips|dists|niqe|musiq|iqa|brisque|ntire|(
 def run_weights(models: Path) -> Path | None:
     """Return the best weights of a run, or its newest ones; None if it has none. ``models`` is in the run folder.
 
-    The best ones are skipped where they would undo the training: if they are those before the first step, or if the run
-    trades the metric that has selected them for texture, or if it has continued without a validation set.
+    The newest weights are preferred in three cases: the best weights are from step 0, the run's losses trade the
+    selecting metric for texture (as a GAN does with PSNR), or the run has continued without a validation set.
     """
     best = best_weights(models)
     step, newest = max(numbered_weights(models).items(), default=(0, None))
@@ -66,9 +66,9 @@ def _has_outrun_validation(root: Path, options: Mapping[str, Any], step: int) ->
 
 
 def check_gain(weights: Path) -> None:
-    """Raise ValueError if the weights that stand for a run are worse than those that it has started from.
+    """Raise ValueError if the default weights of a fine-tuning run are worse than its initial weights.
 
-    That holds if no validation has reached the one before the first step, or if the best one is far below the start.
+    That is the case if no validation has beaten the one at step 0, or if the best validation is far below the start.
     """
     if not is_of_run(weights):
         return
@@ -92,7 +92,7 @@ def check_gain(weights: Path) -> None:
 
 
 def _fall_from_start(root: Path, options: Mapping[str, Any]) -> str:
-    """Return the values of the starting and of the best weights in words, if these are far worse; else ''."""
+    """Describe the initial and the best value of the metric if the best is far worse. Otherwise return ''."""
     state = read_state_or_empty(root)
     start = state.start
     if start is None or start.definition != definition_of_start(state) or not (state.history and state.history_of):
@@ -111,12 +111,12 @@ def _fall_from_start(root: Path, options: Mapping[str, Any]) -> str:
 
 
 def definition_of_start(state: ValidationState) -> str:
-    """Return what the value of the starting weights must share with the later ones. It ends in 'max' or 'min'."""
+    """Return the set, metric and definition that comparable values share. The text ends in 'max' or 'min'."""
     return " ".join(map(str, state.history_of or ()))
 
 
 def trades_metric_for_texture(options: Mapping[str, Any], metric: str | None) -> bool:
-    """Return whether a run's losses or targets are meant to worsen the metric that selects its best weights by default.
+    """Return whether a run trains for texture (as by a GAN), but selects its best weights by a default like PSNR.
 
     Args:
         options: The options of the run, as plain data.

@@ -15,15 +15,15 @@ log = logging.getLogger(__name__)
 
 
 def trained_with(path: Path) -> TrainedWith:
-    """Return the record of a checkpoint; without one, that of the options in its run folder."""
+    """Return the training settings in a checkpoint. If it has none, take them from the options in its run folder."""
     stored = stored_with(path)
-    if stored is None and is_of_run(path) and path.match(weights_name("*")):  # not those of a discriminator
+    if stored is None and is_of_run(path) and path.match(weights_name("*")):  # excludes a discriminator's weights
         return TrainedWith.of(read_options(root_of(path)))
     return stored or TrainedWith()
 
 
 def completed(options: Options, path: Path) -> Options:
-    """Return the options of a test with the ranges and the test_type of its checkpoint, unless they state their own."""
+    """Add a checkpoint's value ranges and test_type to the options of a test, unless the options set their own."""
     trained = trained_with(path)
     then, now = trained.arrays, options.arrays
     if (then.range or then.lq_range) and now.range is None and now.lq_range is None:

@@ -1,4 +1,4 @@
-"""Let any option file measure any weights in their own network, and name the runs that it could measure."""
+"""Adapt the options of a test to the weights that it measures, as for --weights, and suggest runs to test."""
 
 import contextlib
 import logging
@@ -51,12 +51,12 @@ from vsr.weights.model_class import base_of_vsr, class_named, is_ported, restore
 log = logging.getLogger(__name__)
 
 _OF_THE_MODEL_CLASS = ("model_type", "basicsr", "extra")
-# A run's options that say what its weights compute. Data sets, metrics and tiles stay those of the test.
+# These options of a run define what its weights compute. Data sets, metrics and tiling come from the test.
 OF_THE_RUN = (*_OF_THE_MODEL_CLASS, "color", "arrays")
 _OF_THE_RESULT = ("network_g", "scale", "prediction", *OF_THE_RUN)
 _OF_THE_TRAINING = ("train", "network_d", "datasets.train", "manual_seed")
 _FOR_ANY_IMAGE_NETWORK = {"ImageModel", "VideoModel", "StereoModel"}
-# What --weights replaces by definition, or with a line of its own.
+# ``_differences`` skips these options, because --weights always replaces them or logs them separately.
 _OF_OTHER_WEIGHTS = (
     "network_g",
     "network_d",
@@ -67,7 +67,7 @@ _OF_OTHER_WEIGHTS = (
     "path.pretrain_network_d",
 )
 MOST_NAMED_RUNS = 3
-TRIAL = "_other_options"  # ends the name of a test that gives the weights of a run other arguments than they had
+TRIAL = "_other_options"  # the suffix of a test that runs a run's weights with other arguments
 _NAMES_WEIGHTS = re.compile(r"pretrain_(network|model)_g\s*[=:]", re.IGNORECASE)
 _OF_NETWORK = re.compile(r"\s*network_g\s*[.:=]")
 
@@ -88,7 +88,7 @@ def names_weights(source: Source, overrides: Sequence[str]) -> bool:
 
 
 def check_chosen(stated: Options, chosen: Options) -> None:
-    """Call ``check_gain`` if the options of a run have led to its weights, without naming their file."""
+    """Call ``check_gain`` if vsr chose the weights from a run, as opposed to the user naming the file."""
     weights = chosen.path.pretrain_network_g
     if weights != stated.path.pretrain_network_g:
         check_gain(Path(str(weights)))
@@ -110,12 +110,12 @@ def options_for_weights(source: Source, overrides: Sequence[str], weights: Named
     data = to_data(of_test)
     if of_test.path.pretrain_network_g is not None:
         log.info("--weights: they replace path.pretrain_network_g of the options")
-        data["path"] |= {"param_key_g": None, "bgr_g": None, "strict_load_g": True}  # these describe the replaced ones
+        data["path"] |= {"param_key_g": None, "bgr_g": None, "strict_load_g": True}  # these described the old file
     data["path"]["pretrain_network_g"] = str(checkpoint)
     data = _without_training(data)
 
     stated = data["network_g"]
-    has_own_class = registry.is_own(registry.MODELS, of_test.model_type)  # now: the run may load a fork
+    has_own_class = registry.is_own(registry.MODELS, of_test.model_type)  # check before the run's fork is loaded
     overrides_class = "model_type" in map(key_in, overrides)
     of_run = _options_of_weights(checkpoint)
     if of_run is not None:
@@ -142,7 +142,7 @@ def options_for_weights(source: Source, overrides: Sequence[str], weights: Named
 
 
 def _log_choices(used: Options, of_test: Options, of_run: Options | None) -> None:
-    """Log each option that the weights have replaced in a test, and each that the test keeps against their run."""
+    """Log which options of the test were changed to fit the weights, and which still differ from their run."""
     sections = list(to_data(used))
     if used.model_type != of_test.model_type and registry.is_own(registry.MODELS, used.model_type):
         log.info(
@@ -170,9 +170,9 @@ def _differences(used: Options, other: Options, sections: Sequence[str]) -> str:
 def with_trained_network(options: Options, weights: Path, overrides: Sequence[str] = ()) -> Options:
     """Return the options of a test with the network that a run's weights were trained in, and log what that changes.
 
-    The file of the run itself gets all options of its training, but for what ``overrides`` set on purpose, and for a
-    model class of the user's with its options. Any other file keeps its own network. What then gives other pictures
-    than the run is a trial: it does not keep the name of the run, whose results it would replace.
+    If the options are the run's own file, they are reset to the values of the training. ``overrides``, and a user's
+    model class with its options, are exempt. Any other option file keeps its network. If the output then differs from
+    the run's, the test is renamed NAME_other_options, so that it does not overwrite the run's results.
 
     Raises:
         ValueError: Another file has arguments of network_g that change the output, and no override has set them.
@@ -199,7 +199,7 @@ def with_trained_network(options: Options, weights: Path, overrides: Sequence[st
 
 
 def _with_options_of_run(options: Options, weights: Path, overrides: Sequence[str], asked: Sequence[str]) -> Options:
-    """Return the options of a run's own file as they were in its training, but for the ``asked`` keys."""
+    """Reset the options of a run's own file to the values of its training, except for the ``asked`` keys."""
     changes = changes_since_run(weights, options, (*_OF_THE_RESULT, *_OF_THE_TRAINING))
     unasked = [change for change in changes if not is_within(change.key, asked)]
     if not unasked:
@@ -214,7 +214,7 @@ def _with_options_of_run(options: Options, weights: Path, overrides: Sequence[st
 
 
 def _with_own_way(options: Options, weights: Path) -> Options:
-    """Give options that have a model class of vsr the class of their weights, if that restores in its own way."""
+    """Switch the options to the model class of the weights, if that is a user's class that changes inference."""
     stored = read_options(root_of(weights) if is_of_run(weights) else weights.parent)
     if not stored and (restorer := restorer_of(weights)) and restorer.needs_class:
         stored = {"model_type": restorer.model_type}
@@ -241,13 +241,13 @@ def _with_own_way(options: Options, weights: Path) -> Options:
 
 
 def _take_entry(data: dict[str, Any], of_run: Options, checkpoint: Path) -> None:
-    """Name the entry of a checkpoint that its run has measured, for a class for BasicSR: that would load params."""
+    """Set param_key_g to the entry that the run validated. A BasicSR model class would otherwise load params."""
     if is_ported(class_named(data["model_type"])) and checkpoint.is_file():
         data["path"]["param_key_g"] = data["path"]["param_key_g"] or averaged_entry(checkpoint, of_run)
 
 
 def _is_trial(options: Options, weights: Path, asked: Sequence[str]) -> bool:
-    """Return whether options give the weights of a run other pictures than they had in it."""
+    """Return whether these options make the weights of a run give a different output than in that run."""
     changes = [each for each in changes_since_run(weights, options, _OF_THE_RESULT) if is_within(each.key, asked)]
     classes = (options.model_type, str(read_record(root_of(weights)).options.get("model_type")))
     if not any(map(restores_in_own_way, classes)):
@@ -258,7 +258,7 @@ def _is_trial(options: Options, weights: Path, asked: Sequence[str]) -> bool:
 
 
 def _takes_other_entry(options: Options, weights: Path) -> bool:
-    """Return whether options take the raw weights of a run that has measured their average, or the reverse."""
+    """Return whether the options select the raw weights although the run validated the EMA, or the reverse."""
     entries = {"ema": "params_ema", "raw": "params"}
     of_run = (read_options(root_of(weights)).get("val") or {}).get("weights", "ema")
     taken = options.path.param_key_g or entries[options.val.weights]
@@ -266,7 +266,7 @@ def _takes_other_entry(options: Options, weights: Path) -> bool:
 
 
 def _without_training(data: dict[str, Any]) -> dict[str, Any]:
-    """Return options without the training that they describe, which is not that of the tested weights."""
+    """Remove the training sections from options, since they do not describe how the tested weights were trained."""
     datasets = {key: section for key, section in data["datasets"].items() if key != "train"}
     path = data["path"] | {"pretrain_network_d": None}
     return data | {"train": None, "network_d": None, "datasets": datasets, "path": path}
@@ -323,11 +323,11 @@ def _options_of_weights(checkpoint: Path) -> Options | None:
 
 
 def _take_from_run(data: dict[str, Any], options: Options, *, keeps_class: bool) -> None:
-    """Put the network of a run into the options of a test, with all that says what its output means.
+    """Copy a run's network into the options of a test, with the options that define its output, such as color.
 
     Args:
-        keeps_class: The test's model class is the user's, or an override names it. It may be the very method that is to
-            be measured.
+        keeps_class: Keep the test's model class, because it is the user's or an override names it. The class may be the
+            method that the user wants to measure.
     """
     run = to_data(options)
     stated, trained = data["network_g"], run["network_g"]
@@ -366,7 +366,7 @@ def _sections_of_own_class(test: Mapping[str, Any], run: Mapping[str, Any]) -> A
 def _needs_class_of_test(run: Options, of_test: str) -> bool:
     """Return whether a network was trained on another kind of data than the test has, and can take both.
 
-    Images, frames and the views of a pair are the same to an image network, unless its class restores in its own way.
+    An image network accepts images, frames and stereo views alike, unless its model class changes inference.
     """
     base = base_of_vsr(run.model_type)
     if "NoisyVideoModel" in (base, of_test):  # it restores as VideoModel does, but takes longer windows
@@ -379,7 +379,7 @@ def _needs_class_of_test(run: Options, of_test: str) -> bool:
 
 
 def _fitting_network(stated: dict[str, Any], checkpoint: Path) -> dict[str, Any]:
-    """Return the stated network if a checkpoint without options fits it, and else the one that its tensors show."""
+    """Return ``stated`` if the checkpoint loads into it. Otherwise detect the network from the tensors."""
     with logs.muted(logging.WARNING), contextlib.suppress(ValueError):  # the test loads the file again
         load_network(checkpoint, stated)
         return stated
@@ -390,7 +390,7 @@ def _fitting_network(stated: dict[str, Any], checkpoint: Path) -> dict[str, Any]
 
 
 def _fit_sets(data: dict[str, Any]) -> None:
-    """Let the test sets of windows give what the network takes: windows of its length, or whole clips."""
+    """Adapt the sliding-window test sets to the network: windows of its ``num_frame``, or whole clips."""
     with logs.muted(logging.WARNING), on_meta():
         spec = spec_of(build_network(data["network_g"]))
     for key, section in data["datasets"].items():

@@ -41,7 +41,7 @@ def log_other_network(weights: Path, options: Options, keys: Sequence[str] = ("n
 
 @contextlib.contextmanager
 def naming_other_network(weights: Path, options: Options) -> Iterator[None]:
-    """If this block cannot load the weights of a run, name the options that differ, and not each tensor."""
+    """If a run's weights fail to load in this block, report the differing options instead of every tensor."""
     try:
         yield
     except ValueError as error:
@@ -69,7 +69,7 @@ def _to_use_own_network(weights: Path) -> str:
 
 
 def changes_of_output(weights: Path, options: Options) -> list[Difference]:
-    """Return how network_g differs from that of a run, if that is the known cause of another output on noise."""
+    """Return the options of network_g that differ from the run's, but only if they change the output on noise."""
     changes = changes_since_run(weights, options, ["network_g"])
     if not changes:
         return []
@@ -93,7 +93,7 @@ def changes_since_run(weights: Path, options: Options, keys: Sequence[str]) -> l
 
 
 def _differs_in_pooling(changes: Sequence[Difference]) -> bool:
-    """Return whether one network is the form of the other with local pooling, which is made for the same weights."""
+    """Return whether the only change is local pooling, as from NAFNet to NAFNetLocal, which share their weights."""
     types = next(((change.before, change.now) for change in changes if change.key == "network_g.type"), None)
     if types is None or len({str(name).removesuffix("Local") for name in types}) > 1:
         return False
@@ -101,7 +101,7 @@ def _differs_in_pooling(changes: Sequence[Difference]) -> bool:
 
 
 def trained_values(changes: Sequence[Difference]) -> str:
-    """Return 'network_g.res_scale: 0.1 instead of 1'. Of two classes it names no argument."""
+    """Return a text like 'network_g.res_scale: 0.1 instead of 1'. If the class differs, its arguments are omitted."""
     of_class = [change for change in changes if change.key == "network_g.type"]
     if of_class:
         changes = [*of_class, *(change for change in changes if not change.key.startswith("network_g."))]
@@ -110,7 +110,7 @@ def trained_values(changes: Sequence[Difference]) -> str:
 
 
 class EditedNetworkError(ValueError):
-    """Weights were refused; ``cause`` is the message without the way to go on."""
+    """The network's code changed since the training. ``cause`` is the message without the hint to use --keep."""
 
     def __init__(self, cause: str) -> None:
         self.cause = cause
@@ -121,13 +121,13 @@ def check_network(weights: Path, options: Options, *, keep: bool) -> list[Differ
     """Compare the network with that of the run of these weights; return the differences that ``keep`` accepts.
 
     Raises:
-        EditedNetworkError: Its output is not the stored one. An edit of the text alone is only logged.
+        EditedNetworkError: The network's output differs from the stored one. An edit that keeps it is only logged.
     """
     if not is_of_run(weights):
         return []
     root = root_of(weights)
     trained = read_record(root)
-    changes = _of_output(replace(trained, kept=()), root, options)  # these weights were trained in no later version
+    changes = _of_output(replace(trained, kept=()), root, options)  # ignore versions accepted after the training
     files = files_of_run(options)
     now = Record(options={}, source=restoring_source(options, files), version=__version__)
     edits = edits_before_test(now, trained)
