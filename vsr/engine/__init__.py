@@ -22,5 +22,5 @@ Other ways to run
     all_stages.py                  --all-stages
     debugging.py                   --debug, --overfit and --profile; with overfitting.py and profiling.py
 
-The package may import ``reports``, ``models`` and all below them. It knows of no tool and no command.
+The package may import ``reports``, ``models`` and all below them. It must not import ``tools`` or ``cli``.
 """

@@ -48,7 +48,7 @@ log = logging.getLogger(__name__)
 
 @dataclass(frozen=True)
 class RecipeStage:
-    """An option file, and its options with the overrides of the command; an earlier stage lists those that it got."""
+    """One stage: its option file and loaded options. An earlier stage also lists the ``overrides`` that it got."""
 
     file: str
     options: Options
@@ -88,7 +88,7 @@ def read_stages(last: RecipeStage, overrides: Sequence[str]) -> list[RecipeStage
 
 
 def _shared_overrides(overrides: Sequence[str], last_file: Source, file: str) -> list[str]:
-    """Return the overrides for an earlier stage; not those that change a part that only the last stage has."""
+    """Return the overrides that also apply to an earlier stage. Those for a section that it lacks are dropped."""
     last = _as_written(last_file)
     earlier = _as_written(file)
     shared = []
@@ -136,8 +136,7 @@ def train_all_stages(
     Args:
         stages: The stages, from ``read_stages``.
         fresh: Start all of them over; their folders are archived.
-        keep: The argument of ``train``; it also lets a stage build on a finished stage that was trained in another
-            way.
+        keep: As for ``train``. It also lets a stage start from a finished stage that had other options or code.
         began, callback: The arguments of ``train``.
 
     Raises:
@@ -148,9 +147,9 @@ def train_all_stages(
     last = stages[-1].options
     hours = last.training.hours
     device = dist.init(last.dist.timeout)
-    if len(stages) > 1:  # measuring their speed comes before the line of the first one
+    if len(stages) > 1:  # log now, because measuring their speed delays the first stage's log line
         log.info("--all-stages: %d stages on %s", len(stages), describe_device(device, dist.world_size()))
-    for stage in reversed(stages):  # now, not after the stages before it
+    for stage in reversed(stages):  # fail now instead of after training the earlier stages
         check_start(stage.options, "train --all-stages", keep=keep)
     _open_folders(stages, fresh=starts_over(last.name, fresh=fresh))
 
@@ -206,9 +205,9 @@ def _has_begun(options: Options) -> bool:
 
 
 def _compare_skipped(stages: Sequence[RecipeStage], first: int, *, keep: bool) -> None:
-    """Compare each stage before ``first`` with what is asked for; raise ValueError if one is refused.
+    """Compare the records of the stages before ``first`` with their current options. Raise ValueError on a conflict.
 
-    A stage that has begun has its starting weights already, so a longer budget is for that stage alone.
+    If stage ``first`` has begun, it already has its initial weights, so a longer budget applies only to that stage.
     """
     if first == 0:
         return
@@ -249,7 +248,7 @@ def _started_from(record: Record) -> Record | None:
 def _share_hours(
     stages: Sequence[RecipeStage], first: int, seconds: float, device: torch.device, *, began: float
 ) -> None:
-    """Fix the steps of all stages from ``first`` on that have none yet, within the time that the others leave."""
+    """Plan the steps of the stages from ``first`` on that have no budget yet, in the time left by the rest."""
     last_name = stages[-1].options.name
     unplanned = []
     sharing = []
@@ -279,7 +278,7 @@ def _share_hours(
 
 
 def _mark_as_preempted(last: Options, stopped: RecipeStage) -> None:
-    """Show in the folder of the last stage, where a batch script looks, that an earlier one was stopped."""
+    """Write the preemption marker of a stopped stage into the last stage's folder, where a batch script looks."""
     marker = run_root(last) / PREEMPTED
     if dist.is_main() and not marker.exists():
         with contextlib.suppress(OSError), atomic_write(marker, "w") as file:

@@ -52,7 +52,7 @@ def choose_state(folder: RunFolder, named: str | None) -> Path | None:
             f"path.resume_state: expected the newest state in {folder.states}, or none, got {named}. Remove the option "
             "to continue that run, or set another name to start a run from this state. Nothing was changed."
         )
-    has_vsrs_names = is_inside and bool(by_step(folder.states))  # the files of 2019 are in nobody's way
+    has_vsrs_names = is_inside and bool(by_step(folder.states))  # vsr's file names do not collide with those of 2019
     last_step = int(chosen.stem) if has_vsrs_names else 0
     folder.resumed_from = [{"path": named or str(chosen), "sha256": None, LAST_STEP_OF_BASICSR: last_step}]
     return chosen
@@ -82,7 +82,7 @@ def _is_of_basicsr(content: Any) -> bool:
 
 
 def read_state(path: Path, samples_per_step: int) -> dict[str, Any]:
-    """Return a state of BasicSR under 'basicsr', with the ``step`` and ``draw`` of a state of vsr."""
+    """Read a BasicSR state into a dict like vsr's own, with ``step``, ``draw``, and the original under 'basicsr'."""
     content = read_file(path)
     step = int(content["iter"])
     return {"step": step, "draw": step * samples_per_step, "basicsr": content}
@@ -116,7 +116,7 @@ def load_state(model: RestorationModel, content: Mapping[str, Any], path: Path) 
     elif model.adversary:
         state["adversary"] = None
     model.load_state_dict(state, path)
-    if load_the_rest := getattr(model, "load_basicsr_state", None):  # a model class of a fork has more
+    if load_the_rest := getattr(model, "load_basicsr_state", None):  # a fork's model class may have further state
         load_the_rest(optimizers, models, step)
     else:
         _compare_rate(model, optimizers[0], step)

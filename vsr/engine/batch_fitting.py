@@ -1,7 +1,7 @@
-"""train.fit_batch: choose the largest batch that fits, and accumulate as many as give the recipe's samples per step.
+"""train.fit_batch: choose the largest batch size that fits, and accumulate gradients to the recipe's total batch size.
 
-That must not change the gradient. So ``dependence_of`` finds out how a step depends on the division of its samples into
-batches: it tries each loss term on two samples, alone and together, which shows a sum, a mean, or neither.
+This must not change the gradient. So ``dependence_of`` checks whether a step depends on how its samples are split into
+batches. It evaluates each loss term on two samples, separately and together, to see if it is a sum, a mean or neither.
 """
 
 import contextlib
@@ -37,11 +37,11 @@ from vsr.weights.model_class import replaces
 
 log = logging.getLogger(__name__)
 
-MOST_WAITING = 1.15  # a step may take this much longer than the best one, if the processes get unequal shares
+MOST_WAITING = 1.15  # with unequal shares per process, a step may take this factor longer than the best split
 
-TOLERANCE = 0.005  # of the value of a term; a GPU may round otherwise for another batch size
-STANDARD_ERRORS = 4  # the further tolerance for a term that draws random numbers
-DRAWS = (24, 96)  # of such a term: at first, and if that has not told a sum from a mean
+TOLERANCE = 0.005  # relative to a loss term's value; a GPU may round differently at another batch size
+STANDARD_ERRORS = 4  # the extra tolerance for a random loss term, in standard errors
+DRAWS = (24, 96)  # a random term is evaluated 24 times, and 96 times if that does not separate sum from mean
 
 Kind = Literal["sum", "mean", "other", "unknown"]
 Terms = Callable[[Sequence[Batch]], Mapping[str, Tensor]]  # the loss terms of a batch of these samples
@@ -50,7 +50,7 @@ Terms = Callable[[Sequence[Batch]], Mapping[str, Tensor]]  # the loss terms of a
 def fit_batches(
     data: StepBatches, build: Callable[[], RestorationModel], before: Mapping[str, Any] | None
 ) -> dict[str, Any]:
-    """Set the batch of each phase that is left. All processes call it, and get the same sizes.
+    """Choose the batch size of each remaining phase. All ranks must call it, and get the same sizes.
 
     Args:
         build: Builds a model, which is discarded after the trials.
@@ -73,11 +73,11 @@ def fit_batches(
         known = before["sizes"]
     earlier_sizes = before["sizes"] if before else {}
     first = data.remaining[0]
-    # Before 0.6.0 the terms of a model class counted as means. A run whose gradient has depended on that keeps it.
+    # Before 0.6.0, a model class's own loss terms counted as means. A run that relied on this keeps the rule.
     was_divided = earlier_sizes.get(first.phase.describe_step(first.sample)) not in (None, first.phase.recipe_batch)
     own_terms = before is None or before.get("own_terms", not was_divided)
 
-    @functools.cache  # it runs the user's code, so only if the batch may become another than the recipe's
+    @functools.cache  # this runs the user's code, so call it only if the batch size may differ from the recipe's
     def dependence() -> Dependence:
         return dependence_of(model, data.remaining, own_terms=own_terms)
 
@@ -98,7 +98,7 @@ def fit_batches(
         if size != phase.recipe_batch:
             data.summed_terms = dependence().summed
             had_the_recipes = earlier_sizes.get(key, phase.recipe_batch) == phase.recipe_batch
-            is_new = had_the_recipes and 0 < data.start < phase.last  # it has moved to less memory or more processes
+            is_new = had_the_recipes and 0 < data.start < phase.last  # resumed with less memory or more processes
             _check_gradient(phase, size, dependence().obstacles, candidates, is_new=is_new)
         _describe(data.set_batch(phase, size), model)
     if model.compiled:
@@ -141,7 +141,7 @@ def batch_candidates(phase: Phase, processes: int, *, may_grow: bool, is_gan: bo
         ValueError: There is none.
     """
     largest = phase.samples if may_grow else min(phase.section.batch_size_per_gpu, phase.samples)
-    busiest = {}  # by size: the samples of the process that gets most
+    busiest = {}  # for each batch size, the largest number of samples that one process gets
     for size in range(1, largest + 1):
         batches, rest = divmod(phase.samples, size)
         if rest == 0 and (batches % processes == 0 or batches >= 2 * processes):
@@ -161,7 +161,7 @@ def batch_candidates(phase: Phase, processes: int, *, may_grow: bool, is_gan: bo
 
 
 def _has_one_size(phase: Phase) -> bool:
-    """Return whether all samples have one size; a recipe with batches of 1 may train on whole pictures of any size."""
+    """Return whether all samples have the same size. A recipe with batch size 1 may use whole images of any size."""
     arguments = phase.section.dataset.args
     is_cropped = phase.crop is not None or arguments.get("gt_size", arguments.get("gt_size_h")) not in (None, "whole")
     return is_cropped or phase.recipe_batch > 1
@@ -216,7 +216,7 @@ class Dependence:
 
     Args:
         summed: The terms that sum over a batch. A factor gives them the recipe's gradient.
-        obstacles: Descriptions of the parts for which no factor does that.
+        obstacles: Descriptions of the parts, such as batch norm, that no factor can correct.
         allows_growth: Whether a batch may be larger than the recipe's.
     """
 
@@ -284,7 +284,7 @@ def _parts_that_see_the_batch(model: RestorationModel) -> list[str]:
 
 
 def _bypasses_the_step(model: RestorationModel, first: PhaseSample) -> bool:
-    """Return whether a model class trains without vsr's step, in which the sums get their factor."""
+    """Return whether a model class bypasses vsr's training step, which applies the factor for summed loss terms."""
     if not replaces(model, "train_step", "accumulate"):
         return False
     trial_step(model, first.phase, [first.phase.batch_of(first.sample, 1)])
@@ -292,12 +292,12 @@ def _bypasses_the_step(model: RestorationModel, first: PhaseSample) -> bool:
 
 
 def _normalises_by_batch(module: nn.Module) -> bool:
-    """A network may keep a batch norm in eval mode while it trains, which then uses its stored statistics."""
+    """Return whether a module is a batch norm that uses the batch's statistics instead of its running statistics."""
     return isinstance(module, torch_private.BatchNorm) and (module.training or module.running_mean is None)
 
 
 def _draws_once_a_batch(model: RestorationModel) -> bool:
-    """Return whether a drop path drops whole batches. Their size keeps the expected gradient, but not its noise."""
+    """Return whether a drop path drops whole batches. The batch size then changes the variance of the gradient."""
     drop_paths = [module for module in model.network_g.modules() if isinstance(module, StochasticDepth)]
     return any(each.drop_rate and not each.per_sample for each in drop_paths)
 
@@ -306,7 +306,7 @@ def _draws_once_a_batch(model: RestorationModel) -> bool:
 
 
 def _kinds_of_losses(model: RestorationModel, sample: Batch) -> tuple[dict[str, Kind], bool]:
-    """Try each loss of train.losses on noise, without the network; also return whether that has worked for all."""
+    """Classify each loss of train.losses as sum or mean on noise, and return whether that worked for all of them."""
     if not isinstance(sample.get("gt"), Tensor):
         return {}, not model.criteria
     noise = torch.rand((2, *sample["gt"].shape), generator=torch.Generator().manual_seed(0)).to(model.device)
@@ -316,7 +316,7 @@ def _kinds_of_losses(model: RestorationModel, sample: Batch) -> tuple[dict[str, 
         terms_of = partial(_terms_of_pairs, name, criterion)
         try:
             kinds |= _kinds(terms_of, {"restored": noise[0], "gt": noise[1]}, model.device)
-        except Exception:  # it takes other tensors than two images
+        except Exception:  # the loss needs other inputs than two images
             is_complete = False
         is_complete &= not hasattr(criterion, "of_step")
     known: dict[str, Kind] = {name: kind for name, kind in kinds.items() if kind != "unknown"}
@@ -330,11 +330,11 @@ def _terms_of_pairs(name: str, criterion: nn.Module, samples: Sequence[Batch]) -
 
 
 def _kinds_in_steps(model: RestorationModel, phases: Sequence[PhaseSample]) -> dict[str, Kind]:
-    """Try the terms as the model class computes them. A term may set in late, so try the end of the run, too."""
+    """Classify the loss terms that the model class computes, at the first and last step. A term may start late."""
     seed_torch(0, model.device)
     with torch.no_grad():
         for parameter in model.network_g.parameters():
-            if not parameter.any():  # such a layer may make a term 0, which is both a sum and a mean
+            if not parameter.any():  # a zero-initialised layer may make a term 0, which is both a sum and a mean
                 parameter.normal_(std=0.01)
     kinds: dict[str, Kind] = {}
     for step in sorted({phases[0].phase.first, phases[-1].phase.last}):
@@ -351,7 +351,7 @@ def _terms_of_step(model: RestorationModel, step: int, samples: Sequence[Batch])
         batch = model.prepare(collated(list(samples)))
         if model.frozen_teacher:
             batch = model.frozen_teacher.with_gt(batch)
-        augments = [augment for augment in model.batch_augments if not augment.mixes]  # others may add entries
+        augments = [augment for augment in model.batch_augments if not augment.mixes]  # they may add entries
         batch = augment_batch(augments, batch, (torch.initial_seed(), step, 0, 0), model.network_spec.flow_inputs)
         if model.frozen_teacher:
             batch = model.frozen_teacher.add_teacher_targets(batch)
@@ -359,11 +359,11 @@ def _terms_of_step(model: RestorationModel, step: int, samples: Sequence[Batch])
 
     model.network_g.train()  # some networks return their further outputs only then
     for module in model.network_g.modules():
-        if isinstance(module, torch_private.BatchNorm):  # it is an obstacle of its own
+        if isinstance(module, torch_private.BatchNorm):  # batch norm is reported separately
             module.eval()
-    with contextlib.suppress(RuntimeError), torch.no_grad():  # two samples then fit where one trains
+    with contextlib.suppress(RuntimeError), torch.no_grad():  # without gradients, two samples fit into memory
         return terms()
-    return terms()  # a term may take a gradient itself
+    return terms()  # a term may compute a gradient itself, as a gradient penalty does
 
 
 def _outputs(model: RestorationModel, batch: Batch, count: int) -> dict[str, Tensor]:
@@ -404,7 +404,7 @@ def _kinds(terms_of: Terms, sample: Batch, device: torch.device) -> dict[str, Ki
 
 
 def _kinds_by(draws: Sequence[Mapping[str, tuple[float, float]]]) -> dict[str, Kind]:
-    """Judge each term by its draws: the sum of its values for two samples, and its value for both together."""
+    """Classify each term from its draws. A draw is (sum of the two separate values, value for both samples)."""
     kinds: dict[str, Kind] = {}
     for name in draws[0]:
         apart, together = torch.tensor([each[name] for each in draws if name in each], dtype=torch.float64).T
@@ -418,14 +418,14 @@ def _kinds_by(draws: Sequence[Mapping[str, tuple[float, float]]]) -> dict[str, K
 
 
 def _agree(values: Tensor, expected: Tensor) -> bool:
-    """Return whether two series have the same mean, as far as rounding and their own noise show."""
+    """Return whether two series have the same mean, within TOLERANCE and their standard error."""
     errors = values - expected
     noise = errors.std(correction=0) / math.sqrt(len(errors))
     return bool(errors.mean().abs() <= TOLERANCE * values.mean().abs() + STANDARD_ERRORS * noise)
 
 
 def _dimmed(entry: Any) -> Any:
-    """Return an entry for a second sample. Equal samples would let the root of a mean, for example, pass as a mean."""
+    """Darken an entry to make a second sample. With two equal samples, a term like RMSE would pass as a mean."""
     if not isinstance(entry, Tensor) or entry.dim() < 3 or entry.dtype == torch.bool:
         return entry
     return (entry.double() / 4).to(entry.dtype)

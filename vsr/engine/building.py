@@ -43,9 +43,9 @@ class Launch:
 
 @dataclass(frozen=True, kw_only=True)
 class BuiltRun:
-    """The parts of a run that takes the step after ``plan.start`` next.
+    """The parts of a run, ready to train step ``plan.start + 1``.
 
-    It does not hold the state that it has resumed from, which is a second copy of the weights and of the optimiser.
+    It does not keep the loaded training state, which would be a second copy of the weights and the optimiser.
     """
 
     plan: RunPlan
@@ -77,7 +77,7 @@ def build_run(plan: RunPlan, folder: RunFolder, launch: Launch) -> BuiltRun:
 
 
 def _work_of(plan: RunPlan, data: StepBatches) -> float:
-    """Estimate the multiply-adds of all steps of a run, so that a resumed one decides alike; infinite: unknown."""
+    """Estimate the multiply-adds of the whole run, so that a resume gets the same number. Return inf if unknown."""
     try:
         shape = data.remaining[-1].sample["lq"].shape
         with keeping_random_state():
@@ -85,7 +85,7 @@ def _work_of(plan: RunPlan, data: StepBatches) -> float:
     except Exception:  # users' networks and samples raise anything
         return math.inf
     of_sample = counted.macs * math.prod(shape[-2:]) / math.prod(counted.inputs[0][-2:])
-    return float(3 * of_sample * data.samples_until(plan.last_step))  # the backward pass takes twice the forward one
+    return float(3 * of_sample * data.samples_until(plan.last_step))  # the backward pass costs two forward passes
 
 
 def checked_model(

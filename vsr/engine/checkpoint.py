@@ -32,25 +32,25 @@ from vsr.weights.files import with_entries
 from vsr.weights.trained_with import TrainedWith
 
 log = logging.getLogger(__name__)
-MOMENTS = 2  # values that the optimiser is assumed to keep for each weight, as Adam does
-COPIES = 2  # of a checkpoint, beside the numbered ones: the best and the latest
+MOMENTS = 2  # the optimiser is assumed to keep this many values per weight, as Adam does
+COPIES = 2  # the checkpoints beside the numbered ones: net_g_best.pth and net_g_latest.pth
 
 
 def save(folder: RunFolder, model: RestorationModel, options: str, *, step: int, draw: int) -> None:
     """Write ``training_states/<step>.state``, ``models/net_g_<step>.pth`` and, if there is one, net_d; on rank 0 alone.
 
-    The state holds everything that an exact continuation needs. It is written first: weights without a state show that
-    states were lost. Its ``.json`` (size, SHA-256, hash of the options, where the run started) is written last of all:
-    a state without it is ignored, and a run that continues from a valid state finds its weights, too.
+    The training state holds everything that an exact resume needs. It is written first, so weights without a state
+    mean that states were lost. Its ``.json`` (size, SHA-256, hash of the options, where the run started) is written
+    last. A state without that file is ignored, so every valid state also has its weights.
 
     Args:
-        options: The run's, from ``dump_options``; they are kept inside the state.
-        draw: Number of the next sample in the run's stream.
+        options: The run's options from ``dump_options``. They are stored in the state.
+        draw: The index of the next sample in the run's stream of training samples.
 
     Raises:
         OSError: The disk is full or failed. Earlier files are untouched, and nothing of this step is left.
     """
-    if folder.is_of_basicsr(step):  # the files of this step are there, and are not vsr's to replace
+    if folder.is_of_basicsr(step):  # never overwrite the files that BasicSR wrote for this step
         return
     record = folder.record_at(step)
     content = {
@@ -92,9 +92,9 @@ def _describe(path: Path, about: dict[str, Any]) -> None:
 
 
 def finish_save(folder: RunFolder) -> Path | None:
-    """Complete the save of the newest state if the process was killed during it. Call where no state is valid.
+    """Complete the save of the newest state if the process was killed during it. Call it if no state is valid.
 
-    The state was written first and completely. Its archive has its own checksums, and it contains the weights.
+    The state file is written first, has its own zip checksums and contains the weights, so the rest can be rebuilt.
 
     Returns:
         The state, or None if there is none or it is damaged.
@@ -129,8 +129,8 @@ def finish_save(folder: RunFolder) -> Path | None:
 def course(options: Options) -> dict[str, Any]:
     """Return what determines the learning rates of a run, and the number of samples per step.
 
-    The states store it, so that a resumed run can compute the rates that it began with. Which options lead to these
-    values is not listed here: their traits say it.
+    Training states store it, so that a resumed run can compute the learning rates that it began with. The traits of
+    the options (``vsr.config.traits``) declare which options affect these values.
 
     Args:
         options: The options, with the numbers of steps scaled for this run (``scale_iterations``).
@@ -152,7 +152,7 @@ def teacher_digest(model: RestorationModel) -> str | None:
 
 
 def renew_record(folder: RunFolder, step: int) -> None:
-    """Renew the run's record. The state holds a copy, so a full disk of logs must not cost the state."""
+    """Update the run's record. A write error is only logged, since the training state holds a copy of the record."""
     try:
         folder.write_record(step)
         if folder.record_at(step) is folder.record:
@@ -223,7 +223,7 @@ def announce_space(folder: RunFolder, model: RestorationModel, saves: int) -> No
 
 
 def _added(saves: int, stored: int, keep: int | None) -> int:
-    """Return by how many files of one kind a folder grows at most. A save writes its file before it prunes."""
+    """Return how many files of one kind ``saves`` can add at most. A save writes before it deletes old files."""
     if keep is None:
         return saves
     return min(saves, max(keep - stored, 0) + 1)
@@ -250,7 +250,7 @@ def _older(folder: RunFolder, steps: Iterable[int], keep: int) -> list[int]:
 
 
 def _weights_of(folder: RunFolder, step: int) -> list[Path]:
-    """Return the weights of a step. Those of network_g come last: they show a removal that has to be finished."""
+    """Return the checkpoints of a step. net_g comes last, so that an interrupted deletion is found and finished."""
     return [folder.models / names.weights_name(step, network) for network in "dg"]
 
 

@@ -1,7 +1,7 @@
 """The checks of a run at its start and at its end. Each only reads, and raises or logs.
 
-``check_first_step`` and ``check_result`` list them in the order in which all processes call them. They refuse a run
-that cannot learn what its options suggest, and report what the options plan for steps after its end.
+``check_first_step`` and ``check_result`` call the checks in the same order on all ranks. They refuse a run that cannot
+learn as its options intend, and log the events that the options schedule after the run's last step.
 ``check_in_advance`` needs only the options, so it can check a later stage or a run of a sweep.
 
 The checks of the data are ``OF_THE_DATA`` in ``vsr/data/inspect/refusals.py``, which `vsr data check` uses, too.
@@ -47,20 +47,20 @@ from vsr.weights.model_class import replaces
 
 log = logging.getLogger(__name__)
 
-IDLE = 0.01  # share of the full rate, and of the run's steps, below which either hardly counts
-SAMPLED_STEPS = 10_000  # at which the learning rate is checked
+IDLE = 0.01  # a learning rate or a number of steps below this fraction of the full value is negligible
+SAMPLED_STEPS = 10_000  # the learning rate is checked at about this many steps
 # The arguments that hold the length of a schedule: in vsr's schedules, then in those of PyTorch and of users.
 LENGTHS_OF_SCHEDULES = ("periods", "T_max", "total_iter", "total_iters", "total_steps", "max_iter", "decay_steps")
 _WAYS_TO_THE_LOSSES = re.compile(r"""[.'"](losses|criteria|_terms_of_loss)\b""")
 
 _ADVICE = "Lower it, or train longer; train.fraction shortens all numbers of steps together"
 _SCHEDULER = "train.scheduler."
-# Each option that counts steps gets a line. These only have better words than the general ones, or a rule below.
+# Every option that counts steps gets a log line. These have a specific wording, and _WITH_OWN_RULE a separate check.
 _CONSEQUENCES = {
     "train.freeze.until": "the frozen parameters are never trained",
     "train.warmup_iter": "the learning rate never reaches its full value",
 }
-# The options that hold the step of thawing, as files spell them. A class of a fork reads the last two itself.
+# The options that set when frozen parameters start to train, with their names in messages. A fork reads the last two.
 _THAWS = {
     "train.freeze.until": "train.freeze.until (tsa_iter, fix_flow)",
     "extra.train.tsa_iter": "train.tsa_iter",
@@ -70,7 +70,7 @@ _WITH_OWN_RULE = (_SCHEDULER, "datasets.train.schedule.", "datasets.train.iters.
 
 
 def check_first_step(run: BuiltRun) -> None:
-    """Check a run whose model has the weights that it starts or continues from; of a finished run only its sets."""
+    """Check a run after its initial or resumed weights are loaded. For a finished run, check only its sets."""
     plan = run.plan
     model = run.model
     has_steps = plan.start < plan.last_step
@@ -92,7 +92,7 @@ def check_first_step(run: BuiltRun) -> None:
 def check_validation(
     model: RestorationModel, sets: Sequence[LoadedSet], folder: RunFolder, *, is_finished: bool
 ) -> None:
-    """Read and check samples of the sets, and restore and measure one of each: now, not in the first validation.
+    """Check samples of each validation set, and restore and measure one, so that errors show before training starts.
 
     Args:
         model: The model, with the weights that the run continues from.
@@ -132,7 +132,7 @@ def check_result(run: BuiltRun, validation: Validation, step: int) -> None:
 
 
 def check_in_advance(options: Options) -> None:
-    """Raise now what a new run would raise at its start, after the runs before it have taken their time."""
+    """Raise the errors that a run would raise at its start, before the runs ahead of it use up time."""
     try:
         with refusing(options.accept), logs.muted(logging.WARNING):  # the run logs what it accepts
             check_stated_batch(options)
@@ -145,7 +145,7 @@ def check_in_advance(options: Options) -> None:
 
 
 def check_rates(model: RestorationModel, start: int, *, is_new: bool) -> None:
-    """Refuse steps after ``start`` that lie beyond the end of the schedule, and change nothing or undo its decay."""
+    """Refuse a run whose steps after ``start`` outlast the schedule, at a learning rate near 0 or rising again."""
     train = model.options.training
     total = train.total_iter
     if not train.optim_g.args["lr"]:
@@ -175,7 +175,7 @@ def check_rates(model: RestorationModel, start: int, *, is_new: bool) -> None:
             is_long = total - end > IDLE * total
             if is_long and highest < IDLE * train.optim_g.args["lr"]:
                 found("idle_steps", f"{text}; the rate then stays at {highest:.3g} or less. {advice}", is_new=is_new)
-            elif is_long and name == "T_max" and highest > 2 * model.rate(end + 1):  # a cosine turns round
+            elif is_long and name == "T_max" and highest > 2 * model.rate(end + 1):  # a cosine rises after T_max
                 found(
                     "idle_steps",
                     f"{text}; the rate then rises again, and is up to {highest:.3g}. {advice}",
@@ -197,7 +197,7 @@ def steps_at_rate_zero(rate: Callable[[int], float], first: int, last: int) -> t
 
 
 def check_losses_are_read(model: RestorationModel, files: Files) -> None:
-    """Refuse train.losses if a model class has its own ``losses``, and no line of the user's files can reach them."""
+    """Refuse train.losses if the model class overrides ``losses``, and the user's code never refers to them."""
     if not model.criteria or not replaces(model, "losses"):
         return
     users_code = "\n".join(text for name, text in files.items() if not name.startswith("vsr/"))
@@ -212,7 +212,7 @@ def check_losses_are_read(model: RestorationModel, files: Files) -> None:
 def check_frozen(model: RestorationModel, start: int) -> None:
     """Refuse parameters that step ``start + 1`` does not train, and that still have their random initial values.
 
-    Building the network again shows this for every way of loading weights, also in a network's own constructor.
+    They are found by building the network again with the same seed, which works however the weights were loaded.
     """
     if model.options.network_g.type not in NETWORKS.names():  # a class written for BasicSR has built its own
         return
@@ -220,7 +220,7 @@ def check_frozen(model: RestorationModel, start: int) -> None:
     chosen = model.freezing.names(start + 1)
     unset = [name for name, value in model.options.network_g.args.items() if value is None]
     unset = [name for name in unset if name.endswith(("_path", "_pretrained"))]
-    # What a network freezes itself is meant so, such as a random projection, unless it has an argument for its weights.
+    # A part that the network freezes itself may be random on purpose, unless it has an argument like spynet_path.
     unloaded = tuple(name.rpartition("_")[0] for name in unset)
     frozen: dict[str, Tensor] = {
         name: parameter.detach().cpu()
@@ -244,7 +244,7 @@ def check_frozen(model: RestorationModel, start: int) -> None:
 
 
 def _equal_when_built(options: Options, seed: int, values: Mapping[str, Tensor]) -> dict[str, Tensor]:
-    """Return those of ``values`` that equal the parameters of a network that is built with this seed."""
+    """Return the entries of ``values`` that equal the parameters of a network that is built with this seed."""
     if not values:
         return {}
     with torch.random.fork_rng(devices=[]):
@@ -257,14 +257,14 @@ def _equal_when_built(options: Options, seed: int, values: Mapping[str, Tensor])
 
 
 def check_thawing(options: Options, *, steps_before: int | None = None) -> None:
-    """Refuse parameters that wait for a step after the last one; ``options`` has the numbers of steps of the run.
+    """Refuse a run that would unfreeze parameters only after its last step. ``options`` has the scaled step numbers.
 
     Args:
-        steps_before: The number of steps with which a resumed run has begun. If these reached the step of thawing,
-            then the user has shortened the run since, and it is refused although it has begun.
+        steps_before: The length with which a resumed run began. If that length reached the unfreezing step, the user
+            has shortened the run since, and it is refused although it has begun.
     """
     last = options.training.total_iter
-    if last == 1:  # a trial that has no room for two phases, however its steps are scaled
+    if last == 1:  # a single step cannot hold two phases, however the steps are scaled
         return
     for setting in step_options(options):
         if setting.key in _THAWS and setting.value > last:
@@ -322,7 +322,7 @@ def _unreached_options(options: Options, last: int) -> Iterator[str]:
 
 def _unreached_phases(options: Options, last: int) -> Iterator[str]:
     endless = replace(options, train=replace(options.training, total_iter=sys.maxsize))
-    with logs.muted(logging.WARNING):  # the data have logged their limits
+    with logs.muted(logging.WARNING):  # the data set has already logged its warnings
         late = [str(phase.first) for phase in phases_of(endless) if phase.first > last]
     if late:
         key = "schedule" if options.datasets["train"].schedule else "iters"
@@ -345,7 +345,7 @@ def _unreached_updates(options: Options, last: int) -> Iterator[str]:
 def _unreached_rates(options: Options) -> Iterator[str]:
     """Describe the changes of the learning rate that come after train.total_iter."""
     train = options.training
-    if train.scheduler is None or open_ended(train.scheduler.as_option()):  # that one ends with the run
+    if train.scheduler is None or open_ended(train.scheduler.as_option()):  # an open-ended one ends with the run
         return
     steps_by_argument = defaultdict(list)
     for setting in step_options(options):
@@ -355,7 +355,7 @@ def _unreached_rates(options: Options) -> Iterator[str]:
 
     for name, steps in steps_by_argument.items():
         end = max(steps)
-        if name == "periods":  # they follow each other
+        if name == "periods":  # periods are consecutive, so they add up
             end = sum(steps)
         end = round(end * curve_factor(train))
         if end > train.total_iter:

@@ -1,4 +1,4 @@
-"""``vsr train --debug``, ``--overfit`` and ``--profile``: short runs that start again each time. Start at ``try_out``.
+"""Short trial runs: ``vsr train --debug``, ``--overfit`` and ``--profile``. They never resume. Start at ``try_out``.
 
 Each of these trials is an ordinary run of ``train``, in a folder of its own. This file derives its options. Its
 ``Watch`` does the rest: ``DebugWatch`` is in ``watch.py``, the others in ``overfitting.py`` and ``profiling.py``.
@@ -37,11 +37,11 @@ DEBUG, OVERFIT, PROFILE = "--debug", "--overfit", "--profile"
 
 DEBUG_STEPS = 16
 DEBUG_EVERY = 8  # steps between validations and checkpoints, as in BasicSR
-DEBUG_FRAMES = 10  # of each whole clip in a validation set
+DEBUG_FRAMES = 10  # validation clips are cut to this many frames
 
-OVERFIT_STEPS = 500  # at least
-OVERFIT_ROUNDS = 100  # through the batches, at least
-OVERFIT_WARMUP = 0.05  # of the steps
+OVERFIT_STEPS = 500  # the minimum number of steps
+OVERFIT_ROUNDS = 100  # the minimum number of passes over the batches
+OVERFIT_WARMUP = 0.05  # the fraction of the steps that is warm-up
 
 
 @dataclass(frozen=True)
@@ -60,7 +60,7 @@ class Trial:
 
 
 def try_out(stages: Sequence[Options], trial: Trial) -> Outcome:
-    """Run a trial of each stage, from the weights that the trial of the stage before has left."""
+    """Run a trial of each stage. Each trial starts from the weights of the previous stage's trial."""
     device = dist.init(stages[-1].dist.timeout)
     earlier = None
     for stated in stages:
@@ -109,7 +109,7 @@ def _apart(options: Options, flag: str, *, follows_trial: bool) -> Options:
     named = options.path.pretrain_network_g
     if not isinstance(named, StageOptions):
         return options
-    if follows_trial:  # which may have no best weights
+    if follows_trial:  # the earlier trial may have no best weights
         return replace(options, path=replace(options.path, pretrain_network_g=replace(named, weights="last")))
     if on_rank_0(lambda: _has_weights(named)):
         return replace(options, accept=[*options.accept, "stale_stage"])
@@ -142,7 +142,7 @@ def _lasting(options: Options, steps: int, *, log_every: int, save_every: int) -
 def _plain(options: Options, accumulate: int) -> Options:
     """Return options whose steps are quick to start and can be stopped in a debugger.
 
-    A step takes ``accumulate`` batches on each process, however many the recipe takes on all its GPUs.
+    A step accumulates ``accumulate`` batches per process, whatever the recipe's total batch size is.
     """
     fits = fits_batch(options)  # if the real run divides its batch to fit into the memory, so does this one
     options = _with_training(options, accumulate=accumulate, scale_iterations=False, compile=False, cuda_graph=False)
@@ -158,7 +158,7 @@ def _plain(options: Options, accumulate: int) -> Options:
 def _steady(options: Options) -> Options:
     """Return the options of a run without validation, all of whose steps are alike.
 
-    They have the sizes of the recipe's first step, and train the parameters that its last step does.
+    Every step uses the crop and batch size of the recipe's first step, and trains the parameters of its last step.
     """
     section = options.datasets["train"]
     section = replace(

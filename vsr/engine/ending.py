@@ -27,7 +27,7 @@ class Outcome(enum.Enum):
 
 
 class Ending:
-    """All that can end the loop. Every process calls its methods, and gets the same answers."""
+    """Decides when the training loop ends. All ranks call its methods, and get the same results."""
 
     def __init__(
         self, run: BuiltRun, stop: StopRequest, validation: Validation, faults: FaultWatch, saver: Saver
@@ -46,14 +46,14 @@ class Ending:
         if outcome is None:
             return None
         self._save_last_state(step)
-        # Both can overrule the outcome: a signal that came during the save, and weights that proved not to be finite.
+        # A signal during the save overrides the outcome, and so does a roll-back after non-finite weights.
         return self._interruption() or outcome
 
     def conclude(self, outcome: Outcome, step: int) -> Outcome:
         """After the loop, check and record a finished run. Return ``outcome``, unless a signal has come."""
         self.validation.callback.raise_error()  # now that the state is saved
         if outcome is Outcome.FINISHED:
-            if self.validation.stopped_at:  # the last step of the plan is checked before it is saved
+            if self.validation.stopped_at:  # the planned last step was already checked before its save
                 self.faults.check_updated(step)
             check_result(self.run, self.validation, step)
             end_record(self.run, step)
@@ -68,7 +68,7 @@ class Ending:
             return interruption
         if step >= self.plan.last_step or self.validation.stopped_at:
             return Outcome.FINISHED
-        if step > self.plan.start and self.finish_request.asked(step):  # a decay needs a step before it
+        if step > self.plan.start and self.finish_request.asked(step):  # the final decay needs a step before it
             return Outcome.RESTART
         return None
 
@@ -89,7 +89,7 @@ class Ending:
 
 
 def finish(folder: RunFolder, step: int) -> None:
-    """Name the last weights of a run that has ended with ``step``, and log its end."""
+    """Copy the last weights to net_g_latest.pth after a run has ended with ``step``, and log the end."""
     if dist.is_main():
         folder.write_options()
         checkpoint.name_latest(folder, step)

@@ -1,4 +1,4 @@
-"""Start a finished run again: nothing is trained, and it stays as it was.
+"""Handle the restart of a finished run, which trains nothing and keeps the run's options and weights.
 
 ``validate_from_weights`` validates such a run again if its training states were deleted, or were never copied.
 """
@@ -47,7 +47,7 @@ log = logging.getLogger(__name__)
 
 
 def as_finished(asked: Options, *, keep: bool) -> Options:
-    """Return the options that a finished run was trained with, if --keep accepts that ``asked`` differs from them.
+    """Return the stored options if the run is finished, ``asked`` differs from them, and --keep allows that.
 
     In any other case return ``asked``. The --keep of an earlier start counts, too. All processes call it.
     """
@@ -70,9 +70,10 @@ def _trained_text(asked: Options, *, keep: bool) -> str | None:
     text = _text(as_trained(trained.options, stated))
     try:
         options = _loaded(text)
-    except OptionError:  # a class was renamed; then the record accepts the new options
+    except OptionError:  # the stored options no longer load, as after a class was renamed, so use the new ones
         return None
-    if not Present().data(options, ["train"]):  # likewise if the data have moved
+    # The run also uses the new options if the training data have moved.
+    if not Present().data(options, ["train"]):
         return None
     log.info("no step is left, so the run stays as it was trained, although %s", described(changes))
     if unaccepted:
@@ -106,7 +107,7 @@ def _loaded(text: str) -> Options:
 
 
 def step_without_state(options: Options, folder: RunFolder) -> int | None:
-    """Return the last step of a run that has no step left, and has its weights but no state; otherwise None."""
+    """Return the last step of a finished run that has its weights but no training state. Otherwise return None."""
     step: int | None = on_rank_0(lambda: _step_without_state(options, folder))
     return step
 
@@ -137,7 +138,7 @@ def validate_from_weights(stated: Options, folder: RunFolder, launch: Launch, st
 
 
 def _check_run(stated: Options, folder: RunFolder, step: int, *, keep: bool) -> None:
-    """Give the folder the record of the run, or refuse it."""
+    """Refuse the run if it conflicts with its stored record and ``keep`` is false. Else set ``folder.resumed``."""
     before = read_record(folder.root)
     present = Present()
     now = replace(present.training(stated, before), start=present.start(stated))

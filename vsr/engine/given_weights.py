@@ -1,6 +1,6 @@
 """The weights that a new run starts from, or that a test measures: find them, load them, and check them.
 
-Rank 0 chooses those of a run, since other machines may not see its folder.
+If the weights come from a run, rank 0 chooses them, because other machines may not see the run folder.
 """
 
 import contextlib
@@ -31,11 +31,12 @@ from vsr.weights.published import TABLE
 
 log = logging.getLogger(__name__)
 
-_LOADING_KEYS = ("pretrain_network_g", "param_key_g", "strict_load_g", "bgr_g")  # of ``path``; ``for_test`` sets them
+# the keys of ``path`` that ``for_test`` sets
+_LOADING_KEYS = ("pretrain_network_g", "param_key_g", "strict_load_g", "bgr_g")
 
 
 def starting_weights(options: Options, earlier_stage: Options | None = None) -> str | None:
-    """Return ``stages.starting_weights``; those of a stage are rank 0's. All processes call it."""
+    """Like ``stages.starting_weights``, but an earlier stage's weights come from rank 0. All ranks must call it."""
     if not machines.are_several() or not isinstance(options.path.pretrain_network_g, StageOptions):
         return stages.starting_weights(options, earlier_stage)
     chosen = stages.starting_weights(options, earlier_stage) if dist.is_main() else None
@@ -46,7 +47,7 @@ def load_starting_weights(model: RestorationModel, options: Options, earlier_sta
     """Load path.pretrain_network_g into the model of a new run; return the record of these weights."""
     named = str(starting_weights(options, earlier_stage))
     model.load_pretrained(named)
-    with logs.muted(logging.WARNING):  # loading has logged the same
+    with logs.muted(logging.WARNING):  # load_pretrained already logged these warnings
         weights = local_path(named)
         start = start_of(weights)
         if start is None:
@@ -61,7 +62,7 @@ def load_starting_weights(model: RestorationModel, options: Options, earlier_sta
 def tested_weights(options: Options, named: bool | None, overrides: Sequence[str]) -> tuple[Options, Path]:
     """Return the options of a test, with the network of its checkpoint, and that checkpoint. All processes call it.
 
-    A range or a test_type that the options do not state becomes that of the checkpoint.
+    If the options set no value range or test_type, the checkpoint's are used.
     """
     try:
         options = _for_test(options, named=named)
@@ -77,7 +78,7 @@ def tested_weights(options: Options, named: bool | None, overrides: Sequence[str
 
 
 def _for_test(options: Options, *, named: bool | None) -> Options:
-    """Return ``stages.for_test``; the weights of a run are rank 0's."""
+    """Like ``stages.for_test``, but the weights of a run come from rank 0."""
     if not machines.are_several():
         return stages.for_test(options, named=named)
     chosen = None
@@ -101,7 +102,7 @@ def _for_test(options: Options, *, named: bool | None) -> Options:
 
 
 def accepted_edits(options: Options, weights: Path, *, keep: bool) -> list[str]:
-    """Refuse a network that computes something else than in the run of the weights; with ``keep``, describe that."""
+    """Refuse a network whose output has changed since the weights' run. With ``keep``, return the differences."""
     edits: list[str] = on_rank_0(lambda: list(map(str, check_network(weights, options, keep=keep))))
     return edits
 
@@ -133,7 +134,7 @@ def check_pooling(network: str, weights: Path) -> None:
 
 @contextlib.contextmanager
 def explaining_relative_paths(options: Options, weights: Path) -> Iterator[None]:
-    """If this block misses data that the run of the weights names by a relative path, add what to do to the error."""
+    """If this block cannot find a relative data path of the weights' run, add advice to the error."""
     try:
         yield
     except FileNotFoundError as error:

@@ -49,22 +49,22 @@ from vsr.utils.trash import remove_tree
 
 log = logging.getLogger(__name__)
 
-TRIAL_SHARE = 0.05  # of the hours, for measuring the speed
+TRIAL_SHARE = 0.05  # this fraction of the hours is spent on measuring the speed
 LONGEST_TRIAL = 120.0  # seconds
-MOST_FOR_VALIDATION = 0.1  # of the time of the steps; a short run validates less often than its recipe
-MOST_FOR_SAVES = 0.05
-NOTICEABLE = 0.1  # share of the hours from which a delay is worth a warning
-FEWEST_FOR_TRAINING = 0.5  # share of the hours that is kept for the run, however long its start has taken
+MOST_FOR_VALIDATION = 0.1  # validation may take this fraction of the training time; a short run validates less often
+MOST_FOR_SAVES = 0.05  # the same for saving checkpoints
+NOTICEABLE = 0.1  # a delay above this fraction of the hours is logged
+FEWEST_FOR_TRAINING = 0.5  # training gets at least this fraction of the hours, however long the startup took
 
 Item = TypeVar("Item")
 
 # The trial of the speed:
 STEPS_UNTIL_REPLAY = 3  # with train.cuda_graph: an eager step, the comparison, and the last captures
-FEWEST = 2  # steps, or items of a validation set, that are timed after the first one
-WARM_UP = 0.25  # share of a trial that is not timed: it empties the queues that the workers have filled in advance
-VALIDATION_SHARE = 0.25  # of the trial's time
-MUCH_WAITING = 0.25  # share of the time spent waiting for data from which the same data are timed once more
-COLD = 1.3  # a step that reads its samples for the first time takes this many times as long, or more, on a cold drive
+FEWEST = 2  # at least this many steps or validation samples are timed after the first one
+WARM_UP = 0.25  # this first fraction of a trial is not timed, because it drains the batches that workers prefetched
+VALIDATION_SHARE = 0.25  # this fraction of the trial is spent on timing validation
+MUCH_WAITING = 0.25  # if more than this fraction of the time is spent waiting for data, the same data are timed again
+COLD = 1.3  # the disk cache counts as cold if the first read makes a step this many times slower
 
 
 @dataclass(frozen=True)
@@ -83,7 +83,7 @@ class Unplanned:
 
 
 def budget_by_hours(stated: Options, root: Path, state: State | None, launch: Launch) -> Budget:
-    """Return the budget of train.hours, which is measured only once in a run's life."""
+    """Return the budget for train.hours. The speed is measured only once per run, and not again on a resume."""
     stored = stored_budget(stated, root, state)
     if stored is not None:
         return stored
@@ -100,7 +100,7 @@ def budget_by_hours(stated: Options, root: Path, state: State | None, launch: La
 
 
 def stored_budget(stated: Options, root: Path, state: State | None) -> Budget | None:
-    """Return what an earlier start has made of train.hours; None if the speed has to be measured.
+    """Return the budget that an earlier start computed from train.hours; None if the speed has to be measured.
 
     A run with a state keeps its steps, whatever else has changed. All processes call it.
     """
@@ -169,15 +169,15 @@ def plan_hours(
 
 @dataclass(frozen=True, kw_only=True)
 class Timing:
-    """Seconds of the slowest process.
+    """Measured times in seconds, each from the slowest rank.
 
     Args:
-        step: One step, in the mean over the whole run.
+        step: One step, averaged over the whole run.
         validation: One validation on all sets.
         save: Saving one training state.
-        start: Building the run, and what its first steps take longer than the others.
-        cold: What a step takes longer while it reads its samples for the first time, as from a network drive.
-        cold_steps: The number of such steps: until the training set has been read once.
+        start: Building the run, plus the extra time of its first steps.
+        cold: The extra time of a step whose samples are not cached yet, as on a network drive.
+        cold_steps: The number of such steps, which last until the training set has been read once.
     """
 
     step: float
@@ -189,7 +189,7 @@ class Timing:
 
 
 def _warn_of_cold_drive(timing: Timing, budget: Budget) -> None:
-    """Warn if reading samples for the first time takes much of the hours, or would without a cache."""
+    """Log it if uncached reads take a large part of the hours, or would if the data do not fit into the cache."""
     if budget.steps * timing.cold < NOTICEABLE * budget.seconds:
         return
     cold_steps = min(timing.cold_steps, budget.steps)
@@ -249,9 +249,9 @@ class _Pace:
 
     Args:
         step: Seconds of one step, including the wait for data.
-        waiting: Seconds of these in which it waits for data.
-        start: Seconds that the first step takes longer.
-        count: The steps that were taken.
+        waiting: The part of ``step`` that is spent waiting for data.
+        start: The extra seconds of the first step.
+        count: The number of steps that were run.
     """
 
     step: float
@@ -271,7 +271,7 @@ def measure_speed(options: Options, weights: str | None, device: torch.device, r
     set_tf32(options.training.tf32)
     if options.logger.use_tb_logger and dist.is_main():
         with contextlib.suppress(Exception):  # the log reports a broken TensorBoard
-            summary_writer_class()  # takes seconds, which then count as spent
+            summary_writer_class()  # this import takes seconds, which must count against the hours
     began = time.perf_counter()
     with logs.muted(logging.WARNING):  # the run logs all this again
         data = StepBatches(options, 0, 0)
@@ -303,7 +303,7 @@ def measure_speed(options: Options, weights: str | None, device: torch.device, r
 
 
 def _time_training(model: RestorationModel, data: StepBatches, root: Path, seconds: float) -> Timing:
-    """Time the steps of all phases; where they wait for data, once more with the samples that a cache may hold now."""
+    """Time the steps of all phases. If they wait for data, time them again on the same, now cached, samples."""
     total = model.options.training.total_iter
     step = start = cold = 0.0
     cold_steps = 0
@@ -311,7 +311,7 @@ def _time_training(model: RestorationModel, data: StepBatches, root: Path, secon
         share = (phase.last - phase.first + 1) / total
         with closing(data.trial_batches(model, phase, sample, root)) as batches:
             pace = _time_phase(model, phase, batches, share * seconds)
-        start += min(pace.start, seconds / 3)  # what was compiled is not compiled again
+        start += min(pace.start, seconds / 3)  # the real run reuses the compile cache
 
         unread_steps = math.ceil(len(data.dataset) / phase.samples) - pace.count
         if dist.any_process(pace.waiting > MUCH_WAITING * pace.step):
@@ -340,10 +340,10 @@ def _time_phase(model: RestorationModel, phase: Phase, batches: Iterator[list[Ba
 
 
 def _parts(options: Options, phase: Phase) -> list[range]:
-    """Divide the steps of a phase where their cost may change, as when parameters thaw."""
+    """Split the steps of a phase where their cost may change, as when parameters are unfrozen."""
     changes = set()
     for setting in step_options(options):
-        if setting.trait.affects != "result" or setting.path[0] == "datasets":  # those have made the phases
+        if setting.trait.affects != "result" or setting.path[0] == "datasets":  # these already define the phases
             continue
         if setting.trait.steps in ("first", "next"):
             changes.add(int(setting.value))
@@ -412,7 +412,7 @@ class _Deadline(StopRequest):
             yield item
             count += 1
             last_done = time.perf_counter()
-            if count == 1:  # it has included the start of the workers
+            if count == 1:  # the first item includes the startup of the workers
                 first_done = last_done
             if count >= self._most_items or (count > FEWEST and last_done - first_done > self._seconds):
                 break

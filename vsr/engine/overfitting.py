@@ -33,7 +33,7 @@ from vsr.utils.seeds import keeping_random_state, seed_torch
 
 log = logging.getLogger(__name__)
 
-OVERFIT_LINES = 10  # of the log; the batches are measured twice as often
+OVERFIT_LINES = 10  # the number of log lines; the batches are measured twice as often
 PSNR = {"psnr": MetricOptions(metric=Component(type="calculate_psnr", args={}))}  # if val.metrics is empty
 
 
@@ -51,7 +51,7 @@ class OverfitWatch(Watch):
         run.data.period = model.batch_period = batches
         self._period = batches
         self._interval = batches * math.ceil(run.plan.last_step / (2 * OVERFIT_LINES * batches))
-        # The metrics of a class that validates itself are only the names of what it reports.
+        # If a model class runs its own validation, val.metrics holds only names, which vsr cannot compute.
         chosen = PSNR if model.validates_itself else stated.val.metrics or PSNR
         measuring = replace(stated, val=replace(stated.val, metrics=chosen))
         self._metrics = build_metrics(measuring, of_pairs=model.of_pairs, device=model.device)
@@ -100,7 +100,7 @@ class OverfitWatch(Watch):
         except Exception as error:
             if not model.options.has_foreign_code or dist.world_size() > 1:
                 raise
-            self._measures = False  # the validation of such a class may need more than a training batch has
+            self._measures = False  # such a class may need entries that a training batch lacks
             log.warning("--overfit: shows only the losses, as the model class cannot test a training batch: %s", error)
             return
         if self._of_input is None:
@@ -161,7 +161,7 @@ class OverfitWatch(Watch):
             write_image(self.run.folder.root / names.BATCH_PICTURE, picture)
 
     def _loss_curves(self) -> dict[str, dict[int, float]]:
-        """Return the curve of each loss on rank 0. A point is the mean of one round through the batches."""
+        """Return the curve of each loss on rank 0. A point is the mean over one pass through the batches."""
         curves = {}
         for name, by_step in self._losses.items():
             rounds = defaultdict(list)
@@ -214,7 +214,7 @@ class OverfitWatch(Watch):
 
 
 def _samples_of(batch: Batch) -> Iterator[dict[str, Any]]:
-    """Yield copies of the samples of a prepared batch, each as a batch of one on the host that ``restore`` takes."""
+    """Split a prepared batch into CPU copies of its samples, each a batch of one that ``restore`` accepts."""
     size = len(batch["lq"])
     for index in range(size):
         sample = {}

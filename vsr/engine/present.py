@@ -25,17 +25,17 @@ from vsr.weights.zoo import is_download
 
 Found = TypeVar("Found")
 
-_OF_ALL_SETS = ("scale", "color", "arrays", "split_scenes")  # the options outside its section that a set reads
+_OF_ALL_SETS = ("scale", "color", "arrays", "split_scenes")  # the top-level options that every data set reads
 
 
 class Present:
-    """Looks at each network, data set and checkpoint once, however many runs share it.
+    """Computes the current records of runs. It caches each network, data set and checkpoint that runs share.
 
-    What cannot be read is unknown, and so differs from nothing: a table needs neither the data nor the weights.
+    Anything that cannot be read counts as unknown, not as a difference. So `vsr table` needs neither data nor weights.
 
     Args:
         with_code: Also record the source, and run the network on noise.
-        device: Where it runs; None: where it ran before.
+        device: The device for that; None: the type of device on which the stored fingerprint was computed.
     """
 
     def __init__(self, *, with_code: bool = True, device: torch.device | None = None) -> None:
@@ -44,7 +44,7 @@ class Present:
         self._found: dict[str, Any] = {}
 
     def training(self, options: Options, stored: Record) -> Record:
-        """Return the record of a training without its start; its output is taken like that of ``stored``."""
+        """Return the record of a training, without ``start``. Its ``output`` is computed to compare with ``stored``."""
         record = self.record(options, ["train"])
         if not self._with_code:
             return record
@@ -64,7 +64,7 @@ class Present:
         return self._once(["files", options], lambda: files_of_run(options)) or {}
 
     def data(self, options: Options, keys: Sequence[str]) -> dict[str, Inventory]:
-        """Return the inventories of those of these sets that can be read."""
+        """Return the inventories of these sets, omitting sets that cannot be read."""
         found = {key: self._inventory(options, key) for key in keys}
         return {key: files for key, files in found.items() if files}
 
@@ -78,7 +78,7 @@ class Present:
         return self._once([key, options.datasets[key], [getattr(options, name) for name in _OF_ALL_SETS]], read)
 
     def start(self, options: Options, earlier_stage: Options | None = None) -> Start | None:
-        """Return the record of the starting weights; None if they are not at hand, or are the run's own."""
+        """Return the record of the initial weights; None if they are unavailable, or lie in the run's own folder."""
         named = options.path.pretrain_network_g
         if not named:
             return start_of(None)
@@ -88,7 +88,7 @@ class Present:
         return self._once(["weights", weights], lambda: start_of(local_path(weights)))
 
     def _once(self, what: Sequence[object], find: Callable[[], Found]) -> Found | None:
-        """Return what ``find`` has returned the first time; None if it has failed."""
+        """Call ``find`` once for each ``what``, and cache its result; None if it failed."""
         key = str(to_data(what))
         if key not in self._found:
             self._found[key] = attempt(find)

@@ -1,10 +1,10 @@
 """``vsr train --profile``: find out where the time and the memory of a training step go.
 
-Hooks and PyTorch's profiler slow a step down, so each figure has steps of its own, in this order:
+Hooks and PyTorch's profiler slow a step down, so each measurement uses separate steps, in this order:
 
 1. Steps that warm up, and use up the batches that the workers have loaded in advance.
 2. Steps as a real run takes them. They give the time of a step, the wait for data, and the peak memory.
-3. Steps that wait for the device between their parts. They give the share of each part.
+3. Steps that synchronise with the GPU between their parts. They give each part's share of the time.
 4. Steps in PyTorch's profiler. They give the trace, and the memory of each part.
 """
 
@@ -40,22 +40,22 @@ from vsr.utils.torch_private import tree_leaves
 
 log = logging.getLogger(__name__)
 
-WARM_STEPS = 3  # at least
-REAL_STEPS = 5  # at least
+WARM_STEPS = 3  # a minimum
+REAL_STEPS = 5  # a minimum
 SPLIT_STEPS = 3  # the first one only warms up
-TRACED_STEPS = 2  # the profiler knows the size of what a step frees only from the step before
+TRACED_STEPS = 2  # the profiler knows the size of a freed tensor only if it traced the step that allocated it
 SMALL = 0.01  # a block with a smaller share of the time and of the memory gets no row
 VISIBLE_SECONDS, VISIBLE_BYTES = 0.05e-3, 0.05e6  # less is printed as 0.0
 
-# The parts of a step. A block, a loss or a network follows its part after a dot.
+# The parts of a step. A block, loss or network within a part is named after a dot, as in 'forward.conv_first'.
 DATA = "waiting for data"
 AUGMENTATION = "to the device, augmentation"
 FORWARD = "forward"  # of network_g; that of another network is "forward of network_d"
 LOSSES = "losses"
 BACKWARD = "backward"
 UPDATE = "update"
-STEP = "step"  # all but the wait for data, in a step that is not split
-REST = "(rest)"  # the row of what a part does besides the rows below it
+STEP = "step"  # everything but the wait for data, in a step that is not split
+REST = "(rest)"  # the row for the time of a part that its sub-rows do not cover
 GENERATOR = "network_g"
 
 
@@ -63,7 +63,7 @@ def profiled_steps(section: DatasetOptions, device: torch.device) -> tuple[int, 
     """Return the number of all steps of a profile, and of its real steps; the same on all processes."""
     workers = worker_count(section, 0, on_gpu=device.type == "cuda")
     warm = max(WARM_STEPS, workers * section.num_prefetch_queue)
-    one_round = max(1, workers)  # workers deliver at the same time, so only whole rounds of them show the wait
+    one_round = max(1, workers)  # all workers deliver at about the same time, so time a multiple of their number
     real = one_round * math.ceil(REAL_STEPS / one_round)
     warm, real = dist.broadcast_json([warm, real])
     return warm + real + SPLIT_STEPS + TRACED_STEPS, real
@@ -128,7 +128,7 @@ class ProfileWatch(Watch):
 
     @contextlib.contextmanager
     def _splitting(self, step: int) -> Iterator[None]:
-        """Let the networks, the losses and the backward pass announce themselves, also in a model's own step."""
+        """Hook the networks, the losses and the backward pass to time them, even in a model's own ``train_step``."""
         model = self.model
         if model.cuda_graphs is not None:
             model.cuda_graphs.graphs.give_up("--profile now measures the parts of a step")
@@ -137,7 +137,7 @@ class ProfileWatch(Watch):
             stack.enter_context(mock.patch("torch.autograd.backward", partial(self._backward, torch.autograd.backward)))
             stack.enter_context(register_optimizer_step_pre_hook(self._begin_update))
             stack.enter_context(register_optimizer_step_post_hook(lambda *_: self._enter(UPDATE)))
-            parts = {  # one for each module: a member of a list that has a row of its own counts for that row
+            parts = {  # one part per module; a list member with its own row counts only for that row
                 module: f"{forward}.{name}"
                 for forward, blocks in self._blocks.items()
                 for name, block in blocks.items()
@@ -156,11 +156,11 @@ class ProfileWatch(Watch):
             yield
 
     def _as_part(self, module: nn.Module, part: str, then: str = "") -> contextlib.AbstractContextManager[None]:
-        """Count the calls of a module as a part; after a call comes ``then``, or else the part before the call."""
+        """Count the calls of a module as ``part``. After a call, switch to ``then``, or back to the previous part."""
         before: list[str] = []
 
         def enter() -> None:
-            if not is_in_block(self._part, BACKWARD):  # which may compute blocks again
+            if not is_in_block(self._part, BACKWARD):  # activation checkpointing reruns blocks in the backward pass
                 before.append(self._part if self._part.startswith(FORWARD) else FORWARD)
                 self._enter(part)
 
@@ -172,12 +172,12 @@ class ProfileWatch(Watch):
         return hooked(module, enter, leave)
 
     def _note_learner(self, option: str, network: nn.Module, _: Any) -> None:
-        """A discriminator is frozen while it judges for network_g, and is not while it learns."""
+        """Note which network the next backward pass trains. The discriminator is frozen in the generator's step."""
         if torch.is_grad_enabled() and any(parameter.requires_grad for parameter in network.parameters()):
             self._learner = option
 
     def _backward(self, backward: Any, *args: Any, **kwargs: Any) -> None:
-        if is_in_block(self._part, BACKWARD):  # that of a block which is computed again
+        if is_in_block(self._part, BACKWARD):  # a nested backward pass from activation checkpointing
             backward(*args, **kwargs)
             return
         self._enter(self._of_network(BACKWARD, self._learner))
@@ -203,7 +203,7 @@ class ProfileWatch(Watch):
             os.environ.setdefault("KINETO_LOG_LEVEL", "99")  # otherwise the profiler prints lines of its own
             self._profiler = profile(record_shapes=True, profile_memory=True)
             with warnings.catch_warnings():
-                warnings.filterwarnings("ignore", ".*Profiler clears events")  # of several cycles; this is one
+                warnings.filterwarnings("ignore", ".*Profiler clears events")  # applies only to several cycles
                 self._profiler.start()
         self._step = step + 1
         self._since = time.perf_counter()
@@ -313,7 +313,7 @@ def _sum_in(values: Mapping[str, float], part: str) -> float:
 
 
 def _called_modules(block: nn.Module) -> Iterator[nn.Module]:
-    """Yield the block; of a list, its members."""
+    """Yield the block itself, or the members of a ModuleList or ModuleDict, which is never called."""
     if isinstance(block, LISTS):
         for member in block.children():
             yield from _called_modules(member)
@@ -337,7 +337,7 @@ def _memory_of_last_step(
         is_on_device = (event.device_type() == DeviceType.CPU) == (device.type == "cpu")
         if event.name() == "[memory]" and is_on_device and starts[begin + 1] <= event.start_ns() < starts[end]:
             allocated[labels[bisect.bisect(starts, event.start_ns()) - 1].name()] += event.nbytes()
-            total += event.nbytes()  # negative when memory is freed, as the last gradient is at first
+            total += event.nbytes()  # negative for freed memory, such as the previous step's gradients
             lowest = min(lowest, total)
             peak = max(peak, total - lowest)
     return allocated, peak

@@ -22,13 +22,13 @@ from vsr.runs.source import measuring_source, restoring_source, training_source
 from vsr.utils.provenance import content_mark
 from vsr.utils.source_files import Files
 
-SIDE = 32  # of the noise that a network gets
+SIDE = 32  # the height and width of the noise input that fingerprints a network
 
 _MAY_NAME_PATHS = ("datasets", "network_g", "network_d", "train", "val", "path", "extra")
 
 
 def record_of(options: Options, files: Files, data: Mapping[str, Inventory], *, of_test: bool = False) -> Record:
-    """Return what the options of a training or a test, its files and the inventories of its sets show."""
+    """Return the record of a training or a test from its options, its source files and its data inventories."""
     stated = to_data(options)
     measured = [key for key in options.datasets if key != "train"] if of_test else validation_keys(options.datasets)
     return Record(
@@ -45,7 +45,7 @@ def record_of_state(state: Mapping[str, Any]) -> Record:
     """Return the record of a run up to one of its training states."""
     if stored := Record.from_json(state.get("identity")):
         return stored
-    return Record(  # the first versions stored its parts one by one
+    return Record(  # early versions of vsr stored the record's fields separately
         options=stored_options(state),
         samples=state.get("course", {}).get("samples"),
         data={key: data_record(inventory) for key, inventory in state.get("data", {}).items()},

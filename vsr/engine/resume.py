@@ -97,7 +97,7 @@ def start_from(
 
 def _start_new_run(model: RestorationModel, options: Options, folder: RunFolder, earlier_stage: Options | None) -> None:
     """Load the weights that a new run starts from, if any, and add them to its record."""
-    if not folder.trial:  # which always begins anew
+    if not folder.trial:  # a trial always starts over
         model.check_new_run(folder.states)
     start = start_of(None)
     if options.path.pretrain_network_g:

@@ -40,7 +40,7 @@ class RunFolder:
 
     Args:
         fresh: Start over: an existing folder is renamed, never deleted.
-        trial: The flag of a trial, such as '--debug'. It empties a folder that the same flag has made.
+        trial: The flag of a trial run, such as '--debug'. The folder of a previous trial with that flag is emptied.
 
     Raises:
         RuntimeError: Another process is training in this folder.
@@ -59,10 +59,10 @@ class RunFolder:
         self.resumed_from: list[dict[str, Any]] = []  # states from path.resume_state that this run continued from
         self.budget: Budget | None = None  # the length of the run; stored in the states
         self.fitted: dict[str, Any] | None = None  # the choice of train.fit_batch; stored in the states
-        self.record: Record | None = None  # of the steps that this process trains; stored in the states
-        self.resumed: tuple[int, Record] | None = None  # the step that it continues from, and the record up to it
-        self.after_new_steps: Callable[[], None] | None = None  # called once, when a later step than that is saved
-        self.unwritten_options: str | None = None  # as YAML; they wait until there are weights that they describe
+        self.record: Record | None = None  # describes the steps that this process trains; stored in the states
+        self.resumed: tuple[int, Record] | None = None  # the step that the run resumes from, and its record until then
+        self.after_new_steps: Callable[[], None] | None = None  # called once, at the first save after the resumed step
+        self.unwritten_options: str | None = None  # YAML that is written only once weights were trained with it
         self._options = options
         self._lock: contextlib.ExitStack | None = None
         if dist.is_main():
@@ -80,9 +80,10 @@ class RunFolder:
         dist.barrier()
 
     def _open(self, *, fresh: bool) -> None:
-        """Create the folders, lock them, and check that files can be written: now, not after thousands of steps."""
+        """Create and lock the folders, and check that they are writable now instead of after thousands of steps."""
         if fresh and self.root.exists():
-            _archive_locked(self.root, lock_folder(self.root, "training", "run"))  # not the folder of an active run
+            # the lock fails if a run is active there
+            _archive_locked(self.root, lock_folder(self.root, "training", "run"))
         if self.trial:
             self._replace_trial()
         _check_new_folder(self.root)
@@ -116,7 +117,7 @@ class RunFolder:
         return bool(on_rank_0(lambda: status_of(self.root).step))
 
     def is_of_basicsr(self, step: int) -> bool:
-        """Return whether BasicSR has written the state and the weights of a step, so that they stay as they are."""
+        """Return whether BasicSR wrote the state and the weights of a step. vsr never replaces or deletes those."""
         return any(step <= (origin.get(LAST_STEP_OF_BASICSR) or -1) for origin in self.resumed_from)
 
     def record_at(self, step: int) -> Record | None:
@@ -128,11 +129,11 @@ class RunFolder:
         return self.record
 
     def write_record(self, step: int = 0) -> None:
-        """Write the record after ``step``, by default that before this process trains; call on rank 0 alone."""
+        """Write the record as of ``step``, by default as of before this start's training. Call on rank 0 alone."""
         record = self.record_at(step)
         if record is None:
             return
-        # The folder may have moved since the state. Name and place differ from options.yml only if the user edits that.
+        # The folder may have been moved or renamed since the state was saved, so use the current name and location.
         options = dict(record.options)
         if options:
             options["name"] = self._options.name
@@ -201,7 +202,8 @@ class ResultsFolder:
         if dist.is_main():
             with _place("path.results_root", "the results", self.root):
                 if self.root.exists():
-                    self._lock = self._lock or lock_folder(self.root, "testing", "test")  # it may be new since then
+                    # another test may have created it
+                    self._lock = self._lock or lock_folder(self.root, "testing", "test")
                     _archive_locked(self.root, self._lock)
                 self.root.mkdir(parents=True, exist_ok=True)
                 self._lock = lock_folder(self.root, "testing", "test")
@@ -231,8 +233,8 @@ def lock_folder(folder: Path, doing: str, what: str) -> contextlib.ExitStack | N
     """Lock an existing folder; return what holds the lock until it is closed, or None if locks are unsupported.
 
     Args:
-        doing: Activity of this process for the error message of others, such as 'training'.
-        what: Kind of the activity, such as 'run'.
+        doing: What this process does, such as 'training', for the error message.
+        what: The noun for it, such as 'run'.
 
     Raises:
         RuntimeError: Another process has locked the folder.
@@ -268,11 +270,11 @@ def _check_new_folder(root: Path) -> None:
 
 
 def _check_outside(root: Path, options: Options, who: str, does: str = "archives") -> None:
-    """Raise ValueError if weights or data are in the folder ``root``, which ``who`` would move away."""
+    """Raise ValueError if input weights or data lie inside ``root``, which ``who`` would archive or delete."""
     data = to_data(options)
     for key, file in flatten({name: data[name] for name in ("path", "datasets", "train")}):
         trait = trait_at(key, data)
-        is_input = (trait.locates and trait.affects != "speed") or key == "path.resume_state"  # a cache is none
+        is_input = (trait.locates and trait.affects != "speed") or key == "path.resume_state"  # a cache is not an input
         if is_input and os.path.exists(file) and Path(file).resolve().is_relative_to(root.resolve()):
             raise ValueError(
                 f"{key}: expected a file outside {root}, whose content {who} {does}, got {file}. Copy it "
@@ -290,7 +292,7 @@ def write_options(folder: Path, options: str) -> None:
 
 
 def _by_hand(text: str) -> bool:
-    """Return whether an option file lacks the last section of complete options, or has comments."""
+    """Return whether an option file looks hand-written: it has comments, or lacks the section ``dist``."""
     return "\ndist:\n" not in text or re.search(r"(?m)^([^'\"\n]*\s)?#", text) is not None
 
 

@@ -1,4 +1,4 @@
-"""Compare the options, code and data of a start with the run's record: refuse another experiment, or update it."""
+"""On a resume, compare the options, code and data with the run's record. Refuse a conflict, or update the record."""
 
 import contextlib
 import functools
@@ -80,7 +80,7 @@ def _continue(now: Record, state: State, plan: RunPlan, folder: RunFolder, launc
     has_steps = has_steps_left(before, plan.stated, plan.last_step, keep=launch.keep)
     asked = replace(
         now,
-        samples=now.samples if has_steps else None,  # any number of processes may measure it
+        samples=now.samples if has_steps else None,  # a finished run may be validated on any number of processes
         start=Present().start(plan.stated, launch.earlier_stage),
         output=output_like(before, folder.root, plan.stated, device=launch.device),
     )
@@ -102,14 +102,14 @@ def _continue(now: Record, state: State, plan: RunPlan, folder: RunFolder, launc
         if not launch.keep:
             _warn_of_no_training(before, plan.stated)
         if not (changes or before.kept) and before.measuring != now.measuring and can_run(folder.root):
-            _replace_copy(folder.root, plan.stated, folder.files, step)  # it trains alike, and has the new metrics
+            _replace_copy(folder.root, plan.stated, folder.files, step)  # only the measuring code has changed
     expire_validations(before, now, folder.root)
-    if has_steps:  # otherwise after the validation, which each start repeats until then
+    if has_steps:  # otherwise this waits until the validation is complete
         take_measuring(folder)
 
 
 def has_steps_left(trained: Record, asked: Options, last_step: int, *, keep: bool) -> bool:
-    """Return whether a start with these options trains the run in their folder; call on rank 0."""
+    """Return whether starting the run with these options would train any further step. Call it on rank 0."""
     root = run_root(asked)
     status = status_of(root, asked, last_step=last_step)
     resumed_from = (trained.options.get("path") or {}).get("resume_state")
@@ -142,7 +142,7 @@ def _warn_of_no_training(trained: Record, asked: Options) -> None:
 
 
 def _record_until(state: State, root: Path) -> Record:
-    """Return the record of a state, with what the run folder has learned of the same training since."""
+    """Return the record in a training state, updated with later additions to the run folder's record."""
     of_state = record_of_state(state)
     stored = read_record(root)
     if (stored.source, stored.edits) != (of_state.source, of_state.edits):
@@ -182,7 +182,7 @@ def _log_changes(changes: Sequence[Difference], before: Record, now: Record) -> 
 
 
 def _continued(before: Record, now: Record, state: State, plan: RunPlan, accepted: Sequence[Difference]) -> Record:
-    """Return the record of a run that had ``before`` up to its state, and trains on as ``now``."""
+    """Return the record for a run that had the record ``before`` up to its state, and continues with ``now``."""
     record = replace(now, start=before.start, edits=before.edits, retrained=before.retrained)
     record = record.overruling(before.overruled)
     if plan.start == 0:
@@ -190,7 +190,7 @@ def _continued(before: Record, now: Record, state: State, plan: RunPlan, accepte
     found = differences(replace(before, kept=()), now, TRAINING)
     of_length = [each for each in found if is_of_length(each, before, now)]
     changes: list[object] = [*accepted] or [each for each in found if each not in of_length]
-    # A longer run equals one that had this length from the start, unless that would have had other rates so far.
+    # An extended run equals one that had this length from the start, unless its learning rates so far would differ.
     if any(each.key in BUDGET_KEYS for each in of_length) or _has_other_rates(state.get("course"), plan):
         changes += [each for each in of_length if each not in changes]
     if not changes:
@@ -200,7 +200,7 @@ def _continued(before: Record, now: Record, state: State, plan: RunPlan, accepte
 
 
 def _has_other_rates(before: Any, plan: RunPlan) -> bool:
-    """Return whether the rates up to the state differ from those of its ``checkpoint.course``."""
+    """Return whether the plan gives other learning rates for the past steps than the state's ``course``."""
     now = checkpoint.course(plan.options)
     if not before or before == now:
         return False
@@ -212,7 +212,7 @@ def _has_other_rates(before: Any, plan: RunPlan) -> bool:
 
 
 def _replace_copy(root: Path, options: Options, files: Files, step: int) -> None:
-    """Replace the copy of the source, which was that of the steps up to ``step``."""
+    """Replace the run's copy of the source. If the code differs, keep the old copy for the steps up to ``step``."""
     copy = root / names.SOURCE
     earlier = root / f"{names.EARLIER_SOURCE}{step}"
     if changed_lines(read_copy(copy), files) and not earlier.exists():
@@ -221,7 +221,7 @@ def _replace_copy(root: Path, options: Options, files: Files, step: int) -> None
 
 
 def expire_validations(before: Record, now: Record, root: Path) -> None:
-    """Count a revision of each set if the code of sets or metrics was edited: the run then validates again."""
+    """Invalidate the earlier validations if the code of the sets or metrics was edited."""
     if edits := [each for each in differences(before, now, ["measurement"]) if each.part == "source"]:
         log.info("the earlier validations no longer count: %s", described(edits))
         with contextlib.suppress(ValueError):  # a damaged file: the run validates again anyway
@@ -231,7 +231,7 @@ def expire_validations(before: Record, now: Record, root: Path) -> None:
 
 
 def take_measuring(folder: RunFolder) -> None:
-    """Record that the earlier steps are validated with the sets and the metrics of this start from now on."""
+    """Update the record of the earlier steps with the validation sets and the metrics of this start."""
     if folder.resumed is not None and folder.record is not None:
         step, before = folder.resumed
         folder.resumed = (step, before.measured_like(folder.record))
@@ -244,7 +244,8 @@ def write_start(plan: RunPlan, folder: RunFolder) -> None:
         set_aside(folder, plan.start)
         folder.unwritten_options = plan.stated_text
         is_changed = folder.resumed and folder.record and folder.resumed[1].edits != folder.record.edits
-        if not (is_changed and plan.start < plan.last_step and has_started(folder.root)):  # else with the next weights
+        # else written at the next save
+        if not (is_changed and plan.start < plan.last_step and has_started(folder.root)):
             folder.write_options()
         write_budget(folder.root, plan.budget)
         folder.write_record()

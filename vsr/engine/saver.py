@@ -16,17 +16,18 @@ from vsr.utils import torch_private
 
 log = logging.getLogger(__name__)
 
-MISSES = 2  # failed saves in a row after which on_save_error: stop ends the run: one may be a hiccup of the network
+# With on_save_error: stop, the run ends after this many failed saves in a row. One may be a network glitch.
+MISSES = 2
 WAIT = 600.0  # seconds that the other processes wait for the one that saves
 ANSWER_TIME = 10.0  # seconds after which the store of the processes counts as lost
 
 
 class Saver:
-    """Saves the states of a run. If its block around the loop raises an exception, it saves the last complete step.
+    """Saves the training states. As a context manager around the loop, it saves the last complete step on an error.
 
-    The weights are the same on all processes, and those that did not fail wait for gradients that will not come. So the
-    process that fails first saves, without the others' help. Those that fail after it wait until it has finished,
-    because the launcher stops all processes as soon as the first one exits.
+    All ranks have the same weights, and the ranks that did not fail are stuck waiting for gradients. So the first rank
+    that fails saves the state alone. Ranks that fail later wait until it has finished, because the launcher stops all
+    processes as soon as one exits.
 
     Nothing is saved if the last state is up to date, or if no good state can be saved: the optimiser had begun to
     change the weights, the run had diverged, or the disk does not accept the state.
@@ -35,18 +36,18 @@ class Saver:
     def __init__(self, run: BuiltRun) -> None:
         self._run = run
         self._saved = 0  # the step of the last state that was written
-        self._in_a_row = self._failed = 0  # saves
-        self._step = run.plan.start  # the last complete one
+        self._in_a_row = self._failed = 0  # the numbers of failed saves, in a row and in total
+        self._step = run.plan.start  # the last complete step
         self._updating = False  # an optimiser has begun to change the weights of that step
         self._saving = False
-        self._replayed = self._replayed_updates()  # until that step
+        self._replayed = self._replayed_updates()  # the count at the end of that step
         model = run.model
         self._hooks = [model.optimizer.register_step_pre_hook(self._note_update)]
         if model.adversary:
             self._hooks.append(model.adversary.optimizer.register_step_pre_hook(self._note_update))
 
     def _replayed_updates(self) -> int:
-        """Return the number of updates that may have been replayed, which call no hook."""
+        """Return the number of optimiser updates that a CUDA graph may have replayed, which triggers no hook."""
         replay = self._run.model.cuda_graphs
         return 0 if replay is None else replay.updates
 
@@ -132,7 +133,7 @@ class Saver:
         """Save, or wait for the process that has failed before this one."""
         answer_time = min(ANSWER_TIME, dist.patience())
         place = within(answer_time, lambda: store.add("rescuers", 1))
-        if place is None:  # the machine of the store is lost, so the processes cannot choose one of them
+        if place is None:  # the store's machine is lost, so the ranks cannot elect one to save
             if dist.is_main():
                 self._rescue()
         elif place == 1:

@@ -1,7 +1,7 @@
-"""Refuse a test of frames that its weights were trained on, in their run or in a run that it has started from.
+"""Refuse a test set with frames that the weights were trained on, in their own run or in an earlier stage.
 
-A training set that is still as its run has recorded it is built again, and compared as within one option file.
-Otherwise only the record counts: today's content of a folder proves nothing about the run.
+If the training set still matches the run's record, it is built again and compared with the test set frame by frame.
+Otherwise only the recorded files are compared, because the folder's current content proves nothing about the run.
 """
 
 import logging
@@ -39,10 +39,10 @@ log = logging.getLogger(__name__)
 
 @dataclass(frozen=True)
 class _Training:
-    """Steps that the weights have taken on one training set.
+    """A period in which the weights were trained on one training set.
 
     Args:
-        root: The run folder. That of an earlier stage may be gone, or belong to another run now.
+        root: The run folder. For an earlier stage, it may be gone or belong to another run now.
         title: The run, for messages.
     """
 
@@ -56,7 +56,7 @@ class _Training:
 
     @property
     def lists_files(self) -> bool:
-        """Whether the set can be compared. If not, building it would run a user's code for nothing."""
+        """Whether the set lists its files. Otherwise it cannot be compared, so its code need not be run."""
         recorded = self.record.data.get("train")
         return bool(recorded.sized) if recorded else self.section.get("type") in DATASETS.table
 
@@ -131,7 +131,7 @@ def _trainings(weights: Path) -> Iterator[_Training]:
 
 
 def _until(run: _Training, step: int | None) -> Iterator[_Training]:
-    """Yield a run once for each training set that it had up to ``step``: --keep resumes with another one."""
+    """Yield a run once for each training set that it used up to ``step``, since --keep can change the set."""
     changes = sorted({edit.step for edit in run.record.edits or () if "datasets.train" in edit.text})
     stored = by_step(run.root / names.STATES) if changes else {}
     for first, last in zip([0, *changes], [*changes, None], strict=True):
@@ -144,7 +144,7 @@ def _until(run: _Training, step: int | None) -> Iterator[_Training]:
 
 
 def _root_of_start(start: Record, later: Record, later_root: Path) -> Path:
-    """Return where the run lay from which a later one has started."""
+    """Return the folder of the run ``start``, from whose weights the run ``later`` started."""
     working_folder = _working_folders(later, later_root)[0]
     named = (later.options.get("path") or {}).get("pretrain_network_g")
     if isinstance(named, str) and (root := Place.of(working_folder / os.path.expanduser(named)).root):
@@ -153,7 +153,7 @@ def _root_of_start(start: Record, later: Record, later_root: Path) -> Path:
 
 
 def _working_folders(record: Record, root: Path) -> list[Path]:
-    """Return the folders at which the relative paths of a run may begin: above its experiments_root, or here."""
+    """Return a run's likely working directories: the folder above its experiments_root, and the current one."""
     stated = Path(_experiments_root(record)).parts
     is_in_project = bool(stated) and root.parent.parts[-len(stated) :] == stated and not os.path.isabs(stated[0])
     project = [root.parents[len(stated)]] if is_in_project else []
@@ -172,7 +172,7 @@ def _unchanged_set(training: _Training) -> Any:
     recorded = training.record.data.get("train")
     for folder in _working_folders(training.record, training.root):
         try:
-            # The run has reported all that there is to say about its set.
+            # Mute warnings about the set, since the run has already reported them.
             with logs.muted(logging.WARNING), refusing((), has_begun=True), keeping_random_state(), quick_start():
                 dataset = _build(training, folder)
                 now = data_record(inventory(dataset))

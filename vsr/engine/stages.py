@@ -80,8 +80,8 @@ def check_stage(options: Options, overrides: Sequence[str] | None) -> None:
     """Refuse a new run whose earlier stage is unfinished, or was not trained as its option file says now.
 
     Args:
-        overrides: Those of this run. The stage may have been trained with some of them. None: they are unknown,
-            so any option of this run may be one.
+        overrides: The --set overrides of this run. The stage may have been trained with some of them. None: unknown, so
+            any option of this run may be an override.
     """
     named = options.path.pretrain_network_g
     if not isinstance(named, StageOptions):
@@ -90,7 +90,7 @@ def check_stage(options: Options, overrides: Sequence[str] | None) -> None:
         before = load_options(named.stage, kind="train")
     root = run_root(before)
     if before.train is None or root == run_root(options) or newest_weights(_models(before)) is None:
-        return  # ``starting_weights`` says what is wrong
+        return  # ``starting_weights`` reports these errors
     if shortfall := _shortfall(named, before):
         found("stale_stage", f"path.pretrain_network_g.stage: {shortfall}. Continue that run, or name a checkpoint")
     elif changes := _changes_of_stage(before, options, overrides):
@@ -105,7 +105,7 @@ def check_stage(options: Options, overrides: Sequence[str] | None) -> None:
 def _changes_of_stage(before: Options, options: Options, overrides: Sequence[str] | None) -> list[Difference]:
     """Return how the run of a stage differs from its option file ``before``.
 
-    A value that the later run has overridden in the same way is no difference, such as a data folder from --set.
+    A difference is ignored if the later run has the same override, such as a data folder from --set.
     """
     trained = read_record(run_root(before))
     before = with_kept(before, kept_values(before, trained.options))
@@ -155,7 +155,7 @@ def is_finished(options: Options) -> bool:
 def _shortfall(named: StageOptions, before: Options) -> str:
     """Describe a stage that has not reached the last step that it was started with; '' if it has."""
     status = status_of(run_root(before), before)
-    done = max(numbered_weights(_models(before)), default=None)  # the weights are taken, with or without their state
+    done = max(numbered_weights(_models(before)), default=None)  # a stage needs only weights, not a state
     if done is None or before.train is None or status.stopped_early or done >= (status.last_step or done):
         return ""
     return f"expected {named.stage} to be finished at step {status.last_step}, found step {done}"
@@ -164,10 +164,10 @@ def _shortfall(named: StageOptions, before: Options) -> str:
 def for_test(options: Options, *, named: bool | None = None) -> Options:
     """Return the options with the checkpoint to test or export in path.pretrain_network_g.
 
-    In a file with a section ``train`` that option names the start of the run, so the run's own weights replace it.
+    In a file with a section ``train``, that option names the initial weights, so the run's own weights replace them.
 
     Args:
-        named: Whether to keep path.pretrain_network_g even if there is a run; None: unless the run started from it.
+        named: Keep path.pretrain_network_g even if the run has weights. None: keep it unless the run started from it.
 
     Raises:
         FileNotFoundError: No checkpoint is named, and the run has no weights.
@@ -200,7 +200,7 @@ def for_test(options: Options, *, named: bool | None = None) -> Options:
 
 
 def check_repeated_test(file: Path, options: Options) -> None:
-    """Warn if ``file`` is the options.yml of a test, and its checkpoint has been replaced since then.
+    """Log it if ``file`` is the options.yml of a test, and its checkpoint has been replaced since then.
 
     Raises:
         ValueError: The new weights were trained with other options of network_g, as after --fresh.
@@ -277,12 +277,12 @@ def check_next_stage(earlier: Options, later: Options) -> None:
     if not mismatch.is_next_stage():
         with refusing(later.accept, has_begun=bool(status_of(run_root(later)).step)):
             found("unfitting_weights", f"{about}, but {mismatch.report()} Give both stages the same network_g")
-    elif mismatch.unlike:  # those that enlarge, for another scale
+    elif mismatch.unlike:  # the upsampling layers, for another scale
         log.info("%s, but not these, which have another shape: %s", about, ", ".join(mismatch.unlike))
 
 
 def without_weights(option: Mapping[str, object]) -> nn.Module | None:
-    """Build a network without its memory and its pretrained parts; None if that fails. Its stage then says why."""
+    """Build a network on the meta device without pretrained parts; None if that fails, as its stage will report."""
     try:
         with logs.muted(logging.WARNING), on_meta():
             return build_network({key: value for key, value in option.items() if key not in PARTS_FROM})

@@ -49,7 +49,7 @@ from vsr.utils.names import TRAIN_LOG
 
 log = logging.getLogger(__name__)
 
-LONG_HOURS = 0.04  # a training on the CPU of this length gains by compiling kernels
+LONG_HOURS = 0.04  # from this many train.hours on, compiling the CPU kernels pays off
 
 
 @contextmanager
@@ -59,7 +59,7 @@ def open_run(
     """Connect the processes and lock the run folder. Yield the options that apply, the folder and the device."""
     with hangs.watching(), library.job(), ExitStack() as opened:
         options = without_missing_sets(options)
-        is_deterministic = options.training.deterministic  # options without that section fail before a folder is made
+        is_deterministic = options.training.deterministic  # raises without a train section, before a folder is made
         device = dist.init(options.dist.timeout)
         log.info("training on %s", describe_device(device, dist.world_size()))
         accepted = check_start(options, "train", keep=keep)
@@ -81,7 +81,7 @@ def open_run(
 
 def start_run(options: Options, folder: RunFolder, launch: Launch) -> BuiltRun:
     """Plan the run of an option file, build it, and load its newest state or its starting weights."""
-    folder.files = files_of_run(options)  # now: the user may edit them while the run lists its data
+    folder.files = files_of_run(options)  # read them first, since the user may edit them while the data are scanned
     found = find_state(options, folder)
     state = found[1] if found else None
 
@@ -120,7 +120,7 @@ def plan_run(stated: Options, folder: RunFolder, state: State | None, launch: La
         draw = int(state["draw"])
         stated = with_kept(stated, kept_values(stated, stored_options(state)))
     elif launch.earlier_stage is None and isinstance(stated.path.pretrain_network_g, StageOptions):
-        # --all-stages has compared its stages itself. As there, --keep builds on a stage as it is.
+        # --all-stages compares its stages itself. Here, as there, --keep accepts a stage that differs from its file.
         with refusing(["stale_stage"] if launch.keep else stated.accept):
             on_rank_0(lambda: check_stage(stated, launch.overrides))
     check_stated_batch(stated, stored_options(state) if state is not None and start else None)
@@ -144,7 +144,7 @@ def plan_run(stated: Options, folder: RunFolder, state: State | None, launch: La
 
 
 def _only_warnings_in_trial(folder: RunFolder) -> AbstractContextManager[None]:
-    """Drop notices in this block that matter only for a run whose weights are used."""
+    """In a trial run, drop the info lines of this block, which matter only for a real run."""
     return logs.muted(logging.INFO if folder.trial else logging.NOTSET)
 
 

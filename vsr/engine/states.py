@@ -21,7 +21,7 @@ log = logging.getLogger(__name__)
 
 Result = TypeVar("Result")
 
-FORMAT = 2  # of a state, and of the description beside it
+FORMAT = 2  # the format version of a training state and of its .json file
 PAUSES = (1.0, 2.0, 4.0)  # seconds between attempts to read a state, for example while a network drive reconnects
 
 
@@ -98,7 +98,7 @@ def _patiently(read: Callable[[], Result], path: Path) -> Result:
 
 
 def read_about(path: Path) -> dict[str, Any]:
-    """Return the description beside a valid state: step, size, sha256, resumed_from ..."""
+    """Return the content of the .json file beside a valid state: step, size, sha256, resumed_from ..."""
     description = names.description_of(path)
     about: dict[str, Any] = json.loads(_patiently(description.read_bytes, description) if description.exists() else b"")
     return upgraded(about, path)
@@ -248,8 +248,8 @@ def load(path: Path) -> dict[str, Any]:
 def set_aside(folder: RunFolder, step: int) -> None:
     """Move the states and the weights of later steps than ``step`` into a folder of their own; call on rank 0 alone.
 
-    For a run that continues from an earlier state. If later files stayed in place, the run would replace them, or take
-    them for its newest ones: keep them instead of its new states, resume from them, and test them.
+    Call it when a run resumes from an earlier state. Otherwise the run would overwrite the later files, or mistake
+    them for its newest ones when it prunes states, resumes or is tested.
     """
     saved = {*by_step(folder.states), *numbered_weights(folder.models)}
     later = sorted(each for each in saved if each > step)
@@ -266,7 +266,7 @@ def set_aside(folder: RunFolder, step: int) -> None:
 
 
 def abandoned(folder: RunFolder) -> Path:
-    """Create and return a folder for states and weights that no longer belong to the run's course."""
+    """Create and return a folder for the states and weights that a run abandons, as after a roll-back."""
     target = folder.states / f"{names.ABANDONED}{datetime.datetime.now():%Y%m%d_%H%M%S}"
     target.mkdir(exist_ok=True)
     return target
@@ -277,7 +277,7 @@ def note_roll_backs(path: Path, roll_backs: list[dict[str, Any]]) -> None:
 
     Args:
         path: The path of a valid state. It stays unchanged: the note goes into the file beside it, atomically.
-        roll_backs: All of the run so far, as in ``RestorationModel.roll_backs``.
+        roll_backs: All roll-backs of the run so far, as in ``RestorationModel.roll_backs``.
     """
     with atomic_write(names.description_of(path), "w") as file:
         json.dump({**read_about(path), "roll_backs": roll_backs}, file)

@@ -39,19 +39,19 @@ class PhaseSample(NamedTuple):
 class StepBatches:
     """Loads the batches of the steps after ``start``, and can load those of an earlier step again.
 
-    Each phase of a schedule has its own data set and workers, which replace those before. So it draws the samples of a
-    run that is resumed with its sizes.
+    Each phase of a schedule gets a new data set and new workers. So a phase draws the same samples whether the run
+    reaches it or is resumed in it.
 
     Args:
-        start: Steps done.
-        draw: Number of the next sample in the run's stream.
+        start: The number of steps that are already done.
+        draw: The index of the next sample in the run's stream of training samples.
 
     Attributes:
-        phases: All of the run.
-        remaining: The phases after ``start``, each with one of its samples; of a finished run the last one.
+        phases: All phases of the run.
+        remaining: The phases after ``start``, each with one of its samples. For a finished run, only the last phase.
         dataset: The training set of the current phase.
         summed_terms: The names of the loss terms that sum over a batch; set with train.fit_batch.
-        period: With --overfit, the number of first steps whose batches all further steps take again.
+        period: With --overfit, the batches of this many first steps are repeated in all further steps.
     """
 
     def __init__(self, options: Options, start: int, draw: int) -> None:
@@ -65,7 +65,7 @@ class StepBatches:
         remaining = [phase for phase in self.phases if phase.last > start]
         current, *later_phases = remaining or self.phases[-1:]
 
-        # The sets of later phases fail now, not after days. One is open at a time, as an LMDB cannot be opened twice.
+        # Build the sets of later phases now, so that errors show early. Open one at a time, as LMDB cannot open twice.
         later: list[PhaseSample] = []
         for phase in later_phases:
             muted = logging.WARNING if later else logging.NOTSET  # the sets of all phases warn of the same files
@@ -91,7 +91,7 @@ class StepBatches:
 
     def loader_fits(self, phase: Phase, size: int) -> bool:
         """Return whether the shared memory suffices for the workers of a phase with batches of ``size``."""
-        if phase is not self._phase:  # its data set is not open; with the recipe's size its loader reports a lack
+        if phase is not self._phase:  # its data set is not open, so allow only sizes up to the recipe's
             return size <= phase.recipe_batch
         try:
             self._check_loader(phase.with_batch(size), self.dataset)
@@ -162,7 +162,7 @@ class StepBatches:
         return _Share(whole, phase.batches)
 
     def read_again(self, step: int) -> list[Batch]:
-        """Load this process's batches of a step of the current phase again; each phase ends with a check of faults."""
+        """Reload this rank's batches of a step. The step is in the current phase, as each phase ends with a check."""
         if self.period:
             step = (step - 1) % self.period + 1
         sampler = self._sampler(self._phase, self.dataset, range(step, step + 1))
@@ -244,14 +244,14 @@ class StepBatches:
         log.info("%s", phase.describe(sample))
         self._phase = phase
         self.dataset = None  # with cache_data, two sets may not fit
-        empty_cache()  # the blocks that the GPU's allocator keeps have the old sizes
+        empty_cache()  # the GPU's cached blocks have the old sizes
         with quick_start():
             self.dataset = phase.dataset(self._options)
         dist.wait_for_all()
 
 
 class _Share(TrainSampler):
-    """This process's batches: those of a step are dealt out like cards, so the first ranks may get one more.
+    """The sampler of this rank. A step's batches are dealt round-robin, so the first ranks may get one more.
 
     Args:
         whole: The batches of all processes.

@@ -46,7 +46,7 @@ from vsr.utils.records import Record
 
 log = logging.getLogger(__name__)
 
-EDITED = "_edited"  # ends the name of a test of a network that computes something else than in its training
+EDITED = "_edited"  # the suffix of a test whose network's output has changed since the training
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -68,9 +68,9 @@ def test(
 
     Args:
         options: A checked option file.
-        named: Whether to test path.pretrain_network_g even if there is a run; None: unless the run started from it.
-        overrides: Those that the options were loaded with. They change the network of a run on purpose.
-        keep: Test the weights of a run although its network computes something else now, under another name.
+        named: Test path.pretrain_network_g even if the run has weights. None: do so unless the run started from it.
+        overrides: The --set overrides of ``options``. Only they may change a run's network on purpose.
+        keep: Test a run's weights even if its network's output has changed. The test is then named NAME_edited.
 
     Returns:
         The records of each set, by the key of its section.
@@ -97,7 +97,7 @@ def run_test(
             "this test is named %s, as %s is not the default checkpoint of the run %s", name, weights, options.name
         )
         options = replace(options, name=name)
-    if edits:  # the run's true results stay
+    if edits:  # do not overwrite the run's true results
         options = replace(options, name=options.name.removesuffix(EDITED) + EDITED)
 
     with (
@@ -124,7 +124,7 @@ def run_test(
 def _name_of_test(options: Options, weights: Path) -> str:
     """Return the name of a test. If a run has the name of the options, only its default checkpoint keeps that name.
 
-    Another checkpoint of the run gives NAME_step_5000. Any other is named by its run, or else by its file.
+    Another checkpoint of the run gives NAME_step_5000. Weights from elsewhere add their run's or file's name.
     """
     with logs.muted(logging.INFO):  # these may not be the tested weights
         of_run = run_weights(run_root(options) / MODELS)

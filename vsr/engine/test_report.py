@@ -1,4 +1,4 @@
-"""Begin the folder of a test, and write its results: the values of each set at once, and at the end the report."""
+"""Create the folder of a test, write each set's values as soon as they exist, and write the report at the end."""
 
 import datetime
 import logging
@@ -59,9 +59,9 @@ class Subject:
         digest: The digest of the weights, or of the place of the frames.
         step: The step of the weights; None: unknown.
         budget: How their training was shortened or stretched.
-        frames: The other program's, by the key of each set.
-        restored_by: The place of the other program's frames, and whether they are shifted in time; for captions.
-        accepted: The differences in spite of which --keep has let the test run.
+        frames: The other program's frames, by the key of each set.
+        restored_by: The location of those frames, and whether they are shifted in time; for captions.
+        accepted: The differences that --keep has accepted for this test.
     """
 
     digest: str

@@ -48,13 +48,14 @@ def train(
     Args:
         options: A checked option file with a ``train`` section.
         fresh: Start over; the earlier run's folder is archived.
-        keep: Go on with the run of that name although it was trained in another way; see docs/resume.md.
+        keep: Resume the run of that name even if it was trained with other options, code or data; see docs/resume.md.
         began: ``time.monotonic()`` from which train.hours count; None: now.
         earlier_stage: The options of the stage in path.pretrain_network_g, if they differ from those in its file.
-        overrides: Those that ``options`` were loaded with, which that stage may have had, too; None: unknown.
+        overrides: The --set overrides of ``options``. The earlier stage may have used them, too. None: unknown.
         callback: Called after each validation, see ``vsr.train``.
-        trial: The flag, such as '--debug', of a run that replaces the last one of its kind; see ``debugging.py``.
-        watch: Builds what looks at each step.
+        trial: The flag of a trial run, such as '--debug'. The run replaces the previous trial with that flag; see
+            ``debugging.py``.
+        watch: Builds the ``Watch``, whose hooks run during and after each training step.
 
     Returns:
         FINISHED, or STOPPED after a signal.
@@ -124,7 +125,7 @@ def _train(run: BuiltRun, launch: Launch, watch_of: Callable[[BuiltRun, TrainLog
                 saver.save(step, last=step == plan.last_step)
             saver.completed(step)
 
-            if validation.due(step) and not stop.asked():  # the next start repeats a validation that was left out
+            if validation.due(step) and not stop.asked():  # the next start catches up on a skipped validation
                 validation.run(step)
             if saves or validation.stopped_at:
                 validation.write_more("last", step)  # the model class's own files, if it has any

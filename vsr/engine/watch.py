@@ -1,6 +1,6 @@
 """Show what a run trains: its network as a table of blocks, and a batch as the network gets it.
 
-The loop calls a ``Watch`` around each step. ``DebugWatch`` is that of --debug; --overfit and --profile have their own.
+The loop calls a ``Watch`` around each step. --debug uses ``DebugWatch``. --overfit and --profile have their own.
 """
 
 import contextlib
@@ -37,26 +37,26 @@ from vsr.utils.torch_private import tree_leaves
 
 log = logging.getLogger(__name__)
 
-DEBUG_SAMPLES = 4  # of each validation set, with --debug
+DEBUG_SAMPLES = 4  # --debug validates on this many samples of each set
 
 MOST_BLOCKS = 40  # a table lists the children of a block only while it stays within this many rows
 LARGE_LIST, LARGE_BLOCK = 0.2, 0.5  # shares of the parameters above which a table lists a block's children
 LISTS = (nn.ModuleList, nn.ModuleDict)  # they hold blocks, and are never called
 
-# Of the picture of a batch.
+# The layout of the picture of a batch.
 MOST_SAMPLES = 8
 MOST_FRAMES = 7
-LOWEST, HIGHEST = 128, 512  # pixels: a frame is enlarged to the first height, or reduced to the second
+LOWEST, HIGHEST = 128, 512  # pixels: a frame is enlarged to at least LOWEST in height, or reduced to HIGHEST
 GAP = 4
 LINE = 16  # the height of a line of a title
 WHITE = (255, 255, 255)
-IMAGES = ("lq", "restored", "gt")  # shown first, and never stretched
+IMAGES = ("lq", "restored", "gt")  # these entries come first, and their values are never rescaled
 
 
 class Watch:
     """Writes the network of a new run into train.log, and its first batch into TensorBoard.
 
-    It only reads: no layer gets a hook, and no random number is drawn, so the run computes what it would without it.
+    It adds no hook and draws no random number, so it does not change what the run computes.
     """
 
     def __init__(self, run: BuiltRun, progress: TrainLog) -> None:
@@ -64,14 +64,14 @@ class Watch:
         self.model = run.model
         self.progress = progress
         self._picture: np.ndarray | None = None
-        self._has_seen = False  # a batch of the present step
+        self._has_seen = False  # whether the model has reported a batch in the current step
         self._needs_picture = run.plan.start == 0 and dist.is_main() and run.plan.options.logger.use_tb_logger
         if run.plan.start == 0 and dist.is_main():
             progress.guarded("the network into the log", _log_networks, run.model)
 
     @contextlib.contextmanager
     def during(self, step: int, batches: list[Batch]) -> Iterator[None]:
-        """Take a step in this block."""
+        """Wrap one training step."""
         self._has_seen = False
         self.model.batch_watcher = self
         try:
@@ -100,7 +100,7 @@ class Watch:
         self._picture = batch_picture(batch, self.model.options)
 
     def after(self, step: int, terms: Mapping[str, Tensor]) -> None:
-        """The loop calls this when a step is logged, saved and validated; its time counts for no step."""
+        """The loop calls this after a step is logged, saved and validated. Its time is not counted as step time."""
         if self._picture is not None and not _is_tensorboard_copied():
             with keeping_random_state():  # it imports TensorBoard
                 self.progress.local_image("train/first batch", self._picture, step)
@@ -137,11 +137,11 @@ class DebugWatch(Watch):
         self._first_pass: _FirstPass | None = None
         self._has_drawn = False
         self._trainable: set[str] = set()
-        self._reached: set[str] = set()  # by a gradient
-        self._moved: set[str] = set()  # by a gradient that is not 0
+        self._reached: set[str] = set()  # the parameters that got a gradient
+        self._moved: set[str] = set()  # the parameters that got a non-zero gradient
         for val_set in run.val_sets:
             val_set.most_samples = DEBUG_SAMPLES
-            val_set.fingerprint = None  # it would read the whole set
+            val_set.fingerprint = None  # computing it would read the whole set
 
     @contextlib.contextmanager
     def during(self, step: int, batches: list[Batch]) -> Iterator[None]:
@@ -163,7 +163,7 @@ class DebugWatch(Watch):
 
     def see_batch(self, batch: Batch) -> None:
         super().see_batch(batch)
-        if not self._has_drawn:  # now, since the network may fail
+        if not self._has_drawn:  # draw before the forward pass, which may fail
             self._has_drawn = True
             self.progress.guarded(BATCH_PICTURE, self._save_picture, batch)
 
@@ -207,7 +207,7 @@ class DebugWatch(Watch):
 
 
 def _by_layer(chosen: Sequence[str], all_names: Sequence[str]) -> str:
-    """List the names of parameters; if all those of a block are among them, 'BLOCK.*' stands for them."""
+    """List the names of parameters. If all parameters of a block are chosen, list 'BLOCK.*' instead."""
 
     def blocks_of(name: str) -> list[str]:
         return list(itertools.accumulate(name.split(".")[:-1], "{}.{}".format))
@@ -231,13 +231,13 @@ class _FirstPass:
         self._counter = CostCounter()
         self._counted = 0
         self._running: list[str] = []  # the layers that have been called and have not returned
-        self._macs: Counter[str] = Counter()  # without those of inner layers
+        self._macs: Counter[str] = Counter()  # each layer's own multiply-adds, without its children's
         self._calls: Counter[str] = Counter()
-        self._outputs: dict[str, str] = {}  # the last of each layer, and the latest layer last
+        self._outputs: dict[str, str] = {}  # each layer's last output shape, in the order of completion
 
     @contextlib.contextmanager
     def watching(self, *, with_network: bool) -> Iterator[None]:
-        """Take the first step in this block, and log the table, also after an error: it shows how far the pass came."""
+        """Wrap the first step, and log the table. After an error, the table shows how far the forward pass came."""
         try:
             with contextlib.ExitStack() as stack:
                 for name, layer in self._network.named_modules():
@@ -251,7 +251,7 @@ class _FirstPass:
             log.info("%s\n%s", title, table_of_blocks(self._network, columns))
 
     def _count(self) -> bool:
-        """Give the work since the last call to the running layer; return whether the pass goes on."""
+        """Add the multiply-adds since the last call to the running layer. Return whether the first pass continues."""
         before, self._counted = self._counted, self._counter.macs.total()
         if self.is_over or is_in_backward_pass():
             return False
@@ -277,7 +277,7 @@ class _FirstPass:
         return str(self._calls[block] or "")
 
     def _output_of(self, block: str) -> str:
-        """Return the shape of the last output; for a block that is not called itself, that of its last layer."""
+        """Return the shape of a block's last output. For a block that is never called, use its last layer's."""
         if block in self._running and not self.is_over:
             return "FAILED"
         of_layers = [shapes for name, shapes in self._outputs.items() if is_in_block(name, block)]
@@ -326,7 +326,7 @@ def is_in_block(name: str, block: str) -> bool:
 
 
 def table_of_blocks(network: nn.Module, columns: Mapping[str, Callable[[str], str]] | None = None) -> str:
-    """Return the table of a network; ``columns`` gives the text of further columns for the name of a block."""
+    """Return the table of a network. ``columns`` maps further titles to functions from a block's name to a cell."""
     columns = columns or {}
     rows = [["block", "parameters", *columns]]
     (_, whole), *blocks = blocks_in(network).items()
@@ -351,7 +351,7 @@ def hooked(module: nn.Module, enter: Callable[[], object], leave: Callable[[Any]
 
 
 def may_hook_network(model: RestorationModel, step: int) -> bool:
-    """Return whether network_g itself may get hooks in a step. A model that cuts clips into pieces refuses them."""
+    """Return whether network_g itself may get hooks in a step. It may not while the model splits clips."""
     piece_frames = getattr(model, "piece_frames", None)
     return not (piece_frames and piece_frames(step))
 

@@ -27,7 +27,8 @@ log = logging.getLogger(__name__)
 _APPLIED = [key_of(each) for each in fields(ValOptions) if trait_of(each).compared == "as_applied"]
 _FIRST = ("self_ensemble", "flip_seq", "center_frame_only", "tile", "chunk")  # stored results have this order
 METHOD = [name for name in dict.fromkeys([*_FIRST, *_APPLIED]) if not name.endswith("_overlap")]
-_UNCOUNTED = {"extra": None, "color": None, "frames_ahead": 1}  # arguments of any data set, at these values
+# These arguments of any data set are not hashed if they have these values.
+_UNCOUNTED = {"extra": None, "color": None, "frames_ahead": 1}
 
 
 def origin_of(eval_set: LoadedSet, model: RestorationModel, weights: str, revision: int = 0) -> Origin:
@@ -64,9 +65,9 @@ def origin_of(eval_set: LoadedSet, model: RestorationModel, weights: str, revisi
 
 
 def _content(eval_set: LoadedSet) -> dict[str, Any]:
-    """Return the arguments of a data set that determine its samples, wherever its files are.
+    """Return the arguments of a data set that determine its samples. Paths are omitted.
 
-    Except for ``COUNTED``, an argument of a built-in set counts only if it is set: a new one changes no digest.
+    Apart from ``COUNTED``, a built-in set's arguments are omitted at their defaults, so a new argument changes no hash.
     """
     dataset = eval_set.section.dataset
     section = top_level(eval_set.options).child("datasets").child(eval_set.key)
@@ -85,7 +86,7 @@ def _content(eval_set: LoadedSet) -> dict[str, Any]:
 
 
 def _method_options(model: RestorationModel) -> dict[str, Any]:
-    """Return the options in val of those methods of inference that have run."""
+    """Return the inference options of val, such as tile and self_ensemble, that were actually applied."""
     val = to_data(model.options.val)
     unapplied = unapplied_methods(model)
     names = [name for name in METHOD if val[name] and name not in unapplied]
@@ -93,10 +94,10 @@ def _method_options(model: RestorationModel) -> dict[str, Any]:
 
 
 def unapplied_methods(model: RestorationModel) -> list[str]:
-    """Return the methods of inference that val asks for, but that had no part in what the model has restored."""
+    """Return the inference options, such as tile or self_ensemble, that val sets but that were not applied."""
     asked = [name for name in METHOD if getattr(model.options.val, name)]
     if restores_itself(model):
-        # It has selected the centre frames itself, or they would not fit GT.
+        # center_frame_only counts as applied, because the output would not match GT otherwise.
         return [name for name in asked if name not in model.applied_methods and name != "center_frame_only"]
     if "chunk" in asked and spec_of(model.network_g).temporal != "clip":
         return ["chunk"]
@@ -104,7 +105,7 @@ def unapplied_methods(model: RestorationModel) -> list[str]:
 
 
 def restores_itself(model: RestorationModel) -> bool:
-    """Return whether the user's model class replaces vsr's way to restore."""
+    """Return whether the user's model class overrides ``restore`` or ``restored``."""
     return replaces(model, "restore", "restored")
 
 
@@ -131,7 +132,7 @@ def warn_of_unapplied_methods(model: RestorationModel, eval_set: LoadedSet) -> N
 def definitions(model: RestorationModel, sets: Sequence[LoadedSet], *, legend: bool = False) -> Mapping[str, str]:
     """Return each metric's exact definition on these sets, by its name in ``val.metrics``.
 
-    In a ``legend``, an ``OwnMetric`` has no range of the data, which would read as that of its own values.
+    With ``legend``, an ``OwnMetric`` omits the data range, which readers would mistake for the metric's own range.
     """
     reference = _disparity_reference(model, sets)
     defined = {}
@@ -149,8 +150,8 @@ def _of_frames(cropped: int) -> str:
 
 
 def _of_data(model: RestorationModel, metric: Metric, sets: Sequence[LoadedSet], *, has_range: bool) -> str:
-    """Return the range, the rounding and the note of GT, if any, with the names of the sets if they differ in these."""
-    set_names: dict[str, list[str]] = {}  # by the words for them
+    """Describe the range, rounding and protocol of GT for a metric's definition, per set if the sets differ."""
+    set_names: dict[str, list[str]] = {}  # the sets that share each description
     for eval_set in sets:
         ends = eval_set.applied_range  # its width is the peak of a PSNR
         of_range = f"range {ends[0]:.9g} to {ends[1]:.9g}" if ends and has_range else ""
@@ -164,7 +165,7 @@ def _of_data(model: RestorationModel, metric: Metric, sets: Sequence[LoadedSet],
 
 
 def _disparity_reference(model: RestorationModel, sets: Sequence[LoadedSet]) -> str:
-    """Return what disparities are compared with: 'by ...', with the names of the sets if they differ in that."""
+    """Describe the reference of the disparity metrics as 'by ...', per set if the sets differ."""
     set_names: dict[str, list[str]] = {}  # by their reference
     for eval_set in sets:
         reference = eval_set.reference(model)
@@ -186,7 +187,7 @@ def _arguments(options: Options, name: str) -> str:
 
 
 def check_directions(model: RestorationModel, selecting: str | None) -> None:
-    """Refuse to select the best weights by a metric without a direction. Any other one just gets no verdict."""
+    """Refuse to select the best weights by a metric of which it is unknown whether higher or lower is better."""
     if selecting in model.metrics and higher_is_better(model.options, model.metrics, str(selecting)) is None:
         text = f"val.metrics.{selecting}: states no direction, and selects the best weights"
         findings.found("undirected_metric", f"{text}. Add better: lower, or higher")

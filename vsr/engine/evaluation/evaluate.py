@@ -1,6 +1,6 @@
-"""Join sets and methods: ``evaluate`` serves validations and tests, and returns ``Results`` to write.
+"""``evaluate`` measures the network and its baselines on a set, for validations and tests, and returns ``Results``.
 
-The calls on the way of a frame:
+A frame passes through these calls:
 
 1. ``evaluate`` runs the network and its baselines on one set.
 2. ``Method.validate_on`` loads the set for one of them, and passes the batches to the model's ``validate``.
@@ -38,8 +38,8 @@ def evaluate(
     Args:
         method: Usually the network, from ``network_of``.
         on_frame: Saves each frame that ``method`` restores.
-        stop: Ends this early if a process is asked to stop; the result is None then.
-        among: All sets that are measured together. The definitions of the metrics say in what these differ.
+        stop: If a process is asked to stop, the evaluation ends early and returns None.
+        among: All sets that are measured together. The definitions of the metrics mention how these sets differ.
         with_alone: Whether to follow val.compare_alone.
     """
     model = method.model

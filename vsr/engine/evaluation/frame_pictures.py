@@ -24,19 +24,19 @@ from vsr.utils.background import handing_over
 from vsr.utils.levels import three_bands, to_levels
 from vsr.utils.resize import imresize
 
-PAIR_CHANNELS = (2, 6)  # of a picture with two grey or two RGB views
-WAITING_PICTURES = 4  # for the thread that writes them
+PAIR_CHANNELS = (2, 6)  # the channels of a stereo pair with two grey or two RGB views
+WAITING_PICTURES = 4  # the queue length of the writer thread
 
 
 def frame_writer(root: Path, suffix: str | None, eval_set: LoadedSet | None = None) -> OnFrame:
-    """Return a function that writes a frame below ``root`` under its key; of a stereo pair KEY_L and KEY_R.
+    """Return a function that saves a frame in ``root``, named by its key. A stereo pair becomes KEY_L and KEY_R.
 
     Args:
-        eval_set: The set whose restored frames they are: they get the format of its files. None: pictures of 8 bits.
+        eval_set: The set that the frames belong to. They are saved in the format of its files. None: 8-bit images.
     """
     of_bands = eval_set is not None and eval_set.options.color == "bands"
     if eval_set is not None:
-        eval_set.source("")  # it lists the files once, and a user's data set must not do that in the thread that writes
+        eval_set.source("")  # cache the file list now, so that the writer thread never calls the user's data set
 
     def write(key: str, image: np.ndarray) -> None:
         views = {key: image}
@@ -58,7 +58,7 @@ def frame_writer(root: Path, suffix: str | None, eval_set: LoadedSet | None = No
 
 @contextmanager
 def writing_in_thread(write: OnFrame) -> Iterator[OnFrame]:
-    """Give the block a function that lets a thread call ``write``. The block ends when all frames are written."""
+    """Yield a function that queues a frame for ``write`` in a background thread. The block waits for all writes."""
 
     def write_all(frames: Iterator[tuple[str, np.ndarray]]) -> None:
         for key, frame in frames:
@@ -98,7 +98,7 @@ def enlarged_input(batch: Batch, model: RestorationModel, *, baseline_frame: int
     """Upsample the LQ of a prepared batch by antialiased bicubic, to the shape of the model's restored frames.
 
     Args:
-        baseline_frame: If the next frame is predicted, the index of the LQ frame that stands in for it.
+        baseline_frame: For frame prediction, the index of the LQ frame that is copied as the baseline.
     """
     lq = batch["lq"]
     if "interval" in batch and "frames" in batch:  # several frames are predicted
@@ -118,7 +118,7 @@ def enlarged_input(batch: Batch, model: RestorationModel, *, baseline_frame: int
 
 
 def _colour_channels(lq: Tensor, views: int, colours: int) -> Tensor:
-    """Return the first channels of each view, without further ones such as a mask; of too few, the first as grey."""
+    """Return the colour channels of each view, without extras such as a mask. If too few, repeat the first."""
     of_views = lq.unflatten(-3, (views, -1))
     if of_views.shape[-3] < colours:
         of_views = of_views[..., :1, :, :].repeat_interleave(colours, -3)
@@ -158,7 +158,7 @@ def pictures_of(
     """Return the bicubically upsampled input, the restored frame and the ground truth of one record.
 
     Args:
-        key: The record's, of a sample or of a frame within a clip.
+        key: The key of the record, which names a sample or a frame within a clip.
         restored: The restored frame, if it is already there; None restores it again.
 
     Returns:
@@ -184,7 +184,7 @@ def pictures_of(
 
 
 def _samples_of(eval_set: LoadedSet, model: RestorationModel, key: str, *, with_neighbours: bool) -> Iterator[Any]:
-    """Yield the sample of a record; for a clip that is read frame by frame, the frame, and perhaps its neighbours."""
+    """Yield the sample of a record. If clips are read by frame, yield that frame, and optionally its neighbours."""
     dataset = eval_set.dataset
     if key in dataset.keys:
         yield dataset[dataset.keys.index(key)]
@@ -204,7 +204,7 @@ def _samples_of(eval_set: LoadedSet, model: RestorationModel, key: str, *, with_
 
 
 def _frame_index(batch: Batch, key: str) -> int | None:
-    """Return which frame of a batch of one has the key of a record; None if it is a part of a clip without it."""
+    """Return the index of the frame with this key in a batch of one sample, or None if the batch lacks it."""
     if "frames" not in batch:
         return 0
     names = [frame[0] for frame in batch["frames"]]

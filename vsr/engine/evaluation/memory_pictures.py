@@ -16,12 +16,12 @@ from vsr.models.restoration import RestorationModel
 from vsr.models.validation.weight_pictures import arrow_picture, drawn_indices, slot_pictures
 from vsr.utils.levels import to_levels
 
-SIDE = 64  # of the middle of the features, which is drawn
-PANEL_WIDTH = 384  # at least, in pixels of the picture
+SIDE = 64  # the side of the centre crop of the feature map that is drawn
+PANEL_WIDTH = 384  # the minimum width of a panel, in pixels
 
 
 def memory_pictures(eval_set: LoadedSet, model: RestorationModel) -> Iterator[tuple[str, np.ndarray]]:
-    """Yield the key and the picture of samples that are spread evenly over the set; of a clip, of its first window.
+    """Yield (key, picture) for samples spread evenly over the set. For a clip, the first window is drawn.
 
     Raises:
         ValueError: The network has no memory that can be drawn.
@@ -71,7 +71,7 @@ def _middle(window: Tensor, model: RestorationModel) -> Tensor:
 
 
 def _weights(network: nn.Module, memory: Any, window: Tensor) -> Tensor:
-    """Run the network, and repeat the read of its memory to get the weights."""
+    """Run the network, and repeat its memory look-up to get the attention weights."""
     calls = []
     with memory.register_forward_pre_hook(lambda _, arguments: calls.append(arguments)):
         network.eval()(window)
@@ -81,7 +81,7 @@ def _weights(network: nn.Module, memory: Any, window: Tensor) -> Tensor:
 
 
 def _picture(weights: Tensor, center: np.ndarray, slots: list[int]) -> np.ndarray:
-    """Draw a column for each slot: arrows if it has weights for positions, and its share if the slots compete.
+    """Draw a column per memory slot: arrows for weights over positions, and a map of its share among the slots.
 
     Args:
         weights: (m,), (m, h, w) or (m, crop^2, h, w).

@@ -1,7 +1,6 @@
-"""The methods that restore a set: the network, and what it is compared with. A new baseline needs only this file.
+"""The methods that restore a set: the network, and baselines such as bicubic. A new baseline needs only this file.
 
-The functions after the methods try a set before the first step, so that an error need not wait for the first
-validation.
+The functions at the end try a set before the first step, so that errors show long before the first validation.
 """
 
 import itertools
@@ -51,10 +50,10 @@ log = logging.getLogger(__name__)
 
 NETWORK, INPUT, ALONE = "network", "input", "alone"  # names of methods
 
-# The samples that are checked before the first step:
-READING_SECONDS = 3.0  # to read samples in their order; then as long again for samples from all over the rest
-MOST_SPREAD = 32  # of those, at most
-FEWEST_SPREAD = 4  # of those, however long they take
+# Before the first step, samples are checked in order, and then some more that are spread over the rest of the set.
+READING_SECONDS = 3.0  # the time limit of each of these two parts
+MOST_SPREAD = 32  # the maximum number of spread samples
+FEWEST_SPREAD = 4  # the minimum number of spread samples, however long they take
 
 
 @dataclass(frozen=True)
@@ -83,14 +82,14 @@ class Method:
         if self.is_fixed and self.name in eval_set.fixed_records:
             return eval_set.fixed_records[self.name]
         model = self.model
-        lead = eval_set.lead(model)  # frames of the share before, for metrics that compare neighbours
+        lead = eval_set.lead(model)  # frames from the previous rank's share, for metrics that compare neighbours
         title = eval_set.name if self.name == NETWORK else f"{eval_set.name}, {self.name}"
         saving = writing_in_thread(on_frame) if on_frame else nullcontext()
         with eval_set.batches(model, title, stop=stop, lead=lead) as batches, saving as hand_over:
             records = model.validate(
                 batches, restore=self.restore, on_frame=hand_over, lead=lead, after_gaps=eval_set.after_gaps()
             )
-        dist.wait_for_all()  # for their last pictures
+        dist.wait_for_all()  # until all ranks have written their last images
         eval_set.share_rounding(model)
         if self.is_fixed and (stop is None or not stop.asked()):  # a stopped pass is incomplete
             eval_set.fixed_records[self.name] = records
@@ -114,7 +113,7 @@ class NetworkMethod(Method):
         eval_set.check_memory(self.model)
 
     def check_samples(self, eval_set: LoadedSet) -> None:
-        """Raise an error, with its name, for a sample of this process's share that cannot be read or does not fit."""
+        """Raise an error that names the sample if one in this rank's share is unreadable or does not fit the model."""
         where = f"datasets.{eval_set.key}"
         progress = Progress(f"{where}: checking", None, unit="samples")
         samples = samples_to_check(eval_set.dataset, rank=dist.rank(), world_size=dist.world_size())
@@ -128,9 +127,9 @@ class NetworkMethod(Method):
             progress.step()
 
     def try_out(self, eval_set: LoadedSet) -> None:
-        """Restore and measure as few samples as run the network, every metric and every option of val."""
+        """Do a dry run on the fewest samples that exercise the network, every metric and every option of val."""
         model = self.model
-        with on_set(model, SetRules(key=eval_set.key)):  # no frame is left out: these may be the only ones
+        with on_set(model, SetRules(key=eval_set.key)):  # no crop_frames, which might drop all of these frames
             try_memory_pictures(eval_set, model)
             _try_batches(eval_set, model, [default_collate([sample]) for sample in _trial_samples(eval_set, model)])
 
@@ -164,7 +163,7 @@ class OwnValidation(NetworkMethod):
                 raise ValueError(f"val.{key}: expected {unset} for {self._described}, got {listed(value)}. Remove it.")
 
     def check_samples(self, eval_set: LoadedSet) -> None:
-        """Leave the samples to the class."""
+        """Do nothing, because the model class loads the samples itself."""
 
     def try_out(self, eval_set: LoadedSet) -> None:
         with on_set(self.model, SetRules(key=eval_set.key)):
@@ -191,7 +190,7 @@ def network_of(model: RestorationModel) -> NetworkMethod:
 
 
 def baselines_of(model: RestorationModel, eval_set: LoadedSet) -> dict[str, Method]:
-    """Return the methods without a network that a model is compared with; ``INPUT`` has a column of the table."""
+    """Return the baselines that need no network, by name. ``INPUT``, the bicubic one, gets a column in the table."""
     baselines = {}
     enlarged = input_of(model, eval_set)
     if enlarged and (model.options.val.compare_bicubic or model.compares_input):
@@ -214,7 +213,7 @@ def input_of(model: RestorationModel, eval_set: LoadedSet) -> Method | None:
 
 
 def alone_of(model: RestorationModel) -> Method:
-    """Return the network without neighbours, or without the other view."""
+    """Return the method that runs the network without neighbouring frames, or without the other stereo view."""
     return Method(ALONE, model, partial(restore_alone, model))
 
 
@@ -233,7 +232,7 @@ def check_alone_on(eval_set: LoadedSet, model: RestorationModel) -> None:
 
 
 def samples_to_check(dataset: Any, *, rank: int = 0, world_size: int = 1) -> Iterator[Mapping[str, Any]]:
-    """Yield every sample of a small set; of a large or slow one as many from all over it as take some seconds."""
+    """Yield the samples to check: all of a small set, or a few seconds' worth spread over a large or slow set."""
     items = items_of(dataset, rank, world_size)
     done = 0
     if file_list(dataset).is_small:
@@ -259,7 +258,7 @@ def try_memory_pictures(eval_set: LoadedSet, model: RestorationModel) -> None:
 
 
 def _try_batches(eval_set: LoadedSet, model: RestorationModel, batches: Sequence[Batch]) -> None:
-    meter = replace(meter_of(model), warns=False)  # the frames of an untrained network may well have no value
+    meter = replace(meter_of(model), warns=False)  # an untrained network may well give frames without a finite value
     try:
         restore_and_measure(model, batches, meter=meter)
         if model.options.val.compare_alone:
@@ -275,7 +274,7 @@ def _try_batches(eval_set: LoadedSet, model: RestorationModel, batches: Sequence
 
 
 def _trial_samples(eval_set: LoadedSet, model: RestorationModel) -> list[Any]:
-    """Return the first sample, or two if metrics compare frames. Of clips the shortest, which may be too short."""
+    """Return the first sample, or two if metrics compare frames. For clips, take the shortest, as the worst case."""
     dataset = eval_set.dataset
     clips = clips_of(dataset)
     if hasattr(dataset, "frame") and clips is not None:

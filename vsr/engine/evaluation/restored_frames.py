@@ -45,10 +45,10 @@ MOST_FRAMES = 5  # the largest shift that is tried, in both directions
 SIDE = 96  # pixels; the short side of frames is reduced to about this, which removes most noise but keeps the motion
 FLOOR = 1e-5  # added to each mean squared error, so that rounding cannot decide between equal frames
 LEAST_CONTRAST = 1e-3  # standard deviation; flatter frames are not amplified further
-# A clip is shifted if other frames of GT fit it much better in most frames, or a little better in nearly all.
-LARGE_GAIN = 1.0  # dB, mean of the frames
+# A clip is shifted if a neighbouring GT frame matches much better in most frames, or slightly better in nearly all.
+LARGE_GAIN = 1.0  # dB, averaged over the frames
 SMALL_GAIN = 0.1
-LEAST_SIGMAS = 3  # of the sign test for a small gain
+LEAST_SIGMAS = 3  # the significance that the sign test needs for a small gain
 
 
 class Video:
@@ -79,7 +79,7 @@ class RestoredFrames:
     """Takes the place of the network for one set: maps a batch to the other program's frames.
 
     Args:
-        root: A folder with the set's images, or with a folder, video or array for each clip; or its only clip.
+        root: A folder with the set's images, or with one folder, video or array per clip. It may also be the only clip.
         stereo: Each sample is a pair.
 
     Raises:
@@ -134,7 +134,7 @@ class RestoredFrames:
             if self._files.keeps_bands and "gt" in batch and len(frames[-1]) != pictures.shape[-3]:
                 expected = amount(pictures.shape[-3], "band")
                 raise ValueError(f"{self.places[key][0]}: expected {expected} like GT, got {len(frames[-1])}.")
-        if "gt" in batch and "interval" not in batch:  # a poor forecast of a frame resembles earlier ones
+        if "gt" in batch and "interval" not in batch:  # skip prediction, where a poor forecast resembles earlier frames
             for key, frame, gt in zip(keys, frames, pictures.reshape(-1, *pictures.shape[-3:]), strict=True):
                 self.shift_watch.add(key, frame, gt)
         return torch.stack(frames)[None]
@@ -260,7 +260,7 @@ def _matching_files(folder: Path, names: Sequence[str], *, in_order: bool) -> li
     """
     there = [file for file in folder.iterdir() if not is_litter(file.name)]
     pictures = [file for file in there if kind_of(file) == "image"]
-    if len(pictures) < len(names):  # else .npy files beside the pictures are something else, such as flows
+    if len(pictures) < len(names):  # otherwise, .npy files beside the images are something else, such as flows
         pictures = [file for file in there if kind_of(file) == "image" or _is_array(file)]
     files = {file.stem: file for file in pictures}
     if len(files) < len(pictures):
@@ -285,7 +285,7 @@ def _matching_files(folder: Path, names: Sequence[str], *, in_order: bool) -> li
 
 
 def _common_affixes(names: Sequence[str], files: Mapping[str, Path]) -> list[tuple[str, str]]:
-    """Return each prefix and suffix with which all names are those of files."""
+    """Return each (prefix, suffix) for which every name has a file PREFIX + NAME + SUFFIX."""
     affixes = []
     for stem in sorted(files):
         prefix, found, suffix = stem.partition(names[0])
@@ -295,19 +295,19 @@ def _common_affixes(names: Sequence[str], files: Mapping[str, Path]) -> list[tup
 
 
 def place_digest(restored: Path) -> str:
-    """Return the digest that is stored with the results, where a network's have that of its weights."""
+    """Return the hash of the frames' path. The results store it in place of the hash of a network's weights."""
     return digest_of(str(restored.resolve()))
 
 
 def place_name(restored: Path) -> str:
-    """Return the last two parts of the path, such as 'vrt/results': many programs share the last one."""
+    """Return the last two parts of the path, such as 'vrt/results'. The last part alone is often ambiguous."""
     return "/".join(_parts(restored.resolve())[-2:])
 
 
 def results_name(restored: Path, options: Options) -> str:
-    """Return the name of the folder for the results; those of a network or of other frames stay in place.
+    """Return a name for the results folder that overwrites no results of a network or of other frames.
 
-    It is the name of the frames' folder or video, after as many folders above it as it takes to differ.
+    It is the name of the frames' folder or video, prefixed by as many parent folders as make it unique.
     """
     place = restored.resolve()
     parts = _parts(place.with_suffix("") if place.is_file() else place)
@@ -343,7 +343,7 @@ class _Fit:
     Args:
         gain: The gain in PSNR, in dB, summed over the frames.
         better: The number of frames that fit better.
-        worse: The number of those that fit worse. Where GT repeats a frame, neither counts.
+        worse: The number of frames that fit worse. A frame that GT repeats counts as neither.
     """
 
     gain: float = 0.0
@@ -373,7 +373,7 @@ class _Frame:
 
 
 class ShiftWatch:
-    """Compares each restored frame of a set with the neighbours of its GT; it holds only a few small frames."""
+    """Detects a temporal shift by comparing each restored frame with neighbouring GT frames, at a small size."""
 
     def __init__(self) -> None:
         self._clip: str | None = None
@@ -405,7 +405,7 @@ class ShiftWatch:
         return {clip: shift for _, clip, shift in clear}  # the largest gain of a clip comes last
 
     def check(self, set_name: str) -> str:
-        """Refuse shifted clips, or return the accepted finding for a caption; '' if none. Every process calls it."""
+        """Refuse shifted clips, or describe them if ``accept`` allows them; '' without a shift. All ranks call it."""
         shifts = self.shifts()
         if not shifts:
             return ""
@@ -428,7 +428,7 @@ def _finding(set_name: str, shifts: Mapping[str, int]) -> str:
 
 
 def _small(frame: Tensor) -> Tensor:
-    """Return a reduced grey frame of mean 0 and contrast 1: a dark or dull method must not seem late in a fade."""
+    """Return a small grey frame with mean 0 and std 1, so that a darker output does not seem shifted in a fade."""
     shortest = min(frame.shape[-2:])
     factor = min(max(shortest // SIDE, 2), shortest)
     small = functional.avg_pool2d(frame.float().mean(0, keepdim=True), factor).cpu()

@@ -51,18 +51,18 @@ from vsr.weights.model_class import replaces
 
 log = logging.getLogger(__name__)
 
-# Bytes for each value of a result, a little below the peaks of a validation in tiles with PSNR, which were 13.4 without
-# GT, 16.6 with GT of 8 bits, and 34.3 with GT of 16 bits.
+# Estimated bytes of RAM per value of a restored image. They lie a little below the measured peaks of a tiled validation
+# with PSNR: 13.4 without GT, 16.6 with 8-bit GT, and 34.3 with 16-bit GT.
 BYTES_PER_VALUE = 13
 BYTES_WITH_DEEP_GT = 28
-MEASURED = 300  # images or clips of a set whose sizes are checked
+MEASURED = 300  # the sizes of this many images or clips of a set are checked
 
 Item = TypeVar("Item")
 SECONDS_BETWEEN_LINES = 20
 
 
 class LoadedSet:
-    """The data set of one section of ``datasets``, whose ``key`` is such as 'val' or 'test_2'."""
+    """A validation or test set, built from the section of ``datasets`` with this ``key``, such as 'val'."""
 
     def __init__(self, key: str, options: Options) -> None:
         self.key = key
@@ -75,10 +75,10 @@ class LoadedSet:
         self.facts = with_defaults(self.dataset, interfaces.EvaluationSet)
         self.results_reading = reading_of_results(options.color, options.arrays)
         self.progress = SetProgress()
-        self.fixed_records: dict[str, list[Record]] = {}  # of the methods without weights, by name
+        self.fixed_records: dict[str, list[Record]] = {}  # cached results of the baselines, by name
         self.has_noted_bands = False  # see ``baselines_of``
         self.methods_checked = False  # see ``warn_of_unapplied_methods``
-        self.most_samples: int | None = None  # --debug measures only the first ones
+        self.most_samples: int | None = None  # with --debug, only this many samples are measured
         self._rounding: Rounding | None = None
         self.left_out = self._cropped_frames(options.val.crop_frames)
 
@@ -135,7 +135,7 @@ class LoadedSet:
         return self._rounding
 
     def share_rounding(self, model: RestorationModel) -> None:
-        """After a pass, tell all processes which depths of GT the others have met: a set may mix them."""
+        """After a pass, share among all ranks which bit depths of GT occurred, since a set may mix them."""
         rounding = self.rounding(model)
         rounding.some_rounded = dist.any_process(rounding.some_rounded)
         rounding.some_unrounded = dist.any_process(rounding.some_unrounded)
@@ -154,11 +154,11 @@ class LoadedSet:
         found = rounding_of(batch[entry] for batch in itertools.chain([first], samples))
         becomes_grey = dataset is not self.dataset and first[entry].shape[-3] in (3, 6)
         if becomes_grey and first[entry].is_floating_point() and found.floats != "unrounded":
-            return Rounding("rounded")  # the luma of 8-bit colours lies between the levels; that of files is rounded
+            return Rounding("rounded")  # the luma of 8-bit RGB has fractions, but grey files are rounded
         return found if entry == "gt" else Rounding(found.floats)
 
     def _samples(self, dataset: Any, model: RestorationModel) -> Iterator[Any]:
-        """Yield each sample; of clips each frame, which is quicker, unless the model may need them whole."""
+        """Yield each sample. For clips, yield single frames, which is faster, unless the model may need whole clips."""
         has_frames = hasattr(dataset, "frame") and clips_of(dataset) is not None
         if has_frames and not self.section.degradations and not replaces(model, "arranged"):
             dataset = ClipFrames(dataset, range(len(dataset)))
@@ -166,7 +166,7 @@ class LoadedSet:
             yield dataset[index]
 
     def compares_input(self, model: RestorationModel) -> bool:
-        """Return whether LQ can be measured against GT: bands of LQ correspond only to as many bands of GT."""
+        """Return whether LQ can be measured against GT. With ``color: bands``, both need the same number of bands."""
         if not model.of_bands:
             return True
         sample = self.first_sample(model)
@@ -268,14 +268,14 @@ class LoadedSet:
         return fingerprint(self.dataset)
 
     def source(self, key: str) -> Source | None:
-        """Return the file in whose form a restored frame is saved: that of its GT, or else of its LQ."""
+        """Return the file whose format a restored frame is saved in: its GT file, or else its LQ file."""
         sources = self._sources.get(key) or next(iter(self._sources.values()), None)  # some sets name their own keys
         if sources is None:
             return None
         return sources.gt or (source_for_result(sources.lq, self.results_reading) if sources.lq else None)
 
     def marks(self, key: str, height: int, width: int) -> TiffMarks | None:
-        """Return the place and the calibration of a restored frame of this size, if its own TIFF file states them."""
+        """Return the georeferencing and calibration for a restored frame of this size, if its TIFF source has them."""
         sources = self._sources.get(key) or self._sources.get(key.rpartition("/")[0])  # several frames are predicted
         files = [source for source in reversed(sources or ()) if source]  # GT first
         of_files = (file.header.marks if file.header else marks_of_picture(file.path) for file in files)
@@ -312,7 +312,7 @@ class LoadedSet:
             for file, header in arrays
         )
         dtype = np.result_type(*(header.dtype for _, header in arrays))
-        # A faint set may be that of the training, and an option file cannot confirm the range that it states anyway.
+        # Allow flat data, as the training set may be faint, too, and an option file cannot confirm its range.
         check_values(pictures, f"datasets.{self.key}", rules, dtype, may_be_flat=True)
 
     @cached_property
@@ -352,7 +352,7 @@ def check_first_samples(model: RestorationModel, sets: Iterable[LoadedSet]) -> N
 
 
 def _frames_before(metric: interfaces.Metric) -> int:
-    """Return how many frames a metric needs before the first one that it measures; for two, see ``ClipValues``."""
+    """Return how many preceding frames a metric needs. ``ClipValues`` explains why clip metrics need two."""
     if metric.start_clip:
         return 2
     return 1 if metric.follows else 0
@@ -398,7 +398,7 @@ def check_picture_sizes(dataset: Any, key: str, *, scale: int, colours: int) -> 
 
 
 class SetProgress:
-    """Rank 0's progress on one set. The time between lines runs on from pass to pass: each may be short."""
+    """Shows rank 0's progress on a set. The timer between log lines spans all passes, as each may be short."""
 
     def __init__(self) -> None:
         self.begin()

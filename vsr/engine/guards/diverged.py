@@ -1,8 +1,8 @@
 """Notice NaN, infinity and runaway offsets in training steps, find their cause, and stop the run or roll it back.
 
-``FaultWatch`` notices and decides. ``examine`` finds the first non-finite value: it repeats the bad step, and watches
-every layer. The repetition is exact, because a skipped step changes nothing, and a step depends only on the weights,
-its batches, its number and the rank. So good steps need no watching.
+``FaultWatch`` detects bad steps and decides what to do. ``examine`` finds the first non-finite value by repeating the
+bad step with hooks on every layer, so good steps need no hooks. Until the weights change, the repetition is exact,
+because a step depends only on the weights, its batches, its number and the rank.
 """
 
 import contextlib
@@ -34,23 +34,24 @@ from vsr.weights.model_class import steps_itself
 
 log = logging.getLogger(__name__)
 
-MOST_FILES = 20  # reports that a run writes about skipped steps
-MOST_NOTED = 100  # steps between two checks: their small tensors keep the memory around them from being reused
-MOST_NAMED = 20  # skipped steps that one warning lists
-LAST_IDLE_STEPS = 20  # in float16, a run fails if so many last steps learn nothing; finding the loss scale takes fewer
+MOST_FILES = 20  # a run writes at most this many reports about skipped steps
+MOST_NOTED = 100  # the most steps between two checks, because their small loss tensors fragment the memory
+MOST_NAMED = 20  # a warning lists at most this many skipped steps
+LAST_IDLE_STEPS = 20  # a float16 run fails if this many final steps learn nothing; finding the loss scale takes fewer
 
 Finding = dict[str, Any]  # {"pass": "input" | "weights" | "forward" | "loss" | "backward", "where": ..., "what": ...}
 
 
 class FaultWatch:
-    """Records the recent steps, and checks them when the host waits for the device anyway, or after MOST_NOTED.
+    """Records the recent steps, and checks them when the host syncs with the GPU anyway, or after MOST_NOTED steps.
 
-    All processes construct it and call it alike. A bad step is only noticed some steps later, when its samples and the
-    values of its terms are all that is left. To find where its values became non-finite, ``examine`` repeats the
-    forward and backward pass of the last bad step since the last check. If that step is also the newest one, as in a
-    diverged run, its batches are still in memory and the weights are unchanged, so the repetition is exact. If good
-    steps followed, its samples are read again (the data set returns the same samples) and run through the current
-    weights: this always finds damaged samples, and mostly the layer, too. Good steps cost nothing.
+    All ranks construct it and call it alike. Good steps cost nothing, but a bad step is detected only some steps later,
+    when just its sample keys and loss values remain. To find the cause, ``examine`` repeats the forward and backward
+    pass of the last bad step since the last check:
+
+    - If that is the newest step, as in a diverged run, its batches and weights are unchanged, so the result is exact.
+    - If good steps followed, its samples are read again and run through the current weights. This always finds damaged
+      samples, and usually the layer, too.
 
     Args:
         folder: The folder of the run; reports are written to ``bad_steps/step_<n>.json``.
@@ -70,13 +71,13 @@ class FaultWatch:
         self.options = model.options.training
         self.has_rolled_back = False
         self._noted: list[tuple[int, list[str], dict[str, Tensor]]] = []
-        self._bad_before = False  # whether the last check has ended within a row of bad steps
+        self._bad_before = False  # whether the newest step at the last check was bad
         self._unreported: list[int] = []  # skipped steps that the next warning names
         self._last_cause = ""
         self._idle_steps = 0  # in float16: the last steps in a row that were skipped, or whose gradient vanished
         self._zero_steps = 0  # in float16: the last steps in a row whose gradient was 0 at any loss scale
         watch = model.offsets
-        self._drops = bool(watch.options and watch.options.action == "skip" and watch.names)  # skips finite steps, too
+        self._drops = bool(watch.options and watch.options.action == "skip" and watch.names)  # also skips finite steps
         names = [name for name, _ in model.network_g.named_parameters()]
         self._parts = check_parts(self.options.on_divergence.parts, names, "train.on_divergence.parts")
 
@@ -135,7 +136,7 @@ class FaultWatch:
         stops = in_a_row > self.options.max_bad_steps
         is_last = step == self.options.total_iter
         self._unreported += [number for number, _, _ in bad]
-        if stops or is_last or in_a_row <= len(noted):  # a row of bad steps gets a warning at its start and at its end
+        if stops or is_last or in_a_row <= len(noted):  # warn at the start and end of consecutive bad steps
             self._warn_of_skipped()
         why = ""
         if bad:
@@ -170,14 +171,15 @@ class FaultWatch:
         if self.model.gradients.scale is None:
             return
         scale = float(self.model.gradients.scale)
-        trained = [terms for terms in steps if "total" in terms and "grad_norm" in terms]  # not only a discriminator
+        # omit discriminator-only steps
+        trained = [terms for terms in steps if "total" in terms and "grad_norm" in terms]
         for norm in torch.stack([terms["grad_norm"] for terms in trained]).tolist() if trained else ():
             has_vanished = scale < FIRST_SCALE and norm * scale < torch.finfo(torch.float16).smallest_normal
             self._idle_steps = self._idle_steps + 1 if has_vanished or not math.isfinite(norm) else 0
             self._zero_steps = self._zero_steps + 1 if norm == 0 else 0
         if step == self.options.total_iter:  # until then, a loss scale that grows may still bring the gradient back
             self._idle_steps = max(self._idle_steps, self._zero_steps)
-        never_learnt = self._idle_steps == step and scale == FIRST_SCALE  # so it was no search for the loss scale
+        never_learnt = self._idle_steps == step and scale == FIRST_SCALE  # the loss scale was not being searched
         ends_idle = step == self.options.total_iter and (never_learnt or self._idle_steps >= LAST_IDLE_STEPS)
         if ends_idle or self._idle_steps > max(self.options.max_bad_steps, LAST_IDLE_STEPS):
             raise self._diverged(
@@ -202,7 +204,7 @@ class FaultWatch:
         )
 
     def _diverged(self, text: str) -> RuntimeError:
-        """Return the error that ends the run, and mark its folder: tables tell this end from an interruption."""
+        """Return the error that ends the run, and mark its folder, so that tables show it as diverged."""
         if self._in_float16:
             safe = "bfloat16 or float32" if half_precision(self.model.device) == "bfloat16" else "float32"
             text += f" Some networks overflow in float16: try train.precision: {safe}."
@@ -228,7 +230,7 @@ class FaultWatch:
     def _report(self, step: int, bad: list[Any], batches: list[Batch], *, stops: bool) -> str:
         """Examine the last of these bad steps, write a report, and return its summary; '' if there is no report.
 
-        Unless the run stops, a row of bad steps gets only one report, and a run at most MOST_FILES.
+        Unless the run stops, consecutive bad steps get only one report, and a run gets at most MOST_FILES.
         """
         steps = [number for number, _, _ in bad]
         scale = self.model.gradients.scale
@@ -249,7 +251,7 @@ class FaultWatch:
         values = [{"step": n, "keys": keys, "terms": _plain_numbers(terms)} for n, keys, terms in bad]
         ranks = dist.gather_json({"rank": dist.rank(), **found, "steps": values})
         if not stops and scale is not None and float(scale) > 1 and _only_backward(ranks):
-            return ""  # float16 finds its loss scale this way
+            return ""  # overflows in the backward pass are normal while float16 finds its loss scale
         path = self.folder.root / BAD_STEPS / bad_step_name(last)
         factors = [group["lr_mul"] for group in self.model.optimizer.param_groups]
         content = {
@@ -276,7 +278,7 @@ class FaultWatch:
     # ---------------------------------------------------------------- rolling back
 
     def _roll_back(self, step: int, first: int, fault: str) -> bool:
-        """Make the newest state from before step ``first`` the run's newest, with lower rates from there on."""
+        """Roll back to the newest state before step ``first``, and lower the learning rates from there on."""
         options = self.options.on_divergence
         before = self.model.roll_backs
         if len(before) >= options.max_roll_backs:
@@ -315,7 +317,7 @@ def _judge_offsets(model: RestorationModel, states: Path, step: int) -> int:
     """Warn about offsets above train.offset_watch.limit since the last call, or stop the run. Waits for the device.
 
     Args:
-        states: The run's training states. If the run stops, the message names the newest one from before the excess.
+        states: The folder of training states. A stop names the newest state from before the limit was exceeded.
 
     Returns:
         The first step above the limit if train.offset_watch.action is 'roll_back', else 0.

@@ -31,7 +31,7 @@ USABLE = 0.85  # share of the free memory that a step may take; the rest is for 
 
 
 def try_largest(phases: Sequence[tuple[Phase, Batch]], build: Callable[[], RestorationModel]) -> None:
-    """Run the phase with the largest batch and the one with the largest sample, unless the run begins with it.
+    """Try the phases with the largest batch and the largest sample for out-of-memory errors, except the first.
 
     A model is built for this and discarded, so that the run's own model is as it would be without the trial.
 
@@ -68,12 +68,12 @@ def _two_steps(model: RestorationModel, phase: Phase, sample: Batch) -> None:
 
 
 def trial_step(model: RestorationModel, phase: Phase, batches: list[Batch]) -> None:
-    """Take the step of a phase that needs most memory: a late one, in which all parts learn."""
+    """Run the step of a phase that needs the most memory: a late one, when the fewest parameters are frozen."""
     options = model.options.training
     every = 1
     if model.adversary:  # a step that also updates network_g, and has the R1 penalty
         every = math.lcm(options.net_d_iters, options.net_d_reg_every)
-    with logs.muted(logging.WARNING):  # the run repeats what applies to it
+    with logs.muted(logging.WARNING):  # the real run logs these warnings later
         model.train_step(batches, math.ceil(phase.last / every) * every)
 
 
@@ -82,7 +82,7 @@ def trial_step(model: RestorationModel, phase: Phase, batches: list[Batch]) -> N
 
 @dataclass(frozen=True)
 class _Trial:
-    """A batch size, and the most bytes that its step has taken; 0 if the system does not report them."""
+    """A batch size, and the peak memory of its step in bytes; 0 if the system does not report it."""
 
     size: int
     peak: float
@@ -91,7 +91,7 @@ class _Trial:
 def largest_that_fits(
     model: RestorationModel, data: StepBatches, phase: Phase, sample: Batch, candidates: list[int]
 ) -> int:
-    """Return the largest size that fits on all processes. The search runs uncompiled: each size would take minutes."""
+    """Return the largest batch size that fits on all ranks. The search is uncompiled, to save minutes per size."""
     with model.uncompiled():
         sizes = _sizes_that_fit(model, data, phase, sample, candidates)
     if model.options.training.compile not in (False, True, "default"):  # CUDA graphs and autotuning take more memory
@@ -132,12 +132,12 @@ def _sizes_that_fit(
 
 
 def _forecast(trials: list[_Trial], size: int) -> float:
-    """Return the peak of a batch size, on the line through the last two trials; 0 while there is only one."""
+    """Extrapolate the peak memory of a batch size linearly from the last two trials; 0 while there is only one."""
     if len(trials) < 2:
         return 0
     smaller, larger = trials[-2:]
     per_sample = (larger.peak - smaller.peak) / (larger.size - smaller.size)
-    if per_sample <= 0:  # on a CPU, the peak of earlier work in this process hides that of the trials
+    if per_sample <= 0:  # on a CPU, an earlier peak of this process can hide the trials' peaks
         return 0
     return larger.peak + per_sample * (size - larger.size)
 
@@ -149,7 +149,7 @@ def _in_use(device: torch.device) -> int:
 
 
 def _try(model: RestorationModel, phase: Phase, sample: Batch, size: int) -> _Trial:
-    """Take two steps. Only the second one has the optimiser's state in memory, and no search of cuDNN."""
+    """Run two steps and measure the second, which has the optimiser's state but no cuDNN benchmarking."""
     batches = [phase.batch_of(sample, size)] * min(2, phase.samples // size)
     with dist.alone(), without_spilling(model.device):
         trial_step(model, phase, batches)
@@ -165,7 +165,7 @@ def _try_if_possible(model: RestorationModel, phase: Phase, sample: Batch, size:
     except (RuntimeError, MemoryError) as error:
         if not out_of_memory(error):
             raise
-    empty_cache()  # only now: the traceback held the tensors of the failed step
+    empty_cache()  # outside the except block, whose traceback holds the tensors of the failed step
     return None
 
 
@@ -220,7 +220,7 @@ def _advice(model: RestorationModel) -> str:
 
 
 def _smaller_batches(options: Options) -> list[str]:
-    """Return the way to smaller batches, if there is one. Dividing them by hand would change sums and batch norms."""
+    """Suggest train.fit_batch if it can help. Lowering the batch size by hand would change sums and batch norms."""
     section = options.datasets["train"]
     batch = section.batch_size_per_gpu
     has_phases = bool(section.schedule or section.iters)

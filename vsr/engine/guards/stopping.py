@@ -1,4 +1,4 @@
-"""Handle signals that ask a run to stop: it saves its state first, every process at the same step."""
+"""Handle the signals that ask a run to stop. All ranks stop at the same step, after the training state is saved."""
 
 import json
 import logging
@@ -30,7 +30,7 @@ class StopRequest:
     SIGBREAK), Ctrl-C sends SIGINT; a second Ctrl-C does not wait for the end of the step. Only the main thread of a
     program can install handlers; in another thread no signal is recorded.
 
-    As a context manager, it lets no Ctrl-C get lost: its block ends with KeyboardInterrupt, whatever else happens.
+    As a context manager, it never loses a Ctrl-C. After one, the block always ends with KeyboardInterrupt.
     """
 
     def __init__(self) -> None:
@@ -50,14 +50,14 @@ class StopRequest:
         self.close()
         if self._noted != signal.SIGINT or isinstance(error, KeyboardInterrupt):
             return
-        if error is not None:  # the caller's loop might catch it, and start its next training
+        if error is not None:  # log it: the caller might have caught this error and started its next training
             log.warning("after Ctrl-C: %s: %s", type(error).__name__, error)
         raise KeyboardInterrupt from error
 
     def _note(self, number: int, _: FrameType | None) -> None:
         if number == signal.SIGINT and self._noted == signal.SIGINT:
             raise KeyboardInterrupt
-        self._noted = number  # and little else: a handler may run at any point of the program
+        self._noted = number  # do little else, since a handler can run at any point of the program
         dist.sigterm_received = dist.sigterm_received or number == signal.SIGTERM
 
     def here(self) -> bool:
@@ -94,10 +94,10 @@ class StopRequest:
             )
 
     def _other_machines_that_leave(self) -> list[machines.Machine]:
-        """Return where the signal went, unless it came from this process's torchrun, or there is no other torchrun.
+        """Return the machines that got the signal; none if this process's torchrun sent it, or without torchrun.
 
-        With status 0, a torchrun that got no signal would take the run for finished. A process cannot see who has
-        signalled it, but torchrun signals all of its processes.
+        If the processes exited with status 0, a torchrun that got no signal would consider the run finished. A process
+        cannot see who signalled it, but torchrun always signals all of its processes.
         """
         if not machines.are_several():
             return []

@@ -1,4 +1,5 @@
 """One run on several machines.
 
-``agreement.py`` checks that they all run the same. ``folders.py`` lets them work without a shared run folder.
+``agreement.py`` checks that all processes have the same options, code, data and weights. ``folders.py`` lets them work
+without a shared run folder.
 """

@@ -37,8 +37,8 @@ from vsr.utils.text import and_more
 
 log = logging.getLogger(__name__)
 
-MOST_LINES = 12  # differences that an error lists for one machine
-MOST_MACHINES = 4  # groups of machines with the same differences
+MOST_LINES = 12  # an error lists at most this many differences per machine
+MOST_MACHINES = 4  # an error lists at most this many groups of machines with the same differences
 _started: set[Path] = set()  # the markers that this process has written; a program may ask for a fresh run again
 
 SHOWN = 100  # characters of a value in a message
@@ -50,7 +50,7 @@ def check_start(options: Options, command: str, *, keep: bool = False) -> list[s
     """Compare the command, vsr, the options and the source; return the differences that ``keep`` accepts.
 
     Args:
-        command: 'train' or 'test', and the flags that change its course.
+        command: 'train' or 'test', with the flags that change what it does, such as --all-stages.
 
     Raises:
         SharedError: They differ.
@@ -59,7 +59,7 @@ def check_start(options: Options, command: str, *, keep: bool = False) -> list[s
         return []
 
     dist.wait_for_all()
-    # Alone and first: with another command or version, the processes would not exchange the same things below.
+    # Check these first. With another command or version, the collective calls below would not match across ranks.
     facts = {"the version of vsr": __version__, "the command": f"{command} --keep" if keep else command}
     _refuse(_differences(facts), "Start the same one everywhere")
     for machine, other_torch in machines.gather(_differences({"the version of PyTorch": str(torch.__version__)})):
@@ -83,16 +83,16 @@ def check_start(options: Options, command: str, *, keep: bool = False) -> list[s
 
 
 def starts_over(name: str, *, fresh: bool) -> bool:
-    """Return ``fresh``, unless a torchrun of the run with this name has started it before.
+    """Return ``fresh``, or False if torchrun has restarted this run, so that --fresh does not archive it again.
 
-    torchrun repeats the whole command after a failure, and when a machine comes or goes.
+    torchrun repeats the whole command after a failure, and when a machine joins or leaves.
 
     Raises:
         SharedError: Only some of the machines ask for a fresh run.
     """
     marker = _marker(name)
     is_restart = marker is not None and marker not in _started and marker.exists()
-    answers = machines.gather([fresh, is_restart])  # also makes all processes look before the first one writes
+    answers = machines.gather([fresh, is_restart])  # also a barrier: all ranks read the marker before any writes it
     asking = [machine for machine, (asks, _) in answers if asks]
     is_restart = any(restarts for _, (_, restarts) in answers)
     if asking and len(asking) < len(answers) and not is_restart:
@@ -124,7 +124,7 @@ def check_data(data: Mapping[str, Inventory], *, keep: bool = False) -> list[str
     first = dist.broadcast_json(data)
     changes = {key: compare_inventories(first[key], own) for key, own in data.items()}
     found = [f"datasets.{key} is not that of rank 0: {change}" for key, change in changes.items() if change]
-    # With other numbers of samples the processes would not share the work out.
+    # With different numbers of samples, the ranks could not split the work, so --keep cannot accept that.
     is_resized = dist.any_process(any(content_of(first[key]).samples != content_of(data[key]).samples for key in data))
     advice = "Copy the data again; their folder may have another path on each machine"
     return _refuse(found, advice, keep=None if is_resized else keep)
@@ -144,7 +144,7 @@ def check_restored(place: Path) -> None:
 
 
 def share_weights(model: RestorationModel) -> None:
-    """Give every machine all tensors of rank 0, whose record names them: its copies of files may be older."""
+    """Broadcast rank 0's weights, since the record describes those, and other machines may have outdated files."""
     if not machines.are_several():
         return
     dist.wait_for_all()
@@ -165,7 +165,7 @@ def _differences(values: dict[str, str]) -> list[str]:
 def _refuse(found: list[str], advice: str, *, keep: bool | None = None) -> list[str]:
     """Raise SharedError on all processes if any of them has ``found`` a difference from rank 0.
 
-    With ``keep`` it returns the differences of all instead, for the record; None: no flag accepts them.
+    With ``keep``, return the differences of all ranks instead, for the record. None means that --keep is not offered.
     """
     if len(found) > MOST_LINES:
         found = [*found[:MOST_LINES], f"and {len(found) - MOST_LINES} more"]

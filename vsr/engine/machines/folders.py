@@ -1,6 +1,6 @@
-"""Find out whether the machines share the folder of a run or a test, and do without that if they do not.
+"""Detect whether all machines share the folder of a run or a test, and transfer files if they do not.
 
-Rank 0 writes all files but the pictures. It sends the others the weights that they need, and collects their pictures.
+Rank 0 writes all files except the images. It sends weights to the other ranks, and collects the images that they save.
 """
 
 import contextlib
@@ -25,11 +25,11 @@ from vsr.utils.files import sha256
 
 log = logging.getLogger(__name__)
 
-# Seconds until a network file system has to show a new file. One that is slower counts as not shared, which is safe.
+# A network file system has this many seconds to show a new file. A slower one counts as not shared, which is safe.
 LATENESS = 20.0
 POLL = 0.05  # seconds
 
-# The folders that some process does not see, each with whether this process sees it.
+# Maps each folder that is not shared by all ranks to whether this process sees rank 0's version of it.
 _unshared: dict[Path, bool] = {}
 
 
@@ -52,7 +52,7 @@ def check_run_folder(folder: RunFolder, *, fresh: bool, earlier: Sequence[Path] 
     outside = _find_outsiders(root)
     if outside:
         if fresh and not sees_folder(root) and machines.is_first_here():
-            with contextlib.suppress(FileNotFoundError):  # a machine that shares this folder has moved them
+            with contextlib.suppress(FileNotFoundError):  # another machine with the same folder has moved the states
                 set_aside(folder, -1)
         for each in (*earlier, root):
             _check_newest_states(each, is_outside=not sees_folder(root))
@@ -76,7 +76,7 @@ def check_run_folder(folder: RunFolder, *, fresh: bool, earlier: Sequence[Path] 
 
 
 def check_results_folder(root: Path) -> None:
-    """Warn if the machines do not share a test's folder that rank 0 has made. All processes call it."""
+    """Log it if the machines do not share the test folder that rank 0 has created. All processes call it."""
     if outside := _find_outsiders(root):
         log.info(
             "the folder %s is not shared with %s. Only %s gets the results; the pictures are sent there after each set",
@@ -129,7 +129,7 @@ def weights_of_rank_0(path: Path) -> Path:
     if not dist.any_process(not has_it):
         return path
 
-    # Loading treats the weights of a run in another way than others, and knows them by the options.yml above them.
+    # Loading treats a run's weights specially, and detects them by the options.yml above them, so copy that, too.
     root = Path(_scratch().name)
     copy = root / names.MODELS / path.name
     files = {copy: path} if first_digest else {}
@@ -178,7 +178,7 @@ def _find_outsiders(root: Path) -> list[machines.Machine]:
     if outside:
         _unshared[root] = is_seen
     if not is_seen:
-        shutil.rmtree(pictures_folder(root), ignore_errors=True)  # of a start that was interrupted
+        shutil.rmtree(pictures_folder(root), ignore_errors=True)  # left over from an interrupted start
     return outside
 
 
@@ -190,7 +190,7 @@ def _appears(file: Path, seconds: float) -> bool:
                 return True
         if time.monotonic() >= end:
             return False
-        # NFS forgets what it has cached of a folder when that is opened.
+        # Listing a folder makes NFS refresh its cache of that folder.
         for folder in file.absolute().parents[:3]:
             with contextlib.suppress(OSError):
                 next(folder.iterdir(), None)
@@ -211,7 +211,7 @@ def _check_newest_states(root: Path, *, is_outside: bool) -> None:
 
 
 def _check_not_elsewhere(root: Path) -> None:
-    """Raise ValueError if this machine has only helped with a run, so that it would begin that run again."""
+    """Raise ValueError if another machine was rank 0 of this run and has its states, as the run would start over."""
     note = root / names.ELSEWHERE
     if note.is_file() and not has_started(root) and newest_step(root) < 0:
         raise ValueError(

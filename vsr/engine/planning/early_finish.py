@@ -1,7 +1,7 @@
-"""End a run with WarmupStableDecayLR now: it decays for its share of the steps so far, and finishes.
+"""``--finish``: start the decay of WarmupStableDecayLR now, with a length proportional to the steps so far.
 
-The request is the file FINISH in the run folder. The run answers by writing into it the step after which it decays. It
-then equals a run that was planned with that length from the start.
+The request is the empty file FINISH in the run folder. The run answers by writing the step after which it decays into
+that file. The run then equals one that was planned with this length from the start.
 
 ``answer_request`` and ``FinishRequest`` take options with the numbers of steps of this run.
 """
@@ -22,7 +22,7 @@ from vsr.utils.names import FINISH_REQUEST, LOCK, STATES
 
 log = logging.getLogger(__name__)
 
-POLL = 1.0  # seconds between two looks for the request: the folder may be on a network drive
+POLL = 1.0  # seconds between two checks for the request, since the folder may be on a network drive
 
 
 def _schedule(options: Options) -> WarmupStableDecayLR | None:
@@ -76,7 +76,7 @@ def _is_locked(root: Path) -> bool:
 
 
 def answer_request(options: Options, root: Path, start: int) -> None:
-    """If a request is open, fix the beginning of the decay, after ``start`` steps; call on rank 0 alone."""
+    """Answer a pending request by writing that the decay begins after step ``start``. Call it on rank 0 only."""
     if not _is_open(root):
         return
     schedule = _schedule(options)
@@ -89,7 +89,7 @@ def answer_request(options: Options, root: Path, start: int) -> None:
 
 
 def drop_open_request(root: Path) -> None:
-    """Remove a request that came during the decay: it must not cut the run short if that is extended later."""
+    """Remove an unanswered request, as from during the decay, so that it cannot cut the run short if extended."""
     if _is_open(root):
         (root / FINISH_REQUEST).unlink()
 

@@ -20,17 +20,18 @@ ACCEPT = "accept"
 FIT_BATCH = "train.fit_batch"
 RECIPE_BATCH = f"train.{BATCH_OF_RECIPE}"
 PRECISION = "train.precision"
-MIXED_NOISE = {"gaussian_noise_prob": 0.5, "gray_noise_prob": 0.4}  # before 0.5.0, also where a file stated one kind
+# Before 0.5.0, these probabilities applied even if an option file named only one kind of noise.
+MIXED_NOISE = {"gaussian_noise_prob": 0.5, "gray_noise_prob": 0.4}
 
 
 def kept_values(options: Options, stored: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the stored values, by key path, that a run keeps while its options are at their defaults."""
+    """Return the stored values, by key path, that a resumed run keeps unless the user sets these options."""
     kept = {}
     if options.split_scenes == "auto" and stored.get(SPLIT_SCENES, "auto") != "auto":
         kept[SPLIT_SCENES] = stored[SPLIT_SCENES]
     if options.training.fit_batch is None and (stored.get("train") or {}).get("fit_batch") is False:
         kept[FIT_BATCH] = False
-        # Only runs from before 0.5.0 store a false that their file lacks.
+        # Only runs from before 0.5.0 store fit_batch: false without their option file setting it.
         kept |= _mixed_noise(options, stored) | _long_average(options)
     if _began_with_own_batch(options, stored):
         kept[RECIPE_BATCH] = None
@@ -45,14 +46,14 @@ def kept_values(options: Options, stored: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _began_with_own_batch(options: Options, stored: Mapping[str, Any]) -> bool:
-    """Return whether a run has taken its changed batch for the recipe's, as all did before 0.6.0."""
+    """Return whether a run treated its changed batch size as the recipe's, as all runs did before 0.6.0."""
     of_recipe = options.training.reference_batch_per_gpu
     batch = ((stored.get("datasets") or {}).get("train") or {}).get("batch_size_per_gpu")
     return bool(of_recipe and batch) and batch != of_recipe and not (stored.get("train") or {}).get(BATCH_OF_RECIPE)
 
 
 def _long_average(options: Options) -> dict[str, Any]:
-    """Return the option with which a new run has the average of an older one, if it would get a shorter one."""
+    """Return the ``accept`` entry that keeps an old run's EMA decay, if the current rule would lower that decay."""
     train = options.training
     is_long = train.ema_decay > 0 and 1 / (1 - train.ema_decay) > EMA_SHARE * train.total_iter
     return {ACCEPT: [*options.accept, "long_average"]} if is_long and "long_average" not in options.accept else {}
@@ -107,7 +108,7 @@ def how_to_keep(changes: Iterable[Difference], stored: Mapping[str, Any]) -> str
             overrides[setting.key] = setting.value
     # These flags come after any --set.
     words = [f"--{name} {value}" for name in ("fraction", "hours") if (value := overrides.pop(f"train.{name}", None))]
-    if PRECISION in overrides and (stored.get("train") or {}).get("fast"):  # which keeps the stored precision
+    if PRECISION in overrides and (stored.get("train") or {}).get("fast"):  # --fast keeps the stored precision
         del overrides[PRECISION]
         words.append("--fast")
     if overrides:

@@ -24,11 +24,11 @@ class RunPlan:
     """What one start of a run will do; the same on all processes.
 
     Args:
-        options: What runs: all numbers of steps are those of this run. The model, the data and the loop read them.
-        stated: The options before scaling. They are only stored and compared, because they repeat the run.
-        budget: The length of the run, and its cause.
-        start: Steps done.
-        draw: Number of the next sample in the run's stream.
+        options: The options with all step numbers scaled for this run. The model, the data and the loop read these.
+        stated: The options before scaling, which reproduce the run. They are only stored and compared.
+        budget: The length of the run, and the option that set it.
+        start: The number of steps that are already done.
+        draw: The index of the next sample in the run's stream of training samples.
     """
 
     options: Options
@@ -39,7 +39,7 @@ class RunPlan:
 
     @cached_property
     def stated_text(self) -> str:
-        """``stated`` as YAML, which takes longer to make than a small state takes to save."""
+        """``stated`` as YAML. It is cached, because dumping it takes longer than saving a small training state."""
         return dump_options(self.stated)
 
     @property
@@ -61,7 +61,7 @@ class RunPlan:
 def as_planned(stated: Options) -> Options:
     """Return the options with the numbers of steps of their run, without measuring, logging or writing anything.
 
-    Hours that no run has turned into steps yet count as the whole recipe.
+    If train.hours has not been converted to steps yet, the full length of the recipe is used.
     """
     return scaled(stated, _planned_budget(stated))
 

@@ -14,19 +14,19 @@ log = logging.getLogger(__name__)
 
 
 def stated_batch(options: Options) -> int:
-    """Return the samples that the options state for one process and step."""
+    """Return batch_size_per_gpu x train.accumulate, the samples per process and step that the options state."""
     return options.datasets["train"].batch_size_per_gpu * options.training.accumulate
 
 
 def samples_a_step(options: Options) -> int:
-    """Return the number of samples per step over all processes, apart from a schedule."""
+    """Return the total batch size over all processes and accumulation, ignoring datasets.train.schedule."""
     if fits_batch(options):
         return options.training.reference_batch or stated_batch(options)
     return stated_batch(options) * dist.world_size()
 
 
 def fits_batch(options: Options) -> bool:
-    """Return train.fit_batch. By default a run fits its batch if it would not get the recipe's otherwise."""
+    """Return train.fit_batch. If unset, it is on whenever the batch would otherwise differ from the recipe's."""
     train = options.training
     if train.fit_batch is not None:
         return train.fit_batch
@@ -39,7 +39,7 @@ def fits_batch(options: Options) -> bool:
 
 
 def recipe_batch(options: Options) -> int:
-    """Return the batch of one process whose gradient a run takes, apart from a schedule."""
+    """Return the batch size per GPU whose gradient the run reproduces, ignoring datasets.train.schedule."""
     stated = options.datasets["train"].batch_size_per_gpu
     return (options.training.reference_batch_per_gpu or stated) if fits_batch(options) else stated
 
@@ -53,7 +53,7 @@ def batch_factor(options: Options) -> float:
 
 
 def check_stated_batch(options: Options, stored: Mapping[str, Any] | None = None) -> None:
-    """Refuse a batch size above train.reference_batch, which would be reduced although train.fit_batch is not set.
+    """Refuse a batch size above train.reference_batch unless train.fit_batch is true, as vsr would reduce it.
 
     Args:
         stored: The options of the state that the run continues from.
@@ -88,7 +88,7 @@ def _as_product(options: Options, processes: int = 1) -> str:
 def report_batch(options: Options) -> None:
     """Log it if the samples per step differ from the stated batch size, or from train.reference_batch.
 
-    The latter is refused, unless train.fit_batch: false or train.scale_iterations asks for it.
+    A difference from train.reference_batch is refused, unless train.fit_batch: false or train.scale_iterations is set.
     """
     train = options.training
     reference = train.reference_batch
@@ -134,7 +134,7 @@ def _advice(options: Options, reference: int, samples: int) -> str:
         ways = [f"a number of processes that divides {reference}"]
 
     text = f"For the recipe's training use {', or '.join(ways)}"
-    if samples > reference:  # fewer steps with a larger batch end lower
+    if samples > reference:  # do not suggest scale_iterations: fewer steps with a larger batch give worse results
         return text
     total = scale_count(options.training.total_iter, reference / samples)
     return f"{text}. train.scale_iterations: true keeps this batch, and takes more steps (total_iter: {total})"

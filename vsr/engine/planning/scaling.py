@@ -1,7 +1,7 @@
 """Scale a recipe by train.scale_iterations, train.fraction and train.hours.
 
-Each option says at its field how it counts steps, and ``vsr.config.steps.scale_steps`` multiplies them all. This module
-chooses the factors, and the intervals of logs, saves and validations.
+The field of each option declares whether and how it counts steps, and ``vsr.config.steps.scale_steps`` multiplies them
+all. This module chooses the factors, and the intervals of logs, saves and validations.
 """
 
 import logging
@@ -18,9 +18,9 @@ from vsr.weights.model_class import steps_itself
 
 log = logging.getLogger(__name__)
 
-LOG_LINES = 100  # a shortened run logs more often if it would have fewer
-# A fraction shortens the intervals of validations and saves to no fewer steps than these, unless the run would have
-# fewer than so many of them: one validation takes as long as hundreds of steps.
+LOG_LINES = 100  # a shortened run logs more often if it would otherwise have fewer lines than this
+# One validation takes as long as hundreds of steps. So train.fraction does not shorten the intervals of validations and
+# saves below SHORTEST_INTERVAL steps, unless the run would then have fewer than FEWEST_INTERVALS of them.
 SHORTEST_INTERVAL = 500
 FEWEST_INTERVALS = 4
 
@@ -32,7 +32,7 @@ def recipe_steps(options: Options) -> int:
 
 
 def budget_by_fraction(options: Options) -> Budget:
-    """Return the budget of train.fraction; without it that of the whole recipe."""
+    """Return the budget for train.fraction, or for the whole recipe if that is not set."""
     fraction = options.training.fraction
     whole = recipe_steps(options)
     return Budget(recipe_steps=whole, steps=scale_count(whole, fraction or 1), fraction=fraction)
@@ -41,10 +41,10 @@ def budget_by_fraction(options: Options) -> Budget:
 def scaled(options: Options, budget: Budget) -> Options:
     """Return the options of a file with the numbers of steps that its run uses.
 
-    In the result ``train.fraction`` is the factor of the budget, also for hours: model classes with schedules of their
-    own read it.
+    In the result, ``train.fraction`` holds the scaling factor, even if train.hours set the budget. Model classes with
+    their own schedules read it.
     """
-    if batch_factor(options) != 1:  # the intervals stay: they were chosen by time, and a step takes as long as before
+    if batch_factor(options) != 1:  # the intervals stay, since they were chosen by time and a step is as fast as before
         options = scale_steps(options, batch_factor(options))
 
     if budget.option:
@@ -58,7 +58,7 @@ def scaled(options: Options, budget: Budget) -> Options:
 def _interval(budget: Budget, key: str, steps: int) -> int:
     """Scale the steps between logs, saves or validations, but not so far that these take most of the time."""
     in_proportion: int = scale_count(steps, budget.steps / budget.recipe_steps)
-    if key == "logger.print_freq":  # each line waits for the GPU, so lines become only as frequent as a curve needs
+    if key == "logger.print_freq":  # each log line syncs with the GPU, so log only as often as a curve needs
         return min(steps, max(in_proportion, budget.steps // LOG_LINES))
 
     if budget.hours is None:
@@ -70,7 +70,7 @@ def _interval(budget: Budget, key: str, steps: int) -> int:
 
 
 def curve_factor(train: TrainOptions) -> float:
-    """Return the steps of a run for each step in the arguments of its schedule; 1 unless the curve is stretched."""
+    """Return the factor by which the run stretches the step numbers of its scheduler; 1 if it does not."""
     if train.scheduler is None:
         return 1
     steps, in_arguments = train.scheduler.args.get(STRETCH, (1, 1))

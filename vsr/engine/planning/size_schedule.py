@@ -25,8 +25,8 @@ class Phase:
     Args:
         section: datasets.train with the sizes of these steps.
         crop: Height and width of GT, if the schedule sets them.
-        samples: The samples of a step, over all processes.
-        recipe_batch: The batch of one GPU whose gradient a step takes. ``section`` may have another one.
+        samples: The total batch size of a step, over all processes and gradient accumulation.
+        recipe_batch: The batch size per GPU whose gradient a step reproduces. ``section`` may use another batch size.
     """
 
     first: int
@@ -50,7 +50,7 @@ class Phase:
         return collated([sample] * (size or self.section.batch_size_per_gpu))
 
     def dataset(self, options: Options, *, cached: bool = True) -> Any:
-        """Build the training set of this phase; unless ``cached``, without cache_data."""
+        """Build the training set of this phase. With ``cached=False``, cache_data is turned off."""
         section = self.section
         if not cached:
             section = _with_arguments(section, {"cache_data": False})
@@ -66,7 +66,7 @@ class Phase:
         return self.section.batch_size_per_gpu * values_of(sample, "lq")
 
     def describe_step(self, sample: Mapping[str, Any]) -> str:
-        """Return a text that is equal for phases whose steps take the same memory, whatever their numbers."""
+        """Return a key that is equal for phases whose steps need the same memory, whatever their step numbers."""
         return f"{self.samples} samples of {values_of(sample, 'lq')} values"
 
     def describe(self, sample: Mapping[str, Any]) -> str:
@@ -80,7 +80,7 @@ class Phase:
 
 
 def values_of(sample: Mapping[str, Any], name: str) -> int:
-    """Return the number of values in an entry of a sample; without that entry those of its largest tensor."""
+    """Return the number of values in an entry of a sample, or in its largest tensor if it lacks that entry."""
     if isinstance(sample.get(name), Tensor):
         return int(sample[name].numel())
     return max((leaf.numel() for leaf in tree_leaves(dict(sample)) if isinstance(leaf, Tensor)), default=1)
@@ -107,7 +107,7 @@ def phases_of(options: Options) -> list[Phase]:
 
 
 def _with_samples(phase: Phase, options: Options) -> Phase:
-    """Set the samples of a step, which grow and shrink with the recipe's batch in the phase; and the user's batch."""
+    """Scale the samples per step with the phase's batch size in the recipe, and apply the user's batch size."""
     batch = phase.section.batch_size_per_gpu
     first_batch = recipe_batch(options)
     samples = max(1, samples_a_step(options) * batch // first_batch)
@@ -145,7 +145,8 @@ def _with_arguments(section: DatasetOptions, values: Mapping[str, Any]) -> Datas
     def changed(args: Mapping[str, Any]) -> dict[str, Any]:
         new = {key: value for key, value in values.items() if value is not None and args.get(key) is not None}
         if "gt_size" in new:
-            # A set with one side gets a square around the crop: users' sets may know no other, and runs resume exactly.
+            # If gt_size is one number, pass a square that contains the crop. A user's set may take only squares, and
+            # existing runs must resume exactly.
             new["gt_size"] = max(new["gt_size"]) if isinstance(args["gt_size"], int) else list(new["gt_size"])
         if args["type"] == "MixedDataset":
             new["datasets"] = [changed(part) for part in args["datasets"]]

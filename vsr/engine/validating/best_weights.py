@@ -34,7 +34,7 @@ log = logging.getLogger(__name__)
 
 
 class Selection(NamedTuple):
-    """The names of the set, or of the mean of several sets, and of the metric that select the best weights."""
+    """The set and the metric that select the best weights. ``set`` may also name the mean of several sets."""
 
     set: str
     metric: str | None  # None: the run has no metrics
@@ -42,7 +42,7 @@ class Selection(NamedTuple):
 
 @dataclass(frozen=True)
 class Remeasured:
-    """New results of the best weights, which are those of ``step``, by the names of the sets."""
+    """The results from measuring the best weights again, by set name. ``step`` is the step of those weights."""
 
     results: Mapping[str, Results]
     step: int
@@ -51,8 +51,8 @@ class Remeasured:
 class BestWeights:
     """Keeps net_g_best.pth, and the best values in a ``ValidationState``.
 
-    A best value is valid for one definition and one file of weights. If either has changed, the best weights are
-    measured again before they compete.
+    A best value is valid only for one definition of the metric and one checkpoint file. If either has changed, the best
+    weights are measured again before new results are compared with them.
     """
 
     def __init__(self, model: RestorationModel, sets: Sequence[LoadedSet], folder: RunFolder) -> None:
@@ -99,13 +99,13 @@ class BestWeights:
         return higher_is_better(self.model.options, self.model.metrics, metric)
 
     def higher_is_better(self, metric: str) -> bool:
-        """Return ``direction``. A run that accepts a selecting metric without one keeps its highest value."""
+        """Return ``direction``, and True if it is unknown. A run that accepts such a metric keeps its highest value."""
         return self.direction(metric) is not False
 
     # ---------------------------------------------------------------- comparable values
 
     def note_changed_files(self, state: ValidationState) -> None:
-        """Count a revision of each set whose files have changed; its fingerprint only covers some of them."""
+        """Raise the revision of each set whose files have changed, since its fingerprint covers only some files."""
         for val_set in self.sets:
             if self._has_other_files(state, val_set):
                 state.revisions[val_set.name] = state.revisions.get(val_set.name, 0) + 1
@@ -120,7 +120,7 @@ class BestWeights:
     def comparable(self, state: ValidationState, val_set: LoadedSet, results: Results) -> Results:
         """Return the results with their origin, and without the values of frames that were infinite before.
 
-        So all validations of a run are totals of the same frames: a black frame cannot select the best weights.
+        All validations of a run then average the same frames, so a black frame's infinite PSNR cannot pick the best.
         """
         uncounted = {metric: set(keys) for metric, keys in state.uncounted.get(val_set.name, {}).items()}
         records = _counted(results.records, uncounted)
@@ -141,7 +141,7 @@ class BestWeights:
         return {metric: f"{origin.definition(metric)} {direction}" for metric, direction in directions.items()}
 
     def is_redefined(self, state: ValidationState) -> bool:
-        """Return whether the last validation had other definitions, or the best weights another selection."""
+        """Return whether the metrics, the sets or the selection have changed since the last validation."""
         if not state.definitions or not self.sets:
             return False
         if state.best and (state.best.set, state.best.metric) != self.selection:
@@ -165,10 +165,10 @@ class BestWeights:
                 found.append(self.comparable(state, val_set, results))
         return {results.name: results for results in self.with_mean(found)}
 
-    # ---------------------------------------------------------------- before new results compete
+    # ---------------------------------------------------------------- before new results are compared
 
     def refresh(self, state: ValidationState, found: Sequence[Results]) -> Remeasured | None:
-        """Drop outdated best values, and measure the best weights again if theirs is one. Every process calls it."""
+        """Drop outdated best values, and measure the best weights again if necessary. Every process calls it."""
         is_outdated = False
         if dist.is_main():
             self._drop_outdated_values(state, found)

@@ -69,14 +69,14 @@ class Callback:
         answer = None
         try:
             answer = self._function(validated)
-        except BaseException as error:  # also sys.exit: the other processes have to learn of it
+        except BaseException as error:  # including SystemExit, which the other ranks must learn of
             self.error = error
         dist.wait_for_all()  # the function may take long on one process
 
         errors = dist.gather_json(None if self.error is None else _described(self.error))
         failed = [(rank, error) for rank, error in enumerate(errors) if error is not None]
         if strays := [rank for rank, error in failed if not isinstance(error, dict) or "module" not in error]:
-            # No error of the callback: that process is still in it, and has sent this as a part of another call.
+            # This is not a callback's error. That rank is still in the callback, and sent it from a nested vsr call.
             raise RuntimeError(
                 f"callback: expected the same calls of vsr in all processes, got one on rank {strays[0]} that this "
                 "process has not made. Call vsr.test on every rank, or after the training."
@@ -92,7 +92,7 @@ class Callback:
 
 
 def _is_true(answer: Any) -> bool:
-    """Return whether an answer is True. A lambda may return anything by chance, such as the result of ``write``."""
+    """Return whether the callback returned True. Other truthy values, as from ``file.write``, do not count."""
     if isinstance(answer, torch.Tensor) and answer.numel() == 1:
         answer = answer.item()
     return isinstance(answer, bool | np.bool_) and bool(answer)

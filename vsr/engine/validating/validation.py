@@ -83,7 +83,7 @@ class Validation:
         self._is_unwritten = False  # True: storing it has failed, so the file is outdated
         self._newest: tuple[LoadedSet, Results] | None = None  # of the set that selects the best weights
         self._first_frames: dict[str, tuple[str, np.ndarray]] = {}  # key and picture by set, for TensorBoard
-        self._explained: list[object] = []  # the columns of the tables so far
+        self._explained: list[object] = []  # the column layouts that the log has already explained
         if options.val.metrics and options.datasets.keys() == {"train"}:
             log.info("val.metrics: nothing is measured, as there is no validation set. Add datasets.val")
 
@@ -138,7 +138,7 @@ class Validation:
         remeasured = self._best.refresh(state, with_mean)
         for results in set_results:
             self._log_totals(results, step, remeasured)
-        for mean in with_mean[len(set_results) :]:  # not in log.jsonl, where tables would take it for a set
+        for mean in with_mean[len(set_results) :]:  # not in log.jsonl, where `vsr table` would mistake it for a set
             self.progress.scalars({f"val/{mean.name}/{name}": value for name, value in mean.totals.items()}, step)
         if dist.is_main():
             self.progress.guarded("the values of each frame", self._write_frame_values, set_results, step, again=True)
@@ -168,13 +168,13 @@ class Validation:
     # ---------------------------------------------------------------- start and end of a run
 
     def catch_up(self, start: int, *, keep: bool = False) -> None:
-        """Validate now if the validation of ``start`` was interrupted, or a finished run is measured in another way.
+        """Validate step ``start`` if that was interrupted, or if the sets or metrics of a finished run have changed.
 
         With ``keep``, a run that a callback has finished continues.
         """
         state = self._load_state()
         stored = state.to_json()
-        if start == 0 and not self.model.roll_backs:  # what is there comes from an attempt that saved no state
+        if start == 0 and not self.model.roll_backs:  # any stored results are from an attempt that saved no state
             self._best.drop(state)
             state = ValidationState()
             self._best.follow(state)
@@ -210,7 +210,7 @@ class Validation:
         enlarged = input_of(model, val_set)
         kinds = {name: entry.metric.type for name, entry in self.options.val.metrics.items()}
         name = next((name for name in results.totals if kinds.get(name) in _PSNR_TYPES), None)
-        is_shown = results.baseline is not None  # by each validation
+        is_shown = results.baseline is not None  # each validation has shown the baseline
         if enlarged is None or name is None or is_shown:
             return
 
@@ -254,7 +254,7 @@ class Validation:
             state.history.append((step, finite(totals[metric])))
 
     def _decide_stop(self, state: ValidationState, step: int) -> None:
-        """Record whether the run finishes after ``step``. What a callback has decided for this step holds."""
+        """Record whether the run finishes after ``step``. A callback's request to stop there takes precedence."""
         state.by_callback = state.by_callback and state.stopped_at == step
         state.stopped_at = step if state.by_callback else self._early_stop(state, step)
 
@@ -268,7 +268,7 @@ class Validation:
             return None
         idle = since_improvement(state.history, rule.min_delta, higher=self._best.higher_is_better(metric))
         thaw = self._train.freeze.until if self._train.freeze else None
-        if thaw and state.stopped_at != step:  # the frozen parameters get their turn; a finished run stays finished
+        if thaw and state.stopped_at != step:  # count patience from the unfreezing; a finished run stays finished
             idle = min(idle, sum(validated >= thaw for validated, _ in state.history))
         return step if idle >= rule.patience else None
 
@@ -291,7 +291,7 @@ class Validation:
     # ---------------------------------------------------------------- logs and pictures
 
     def _log_table(self, results: Results, step: int) -> None:
-        """Show the totals of a set, and write its table to the log file, where the first one explains its columns."""
+        """Print the totals of a set, and write its table to the log file. Only the first table explains its columns."""
         log.info("step %d  %s", step, results.line())
         columns = (dict(results.definitions), None if results.baseline is None else results.beside)
         log.debug("step %d\n%s", step, results.table(explained=columns not in self._explained))
@@ -319,7 +319,7 @@ class Validation:
         return cost_to_store(self.options.network_g.as_option(), self.model.network_g)
 
     def _on_frame(self, val_set: LoadedSet, step: int) -> OnFrame | None:
-        """Return the function to call with each restored frame: it keeps rank 0's first one, and saves all if asked."""
+        """Return the callback for each restored frame. It keeps the first for TensorBoard, and saves all if asked."""
         self._first_frames.pop(val_set.name, None)
         save = None
         if self.options.val.save_img:
@@ -408,7 +408,7 @@ def keep_starting_weights(model: RestorationModel, root: Path) -> None:
     """
     if not dist.is_main():
         return
-    remove(root / STARTING_WEIGHTS)  # of an attempt that saved no state
+    remove(root / STARTING_WEIGHTS)  # left by an attempt that saved no state
     options = model.options
     if options.path.pretrain_network_g is None or not validation_keys(options.datasets):
         return
