@@ -3,7 +3,7 @@
 To learn how a network is trained, read an option file, ``engine/train.py``, ``models/restoration.py`` and the file of
 the network. The docstring of each package says what lives there, what it may import, and which file to read first.
 
-**The framework** computes a training and a test.
+**The framework** runs training and testing.
 
 - ``archs/``, ``losses/``, ``metrics/``, ``optim/``: the networks, losses, metrics, optimisers and schedules.
 - ``data/``: the data sets, their augmentation and degradations, and the loaders.
@@ -12,15 +12,15 @@ the network. The docstring of each package says what lives there, what it may im
 - ``inference/``: run a network on tiles, windows and clips.
 - ``ops/``: operators that PyTorch lacks, such as the deformable convolution.
 - ``config/``, ``registry.py``: read an option file, and find the class that a ``type`` names.
-- ``interfaces/``: what vsr asks of your network, data set, loss or metric.
+- ``interfaces/``: the interfaces that your network, data set, loss or metric implements.
 
-**The support** reads, writes and communicates for it.
+**The support packages** handle files, logs and communication for the framework.
 
 - ``media/``, ``weights/``: read and write images, arrays and videos; read and download checkpoints.
-- ``runs/``, ``reports/``: what a run is; the logs and results that a training or a test writes.
+- ``runs/``, ``reports/``: the folder, record and status of a run; the logs and results of a training or a test.
 - ``processes/``, ``utils/``: several processes and machines; files, locks, devices and text.
 
-**On top** lies what users call. The framework and its support import none of it.
+**The top layer** is what users call. The framework and the support packages never import it.
 
 - ``api/``: ``vsr.train``, ``vsr.test`` and what they return.
 - ``jobs/``: ``vsr restore``, which restores videos and photos. To add an output format, read ``jobs/clip_outputs.py``.
@@ -54,7 +54,8 @@ if TYPE_CHECKING:
     from vsr.weights.build import build_network as build_network
     from vsr.weights.build import list_networks as list_networks
 
-if sys.platform == "darwin":  # read when torch is imported: operators that Apple's GPUs lack then run on the CPU
+# PyTorch reads this variable at import. Operators that Apple's GPUs lack then run on the CPU.
+if sys.platform == "darwin":
     os.environ.setdefault("PYTORCH_ENABLE_MPS_FALLBACK", "1")
 # Imported at first use, so that `import vsr` is fast.
 _LAZY = {

@@ -27,7 +27,8 @@ def suggest(word: str, known: Iterable[str]) -> str:
     names = sorted(set(known))
     by_letters = {name.lower(): name for name in names}  # neosr writes 'pairedimagedataset'
     similar = difflib.get_close_matches(word, names, cutoff=0.6)
-    exact = sorted(similar, key=lambda name: not name.startswith(word))  # batch_size: not mini_batch_sizes
+    # Prefer names that start with the word. For batch_size, suggest batch_size_per_gpu, not mini_batch_sizes.
+    exact = sorted(similar, key=lambda name: not name.startswith(word))
     close = [by_letters[word.lower()]] if word.lower() in by_letters else exact
     hint = f" Did you mean '{close[0]}'?" if close else ""
     return f"{hint} Known: {', '.join(names) or 'none'}."
@@ -39,7 +40,7 @@ def is_definition(value: Any) -> bool:
 
 
 def constructors(entry: Callable[..., Any]) -> list[Callable[..., Any]]:
-    """Return a component, followed by the base classes to which it passes further arguments on, as ``**kwargs``."""
+    """Return a component, followed by the base classes to which its constructor forwards ``**kwargs``."""
     found = [entry]
     for base in inspect.getmro(entry)[1:-1] if inspect.isclass(entry) else ():
         if not _passes_on(found[-1]):
@@ -69,9 +70,9 @@ def _passes_on(entry: Callable[..., Any]) -> bool:
 
 
 def measures_images(entry: Callable[..., Any], given: Collection[str]) -> bool:
-    """Return whether a function, registered as a metric or loss, is one of two images instead of one that builds it.
+    """Return whether a registered metric or loss is a plain function of two images, as opposed to a factory.
 
-    It then requires two arguments that the options ``given`` do not set.
+    Such a function has two required arguments that the options in ``given`` do not set.
     """
     if not inspect.isfunction(entry):
         return False
@@ -94,7 +95,7 @@ class Registry:
         self.kind = kind
         self.table = dict(table)
         self._entries: dict[str, Callable[..., Any]] = {}
-        self.replaced: dict[str, Callable[..., Any]] = {}  # vsr's own entries whose names ``override`` has given away
+        self.replaced: dict[str, Callable[..., Any]] = {}  # the built-in entries that ``override`` has replaced
 
     @overload
     def register(self, entry: C) -> C: ...
@@ -128,13 +129,13 @@ class Registry:
         """Return the name of a class or function that a program gives as ``type``; register it if it is new.
 
         Raises:
-            ValueError: Its name is that of another entry.
+            ValueError: Another entry already has this name.
         """
         known = next((name for name, each in self._entries.items() if each is entry), None)
         if known is not None:
             return known
         name = entry.__name__
-        if name in self.table and entry.__module__.startswith("torch."):  # it is not meant to replace vsr's
+        if name in self.table and entry.__module__.startswith("torch."):  # a class of PyTorch must not replace vsr's
             raise ValueError(
                 f"expected a {self.kind} with a name of its own, got {entry.__module__}.{name}, and vsr has a {name}, "
                 f"too. Write '{name}' as text to take that of vsr, or give yours another name, as in "
@@ -144,14 +145,14 @@ class Registry:
         return name
 
     def override(self, name: str, entry: Callable[..., Any]) -> None:
-        """Register ``entry`` instead of whatever has this name, which then no longer counts as one of ``table``."""
+        """Register ``entry`` under ``name``. If a built-in entry has that name, it moves to ``replaced``."""
         if name in self.table:
             self.replaced[name] = self.get(name)
             del self.table[name]
         self._entries[name] = entry
 
     def remove(self, name: str) -> None:
-        """Remove an entry; if it has replaced one of vsr's, that is registered again."""
+        """Remove an entry. If it had replaced a built-in entry, restore the built-in one."""
         del self._entries[name]
         if name in self.replaced:
             self._entries[name] = self.replaced.pop(name)
@@ -200,7 +201,7 @@ class Registry:
         """Return an option as a dict whose ``type`` is a name, also if it was a class or a function.
 
         Raises:
-            TypeError: The option is no dict.
+            TypeError: The option is not a dict.
         """
         if not isinstance(option, Mapping) and not hasattr(option, "as_option"):
             name = option if isinstance(option, str) else getattr(option, "__name__", type(option).__name__)
@@ -328,8 +329,9 @@ NETWORKS = Registry(
         "SpyNet": "vsr.archs.spynet",
     },
 )
-BLOCKS = Registry("block", {"NAFBlock": "vsr.archs.nafnet"})  # map features to features of the same shape
-# exchange features between two views
+# A block maps features to features of the same shape.
+BLOCKS = Registry("block", {"NAFBlock": "vsr.archs.nafnet"})
+# A fusion exchanges features between the two views of a stereo pair.
 FUSIONS = Registry("fusion", {"BiPAM": "vsr.archs.stereo_fusion", "SCAM": "vsr.archs.nafssr"})
 MEMORIES = Registry(  # attention over the features of a window
     "memory",
@@ -504,7 +506,7 @@ MODELS = Registry(
         "VideoModel": "vsr.models.video",
     },
 )
-# No option names it: config finds the code for forks of BasicSR here, which lies in a higher layer.
+# Option files never name these. vsr.config may not import vsr.compat (a higher layer), so it looks them up here.
 FORK_LOADERS = Registry(
     "fork loader", {"load_named_fork": "vsr.compat.forks", "check_own_loop": "vsr.compat.train_script"}
 )
