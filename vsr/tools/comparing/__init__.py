@@ -1,1 +1,1 @@
-"""Decide whether the results of several runs compare, for tables, pages and sweeps. Read ``comparable.py`` first."""
+"""Decide whether several runs are comparable, for tables, pages and sweeps. Read ``comparable.py`` first."""

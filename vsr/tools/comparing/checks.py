@@ -32,9 +32,9 @@ log = logging.getLogger(__name__)
 
 
 def differences(runs: Sequence[Run], set_name: str, metric: str) -> list[str]:
-    """Return how the runs differ in training or in measuring a metric on a set, besides what the user has varied.
+    """Return how the runs differ in their training or in the evaluation of a metric on a set.
 
-    If the list is empty, their values can be compared.
+    Options that the user has varied on purpose are ignored. If the list is empty, the values can be compared.
     """
     pairs = telling_pairs([run for run in runs if run.latest(set_name, metric)])
     return [*of_training(pairs), *of_measurement(pairs, set_name, metric)]
@@ -42,7 +42,7 @@ def differences(runs: Sequence[Run], set_name: str, metric: str) -> list[str]:
 
 def unranked_columns(runs: Sequence[Run], columns: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
     """Return the columns, each a set and a metric, whose values cannot be compared because of ``differences``."""
-    # Columns that have values of the same runs share one search for the pairs of runs to compare.
+    # Columns that have values from the same runs share one call of ``telling_pairs``.
     by_runs: dict[tuple[int, ...], list[tuple[str, str]]] = {}
     for column in columns:
         numbers = tuple(number for number, run in enumerate(runs) if run.latest(*column))
@@ -62,7 +62,7 @@ def ranked(
 ) -> tuple[list[tuple[float, int | None] | None], float | None, int]:
     """Return each run's best value and step (see ``Run.best``), the best of all runs, and the decimals to print.
 
-    The best of all is None if the metric has no direction, or if the runs cannot be compared.
+    The overall best is None if it is unknown whether higher is better, or if the runs cannot be compared.
     """
     found = [run.best(set_name, metric) for run in runs]
     values = [value for value, _ in filter(None, found)]
@@ -78,7 +78,7 @@ def caveats(runs: Sequence[Run], metrics: Iterable[tuple[str, str]], *, compare:
     """Return a note for each reason to doubt the values of these sets and metrics.
 
     Args:
-        compare: Also name in what the runs differ. ``compare_variants`` does that for each of its rows.
+        compare: Also report how the runs differ. ``compare_variants`` reports that itself, for each row.
     """
     pairs = telling_pairs(runs) if compare else []
     notes = _other_training(pairs)
@@ -119,7 +119,7 @@ def _of_column(runs: Sequence[Run], pairs: Pairs, set_name: str, metric: str) ->
 
 
 def _outdated_tests(runs: Sequence[Run]) -> Iterator[Note]:
-    """Yield a note for each test of a best checkpoint that the training has replaced since."""
+    """Yield a note for each test of a best checkpoint that the training has overwritten since the test."""
     for test in runs:
         tested = Path(test.option("path.pretrain_network_g") or "")
         measured = _measured_digests(part for part in test.measured.values() if part.checkpoint)
@@ -195,7 +195,7 @@ def _remarks(run: Run, *, among_own_code: bool) -> Iterator[Note]:
         yield from _changes_since_training(run)
 
     accepted = dict.fromkeys(trained.accepted)
-    if not run.is_of_edited_network:  # that has a note of its own
+    if not run.is_of_edited_network:  # an edited network gets its own note
         accepted |= dict.fromkeys(run.record.overruled)
     if accepted:
         text = f"counted by --keep, although {and_more(accepted, 3)}"
@@ -212,7 +212,7 @@ def _remarks(run: Run, *, among_own_code: bool) -> Iterator[Note]:
 
 
 def _changes_since_training(test: Run) -> Iterator[Note]:
-    """Yield a note if a test has run other code than the training of its weights, and one for other arguments."""
+    """Yield a note if the code has changed between training and test, and a note if the network's arguments have."""
     if test.is_of_edited_network:
         text = "edited: not the results of the run, as its network computed something else. Tested by --keep"
         yield Note(text, "the tested network differs from the trained one")
@@ -261,7 +261,7 @@ def own_test(run: Run) -> Run | None:
     best = None if trades_metric_for_texture(run.options, None) else best_weights(models)
     files = [path for path in (best, newest_weights(models)) if path]
     digests = _digests(files, test)
-    if not files:  # only the logs were copied
+    if not files:  # the folder has only logs, and no checkpoints
         digests = _measured_digests(part for _, part in run.validations)
     if _tests(test, run, digests, [path.name for path in files] or None):
         return replace(
@@ -272,10 +272,10 @@ def own_test(run: Run) -> Run | None:
 
 
 def results_of(run: Run, weights: Path, digest: str, step: int | None) -> Run:
-    """Return a run with the results of one checkpoint alone: those of its test, or else of a validation.
+    """Return the run with only the results of one checkpoint, taken from its test or else from its validation.
 
     Args:
-        digest: The digest of the weights that are taken from the checkpoint.
+        digest: The hash of the weights that are loaded from the checkpoint.
         step: The step at which this run saved the checkpoint; None if the checkpoint is not from this run.
     """
     names = [] if step is None else [weights.name]
@@ -292,7 +292,7 @@ def results_of(run: Run, weights: Path, digest: str, step: int | None) -> Run:
 
 
 def _stored_test(run: Run, step: int | None = None) -> Run | None:
-    """Return the test of a run, or of one step of it, if it has results of the network that was trained."""
+    """Return the test of a run, or of one of its steps. Return None if it has no results of the network as trained."""
     folder = test_folder(run, step)
     if folder is None:
         return None
@@ -329,13 +329,13 @@ def _is_of_weights(part: Measured, digest: str, step: int) -> bool:
 def _tests(test: Run, run: Run, digests: Collection[str], names: Collection[str] | None) -> bool:
     """Return whether a test measured one of a run's checkpoints.
 
-    ``digests`` decide. If the test has stored no digest, its checkpoint must lie in the run's folder and have one of
-    the ``names``; None allows any name.
+    The test's stored hashes must be among ``digests``. If the test has stored no hash, its checkpoint must lie in the
+    run's folder and have one of the ``names``. If ``names`` is None, any name is allowed.
     """
     measured = _measured_digests(test.measured.values())
     if measured:
         return measured.issubset(digests)
-    tested = PureWindowsPath(test.option("path.pretrain_network_g") or "")  # which also splits at slashes
+    tested = PureWindowsPath(test.option("path.pretrain_network_g") or "")  # PureWindowsPath splits at both / and \
     if not tested.name:
         return True
     return tested.parts[-3:-1] == (run.root.resolve().name, MODELS) and (names is None or tested.name in names)
@@ -349,7 +349,7 @@ def _measured_digests(parts: Iterable[Measured]) -> set[str]:
 def _digests(checkpoints: Sequence[Path], test: Run) -> set[str]:
     """Return the digests of the weights in checkpoints.
 
-    If the test has read one of these very files, the digests that it has stored are returned, and nothing is loaded.
+    If the test has read one of these files, return the hashes that the test has stored, without loading any checkpoint.
     """
     files = [path for path in checkpoints if path.is_file()]
     if test.record.paths.get(STARTING_WEIGHTS, "") in map(content_mark, files):

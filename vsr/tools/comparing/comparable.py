@@ -1,7 +1,8 @@
-"""The one check before any mean, verdict or bold value. Tables, pages and the summaries of sweeps all use it.
+"""Check that runs are comparable. Tables, pages and sweep summaries do so before they average or rank any values.
 
-The seeds of a row are the same experiment. Rows differ only in what the user has varied, and were measured on the same
-task in the same way. Each function returns the differences in words, such as 'train.total_iter (a: 30; b: 2)'.
+The runs of one row may differ only in their seed. Rows may differ only in the options that the user has varied, and
+must be evaluated on the same task in the same way. Each function returns the differences as text, such as
+'train.total_iter (a: 30; b: 2)'.
 """
 
 import math
@@ -22,43 +23,44 @@ from vsr.utils.names import BEST_WEIGHTS
 from vsr.utils.text import and_more, natural_key
 
 Pairs = Sequence[tuple[Run, Run]]
-MOST_VALUES = 6  # that are named for one difference
+MOST_VALUES = 6  # a message lists at most this many values for one difference
 
 SOURCE = "the measured weights"
 
 
 def of_training(pairs: Pairs, *, same_row: bool = False) -> list[str]:
-    """Return in what the training of these pairs differs; with ``same_row`` the user has varied only the seed."""
+    """Return how the trainings of these pairs differ. With ``same_row``, only the seed is allowed to differ."""
     return _described(pairs, partial(training_obstacles, same_row=same_row))
 
 
 def state_other_lengths(pairs: Pairs) -> bool:
-    """Return whether ``of_training`` names an option of the length, such as train.total_iter."""
+    """Return whether the pairs differ in an option that sets the training's length, such as train.total_iter."""
     obstacles = (obstacle for one, other in pairs for obstacle in training_obstacles(one, other, same_row=False))
     return any(obstacle.key.startswith(LENGTH) for obstacle in obstacles)
 
 
 def of_task(pairs: Pairs, set_name: str, metric: str) -> list[str]:
-    """Return what differs between these pairs in the set or the metric, so that even their input scores otherwise."""
+    """Return how the pairs differ in the data set or the metric. Such differences change even the score of the LQ."""
     return _described(pairs, partial(task_obstacles, set_name=set_name, metric=metric))
 
 
 def of_measurement(pairs: Pairs, set_name: str, metric: str) -> list[str]:
-    """Return ``of_task``, and what differs between these pairs in their way to restore."""
+    """Return the differences of ``of_task``, and those in the inference settings, such as tiling."""
     methods = _described(pairs, partial(method_obstacles, set_name=set_name, metric=metric))
     return [*of_task(pairs, set_name, metric), *methods]
 
 
 def telling_pairs(runs: Sequence[Run], others: Sequence[Run] = ()) -> list[tuple[Run, Run]]:
-    """Return the pairs that show all differences among ``runs``, or else between these and ``others``.
+    """Return enough pairs to show all differences among ``runs``, or between ``runs`` and ``others`` if given.
 
-    Comparing each run with the first is not enough: less may be known of that one, or another option may explain why it
-    differs. Comparing all pairs takes minutes for a large search. So a pair is of a kind, which is the facts that each
-    run has and those in which they differ. Each run is compared once for each kind of pair that it is part of.
+    Comparing each run with the first is not enough. The first run may have an incomplete record, or another option may
+    explain why it differs. Comparing all pairs takes minutes for a large search. So the pairs are grouped into kinds.
+    Two pairs are of the same kind if the same ``Run.facts`` are known, and the same facts differ. Each run is compared
+    once for each kind of pair that it is part of.
     """
     everyone = [*runs, *others]
     rows = _numbered_facts(everyone)
-    # A set of runs is a number with one bit for each run, so that one operation compares a run with all the others.
+    # A set of runs is a bit mask with one bit per run, so that one operation compares a run with all other runs.
     with_facts = _runs_by_value([tuple(map(bool, row)) for row in rows])
     with_value = [_runs_by_value(column) for column in zip(*rows, strict=True)]
     firsts = (1 << len(runs)) - 1
@@ -78,7 +80,7 @@ def telling_pairs(runs: Sequence[Run], others: Sequence[Run] = ()) -> list[tuple
 
 
 def _runs_by_value(values: Sequence[Hashable]) -> dict[Hashable, int]:
-    """Return for each value the bits of the runs that have it."""
+    """Map each value to the bit mask of the runs that have this value."""
     found: dict[Hashable, int] = defaultdict(int)
     for number, value in enumerate(values):
         found[value] |= 1 << number
@@ -86,7 +88,10 @@ def _runs_by_value(values: Sequence[Hashable]) -> dict[Hashable, int]:
 
 
 def _numbered_facts(runs: Sequence[Run]) -> list[tuple[int, ...]]:
-    """Return a number for each run and fact: equal for equal values, 0 if unknown. Facts that vary alike are one."""
+    """Return each run's facts as integers, which are equal for equal values, and 0 for unknown values.
+
+    Facts that divide the runs into the same groups share one column.
+    """
     columns = set()
     for key in {key for run in runs for key in run.facts}:
         numbers: dict[str | None, int] = {None: 0}
@@ -95,7 +100,7 @@ def _numbered_facts(runs: Sequence[Run]) -> list[tuple[int, ...]]:
 
 
 def mixed_seeds(runs: Sequence[Run]) -> list[str]:
-    """Return why the seeds of a variant are not one experiment; empty if they are."""
+    """Return how the runs of one variant differ besides their seeds; [] if they do not."""
     pairs = telling_pairs(runs)
     found = of_training(pairs, same_row=True)
     for column in metrics_of(runs):
@@ -131,7 +136,7 @@ def task_obstacles(one: Run, other: Run, set_name: str, metric: str) -> list[Obs
     second = other.latest(set_name, metric)
     if first is None or second is None:
         return []
-    # An exact definition and a description from the options never read alike.
+    # Compare exact definitions only if both runs have one. A description made from the options never equals one.
     are_exact = bool(one.definition(set_name, metric) and other.definition(set_name, metric))
     ours = _task(one, first, set_name, metric, exact=are_exact)
     theirs = _task(other, second, set_name, metric, exact=are_exact)
@@ -146,7 +151,7 @@ def _of_code(one: Run, other: Run) -> list[Obstacle]:
 
 
 def method_obstacles(one: Run, other: Run, set_name: str, metric: str) -> list[Obstacle]:
-    """Return how two runs differ in their way to restore, such as in tiles; that of another program is unknown."""
+    """Return how two runs differ in their inference settings, such as tiling; [] for frames of another program."""
     first = one.latest(set_name, metric)
     second = other.latest(set_name, metric)
     if first is None or second is None or one.restored_by or other.restored_by:
@@ -158,7 +163,7 @@ def method_obstacles(one: Run, other: Run, set_name: str, metric: str) -> list[O
 
 
 def _source(run: Run, part: Measured) -> str:
-    """Return which weights stand for a training run; '' for a test, and where the best weights are the last ones."""
+    """Return which checkpoint of a training was measured; '' for a standalone test, or if it is the final one."""
     if not run.is_test:
         return "the last, as it has no test"
     is_selected = run.trained_by and part.checkpoint == BEST_WEIGHTS and part.step != run.trained.step
@@ -166,7 +171,7 @@ def _source(run: Run, part: Measured) -> str:
 
 
 def _unlike(ours: Mapping[str, object], theirs: Mapping[str, object]) -> list[Obstacle]:
-    """Return the aspects that differ; one that is empty is unknown."""
+    """Return the keys whose values differ. An empty value is unknown, and does not count as a difference."""
     known = [key for key in ours if ours[key] and theirs[key]]
     return [Obstacle(key, str(ours[key]), str(theirs[key])) for key in known if ours[key] != theirs[key]]
 
@@ -201,13 +206,13 @@ def _of_val(one: Run, other: Run, *, has_methods: bool) -> Iterator[Obstacle]:
         return
     compared_here = ("as_set",) if has_methods else ("as_set", "as_applied")
     for each in option_differences({"val": sections[0]}, {"val": sections[1]}, ["measurement"]):
-        option = ".".join(each.key.split(".")[:2])  # val.best of val.best.metric
+        option = ".".join(each.key.split(".")[:2])  # such as val.best for the key val.best.metric
         if trait_at(option).compared in compared_here:
             yield Obstacle.of(each.key, each.before, each.now)
 
 
 def _of_set(one: Run, other: Run, set_name: str) -> Iterator[Obstacle]:
-    """Yield the arguments of a set that make it another task, such as the size and the interval of prediction."""
+    """Yield the data set's arguments that differ and change the task, such as the frame interval in prediction."""
     key, ours = _section(one, set_name)
     other_key, theirs = _section(other, set_name)
     if not ours or not theirs:

@@ -69,8 +69,8 @@ class Note:
 
     Args:
         text: The line for the author. It may name options, commands and files.
-        printed: A clause for a paper, which names none of these; '': the remark does not concern its readers.
-        about: The runs or variants of which the clause is true; empty: the whole table.
+        printed: A clause for a paper, without options, commands or files. '': the paper need not mention the remark.
+        about: The runs or variants to which the clause applies. If it is empty, the clause applies to the whole table.
         kind: Marks a remark to which a command reacts. 'other_length': the runs state different numbers of iterations,
             fractions or hours.
     """
@@ -90,7 +90,7 @@ def accepted_in_words(findings: Iterable[Finding]) -> str:
 
 
 def aspects(differences: Iterable[str]) -> str:
-    """Return 'length of training' for differences of trainings such as 'train.total_iter (a: 30; b: 2)'."""
+    """Summarise training differences for a paper: 'train.total_iter (a: 30; b: 2)' gives 'length of training'."""
     keys = [difference.partition(" (")[0] for difference in differences]
     found = (next(words for pattern, words in _ASPECTS.items() if re.search(pattern, key)) for key in keys)
     return joined(list(dict.fromkeys(found)))
@@ -110,7 +110,7 @@ def column_title(set_name: str, metric: str) -> str:
 
 
 def set_title(set_name: str) -> str:
-    """Return the name of a set for a sentence; a set without a name has that of its section."""
+    """Return a set's name for use in a sentence. An unnamed set has its section's key, so val must be spelled out."""
     return {"val": "the validation set", "test": "the test set"}.get(set_name, set_name)
 
 

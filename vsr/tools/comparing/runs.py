@@ -1,4 +1,4 @@
-"""Read several runs or tests with the training of their weights, and find what they share and which is best."""
+"""Read several runs or tests, and how their weights were trained. Find what they share, and which is best."""
 
 import logging
 from collections import Counter
@@ -34,14 +34,14 @@ EARLIER_WEIGHTS = "weights from before the end"
 
 @dataclass(frozen=True, kw_only=True, eq=False)  # hashed by its id, for caches
 class Training:
-    """The training of measured weights.
+    """Describes how the measured weights were trained.
 
     Args:
         record: The record of the training run; empty for weights from elsewhere.
         step: The step that the training has reached; None: unknown.
-        cut_by: Why that is not the planned end; '': it is, or val.early_stop has chosen it.
+        cut_by: Why the training ended before its planned step. It is '' for a full training, and for val.early_stop.
         stopped_at: The step at which val.early_stop has ended it.
-        root: The run folder, if it is at hand, and still holds this training.
+        root: The run folder, if it is available and still holds this training.
     """
 
     record: Record
@@ -53,7 +53,7 @@ class Training:
 
     @property
     def versions(self) -> list[Record]:
-        """The record, and the later ones for which the run counts, too."""
+        """The run's record, and each later record that the user has accepted for this run, as by --keep."""
         return [replace(version, steps=self.record.steps) for version in self.record.versions]
 
     @property
@@ -93,7 +93,7 @@ def training_of_test(record: Record, weights: Path | None, membership: Membershi
 
 
 def unchanged_run(test: Record, weights: Path | None) -> Path | None:
-    """Return the folder of the run whose weights a test has measured, if it is still as it was then."""
+    """Return the folder of the run whose weights a test has measured; None if that run has changed since the test."""
     if weights is None or test.start is None or test.start.run is None or not is_of_run(weights):
         return None
     root = root_of(weights)
@@ -106,9 +106,9 @@ class Run(StoredRun):
     """A run or a test in a table or on a page.
 
     Args:
-        membership: The run's place in a sweep; for a test, that of the run whose weights it has measured.
-        trained_by: The training run that a test stands for.
-        is_method: The user has said that it is a method of its own, and no variant of the other runs.
+        membership: The run's place in a sweep. A test takes it from the run whose weights it has measured.
+        trained_by: The training run whose results this test provides.
+        is_method: The user has declared the run a separate method, and not a variant of the other runs.
     """
 
     membership: Membership | None = None
@@ -117,13 +117,13 @@ class Run(StoredRun):
 
     @property
     def seed(self) -> int:
-        """manual_seed of its options, or of the run that it stands for."""
+        """The option manual_seed, taken from ``trained_by`` if that is set."""
         seed = (self.trained_by or self).options.get("manual_seed")
         return seed if type(seed) is int else 0
 
     @property
     def is_of_edited_network(self) -> bool:
-        """Whether its newest results are those of a network that computes something else than in the training."""
+        """Whether this is a test of a network whose code was edited after the training, so that its output changed."""
         return self.is_test and any(EDITED_OUTPUT in words for words in self.record.overruled)
 
     @cached_property
@@ -137,7 +137,7 @@ class Run(StoredRun):
 
     @cached_property
     def facts(self) -> dict[str, str]:
-        """All that is known of how it was trained and measured, by key path; see ``comparable.telling_pairs``."""
+        """All known facts about the training and the evaluation, by key path; see ``comparable.telling_pairs``."""
         trained = self.trained
         budget = trained.root and read_budget(trained.root)
         parts = {
@@ -148,7 +148,7 @@ class Run(StoredRun):
             "measured": {name: replace(part, records=(), baseline_records=()) for name, part in self.measured.items()},
             "validated": {name: course[-1] for name, course in self.course.items()},
         }
-        # Each run has a reading under a name of its own, the digest of its weights.
+        # Drop the TRAINED entries. Their keys contain the hash of the weights, so no two runs share them.
         return {key: value for key, value in flatten(to_data(parts)) if TRAINED not in key}
 
     @property
@@ -166,7 +166,7 @@ def read_compared(root: Path, name: str | None = None) -> Run:
     stored = read_run(root, name)
     trained_in = root_of(stored.weights) if stored.weights and is_test(root) else root
     membership = read_membership(trained_in)
-    if membership and root.name.startswith(trained_in.name + OF_STEP):  # it is no further seed of the run's variant
+    if membership and root.name.startswith(trained_in.name + OF_STEP):  # another step is not a new seed
         variant = membership.variant + root.name.removeprefix(trained_in.name)
         membership = replace(membership, variant=variant, baseline=False)
     return Run(**vars(stored), membership=membership)
@@ -183,7 +183,7 @@ def read_runs(folders: Sequence[str | Path]) -> list[Run]:
 
 
 def without_archived(folders: Sequence[str | Path]) -> list[str | Path]:
-    """Drop the folders that vsr has archived, as a pattern such as experiments/* finds them; keep them if all are."""
+    """Drop archived folders, which a pattern such as experiments/* also matches. If all are archived, keep them."""
     archived = [folder for folder in folders if is_archived(Path(folder))]
     if len(archived) == len(folders):
         return list(folders)
@@ -193,7 +193,7 @@ def without_archived(folders: Sequence[str | Path]) -> list[str | Path]:
 
 
 def test_folder(run: Run, step: int | None) -> Path | None:
-    """Return the test folder of a training run, or None; with ``step``, that of another of its checkpoints."""
+    """Return the test folder of a training run, or None. With ``step``, look for the test of that step's checkpoint."""
     root = run.root.resolve()
     path = run.options.get("path") or {}
     stated = path.get("results_root") or "results"
@@ -227,14 +227,14 @@ def distinct_names(roots: Sequence[Path]) -> list[str]:
 def different_options(runs: Sequence[Run], effects: Collection[Effect] = EFFECTS) -> list[tuple[str, list[str]]]:
     """Return the options that differ between runs: key path and the value of each run; '' if a run lacks the key.
 
-    Only those with one of these effects count, and none that only names a place.
+    Only options with one of the ``effects`` count. Options that only say where files are do not count.
     """
     records = [Record(options=run.options) for run in runs if run.options]
     found = [difference for other in records[1:] for difference in differences(records[0], other, effects)]
     changed = {difference.key for difference in found if difference.affects != "place"}
     if all(run.name.endswith(f"seed={run.seed}") for run in runs):
         changed.discard("manual_seed")
-    # An argument that is newer than a run has the value with which a sweep has accepted it.
+    # An older run may lack an argument. It then gets the value with which a sweep has accepted the run.
     later = [run.trained.record.kept[0].options if run.trained.record.kept else {} for run in runs]
     flat = [dict(flatten(more)) | dict(flatten(run.options)) for run, more in zip(runs, later, strict=True)]
     keys = dict.fromkeys(key for options in flat for key in options)
@@ -243,7 +243,7 @@ def different_options(runs: Sequence[Run], effects: Collection[Effect] = EFFECTS
 
 
 def overlaps(key: str, others: Iterable[str]) -> bool:
-    """Return whether a key path is one of the others, or lies above or below one: a whole section may differ."""
+    """Return whether a key path equals, contains or lies in one of ``others``, as train does for train.optim_g."""
     return any(f"{key}.".startswith(f"{other}.") or other.startswith(f"{key}.") for other in others)
 
 
@@ -265,7 +265,7 @@ def higher_is_better(runs: Sequence[Run], metric: str) -> bool | None:
 
 
 def worst_frames(runs: Sequence[Run], set_name: str, metric: str) -> list[str]:
-    """Return the keys of a set's measured frames, sorted by the worst value of any run, if there is a worst."""
+    """Return the keys of a set's measured frames, worst first over all runs; by name if the metric has no direction."""
     values: dict[str, list[float]] = {}
     for part in (run.measured[set_name] for run in runs if set_name in run.measured):
         for record in part.records:
@@ -281,7 +281,7 @@ def worst_frames(runs: Sequence[Run], set_name: str, metric: str) -> list[str]:
 
 
 def definitions_of(runs: Sequence[Run], metrics: Iterable[str]) -> list[str]:
-    """Return the definition of each metric, or all if runs differ; without any, the description from the options."""
+    """Return a line for each distinct definition of each metric. If none is stored, describe the metric's options."""
     lines = []
     for metric in dict.fromkeys(metrics):
         found = (run.definition(name, metric) for run in runs for name in (*run.course, *run.measured))

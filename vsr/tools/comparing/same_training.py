@@ -1,4 +1,4 @@
-"""Find in what the training of two runs differs, besides their seed and what the user has varied."""
+"""Find how the trainings of two runs differ, apart from their seeds and the options that the user has varied."""
 
 import functools
 import itertools
@@ -20,8 +20,8 @@ STEPS = "the steps of training"
 EARLY_STOP = "val.early_stop"
 LENGTH = (*keys_that_decide("steps"), *keys_that_decide("budget"))
 NETWORK = ("network_g", "model_type")
-LOADING = keys_that_decide("start")  # the weights themselves are compared
-# Of the loader and the degradations: they change what is made of the training files, but not which files there are.
+LOADING = keys_that_decide("start")  # these options are ignored, because the loaded weights are compared
+# The options of the loader and the degradations. They change the samples, but not the set of training files.
 OF_THE_LOADER = tuple(f"datasets.train.{field.name}" for field in fields(DatasetOptions))
 
 
@@ -40,14 +40,14 @@ class Obstacle(NamedTuple):
 
 @dataclass(frozen=True, kw_only=True)
 class _Intent:
-    """What the user meant to differ between two runs.
+    """The differences between two runs that the user intended.
 
     Args:
-        varied: Key paths. They also hold for the earlier stages.
-        any_option: No sweep says what it varies, so every option is the user's choice, except those of the length.
+        varied: The key paths of the varied options. These may also differ in the earlier stages.
+        any_option: No sweep lists the varied options, so any option may differ, except the training's length.
         from_scratch: One of them may start from random weights.
-        equal_time: The runs were given the same time, and so other steps.
-        other_method: They are different methods, of which each has its own schedule, batch and earlier stages.
+        equal_time: The runs had the same time budget, so their numbers of steps may differ.
+        other_method: The runs are different methods. Each may have its own schedule, batch size and earlier stages.
     """
 
     varied: Collection[str] = ()
@@ -61,7 +61,7 @@ class _Intent:
 
 
 def training_obstacles(one: Run, other: Run, *, same_row: bool) -> list[Obstacle]:
-    """Return how two runs were trained differently; what either has not recorded is no difference.
+    """Return how the trainings of two runs differ. Facts that one of the runs has not recorded are ignored.
 
     Args:
         same_row: Whether the runs are seeds of one variant, so nothing else may differ.
@@ -74,7 +74,7 @@ def training_obstacles(one: Run, other: Run, *, same_row: bool) -> list[Obstacle
         words = ["edited since the training" if is_edited else "as in the training" for is_edited in edited]
         found.append(Obstacle("the code of network_g", *words))
     if one.is_test and other.is_test and not (one.trained.record.options and other.trained.record.options):
-        # The weights are from elsewhere, and each test has run the code of its own day.
+        # The weights have no training record, so compare the code with which the two tests ran.
         found += [_obstacle(each) for each in differences(_code_of(one), _code_of(other)) if each.part == "source"]
     return found
 
@@ -84,10 +84,10 @@ def _code_of(run: Run) -> Record:
     return Record(options=options, source=run.record.source, version=run.record.version)
 
 
-@functools.lru_cache(maxsize=2**14)  # each column of a table asks again
+@functools.lru_cache(maxsize=2**14)  # each column of a table repeats the same calls
 def _of_trainings(one: Training, other: Training, same_row: bool, are_methods: bool) -> Sequence[Obstacle]:
     intent = _intent(one, other, same_row=same_row, are_methods=are_methods)
-    # Runs that were trained with other code compare if the user has accepted both for the same code.
+    # Runs that were trained with different code are comparable if the user has accepted both for the same code.
     found: list[Obstacle] | None = None
     for ours, theirs in itertools.product(one.versions, other.versions):
         of_pair = list(_of_stage(ours, theirs, intent))
@@ -113,12 +113,12 @@ def _intent(one: Training, other: Training, *, same_row: bool, are_methods: bool
 
 
 def _method(record: Record) -> tuple[str | None, str | None]:
-    """Return the classes that make a method. Other arguments of the same classes make a variant of it."""
+    """Return the classes of network and model. They define a method, and their arguments define its variants."""
     return _option(record, "network_g", "type"), record.options.get("model_type")
 
 
 def _of_progress(one: Training, other: Training) -> Iterator[Obstacle]:
-    """Yield a difference if the measured weights are from before the planned end; equal time does not excuse it."""
+    """Yield an obstacle if a training ended before its planned step. Equal time budgets do not excuse that."""
     is_cut = one.cut_by or other.cut_by
     if is_cut and one.step and other.step and (one.step, one.cut_by) != (other.step, other.cut_by):
         yield Obstacle(STEPS, one.progress, other.progress)
@@ -133,7 +133,7 @@ def _of_early_stop(one: Training, other: Training) -> Iterator[Obstacle]:
 
 
 def _of_average(one: Training, other: Training) -> Iterator[Obstacle]:
-    """Yield a difference if one run has shortened the average that both state, and the other one has kept it."""
+    """Yield an obstacle if both runs state the same ema_decay, but vsr has lowered it for only one of them."""
     stated = {_option(each.record, "train", "ema_decay") for each in (one, other)}
     ours, theirs = (each.root and read_budget(each.root) for each in (one, other))
     is_varied = any(each.membership and overlaps("accept", each.membership.varied or ()) for each in (one, other))
@@ -157,21 +157,21 @@ def _of_stage(one: Record, other: Record, intent: _Intent) -> Iterator[Obstacle]
     if not intent.any_option:
         yield from (_obstacle(each) for each in options if each.key in chosen and not intent.varies(each.key))
     for each in found:
-        if each.part in ("source", "output") and intent.varies("imports"):  # the variants are modules
+        if each.part in ("source", "output") and intent.varies("imports"):  # the sweep varies the imported code
             continue
         if each.part not in ("options", "steps") and not _follows_from(each, chosen, (one, other)):
             yield _obstacle(each)
 
     if intent.other_method:
         return
-    if intent.any_option:  # an earlier stage may differ only as this one does
+    if intent.any_option:  # earlier stages may differ only in the options in which this stage differs
         intent = replace(intent, varied=[*intent.varied, *chosen], any_option=False)
     same_network = not any(overlaps(key, NETWORK) for key in chosen)
     yield from _of_start(one, other, intent, same_network=same_network)
 
 
 def _follows_from(difference: Difference, chosen: Collection[str], runs: Sequence[Record]) -> bool:
-    """Return whether a difference is what one of these differing options asks for."""
+    """Return whether a difference is an expected result of the differing options in ``chosen``."""
     if difference.part == "samples":
         return any(overlaps(key, chosen) for run in runs for key in keys_that_decide("batch", run.options))
     if difference.part == "data":
@@ -180,7 +180,7 @@ def _follows_from(difference: Difference, chosen: Collection[str], runs: Sequenc
         return any(overlaps(key, ["datasets.train"]) and not overlaps(key, same_files) for key in chosen)
     if difference.part == "teacher":
         return overlaps("train.teacher", chosen)
-    return False  # of runs with other options, only the code that both have was compared
+    return False  # if the options differ, only the code that both runs use was compared
 
 
 def _of_length(one: Record, other: Record, found: Sequence[Difference], intent: _Intent) -> Iterator[Obstacle]:
@@ -209,7 +209,7 @@ def _option(record: Record, section: str, name: str) -> Any:
 
 
 def _of_fit(one: Start, other: Start, *, same_network: bool) -> Iterator[Obstacle]:
-    """Yield an obstacle if starting weights did not fit the network, unless that holds alike for both runs."""
+    """Yield an obstacle if pretrained weights did not fit the network, unless both runs had the same mismatch."""
     is_alike = same_network and (one.fits == other.fits or None in (one.fits, other.fits))
     if False in (one.fits, other.fits) and not is_alike:
         words = {True: "fitted", False: "did not fit", None: "unknown"}
@@ -234,8 +234,8 @@ def _of_start(one: Record, other: Record, intent: _Intent, *, same_network: bool
     same_seed = one.options.get("manual_seed") == other.options.get("manual_seed")
     first, second = one.start.run, other.start.run
     if first is None or second is None:
-        # No record tells how these weights were trained. Another file is expected for another network or seed, so
-        # it is an obstacle only if network and seed are equal. One path with two contents always is one.
+        # No record shows how these weights were trained. Different files are expected for different networks or seeds,
+        # so they count only if network and seed are equal. One path with different weights always counts.
         if paths[0] == paths[1]:
             yield other_content
         elif same_network and same_seed:
@@ -256,7 +256,7 @@ def _of_start(one: Record, other: Record, intent: _Intent, *, same_network: bool
 def _is_best(option: Any) -> bool:
     if isinstance(option, dict):
         return option.get("weights") == "best"
-    return PureWindowsPath(str(option)).name == BEST_WEIGHTS  # which also splits at slashes
+    return PureWindowsPath(str(option)).name == BEST_WEIGHTS  # PureWindowsPath splits at both / and \
 
 
 def _obstacle(difference: Difference) -> Obstacle:
