@@ -1,4 +1,4 @@
-"""Foresee whether a file of `vsr recipes new` will train, and how long, without decoding its training videos."""
+"""Predict whether a file of `vsr recipes new` will train, and for how long, without decoding its training videos."""
 
 import logging
 import tempfile
@@ -29,7 +29,7 @@ def refusal_of(file: Path) -> str:
     try:
         options = load_options(file)
         with refusing(options.accept), logs.muted(logging.WARNING):
-            # Only a training set stores the frames of videos, so one of the validation files shows if there are any.
+            # Only a training set caches decoded videos. Build one on the few validation files to detect videos.
             stand_in = dataset_of(_on_validation_files(options), "train")
             has_videos = any(row.reader.storage.video_of(row.files[0]) for row in some_images(stand_in, 1))
             train_set = stand_in if has_videos else dataset_of(options, "train")

@@ -1,4 +1,4 @@
-"""The clips or photos that `vsr recipes new` has found for a data set, their pictures, and what it leaves out."""
+"""The clips or photos that `vsr recipes new` has found for a data set, and the list of those that it skips."""
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
@@ -22,12 +22,12 @@ class Item:
     """A clip, a shot or a photo.
 
     Attributes:
-        size: The size of the GT, without bars.
-        clip: The clip that it is, or is a part of; None for a photo.
+        size: The size of the GT, without black bars.
+        clip: The clip that the item is, or belongs to; None for a photo.
         shot: The frames of a shot and their region in that clip.
         lq_clip: The LQ of that clip.
         partners: The names of a photo's LQ files.
-        frame_bytes: What one of its frames, GT and LQ, takes in the cache of decoded videos.
+        frame_bytes: The bytes that one frame, GT and LQ together, takes in the cache of decoded videos.
     """
 
     name: str
@@ -41,7 +41,7 @@ class Item:
 
     @property
     def footage(self) -> tuple[Clip, Shot]:
-        """The clip and the shot of an item that is no photo."""
+        """The item's clip and shot. A photo has neither."""
         assert self.clip is not None
         assert self.shot is not None
         return self.clip, self.shot
@@ -56,7 +56,7 @@ class Material:
         arguments: The arguments of the data set that find and select them.
         scale: GT size / LQ size of pairs; None: there is no LQ.
         unusable: Clips of GT that the data set must not open.
-        has_unpaired_lq: LQ has clips that GT has not.
+        has_unpaired_lq: Some LQ clips have no GT.
         has_scenes: Some items are scenes that share a folder. Only a list can select them.
         split: TRAIN, VAL or TEST.
         has_chosen_files: Photos are chosen by the names of their files, and not by their folders.
@@ -96,7 +96,7 @@ class Material:
         return picture_at(self.storage, clip, position, self.arguments.get("deinterlace"))
 
     def stored_frames(self, item: Item, part: slice) -> Iterator[Frame]:
-        """Yield consecutive frames of a clip or a shot, of a video with all its bits."""
+        """Yield consecutive frames of a clip or a shot. Videos are decoded at their full bit depth."""
         clip, shot = item.footage
         positions = shot.frames[part]
         if not clip.is_video:
@@ -119,7 +119,7 @@ def picture_at(storage: Storage, clip: Clip, position: int, deinterlace: str | N
 
 @dataclass
 class LeftOut:
-    """The names of what is not used, by the noun for them and the reason; and remarks on what is used."""
+    """Collects the names of skipped data by (noun, reason), and remarks on the data that are used."""
 
     names: dict[tuple[str, str], list[str]] = field(default_factory=lambda: defaultdict(list))
     remarks: list[str] = field(default_factory=list)

@@ -23,9 +23,9 @@ from vsr.utils.parallel_map import map_files
 
 FRAMES_PER_PHOTO = 25  # a second of video shows about as much as a photo
 SAMPLED_FOLDERS = 24  # from which the kind of a large library is guessed
-JUDGED_FOLDERS = 500  # of clips, up to which each one is looked at even if the sample has no photos
-COMPARED_PAIRS = 5  # of neighbouring images in a folder, whose sizes are read
-SHORTEST_LONE_CLIP = 8  # frames; fewer cannot be divided into training and validation
+JUDGED_FOLDERS = 500  # with up to this many folders, each is checked even if the sample has no photos
+COMPARED_PAIRS = 5  # pairs of neighbouring images whose sizes are compared in each folder
+SHORTEST_LONE_CLIP = 8  # frames; a single shorter clip cannot be split into training and validation
 NUMBER = re.compile(r"\d+")
 _OF_A_CAMERA = re.compile(r"_?(IMG|DSC[A-Z]?|MG|PXL|PICT|GOPR)_?\d|P\d{7}")  # the name of a photo, as in DCF
 _OF_PHOTOS = re.compile("photo|picture", re.IGNORECASE)
@@ -41,7 +41,7 @@ class Content(NamedTuple):
 
 @dataclass(frozen=True)
 class Guess:
-    """What a root mostly holds, 'clips' or 'photos', and what it has besides.
+    """Whether a root mostly holds 'clips' or 'photos', and which other content it has.
 
     Attributes:
         photo_folders: Among clips, the folders whose images are photos.
@@ -72,8 +72,8 @@ def guess_kind(
     """Decide between clips and photos by how much there is of each.
 
     Args:
-        kind: The user's choice: 'photos'; 'videos', with the folders that look like frames; or 'frames', with all.
-        noisy: Only frames can be used, so their numbers may be irregular, and nothing is asked.
+        kind: The user's --kind. 'videos' also takes the folders that look like frames, and 'frames' takes all folders.
+        noisy: For --noisy, which needs frames. Irregular frame numbers are accepted, and doubt raises no error.
 
     Raises:
         ValueError: The only folder has numbered images of one size, and no name says what they are.
@@ -112,14 +112,14 @@ def guess_kind(
 
 
 def used_as_gt(part: Part, content: Content, guess: Guess) -> Content:
-    """Return the content without what cannot become GT of this kind."""
+    """Return only the content that can serve as GT for the guessed kind."""
     folders, videos = content
     if guess.has_named_pairs:
         return Content({folder: gt for folder, names in folders.items() if (gt := list(pairs_among(names)))}, ())
     if guess.kind == "photos":
         return Content(folders, ())
     roots = set(map(absolute, part.gt))
-    clips = folders.keys() - roots  # data sets do not search their subfolders
+    clips = folders.keys() - roots  # data sets do not search the subfolders of a clip
     used = [folder for folder in folders if folder.parent not in clips and folder not in guess.photo_folders]
     return Content({folder: folders[folder] for folder in used}, videos)
 
@@ -132,7 +132,7 @@ def _content(path: Path, storage: Storage) -> tuple[dict[Path, Sequence[str]], l
         for name in storage.images(str(path), "--data"):
             images[path / os.path.dirname(name)].append(os.path.basename(name))
     else:
-        with noted():  # the search for the data themselves reports what it skips
+        with noted():  # stay silent; the later search for the data reports the skipped files
             for folder, image_names, video_names in walk(path):
                 images[folder] = image_names
                 videos += [folder / name for name in sorted(video_names)]
@@ -148,7 +148,7 @@ def _is_bare_series(part: Part, folders: Mapping[Path, Sequence[str]]) -> bool:
 
 
 def _typed_names(part: Part, folder: Path) -> str:
-    """Return the path of a folder from the last name of --data on; the names above that say nothing about it."""
+    """Return a folder's path, starting at the last name of --data. The folders above say nothing about the data."""
     top = absolute(part.found_in or part.gt[0])
     return folder.relative_to(top.parent).as_posix() if folder.is_relative_to(top) else folder.name
 
@@ -208,5 +208,5 @@ def _have_one_size(storage: Storage, folder: Path, names: Sequence[str]) -> bool
 
 
 def is_sub_image(name: str, size: tuple[int, int]) -> bool:
-    """Return whether a name without suffix is that of a sub-image, and the picture is square as those are."""
+    """Return whether an image is a sub-image: it is square, and its name (without suffix) ends like 0001_s001."""
     return size[0] == size[1] and whole_name(name) != name

@@ -54,7 +54,7 @@ class _Folder:
 
 
 class _Root(NamedTuple):
-    """A folder of GT or LQ, with what its name and those around it say."""
+    """A folder of GT or LQ, with the role that is inferred from its name and the names of its parents."""
 
     path: Path
     role: Role
@@ -77,7 +77,7 @@ def find_parts(data: str, lq: str | None, has_scale: HasScale, left_out: LeftOut
         lq: The root of LQ; or one of several kinds of LQ within ``data``.
 
     Raises:
-        ValueError: The names allow several readings. The message says what to type.
+        ValueError: The folder names are ambiguous. The message says which flags to add.
     """
     top = _tree(Path(data))
     choices = list(_choices(top, split=""))
@@ -104,7 +104,7 @@ def find_parts(data: str, lq: str | None, has_scale: HasScale, left_out: LeftOut
     _check_unused(top, parts, left_out, has_given_lq=lq is not None)
     used = [root for part in parts for root in (*part.gt, *part.lq)]
     parts = [_skipping(part, top, [LQ, VAL, TEST] if part.split == TRAIN else [LQ], used, left_out) for part in parts]
-    if roots != [top.path]:  # a folder among the clips is too little to validate on
+    if roots != [top.path]:  # a single folder among the clips is too small as a validation set
         parts = with_validation(parts, left_out)
     parts = [replace(part, found_in=top.path, has_given_lq=lq is not None) for part in parts]
     for doubt in dict.fromkeys(filter(None, (misleading_name(absolute(root)) for root in parts[0].gt))):
@@ -113,7 +113,7 @@ def find_parts(data: str, lq: str | None, has_scale: HasScale, left_out: LeftOut
 
 
 def find_noisy_parts(data: str, left_out: LeftOut) -> list[Part]:
-    """Return the roots of footage that has no GT, whatever its folders are named. Only a split is followed.
+    """Return the roots of footage without GT. Folder names only determine the split, and not GT or LQ.
 
     Raises:
         ValueError: The folder holds pairs.
@@ -140,10 +140,10 @@ def _tree(root: Path) -> _Folder:
     top = _Folder(root, Role())
     if not root.is_dir() or holds_lmdb(root):
         return top
-    with noted():  # the search for the data themselves reports what it skips
+    with noted():  # stay silent; the later search for the data reports the skipped files
         for folder, images, videos in _walk_with_roles(root):
             below = folder.relative_to(root).parts
-            if any(name == "rejected" or name.endswith("_scan") for name in below):  # of vsr data align and scan
+            if any(name == "rejected" or name.endswith("_scan") for name in below):  # outputs of `vsr data`
                 continue
             if images or holds_lmdb(folder):
                 added = _added(top, below)
@@ -157,7 +157,7 @@ def _tree(root: Path) -> _Folder:
 
 
 def _walk_with_roles(root: Path) -> Iterator[tuple[Path, list[str], list[str]]]:
-    """Yield what ``walk`` does, and the results of vsr that the user has put into a folder named like GT or LQ."""
+    """Yield the entries of ``walk``, and also vsr's own results if they lie in a folder named like GT or LQ."""
     skipped = Skipped(root)
     found = list(walk(root, skipped=skipped))
     yield from found
@@ -196,7 +196,7 @@ def _choices(folder: _Folder, split: str) -> Iterator[_Choice]:
 
 
 def _unwrapped(folder: _Folder, above: Role) -> list[_Root]:
-    """Return a folder, or the folders in it if their names are only roles: gt/{train,val}, bicubic/{X2,X4}."""
+    """Return a folder as a root, or its subfolders if their names only state roles: gt/{train,val}, bicubic/{X2,X4}."""
     own = folder.role
     variant, others = own.variant | above.variant, own.others | above.others
     role = Role(own.side or above.side, own.split or above.split, variant, others)
@@ -218,7 +218,7 @@ def _partners(gt: _Root, candidates: Sequence[_Root]) -> list[_Root]:
 
 
 def _with_given_lq(top: _Folder, choices: Sequence[_Choice], lq: Path) -> list[_Choice]:
-    """Return the pairs with --lq: those with its kind of LQ if it is one in --data; else --data with --lq."""
+    """Return the pairs for --lq. If --lq names a kind of LQ inside --data, select that kind. Else pair the two."""
     named = absolute(lq)
     inside = [
         root
@@ -239,7 +239,7 @@ def _with_given_lq(top: _Folder, choices: Sequence[_Choice], lq: Path) -> list[_
 
 
 def _within_given_lq(part: Part, parts: Sequence[Part], lq: Path) -> Part:
-    """Return a part with the subfolder that --lq names in one root, such as RGB in Blur/RGB, if all roots have it."""
+    """If --lq names a subfolder of a root, such as Blur/RGB, use that subfolder in all roots, if all have it."""
     named = absolute(lq)
     above = [absolute(root) for each in parts for root in each.lq if absolute(root) in named.parents]
     if not above:
@@ -251,7 +251,7 @@ def _within_given_lq(part: Part, parts: Sequence[Part], lq: Path) -> Part:
 
 
 def _all_lq(top: _Folder, choice: _Choice) -> list[_Root]:
-    """Return the partners of GT, and the other LQ beside them."""
+    """Return the LQ roots that are paired with a GT root, and the other kinds of LQ beside them."""
     beside = top
     for name in Path(os.path.commonpath([choice.gt.path, choice.lq[0].path])).relative_to(top.path).parts:
         beside = beside.children[name]
@@ -267,7 +267,7 @@ def _kind(lq: _Root) -> tuple[frozenset[str], frozenset[str]]:
 
 
 def _part(found: _Found, data: str, has_scale: HasScale) -> Part:
-    """Return roots as a part, with the one LQ for each GT that has the scale of the task."""
+    """Return the roots as a Part. For each GT root, choose the LQ root that has the scale of the task."""
     gt, lq = [], []
     for each in found:
         if isinstance(each, Path):
@@ -292,7 +292,7 @@ def _part(found: _Found, data: str, has_scale: HasScale) -> Part:
 
 
 def _refuse_lq_without_gt(top: _Folder) -> None:
-    """Raise ValueError for a folder of LQ beside just one other, which may be its GT, or another version of it."""
+    """Raise ValueError if an LQ folder has just one sibling, which could be its GT or another degraded version."""
     for folder in sorted(top.all(), key=lambda folder: _is_held_out(top, folder.path)):
         lq = [child.path.as_posix() for child in _children(folder) if child.role.side == LQ]
         others = [child for child in _children(folder) if child.role.side != LQ]
@@ -322,7 +322,7 @@ def _split_folders(folder: _Folder) -> dict[str, list[Path]]:
 
 
 def _is_split(splits: Mapping[str, list[Path]]) -> bool:
-    """Return whether folders for training have their counterpart. Else train may be a clip, as in DAVIS."""
+    """Return whether the training folders have a matching val or test folder. In DAVIS, train is only a clip's name."""
     train = {role_of(path.stem).others for path in splits.get(TRAIN, ())}
     held_out = {role_of(path.stem).others for split in (VAL, TEST) for path in splits.get(split, ())}
     return bool(held_out) and (frozenset() in train or not train.isdisjoint(held_out))
@@ -343,8 +343,8 @@ def _training(top: _Folder, pairs: Mapping[str, list[_Choice]], splits: Mapping[
 
 
 def _held_out(top: _Folder, training: _Found, pairs: Sequence[_Choice], folders: Sequence[Path], split: str) -> _Found:
-    """Return the pairs, or else the folders, that are named like a split and can serve for it."""
-    if training == [top.path]:  # among clips, my_test may be any clip
+    """Return the pairs, or else the folders, to use for ``split``, which is VAL or TEST."""
+    if training == [top.path]:  # in a folder of clips, a name such as my_test may be an ordinary clip
         plain = [path for path in folders if role_of(path.stem).is_only_a_role]
         has_more = any(not _is_held_out(top, each.path) for each in _with_data(top))
         return pairs or plain if split == TEST and has_more else []
@@ -379,7 +379,7 @@ def _unused(top: _Folder, roots: Sequence[Path]) -> list[_Folder]:
 
 
 def _check_unused(top: _Folder, parts: Sequence[Part], left_out: LeftOut, *, has_given_lq: bool) -> None:
-    """Report the folders outside the roots; raise UnclearTruthError if others were preferred to one named like GT."""
+    """Report the unused folders. Raise UnclearTruthError if one is named like GT, but the chosen roots are not."""
     folders = _unused(top, [root for part in parts for root in (*part.gt, *part.lq)])
     left_out.add("folder", "outside the chosen GT and LQ", (_below(top, folder.path) for folder in folders))
     named_gt = [
@@ -403,7 +403,7 @@ def _below(top: _Folder, path: Path) -> str:
 
 
 def _skipping(part: Part, top: _Folder, meanings: Sequence[str], used: Sequence[Path], left_out: LeftOut) -> Part:
-    """Return a part without the folders in its GT that have these meanings, or are other roots."""
+    """Return the part with ``skipped`` set: the subfolders of GT that are named like ``meanings``, or are roots."""
     by_path = {folder.path: folder for folder in top.all()}
     skipped = set()
     for root in part.gt:
@@ -416,7 +416,7 @@ def _skipping(part: Part, top: _Folder, meanings: Sequence[str], used: Sequence[
                 skipped |= set(map(absolute, paths))
                 reason = f"named like {NAMED_LIKE[meaning]}. To use such data as GT, rename them"
                 left_out.add("folder", reason, (_below(top, path) for path in paths))
-            elif named:  # nothing else is there, so the user has meant them
+            elif named:  # there is no other data, so the user must mean these folders
                 shown = some([name.as_posix() for name in named])
                 left_out.remarks.append(f"warning: all GT is named like {NAMED_LIKE[meaning]}: {shown}")
     return replace(part, skipped=frozenset(skipped))
@@ -432,7 +432,7 @@ def _without_suffix(folder: _Folder, root: Path) -> PurePath:
 
 
 class Reading(NamedTuple):
-    """One way to use the data: what it means, and the values of --data and --lq.
+    """One interpretation of the data: its description, and the values of --data and --lq that select it.
 
     Args:
         scale: GT size / LQ size; None: unknown, or there is no LQ.
@@ -470,7 +470,7 @@ class UnclearTruthError(ValueError):
 
 
 def in_all_folders(top: Path, path: Path, name_pattern: str = "") -> str:
-    """Return a pattern for a path below ``top``, and for all of its name and depth: data/*/rgb for data/a/rgb.
+    """Return a glob for all paths below ``top`` with the name and depth of ``path``: data/*/rgb for data/a/rgb.
 
     Args:
         name_pattern: Replaces the last name of the path.

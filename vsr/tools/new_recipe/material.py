@@ -65,15 +65,15 @@ def find_material(
     noisy: bool = False,
     axes: Axes | None = None,
 ) -> list[Material]:
-    """Return what a video, a folder or an LMDB holds; or what its folders for training, validation and test hold.
+    """Return the usable data in a video, a folder or an LMDB, with one Material for each split that is found.
 
     Args:
         data, lq: Paths, or patterns such as data/*/rgb.
         left_out: Collects what cannot be used.
         kind: See ``guess_kind``; None: guess.
-        scale: That of the task, which chooses among several folders of LQ.
-        noisy: The data are no GT, so names such as noisy or input are no reason to skip or doubt a folder. They may
-            be stacks and other arrays, for which ``axes`` is the option arrays.axes.
+        scale: The scale of the task. It selects one of several LQ folders.
+        noisy: The data are not GT, so folders with names such as noisy or input are used without a warning. The data
+            may be stacks or other arrays, for which ``axes`` is the option arrays.axes.
 
     Raises:
         FileNotFoundError: It does not exist.
@@ -106,7 +106,7 @@ def find_material(
             if part.split != TEST:
                 raise
             left_out.without_test(error)
-        kind = found[0].kind.replace("stacks", "frames")  # the other sets are of the kind of training
+        kind = found[0].kind.replace("stacks", "frames")  # val and test must be of the same kind as train
     return found
 
 
@@ -128,7 +128,7 @@ def _shown(roots: Sequence[Path]) -> str:
 
 
 def _material(part: Part, kind: str | None, left_out: LeftOut, reading: Reading | None, *, noisy: bool) -> Material:
-    storage = RootStorage(reading=reading)  # without a reading it finds no arrays
+    storage = RootStorage(reading=reading)  # it finds array files only if ``reading`` is given
     content = content_of(part, storage)
     guess = guess_kind(part, content, storage, "frames" if reading else kind, noisy=noisy)
     check_pool(part, used_as_gt(part, content, guess), storage, are_photos=guess.kind == "photos")
@@ -168,7 +168,7 @@ def _other_size(scale: float | None) -> str:
 
 
 def _photos(storage: Storage, part: Part, guess: Guess, left_out: LeftOut) -> Material:
-    """Return photos by their paths in the folder that holds all roots: a list names them."""
+    """Return the photos, named by their paths below the common folder of all roots, as a meta info file lists them."""
     gt = common_folder(part.gt)
     sizes = _photo_sizes(storage, part.gt, "--data", part, left_out)
     if part.lq:
@@ -236,7 +236,7 @@ class _Scan:
 
 @dataclass(frozen=True)
 class _Version:
-    """The GT or the LQ of a clip; ``frame_bytes`` as in ``Item``. ``scenes`` has their sizes, if it has several."""
+    """The GT or the LQ of a clip. ``frame_bytes`` is as in ``Item``. ``scenes`` has the size of each scene, if any."""
 
     clip: Clip
     frames: int
@@ -342,7 +342,7 @@ def _version(storage: Storage, clip: Clip, scan: _Scan | None) -> _Version:
     deinterlace = scan.deinterlace if scan else None
     if clip.is_video:
         frames = video_length(clip.folder, deinterlace=deinterlace)
-        height, width = picture_at(storage, clip, 0, deinterlace).shape[:2]  # the header has it before any rotation
+        height, width = picture_at(storage, clip, 0, deinterlace).shape[:2]  # the header's size ignores rotation
         pixel_bytes = BYTES_A_DEEP_PIXEL if is_deep(clip.folder) else BYTES_A_PIXEL
         return _Version(clip, frames, (height, width), height * width * pixel_bytes)
     if clip.numbered:  # a stack, whose frames have one size
@@ -381,13 +381,14 @@ def _items(name: str, versions: Sequence[_Version], scan: _Scan | None) -> list[
 
 # --- stacks and other arrays among noisy footage ---------------------------------------------------
 
-OPENED = 8  # files of a folder that show whether it has stacks; it may have a million frames
+OPENED = 8  # files opened per folder to detect stacks; a folder may have a million frames
 
 
 def with_stacks(part: Part, axes: Axes | None, left_out: LeftOut) -> tuple[Part, Reading | None]:
-    """Return a part that a data set can open, and how to read its values unchanged; None if it has no arrays.
+    """Return a part that a data set can open, and the Reading that keeps its values (None if it has no arrays).
 
-    A data set takes no pictures beside its clips. So if there are some, such as a projection, each stack is a root.
+    A data set does not accept single pictures beside its clips. If there are some, such as a projection of a stack,
+    each stack becomes a root of its own.
 
     Raises:
         ShapeError: A file is a volume, or does not mark its axes.
@@ -420,14 +421,14 @@ def with_stacks(part: Part, axes: Axes | None, left_out: LeftOut) -> tuple[Part,
 
 
 def _files_by_folder(part: Part) -> list[list[Path]]:
-    """Return the pictures and arrays of a part, with paths as the user has spelled their beginnings."""
+    """Return the image and array files of a part, by folder. The paths are relative if the user's path was."""
     files = [file if part.gt[0].is_absolute() else Path(os.path.relpath(file)) for file in part.photos]
     all_arrays = ArraySearch(beside_pictures=False, is_clip=lambda _: False)
     for root in () if part.photos else part.gt:
         if root.is_file():
             files.append(root)
             continue
-        with noted():  # the search for the data themselves reports what it skips
+        with noted():  # stay silent; the later search for the data reports the skipped files
             files += [folder / name for folder, names, _ in walk(root, arrays=all_arrays) for name in names]
     by_folder = defaultdict(list)
     for file in files:
@@ -465,7 +466,7 @@ def _ask_if_unmarked(file: Path, rules: ArrayRules) -> None:
             return
     try:
         frames = array_header(file, replace(rules, axes="thw")).frames
-    except ValueError:  # reported with the user's own rules
+    except ValueError:  # the caller reports the error, with the user's own rules
         return
     if frames:
         raise ShapeError(

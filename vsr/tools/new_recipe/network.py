@@ -1,4 +1,4 @@
-"""Choose a network for a task or take that of a checkpoint, and the batch that suits the machine."""
+"""Choose a network for a task, or take the network of a checkpoint. Choose a batch size that suits the machine."""
 
 import contextlib
 import logging
@@ -27,24 +27,24 @@ from vsr.weights.build import build_network
 from vsr.weights.published import TABLE, BuiltIn
 
 USED = 0.6  # share of the free memory to plan for; the rest is for losses, workspaces and fragmentation
-COPIES = 4  # of the parameters: gradients, two moments of Adam, and the moving average
-TRIED_FRAMES = 3  # of a clip
-LOSS_SCALES = (2.0**16, 2.0**12, 2.0**8, 2.0**4, 1.0)  # that the trial of float16 tries
-# Largest relative errors of float16 in that trial. Gradients differ more: rounding moves values across a ReLU's bend.
+COPIES = 4  # extra copies of the parameters: gradients, two moments of Adam, and the EMA
+TRIED_FRAMES = 3  # length of the trial sample for a network that takes clips
+LOSS_SCALES = (2.0**16, 2.0**12, 2.0**8, 2.0**4, 1.0)  # tried in this order in the float16 trial
+# Largest relative errors allowed in the float16 trial. Gradients differ more, because rounding flips some ReLUs.
 OUTPUT_ERROR = 0.02
 GRADIENT_ERROR = 0.25
-RELAY_PASSES = 1.5  # for each frame of a RelayLKVSR, in the mean of two periods; the tried frames have only one
-SHORT_CLIP = 5  # frames of a sample; on a CPU these teach the most in a minute
-# Frames of the samples of a network that feeds its features back. With 5, its errors grew from frame to frame, until
-# stripes filled a clip of 20.
+RELAY_PASSES = 1.5  # mean passes per frame of a RelayLKVSR over two periods; the trial sample needs only one pass
+SHORT_CLIP = 5  # frames per sample; on a CPU, this length trains fastest
+# Frames per sample for a recurrent network. After training on 5 frames, its errors grew from frame to frame, until
+# stripes filled a clip of 20 frames.
 LONG_CLIP = 15
 BUILT_IN = {2: "builtin_live_x2", 4: "builtin_live_x4"}  # the weights that clips start from, by the scale
-COMPARED_CLIPS = 6  # of pairs, for their colours
-OTHER_COLOURS = 2.0  # mean error, in levels of 255, that LKVSR cannot remove
+COMPARED_CLIPS = 6  # number of clips in which the colours of GT and LQ are compared
+OTHER_COLOURS = 2.0  # the colours differ if the error that LKVSR cannot remove exceeds this mean, on a 0-255 scale
 
 
 class Sizes(NamedTuple):
-    """The samples of a step, their frames, and their side in LQ pixels."""
+    """The batch size, the frames per sample, and the crop size in LQ pixels."""
 
     batch: int
     frames: int
@@ -88,7 +88,7 @@ def choose_network(
     task: str | None = None,
     recolours: bool = False,
 ) -> Chosen:
-    """Return the network of a checkpoint, or else one that trains well without any download; smaller ``on_cpu``.
+    """Return a checkpoint's network, or else one that trains well without any download (a smaller one for a CPU).
 
     Args:
         task: The --task of `vsr recipes new`. At scale 1, the network depends on it.
@@ -133,7 +133,7 @@ def choose_network(
     if spec.scale not in (None, scale):
         raise ValueError(f"--from: expected scale {scale} for this --task, got weights of scale {spec.scale}.")
     is_built_in = weights in TABLE and isinstance(TABLE[weights].source, BuiltIn)
-    if is_built_in and spec.temporal == "window" and not photos:  # so small that loading a frame is the costly part
+    if is_built_in and spec.temporal == "window" and not photos:  # the network is so small that loading dominates
         sizes = Sizes(batch=1, frames=SHORT_CLIP, crop=32) if on_cpu else None
         return Chosen(network, option, weights, sizes=sizes, on_clips=True)
     return Chosen(network, option, weights)
@@ -153,7 +153,7 @@ def changes_colours(material: Material) -> bool:
             lq, gt = (torch.from_numpy(frame).permute(2, 0, 1)[None] for frame in (lq_frame, gt_frame))
             limit = contrast(lq)
             left = gt - gt.clamp(lq - limit, lq + limit)
-            errors.append(float(F.adaptive_avg_pool2d(left, 2).abs().mean()))  # that of blur and codecs cancels
+            errors.append(float(F.adaptive_avg_pool2d(left, 2).abs().mean()))  # pooling cancels blur and codec errors
     return sum(errors) > OTHER_COLOURS * len(errors)
 
 
@@ -181,7 +181,7 @@ def _quick_deblur() -> Chosen:
 
 
 def frames_for_stability(network: nn.Module) -> int:
-    """Return the length of the samples that teach a network not to amplify its errors; 0 if it cannot amplify them."""
+    """Return the frames per sample that a recurrent network needs to stay stable; 0 if its errors cannot grow."""
     frames_of_a_pass: int = getattr(network, "frames_of_a_pass", 0)  # of a RelayLKVSR
     if frames_of_a_pass:
         return frames_of_a_pass
@@ -211,7 +211,7 @@ def fitting_sizes(
     spec = spec_of(network)
     usual = usual or _usual_sizes(spec, on_cpu=device.type == "cpu")
     length = frames_for_stability(network) or usual.frames
-    measured_frames = length if on_clips else 1  # a window is measured as a whole
+    measured_frames = length if on_clips else 1  # the measured memory already covers a whole window
     if spec.temporal == "clip":
         length = measured_frames = max(2, min(length, frames))
     per_pixel = _bytes_per_pixel(network, device if device.type == "cuda" else torch.device("cpu"))
@@ -242,7 +242,7 @@ def agrees_in_float16(network: nn.Module, device: torch.device) -> bool:
     """
     sample = _small_sample(network, device)
     expected = _trial_step(network, sample, torch.float32, loss_scale=1)
-    for loss_scale in LOSS_SCALES:  # a training also lowers it until the gradient is finite
+    for loss_scale in LOSS_SCALES:  # like training, lower the loss scale until the gradient is finite
         try:
             got = _trial_step(network, sample, torch.float16, loss_scale)
         except RuntimeError:  # an operator lacks float16
@@ -284,7 +284,7 @@ def _small_sample(network: nn.Module, device: torch.device) -> Tensor:
     return torch.rand(1, *frames, spec.input_channels, side, side, generator=generator).to(device)
 
 
-@library.job()  # a short one, which compiles nothing
+@library.job()  # a short job, so no kernels are compiled
 def _bytes_per_pixel(network: nn.Module, device: torch.device) -> float:
     """Measure the memory of training on a small sample: per LQ pixel, and for a clip network per frame."""
     spec = spec_of(network)

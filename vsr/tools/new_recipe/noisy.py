@@ -44,7 +44,7 @@ from vsr.weights.build import build_network
 
 
 class Settings(NamedTuple):
-    """A new MergeNet, and how it trains. ``rate`` is Muon's learning rate."""
+    """The size of a new MergeNet, and its training settings. ``rate`` is Muon's learning rate."""
 
     num_feat: int
     num_block: int
@@ -57,11 +57,11 @@ class Settings(NamedTuple):
 
 ON_CPU = Settings(num_feat=48, num_block=1, batch=4, crop=48, rate=3e-3, steps=10_000, validations=5)
 ON_GPU = Settings(num_feat=72, num_block=2, batch=8, crop=96, rate=2e-3, steps=20_000, validations=10)
-SAMPLES = (9, 7, 5)  # their frames for MergeNet, from the best to the shortest
-TARGETS = (4, 2)  # the frames by which a sample is longer than the window of any other network
-MEASURED_SIDE = 256  # of the middle of the frames whose noise is measured
-MOVING = 0.001  # the share of the picture below which a scene stands still
-MANY_CLIPS = 20  # from this number, validation takes whole clips; of fewer, the training sees each
+SAMPLES = (9, 7, 5)  # frames per sample for MergeNet, in order of preference
+TARGETS = (4, 2)  # for other networks, a sample has this many frames more than the window
+MEASURED_SIDE = 256  # side of the centre crop in which the noise is measured
+MOVING = 0.001  # a scene is static if less than this share of the picture moves
+MANY_CLIPS = 20  # with this many clips or more, validation takes whole clips; with fewer, it takes their ends
 TYPES = Types("VideoTrainDataset", "VideoTestDataset", "NoisyVideoModel")
 
 
@@ -106,7 +106,8 @@ def write_noisy_recipe(
     chosen = chosen._replace(sizes=Sizes(settings.batch, frames, settings.crop))
     sizes = option_file.sample_sizes(whole, chosen, 1, frames, device)._replace(frames=frames)
     whole = option_file.excerpts_if_long(whole, sizes.crop, frames, file, texts, left_out)
-    # As few frames as fill a sample: each takes two passes and several flows. Their noise is new, so they need no gap.
+    # Validate on one sample's frames only, because each frame costs two passes and several flows. No gap to the
+    # training frames is needed, because each frame has new noise.
     aside = Aside(frames, gap=0, prefers_ends=len(whole.items) < MANY_CLIPS)
     split = noisy_split(functools.partial(divided, whole, given.get(VAL), sizes.crop, frames), aside, usual, left_out)
     if TEST in given:
@@ -154,7 +155,7 @@ def _check_clips(whole: Material, data: str) -> None:
 
 
 def _frames_outside_the_scan(whole: Material) -> Iterator[str]:
-    """Yield a warning if the list of `vsr data scan` drops frames. It looks for good GT, which this footage is not."""
+    """Yield a warning if the list of `vsr data scan` drops frames. The scan selects good GT, which is not needed."""
     totals = {item.clip.name: item.shot.total for item in whole.items if item.clip and item.shot}
     total = sum(totals.values())
     if whole.has_shots and (dropped := total - sum(item.frames for item in whole.items)) > 0:
@@ -186,11 +187,12 @@ def _sample_length(chosen: Chosen, whole: Material, val: Material | None, notes:
 
 
 def new_network(settings: Settings, pictures: Tensor, length: int, notes: list[str], *, is_measured: bool) -> Chosen:
-    """Return a MergeNet for footage of which ``pictures`` are some frames, each followed by one shortly after it.
+    """Return a MergeNet that suits the footage. ``pictures`` alternates between a frame and a slightly later frame.
 
     Args:
-        length: The frames of its clips.
-        is_measured: Whether its values are intensities, as those of a microscope. A video may always come to move.
+        length: The number of frames in a clip of the footage.
+        is_measured: Whether the values are measured intensities, as from a microscope. Only such footage can count as
+            static, because an ordinary video may start to move at any time.
     """
     option = {"type": "MergeNet", "num_feat": settings.num_feat, "num_block": settings.num_block}
     if length < WINDOW:
@@ -234,7 +236,7 @@ def _fitting_length(choices: Sequence[int], whole: Material, val: Material | Non
     length = option_file.main_lengths(whole)[-1]
     longest_val = max(item.frames for item in val.items) if val else length
     shortest = choices[-1]
-    samples = 3 if keeps_ends else 1  # in a clip: validation takes one, and should leave two thirds for training
+    samples = 3 if keeps_ends else 1  # per clip: validation takes one sample, and training should keep two
     for choice in choices:
         if choice <= min(length // samples, longest_val):
             return choice
@@ -248,7 +250,7 @@ def _fitting_length(choices: Sequence[int], whole: Material, val: Material | Non
 
 
 def _pictures(frames: Sequence[Frame], rules: ArrayRules) -> Tensor:
-    """Return the middles (n, c, h, w) of frames as a network gets them. Most grey videos are stored as YUV."""
+    """Return centre crops (n, c, h, w) as network input. Grey videos, which are mostly stored as YUV, get c = 1."""
     height, width = (min(MEASURED_SIDE, *(frame.shape[axis] for frame in frames)) for axis in (0, 1))
     values = [to_unit_range(frame, "--data", rules) for frame in frames]
     pictures = torch.stack([middle(to_float(as_tensor(each).permute(2, 0, 1)), height, width) for each in values])
@@ -267,16 +269,18 @@ logger: {{print_freq: {min(100, every)}, save_checkpoint_freq: {every}}}"""
 
 # --- the range of the values -----------------------------------------------------------------------
 
-MOST_VALUES = 100_000  # of a frame that are looked at
-BULK = 0.9  # the share of the values that shows how widely they spread
-OUTLIER = 8  # times that spread from the median: a bead or a hot pixel
-TAIL = 0.001  # the share of the other values that lies beyond each end of the range
-DIM = 1 / 8  # of black to white: pictures that use less get a range
-FINE_NOISE = 8  # counts. The result of weaker noise would lose over 0.1 dB by rounding, if a quarter of it is left
+MOST_VALUES = 100_000  # at most this many values of each frame are sampled
+BULK = 0.9  # the spread is this quantile of the distances from the median
+OUTLIER = 8  # a value this many spreads from the median is an outlier, such as a bead or a hot pixel
+TAIL = 0.001  # the share of the values, without outliers, that lies beyond each end of the range
+DIM = 1 / 8  # pictures that use less than this share of their type's range get the option arrays.range
+# If the noise is below this many counts, the results are stored as floats. Rounding them would cost over 0.1 dB,
+# assuming that a quarter of the noise remains.
+FINE_NOISE = 8
 
 
 def arrays_for(whole: Material, frames: Sequence[Frame], axes: Axes | None) -> ArrayOptions:
-    """Return how to read footage, of which ``frames`` are some with the values of its files.
+    """Return the section arrays for the footage. ``frames`` are some of its frames, with their stored values.
 
     Ordinary videos and pictures get no range. A range clips nothing, so a bead or a brief event keeps its value.
     """
@@ -309,33 +313,33 @@ def robust_range(frames: Sequence[Frame]) -> tuple[float, float]:
     distances = np.abs(values - median)
     if not distances.any():
         return median, median + 1
-    # Without the values that equal the median: most counts of single photons are 0.
+    # Ignore the values that equal the median, because most pixels are 0 when single photons are counted.
     spread = float(np.quantile(distances[distances > 0], BULK, method="lower"))
     low, high = np.quantile(values[distances <= OUTLIER * spread], [TAIL, 1 - TAIL]).tolist()
     high = max(high, low + spread)
-    digits = 1 - math.floor(math.log10(high - low))  # two of the width
+    digits = 1 - math.floor(math.log10(high - low))  # keep two significant digits of the range's width
     return round(low, digits), round(high, digits)
 
 
 # --- frames for validation: no black ending, title or closed shutter -------------------------------
 
-WINDOWS = 8  # samples from all over the footage, which show what is usual
+WINDOWS = 8  # number of samples, spread over the footage, that define a typical frame
 BLOCK = 8  # side in pixels
-MOST_SIDE = 512  # of the middle of a frame, which a validation measures
-TYPICAL = 0.75  # the quantile of their values that counts as usual
-WEAK_NOISE = 1 / 3  # of the usual change of a block: one that changes less has no noise
-ENOUGH_BLOCKS = 0.6  # of the usual share of blocks with noise
-FAINT_SCENE = 0.02  # of the usual variance of the scene: a frame with less shows none
-MOST_UNFIT = 24  # clips that are rejected before other frames are tried
+MOST_SIDE = 512  # side of the centre crop that is examined in each frame
+TYPICAL = 0.75  # this quantile of the samples' values counts as the typical value
+WEAK_NOISE = 1 / 3  # a block has no noise if it changes by less than this share of the typical change
+ENOUGH_BLOCKS = 0.6  # a frame needs this fraction of the typical share of noisy blocks
+FAINT_SCENE = 0.02  # a frame shows no scene if it has less than this share of the typical scene variance
+MOST_UNFIT = 24  # after this many clips are rejected, other frames are tried
 
 
 class _Change(NamedTuple):
     """How a frame differs from the next one.
 
     Attributes:
-        noise: The root mean square of the finest detail of their difference, in each block.
-        scene: The covariance of their coarse pictures, to which noise adds nothing.
-        has_scene: Whether that outweighs the noise of the coarse pictures.
+        noise: For each block, the RMS of the Laplacian of the two frames' difference.
+        scene: The covariance of the two downsampled frames. Independent noise does not contribute to it.
+        has_scene: Whether ``scene`` exceeds the noise of the downsampled frames.
     """
 
     noise: np.ndarray
@@ -373,7 +377,7 @@ class UsualFrames:
         self._least_noise = WEAK_NOISE * _usual(noise)
         self._least_share = ENOUGH_BLOCKS * _usual([self._share(change) for change in changes])
         scenes = [change.scene for change in changes if change.has_scene]
-        shows_scenes = 4 * len(scenes) > len(changes)  # else noise hides the scene, and so also its absence
+        shows_scenes = 4 * len(scenes) > len(changes)  # in strong noise, an empty frame cannot be detected
         self._least_scene = FAINT_SCENE * _usual(scenes) if shows_scenes else -np.inf
         # A video may repeat frames throughout.
         self._least_fit = _usual([self._fit(window) for window in windows])
@@ -385,7 +389,7 @@ class UsualFrames:
             frames = list(material.stored_frames(item, slice(first, last + 1 or None)))
         except ValueError:  # a damaged file, which the training reports
             return True
-        is_blank = any((frame == frame[0, 0]).all() for frame in frames)  # which most clips may be at one end
+        is_blank = any((frame == frame[0, 0]).all() for frame in frames)  # most clips may have blank frames at one end
         return not is_blank and self._fit(_changes(frames)) >= self._least_fit
 
     def _share(self, change: _Change) -> float:
@@ -400,9 +404,9 @@ class UsualFrames:
 def noisy_split(
     divide: Callable[[LeftOut, Aside], Split], aside: Aside, usual: UsualFrames, left_out: LeftOut
 ) -> Split:
-    """Return the first split whose frames for validation suit.
+    """Return the first split whose validation frames have typical noise and content.
 
-    Other clips and the other end of the clips cost no frames for training, so they are tried before any are skipped.
+    Other clips and the other end of the clips are tried first, because skipping frames takes them from the training.
     """
     plain = divide(LeftOut(), aside)
     longest = max(item.frames for material in plain.sets.values() for item in material.items)
@@ -446,7 +450,7 @@ def _distances(frames: int) -> Iterator[int]:
 
 
 def _usual(values: Sequence[float] | np.ndarray) -> float:
-    """Return a typical one of the values above 0, even if half of the footage is dark; 0 if there is none."""
+    """Return the TYPICAL quantile of the positive values, or 0. It stays typical if half of the footage is dark."""
     positive = np.extract(np.greater(values, 0), values)
     return float(np.quantile(positive, TYPICAL, method="lower")) if positive.size else 0.0
 
@@ -460,7 +464,7 @@ def _grey_middle(frame: Frame) -> np.ndarray:
 
 
 def _change(one: np.ndarray, other: np.ndarray) -> _Change:
-    detail = cv2.Laplacian(one - other, -1)  # a fade or a slow motion has little of it
+    detail = cv2.Laplacian(one - other, -1)  # this high-pass filter suppresses fades and slow motion
     first, second = (blocks - blocks.mean() for blocks in map(_block_means, (one, other)))
     scene = float(np.mean(first * second))
     return _Change(np.sqrt(_block_means(detail**2)), scene, has_scene=scene > np.var(first - second))

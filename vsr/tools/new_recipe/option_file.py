@@ -54,10 +54,10 @@ from vsr.utils.precision import half_precision
 from vsr.utils.progress import size_text
 from vsr.utils.text import amount
 
-LARGE = 800  # side in pixels from which GT is halved, if LQ is made from it
-KEPT_SHARE = 0.75  # of the frames: at least these lie in clips that are long enough for a sample
+LARGE = 800  # GT whose shorter side has at least this many pixels is halved, if LQ is generated from it
+KEPT_SHARE = 0.75  # at least this share of the frames must lie in clips that are long enough for a sample
 KEPT_IN_MEMORY = 0.2  # share of the free memory for pictures; up to two workers may copy them
-CROPS_A_SIDE = 1.5  # from this size of photos, in crops, reading only the tiles of a crop pays
+CROPS_A_SIDE = 1.5  # an LMDB of tiles pays off if the side of the photos is at least this many crop sizes
 
 
 def write_recipe(
@@ -73,7 +73,7 @@ def write_recipe(
     force: bool = False,
     new_network: bool = False,
 ) -> list[str]:
-    """Write an option file, and beside it lists of photos or excerpts and a picture of pairs; return a summary.
+    """Write an option file and return a summary. Also write lists of photos or excerpts, and a preview of pairs.
 
     The help of ``vsr recipes new`` explains the arguments; ``weights`` is its --from.
 
@@ -109,7 +109,7 @@ def write_recipe(
     found = _halved_if_large(found, chosen)
     whole = found[0]
     given = {part.split: part for part in found}
-    file_scale = scale * whole.arguments.get("gt_downscale", 1)  # pixels of the GT files in one of LQ
+    file_scale = scale * whole.arguments.get("gt_downscale", 1)  # GT file pixels per LQ pixel
     sizes = sample_sizes(whole, chosen, file_scale, _longest_sample(found), device)
     side = sizes.crop * file_scale
     frames = sizes.frames
@@ -181,7 +181,7 @@ def decoding_notes(split: Split) -> Iterator[str]:
 
 
 def trains_in_float16(chosen: Chosen, device: torch.device, notes: list[str]) -> bool:
-    """Return whether float16 is faster on a device, and right for the network; add to ``notes`` if it is not right."""
+    """Return whether float16 is faster on a device and accurate for the network. If it is inaccurate, add a note."""
     if device.type != "cuda" or half_precision(device) != "float16":
         return False
     agrees = agrees_in_float16(chosen.with_weights(), device)
@@ -207,7 +207,7 @@ def excerpts_if_long(
 
 
 def with_lists_of_scenes(found: Sequence[Material], file: Path, texts: dict[Path, list[str]]) -> list[Material]:
-    """Return the parts with a list where scenes share a folder, so that options can name them; add it to ``texts``."""
+    """Give each part whose scenes share a folder a list file that selects them. Add the lists to ``texts``."""
     parts = []
     for part in found:
         if part.has_scenes:
@@ -218,7 +218,7 @@ def with_lists_of_scenes(found: Sequence[Material], file: Path, texts: dict[Path
 
 
 def _little_gain(whole: Material, chosen: Chosen) -> list[str]:
-    """Return the lines that precede all others if the starting weights have learned the file's task already."""
+    """Return the opening warning if the pretrained weights were already trained on this task; else []."""
     if whole.scale is not None or chosen.weights not in BUILT_IN.values():
         return []
     return [
@@ -251,7 +251,7 @@ def _advice(whole: Material, chosen: Chosen, task: str, frames: int) -> Iterator
 
 
 def _advice_for_many_photos(train: Material, scale: int, side: int) -> Iterator[str]:
-    """Yield how to speed up photos that do not fit into memory, of which each crop of this side decodes a whole one."""
+    """Yield advice to use an LMDB of tiles if large photos do not fit into RAM, as each crop decodes a whole photo."""
     if train.kind != "photos" or fits_into_memory(train, scale) or _usual_side(train) < CROPS_A_SIDE * side:
         return
     given = filter(None, (train.arguments["dataroot_gt"], train.arguments["dataroot_lq"]))
@@ -265,13 +265,13 @@ def _advice_for_many_photos(train: Material, scale: int, side: int) -> Iterator[
 
 
 def _check_free(path: Path, content: bytes | None, *, force: bool) -> None:
-    """Raise FileExistsError if a file would be lost. One with the same content is from a run that was stopped."""
+    """Raise FileExistsError if a file would be overwritten. The same content, from an interrupted call, is allowed."""
     if path.is_dir() or (path.exists() and not force and path.read_bytes() != content):
         raise FileExistsError(f"{path}: expected no such file, found one. Choose another name, or add --force.")
 
 
 def write_all(sheet: Path, picture: bytes, texts: Mapping[Path, Sequence[str]], *, force: bool) -> None:
-    """Write files; none gets its name before all are on the disk, so a full disk leaves the old ones together."""
+    """Write all files before renaming any, so that a full disk does not leave a mix of old and new files."""
     contents = {sheet: picture}
     contents |= {path: "".join(f"{line}\n" for line in lines).encode() for path, lines in texts.items()}
     for path, content in contents.items():
@@ -283,7 +283,7 @@ def write_all(sheet: Path, picture: bytes, texts: Mapping[Path, Sequence[str]], 
             file.write(content)
             file.flush()
     if not sheet.name.startswith("."):
-        record_own(sheet)  # a later search may begin in this folder
+        record_own(sheet)  # so that a later search for data in this folder skips the sheet
 
 
 def _with_fitting_pairs(found: Sequence[Material], task: str, left_out: LeftOut) -> list[Material]:
@@ -325,7 +325,7 @@ def _usual_side(material: Material) -> int:
 def _halved_if_large(found: list[Material], chosen: Chosen) -> list[Material]:
     """Add ``gt_downscale`` where LQ is made from large GT."""
     whole = found[0]
-    moves_photos = whole.kind == "photos" and chosen.spec.temporal != "image"  # PhotoClipDataset reduces them itself
+    moves_photos = whole.kind == "photos" and chosen.spec.temporal != "image"  # PhotoClipDataset downscales by itself
     if whole.scale is not None or _usual_side(whole) < LARGE or moves_photos:
         return found
     return [part.using(part.items, gt_downscale=2) if part.scale is None else part for part in found]
@@ -335,12 +335,12 @@ def sample_sizes(whole: Material, chosen: Chosen, file_scale: int, frames: int, 
     """Return sizes of samples that suit the data and the device, with at most ``frames`` frames."""
     side = _usual_side(whole) // file_scale
     if whole.has_shots:
-        side -= 1  # bars end within a pixel of LQ
+        side -= 1  # a black bar may end in the middle of an LQ pixel
     return fitting_sizes(chosen.network, device, side=side, frames=frames, usual=chosen.sizes, on_clips=chosen.on_clips)
 
 
 def _longest_sample(found: Sequence[Material]) -> int:
-    """Return the most frames that a sample of a network for clips may have. It takes several short clips whole."""
+    """Return the most frames that a sample of a clip network may have. With several clips, it may be a whole clip."""
     train = found[0]
     given_val = [part for part in found if part.split == VAL]
     if train.kind == "photos":
@@ -408,8 +408,8 @@ def found_line(split: Split, *, guessed: bool) -> str:
 
 
 def fits_into_memory(material: Material, scale: int, pixel_bytes: int | None = None) -> bool:
-    """Return whether to keep the pictures of files in memory: a GPU would wait while each is decoded for one crop."""
-    if material.kind == "videos":  # their cache is as fast
+    """Return whether to cache the decoded images in RAM. Otherwise a GPU waits while each is decoded for one crop."""
+    if material.kind == "videos":  # the cache of decoded videos is just as fast
         return False
     pixels = sum(item.frames * math.prod(item.size) for item in material.items)
     of_gt = pixels * (pixel_bytes or material.storage.pixel_bytes) / material.arguments.get("gt_downscale", 1) ** 2

@@ -25,7 +25,7 @@ _Matches = dict[tuple[str, ...], Path]  # by the text that the wildcards stand f
 
 @dataclass(frozen=True)
 class Part:
-    """The roots of one data set, as the user has spelled their beginnings.
+    """The roots of one data set. Their paths begin as the user typed them.
 
     Attributes:
         lq: One for each of ``gt``; empty: there is no LQ.
@@ -145,7 +145,7 @@ def parts_by_patterns(data: str, lq: str | None, left_out: LeftOut) -> list[Part
 
 
 def _by_key_of_gt(lq: _Matches, wildcards: int) -> dict[tuple[str, ...], list[Path]]:
-    """Group the LQ by the text that their first ``wildcards`` stand for, which is the key of their GT.
+    """Group the LQ paths by the key of their GT, which is the text that their first ``wildcards`` wildcards match.
 
     With gt/*.png and lq/*_*.png, a_1.png and a_2.png both belong to a.png. Only photos can share their GT.
     """
@@ -166,7 +166,7 @@ def _as_pattern(given: str, like: str) -> str:
     entries = os.path.join(pattern, "*")
     kind = kind_of(like)
     suffixes = Counter(Path(name).suffix for name in glob.iglob(entries) if kind_of(name) == kind) if kind else None
-    if suffixes:  # its own, as copies may have another format
+    if suffixes:  # keep the folder's own suffix, because GT and LQ may have different formats
         own = Path(like).suffix
         return entries + (own if own in suffixes else max(sorted(suffixes), key=suffixes.__getitem__))
     return given if is_pattern(given) else entries
@@ -196,7 +196,7 @@ def _as_photos(found: _Matches) -> _Matches:
     if not images or not folders or not all(path.is_dir() for path in folders.values()):
         return found
     inside: _Matches = {}
-    with noted():  # the search for the data themselves reports what it skips
+    with noted():  # stay silent; the later search for the data reports the skipped files
         for key, root in folders.items():
             for folder, names, videos in walk(root):
                 if videos or holds_lmdb(folder):
@@ -218,7 +218,7 @@ def _of_one_kind(found: _Matches, left_out: LeftOut) -> _Matches:
 def _has_data(path: Path) -> bool:
     if not path.is_dir():
         return bool(kind_of(path))
-    with noted():  # the search for the data themselves reports what it skips
+    with noted():  # stay silent; the later search for the data reports the skipped files
         return holds_lmdb(path) or any(images or videos for _, images, videos in walk(path))
 
 
@@ -240,7 +240,7 @@ def common_folder(roots: Sequence[Path]) -> Path:
 
 
 def given_partners(part: Part, gt: Collection[str], lq: Collection[str]) -> dict[str, list[str]]:
-    """Return ``Part.photos`` by their names in the roots, as far as they are among these."""
+    """Return ``Part.photos`` with names relative to the roots, and only with the files in ``gt`` and ``lq``."""
     gt_root, lq_root = absolute(part.gt[0]), absolute(part.lq[0])
     lq_names = {lq_root / name: name for name in lq}
     partners = {}
@@ -251,7 +251,7 @@ def given_partners(part: Part, gt: Collection[str], lq: Collection[str]) -> dict
 
 
 def partners_by_root(part: Part, gt: Collection[str], lq: Collection[str]) -> dict[str, list[str]]:
-    """Return ``partners_by_name`` within each pair of roots, for names that begin in the common folders."""
+    """Apply ``partners_by_name`` to each pair of roots. All names are relative to the roots' common folders."""
     partners = {}
     for (gt_start, gt_names), (lq_start, lq_names) in zip(_by_root(part.gt, gt), _by_root(part.lq, lq), strict=True):
         for name, found in partners_by_name(gt_names, lq_names).items() if gt_names else ():
@@ -260,7 +260,7 @@ def partners_by_root(part: Part, gt: Collection[str], lq: Collection[str]) -> di
 
 
 def _by_root(roots: Sequence[Path], names: Iterable[str]) -> Iterator[tuple[str, list[str]]]:
-    """Yield for each root its path in the common folder, and the names that begin with it, without it."""
+    """Yield each root's path below the common folder, and the ``names`` in that root, relative to the root."""
     for start in starts_of(roots):
         yield start, [name.removeprefix(start) for name in names if name.startswith(start)]
 

@@ -18,7 +18,7 @@ from vsr.tools.new_recipe.network import Chosen, Sizes
 from vsr.tools.new_recipe.split import Split
 from vsr.tools.new_recipe.tasks import DAMAGE, SCALES, degradations_for
 
-MUON_ON_CPU = 10_000_000  # most parameters: for NAFNet's 29 million, its update takes seconds in each step
+MUON_ON_CPU = 10_000_000  # Muon's limit of parameters on a CPU; for NAFNet's 29 million, a step takes seconds
 _FMANET_WEIGHTS = {"output": 1.0, "lr_warp": 0.1, "R_TA": 0.1, "recon": 0.1, "hr_warp": 0.01, "D_TA": 0.01}
 _FMANET_LOSSES = {name: {"type": "L1Loss", "loss_weight": weight} for name, weight in _FMANET_WEIGHTS.items()}
 _NOTES = {
@@ -182,7 +182,7 @@ def optimisation_lines(chosen: Chosen, steps: int, device: torch.device, *, in_f
 
 
 def _optimisation(chosen: Chosen, steps: int, device: torch.device) -> Iterator[str]:
-    """Yield optimiser and schedule. Muon won benchmarks/convergence.py, which only starts from random weights."""
+    """Yield optimiser and scheduler. Muon won benchmarks/convergence.py, which does not cover fine-tuning."""
     warmup = steps // 20
     if chosen.weights:
         yield "  optim_g: {type: Adam, lr: 5e-5, betas: [0.9, 0.99]} # to fine-tune; from random weights, use 2e-4"
@@ -203,7 +203,7 @@ def training_lines(chosen: Chosen, steps: int, device: torch.device, *, in_float
     """Yield the sections train, val and logger."""
     every = max(1, min(steps, 5), min(5000, steps // 10))
     losses = _FMANET_LOSSES if chosen.option["type"] == "FMANet" else {"pixel": {"type": "CharbonnierLoss"}}
-    ema_decay = min(0.999, max(0.0, round(1 - 4 / every, 3)))  # the average forgets its start between two validations
+    ema_decay = min(0.999, max(0.0, round(1 - 4 / every, 3)))  # the EMA forgets its start between two validations
     yield f"""
 train:
   total_iter: {steps}

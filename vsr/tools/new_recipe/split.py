@@ -21,20 +21,21 @@ from vsr.utils.files import cache_root
 from vsr.utils.progress import size_text
 
 VAL_CLIPS, VAL_PHOTOS, VAL_FRAMES = 4, 10, 20  # at most
-GAP = 5  # unused frames between those for training and for validation of one clip
+GAP = 5  # unused frames between the training frames and the validation frames of one clip
 EXCERPT = 40  # frames
 USUAL_ROOM = 32e9  # bytes for decoded frames unless $VSR_CACHE_GB is set; the frames of REDS take about as much
-TRIED_SHOTS = 12  # shots of which the ends are decoded to find some for validation
+TRIED_SHOTS = 12  # at most this many shots have their ends decoded in the search for validation shots
 
 
 class Aside(NamedTuple):
     """What to keep aside for validation.
 
     Attributes:
-        frames: The most frames of a clip.
-        gap: Unused frames between those for training and for validation of one clip.
+        frames: The maximum number of validation frames per clip.
+        gap: Unused frames between the training frames and the validation frames of one clip.
         prefers_ends: Keep the ends of the clips aside even if whole clips would cost little.
-        skipped: Unused frames after those for validation at the end of a clip, or before them in a whole clip.
+        skipped: Unused frames at the clip's end, after the validation frames. If validation takes whole clips, these
+            frames are skipped at the start instead.
         unfit: The names of clips on which not to validate.
     """
 
@@ -92,7 +93,7 @@ class Split:
 
 
 def usable_items(material: Material, side: int, num_frame: int, left_out: LeftOut) -> list[Item]:
-    """Return the items that hold a sample: ``side`` pixels of the GT files and, unless they are photos, its frames."""
+    """Return the items that fit a sample of ``side`` pixels in the GT files and, for clips, ``num_frame`` frames."""
     items = []
     for item in material.items:
         if min(item.size) < side:
@@ -118,7 +119,7 @@ def divided(
         ValueError: There is too little data for both.
     """
     train = usable = usable_items(whole, side, num_frame, left_out)
-    last_frames = 0  # of each clip, if these are kept aside instead of whole clips
+    last_frames = 0  # validation frames at the end of each clip; 0 if validation takes whole clips
     unused = aside.gap + aside.skipped
 
     def fit(items: Sequence[Item]) -> list[Item]:
@@ -168,7 +169,7 @@ def whole_test_set(test: Material, side: int, num_frame: int, left_out: LeftOut)
     """Return a test set with all frames of the items that the network can take; None if that leaves none.
 
     Args:
-        side, num_frame: The least that an item must have.
+        side, num_frame: The minimum size and length of an item.
     """
     items = usable_items(test, side, num_frame, left_out)
     needed = decoded_bytes(items)
@@ -210,7 +211,7 @@ def _whole_sources(material: Material, items: Sequence[Item], unfit: frozenset[s
 
 
 def _short_clips(material: Material, clips: Sequence[Item]) -> list[Item]:
-    """Choose clips for validation from the shorter half, as it uses only their first frames."""
+    """Choose validation clips from the shorter half of the clips, because validation uses only their first frames."""
     count = max(1, min(VAL_CLIPS, len(clips) // 5))
     by_length = sorted(clips, key=lambda item: (item.frames < VAL_FRAMES, item.frames))
     shorter = sorted(by_length[: -(-len(clips) // 2)], key=lambda item: item.name)
@@ -244,13 +245,13 @@ def _is_whole_scene(material: Material, item: Item) -> bool:
 
 
 def _spread(items: Sequence[Item], count: int) -> list[Item]:
-    """Return up to ``count`` items from the middles of equal parts: the ends of a film are titles."""
+    """Return up to ``count`` evenly spaced items. Avoid the first and the last, which are titles in a film."""
     count = min(count, len(items))
     return [items[(2 * i + 1) * len(items) // (2 * count)] for i in range(count)]
 
 
 def _single_photos(material: Material, photos: Sequence[Item]) -> list[Item]:
-    """Choose photos for validation, if possible such that no other file can be a copy."""
+    """Choose validation photos. Prefer those with a unique file size, which cannot have a copy in the training set."""
     files = [Path(material.arguments["dataroot_gt"], photo.name) for photo in photos]
     sizes = [file.stat().st_size if file.is_file() else 0 for file in files]
     counts = Counter(sizes)
@@ -307,7 +308,7 @@ _OWN_VALIDATION = "Move them into a folder train, and put other pictures into a 
 
 
 def by_source(material: Material, items: Sequence[Item]) -> list[list[Item]]:
-    """Return the items in groups, in their order. Most are alone in theirs.
+    """Group the items by their source, such as the sub-images of one photo. Most groups have one item.
 
     Raises:
         ValueError: The photos cannot be divided: all are parts of one, or nothing shows their sources.
@@ -341,7 +342,7 @@ def by_source(material: Material, items: Sequence[Item]) -> list[list[Item]]:
 
 
 def _across_folders(names: Sequence[str]) -> list[str]:
-    """Return the source of each name: 0001 for HR/0001 beside HR_sub/0001_s001, but a/0001 beside b/0001."""
+    """Return each name's source. HR/0001 and HR_sub/0001_s001 share the source 0001, but a/0001 and b/0001 differ."""
     lasts = [posixpath.basename(name) for name in names]
     with_parts = {source_name(last) for last in lasts if source_name(last) != last}
     return [

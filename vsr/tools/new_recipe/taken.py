@@ -1,4 +1,4 @@
-"""Show what a new option file takes, in words and in a picture; and leave out what the lists of a split hold out."""
+"""Summarise and preview the data of a new option file. Drop the data that split lists reserve for val or test."""
 
 import contextlib
 import os
@@ -32,13 +32,13 @@ from vsr.utils.own_files import is_own_folder
 from vsr.utils.text import amount, and_more
 
 TITLES = {TRAIN: "training", VAL: "validation", TEST: "test"}
-SHOWN = 5  # subfolders or lists
-SHOWN_ROOTS = 2  # their paths are longer
+SHOWN = 5  # at most this many subfolders or lists are named in a line
+SHOWN_ROOTS = 2  # fewer roots are named, because their paths are longer
 MADE = "made from it"
-SEARCHED_FOLDERS = 200  # for lists, the upper ones first
+SEARCHED_FOLDERS = 200  # at most this many folders are searched for lists, breadth first
 SEARCHED_SIBLINGS = 10  # folders beside the data
-FOLDERS_OF_A_SIBLING = 8  # that are searched in each of these
-READ_LINES = 200  # of a list
+FOLDERS_OF_A_SIBLING = 8  # folders that are searched in each sibling
+READ_LINES = 200  # lines that are read from each list
 
 
 def taken_lines(split: Split, *, noisy: bool = False) -> Iterator[str]:
@@ -82,7 +82,7 @@ def _noisy_line(title: str, material: Material, frames: int) -> str:
 
 
 def _chosen_photos(material: Material, root: str, names: Sequence[str]) -> str:
-    """Return the files, or their folders with counts, of photos that are only a part of their root."""
+    """Describe photos that are a subset of their root, by their files or by their folders with counts."""
     paths = [PurePosixPath(root, name) for name in names]
     if material.has_chosen_files:
         return f"{paths[0]} to {paths[-1]}" if len(paths) > 1 else str(paths[0])
@@ -99,7 +99,7 @@ def _used_roots(roots: Roots, clips: Sequence[Clip | None]) -> str:
 
 
 def _subfolders(material: Material) -> str:
-    """Return what a single root pools, ' (a: 12, b: 10)': the number of frames or photos in each subfolder."""
+    """Return the number of frames or photos in each subfolder of a single root, as ' (a: 12, b: 10)'."""
     if not isinstance(material.arguments["dataroot_gt"], str):
         return ""
     paths = list(map(_folder_of, material.items))
@@ -122,9 +122,9 @@ def _folder_of(item: Item) -> PurePosixPath:
 
 
 def without_held_out(top: Path, found: Sequence[Material], file: Path, left_out: LeftOut) -> Material:
-    """Return the first of ``found`` without what lists such as sep_testlist.txt keep for validation or tests.
+    """Return ``found[0]`` without the items that lists such as sep_testlist.txt reserve for validation or test.
 
-    What a list for training names, too, stays: folds and folders of a split repeat their names.
+    An item stays if a training list names it, too, because the same names recur across folds and split folders.
 
     Args:
         top: The folder in or beside which the lists lie.
@@ -164,7 +164,7 @@ def _listed_name(item: Item) -> str:
 
 
 def _listed_items(path: Path, material: Material) -> set[str]:
-    """Return the photos and clips with whose paths a line of a list begins, or with the ends of those."""
+    """Return the photos and clips that a list names. A line must begin with the item's path, or with a tail of it."""
     try:
         lines = path.read_text(encoding="utf-8-sig", errors="replace").replace("\\", "/").splitlines()
     except OSError:
@@ -202,7 +202,7 @@ def _text_files(top: Path) -> Iterator[Path]:
 
 
 def _texts_without_pictures(folder: Path) -> list[Path]:
-    """Return the text files of a folder such as ImageSets of DAVIS; none if it has pictures, which they would list."""
+    """Return the text files of a folder such as DAVIS's ImageSets; [] if it has pictures, as it is then another set."""
     texts = []
     for path in _entries(folder, FOLDERS_OF_A_SIBLING):
         if kind_of(path):
@@ -213,7 +213,7 @@ def _texts_without_pictures(folder: Path) -> list[Path]:
 
 
 def _entries(top: Path, folders: int) -> Iterator[Path]:
-    """Yield the visible entries of the upper ``folders`` of a tree, without those of runs and results."""
+    """Yield the visible entries of the first ``folders`` folders, breadth first. Skip vsr's runs and results."""
     pending = deque([top])
     for _ in range(folders):
         if not pending:
@@ -253,11 +253,11 @@ def _is_split_list(path: Path, names: set[str]) -> bool:
 # --- a picture of a few pairs or noisy frames, with their paths ------------------------------------
 
 ROWS = {TRAIN: 4, VAL: 1, TEST: 1}
-HEIGHT, WIDTH = 180, 320  # of a whole picture on the sheet; its middle follows as a square
+HEIGHT, WIDTH = 180, 320  # size of a whole picture on the sheet; its square centre crop stands beside it
 HALF = WIDTH + HEIGHT + 30  # with a gap
-ZOOM = 2  # of that middle, in pixels of GT
+ZOOM = 2  # magnification of the centre crop, relative to GT
 DEGRADED = 720  # side of the part of a large picture from which LQ is made
-CHARACTERS = 60  # of a path that fit above a picture
+CHARACTERS = 60  # at most this many characters of a path fit above a picture
 
 
 class _Shown(NamedTuple):
@@ -266,7 +266,7 @@ class _Shown(NamedTuple):
 
 
 def sheet_file(option_file: Path, data: Path, content: str = "pairs") -> Path:
-    """Return where the sheet belongs. Within the data it is hidden, or it would become one of them."""
+    """Return the sheet's path. Inside the data folder it is a hidden file, so that it is not taken for data."""
     is_in_data = absolute(option_file).is_relative_to(absolute(data))
     return option_file.with_name(f"{'.' * is_in_data}{option_file.stem}_{content}.png")
 
@@ -318,7 +318,7 @@ def _sheet(sets: Mapping[str, Material], halves: Callable[[str, Material, Item],
 
 
 def _pair(material: Material, item: Item) -> tuple[_Shown, _Shown | None]:
-    """Return the GT of an item, and its LQ if that has a file; of a clip the middle frame."""
+    """Return the GT of an item, and its LQ if there is an LQ file. For a clip, use the middle frame."""
     arguments = material.arguments
 
     def photo(root: str, name: str) -> _Shown:
@@ -352,7 +352,7 @@ def _degraded(gt: _Shown, stages: Sequence[str], scale: int, gt_downscale: int) 
 
 
 def _half(label: str, shown: _Shown, detail: int) -> Frame:
-    """Return a picture and its middle of ``detail`` pixels, below the end of its path."""
+    """Return a picture beside its enlarged centre crop of side ``detail``, under a title with the end of its path."""
     picture = (shown.picture >> 8).astype(np.uint8) if shown.picture.dtype == np.uint16 else shown.picture
     factor = min(HEIGHT / picture.shape[0], WIDTH / picture.shape[1])
     height, width = (max(1, int(side * factor)) for side in picture.shape[:2])

@@ -1,10 +1,10 @@
-"""Keep versions of the same pictures, such as dark copies or masks, from all becoming GT. Start at ``check_pool``.
+"""Detect several versions of the same pictures, such as dark copies or masks, in GT. Start at ``check_pool``.
 
-Only names decide. Two branches of a folder that repeat each other's names may be versions, so vsr asks which is GT:
+The check uses only names. Two branches of a folder with matching names may be versions, so vsr asks which is GT:
 
     JPEGImages/bear/00.jpg beside Annotations/bear/00.png      bird_long.png beside bird_short.png
 
-Clips count their frames alike, too. So clip1/00.png beside clip2/00.png, or a row of named clips, raises no question.
+Separate clips also share frame numbers. So vsr accepts clip1/00.png beside clip2/00.png, and a series of named clips.
 """
 
 import contextlib
@@ -32,20 +32,20 @@ from vsr.utils.text import amount
 Picture = tuple[str, ...]  # the path of an image or a video below a branch
 Folders = Mapping[Picture, Sequence[str]]  # the names of the images and videos in each folder
 
-FEW = 3  # branches beside each other; more are rather clips than versions
-MATCHED = 6  # names of a branch that are searched in the other
-ALL_PAIRS = 8  # branches of a folder, up to which each is compared with each
-PARENTS = 6  # folders of one depth whose branches are compared
-NAMED_FOLDERS = 50  # in which the names of the files are grouped
-COMMON = 0.08  # share of the files from which a form of names is a branch
-COPIED = 0.25  # share of numbered photos that a folder of their copies has at least
-MOST_CANDIDATES = 3  # for GT, and for the LQ of each, that an error names
+FEW = 3  # more sibling branches than this are probably clips, not versions
+MATCHED = 6  # this many names of a branch are looked up in the other branch
+ALL_PAIRS = 8  # in a folder with up to this many branches, all pairs are compared
+PARENTS = 6  # at each depth, the branches of at most this many folders are compared
+NAMED_FOLDERS = 50  # the file names of at most this many folders are grouped by pattern
+COMMON = 0.08  # a name pattern counts as a branch if at least this share of the files has it
+COPIED = 0.25  # a folder may hold copies of numbered photos only if it has at least this share of their count
+MOST_CANDIDATES = 3  # an error names at most this many candidates for GT, and for the LQ of each
 _WORD = re.compile(r"[^\W_]+")
 
 
 @dataclass(eq=False)
 class Branch:
-    """A folder with all below it, or the files in ``path`` that have names of one form.
+    """A folder with all its content, or the files in ``path`` whose names share a pattern, such as *_dark.png.
 
     Attributes:
         pattern: Matches the names of those files; '': the branch is all of ``path``.
@@ -65,7 +65,7 @@ class Branch:
 
     @property
     def wrapper(self) -> Picture:
-        """The folders below ``path`` that hold all pictures, such as sequences."""
+        """The chain of folders below ``path`` that contains all pictures, such as ('sequences',)."""
         return self.pictures[0][: shared_length(self.folders)]
 
     @property
@@ -86,7 +86,7 @@ class Branch:
         return len(folders) > 1 or len(files) > max(1, len(sample) // 2)
 
     def find(self, picture: Picture, rule: int) -> Picture | None:
-        """Return the only picture that has the key of another branch's picture, by this one of ``_KEYS``."""
+        """Return the one picture with the same key ``_KEYS[rule]`` as another branch's picture; else None."""
         key_of = _KEYS[rule]
         if rule not in self._indices:
             index = self._indices[rule] = {}
@@ -125,7 +125,8 @@ def check_pool(part: Part, gt: Content, storage: Storage, *, are_photos: bool) -
         if pairs := [pair for pair in siblings.pairs if judge(*pair)]:
             suspects.append(Siblings(pairs, siblings.count))
     if suspects:
-        # bear/ and boat/ also repeat the names day/ and night/. But versions are fewer than clips, and not numbered.
+        # The reverse reading also fits, with bear/ and boat/ as versions that both hold day/ and night/. So prefer the
+        # smallest group of branches that is not numbered.
         likeliest = min(suspects, key=lambda each: (_are_numbered(*each.pairs[0]), each.count))
         raise _refusal(likeliest.pairs, part, part.found_in, storage)
 
@@ -142,7 +143,7 @@ def _may_be_versions(one: Branch, other: Branch, *, siblings: Siblings, are_fram
     have_one_length = sorted(one.folders.values()) == sorted(other.folders.values())
     if one.has_words and other.has_words:
         return have_one_length or not _are_numbered(one, other)
-    # What is left are names that only count, as those of any clip or camera do.
+    # The remaining names are only counters, which any two clips or cameras may share.
     if _are_numbered(one, other):
         return False
     if not are_frames:
@@ -164,7 +165,7 @@ def _numbers(*names: str) -> tuple[int, ...]:
     return tuple(int(number) for name in names for number in NUMBER.findall(name))
 
 
-SAME_STEM = 3  # the first of these keys hold the whole name of a file
+SAME_STEM = 3  # the first SAME_STEM keys below contain the whole stem of the file name
 _KEYS: tuple[Callable[[Picture], Hashable], ...] = (
     lambda picture: (*picture[-3:-1], stem(picture[-1])),
     lambda picture: (*map(stem, picture[-2:]),),
@@ -190,7 +191,7 @@ def have_matching_names(one: Branch, other: Branch) -> bool:
 
 
 def is_one_beside_many(one: Branch, many: Branch) -> bool:
-    """Return whether a form of names has one file in each of several folders, and another form more in those."""
+    """Return whether ``one`` has a single file in each of several folders, and ``many`` has others in the same ones."""
     are_forms = bool(one.pattern and many.pattern) and one.path == many.path
     is_single = len(one.pictures) == len(one.folders) > 1
     return are_forms and is_single and one.folders.keys() == many.folders.keys()
@@ -229,7 +230,7 @@ def _of_folders(top: Path, folders: Folders) -> Iterator[Siblings]:
 
 
 def _pairs_of(names: Sequence[str]) -> list[tuple[str, str]]:
-    """Return all pairs of few names. Of many: similar names, and a sample with the most unusual names."""
+    """Return the name pairs to compare: all if there are few; else similar names, and a sample with unusual ones."""
     if len(names) <= ALL_PAIRS:
         return list(itertools.combinations(names, 2))
     by_word = defaultdict(list)
@@ -287,7 +288,7 @@ def _matches_only(pattern: str, wanted: Sequence[Picture], files: Sequence[Pictu
 
 
 def _typed(path: Path, top: Path) -> Path:
-    """Return an absolute path that lies in ``top``, which is --data as the user has spelled it."""
+    """Return an absolute path rewritten to begin with ``top``, which is --data as the user typed it."""
     return top / path.relative_to(absolute(top))
 
 
@@ -295,7 +296,7 @@ def _refusal(pairs: Sequence[tuple[Branch, Branch]], part: Part, top: Path, stor
     sizes = {branch: _first_size(branch, storage) for pair in pairs for branch in pair}
 
     def rank(branch: Branch) -> tuple[bool, int]:
-        """Of two versions, the one with the lower rank is not the GT."""
+        """Rank a branch as a candidate for GT: first by its name, then by its width."""
         return branch.is_named_gt, sizes[branch][1]
 
     branches = sorted(sizes, key=rank, reverse=True)
@@ -329,7 +330,7 @@ def _described(branch: Branch, size: tuple[int, int], top: Path) -> str:
     if name == _typed(branch.path, top).as_posix() or not branch.is_exact:
         count = len(branch.pictures)
     else:
-        with noted():  # the search for the data themselves reports what it skips
+        with noted():  # stay silent; the later search for the data reports the skipped files
             matches = map(Path, glob.glob(name))
             count = sum(1 if path.is_file() else _count_files(path) for path in matches)
     return f"{name}: {amount(count, 'file')}, {size[0]}x{size[1]}"
@@ -365,7 +366,7 @@ def _can_pair(gt: Branch, lq: Branch) -> bool:
     if gt.pattern or lq.pattern:
         return have_matching_names(gt, lq) or is_one_beside_many(gt, lq)
     are_flat = list(gt.folders) == list(lq.folders) == [()]
-    if are_flat and len(gt.pictures) != len(lq.pictures):  # then the data sets find fewer names to be equal
+    if are_flat and len(gt.pictures) != len(lq.pictures):  # data sets then match names more strictly
         return bool(partners_by_name([name for (name,) in gt.pictures], [name for (name,) in lq.pictures]))
     return have_matching_names(gt, lq)
 
@@ -375,16 +376,16 @@ def _selecting_pair(gt: Branch, lq: Branch, top: Path) -> tuple[str, str]:
     forms = {_last_word(picture[-1]) for picture in lq.pictures}
     if gt.pattern and not lq.pattern and list(lq.folders) == [()] and len(forms) == 1:
         lq = replace(lq, pattern=forms.pop())  # *.mov and web/*_proxy.mov
-    unwrapped = gt.wrapper != lq.wrapper  # else their clips have the same names as they are
+    unwrapped = gt.wrapper != lq.wrapper  # with equal wrappers, the clips' names already match
     of_gt, of_lq = (_selecting(branch, top, unwrapped=unwrapped) for branch in (gt, lq))
-    if gt.pattern and lq.pattern and gt.path == lq.path:  # both need the same wildcards: take the folders of the rarer
+    if gt.pattern and lq.pattern and gt.path == lq.path:  # both need the same wildcards: take the path with fewer
         folders = min(Path(of_gt).parent, Path(of_lq).parent, key=lambda pattern: pattern.parts.count("*"))
         return (folders / gt.pattern).as_posix(), (folders / lq.pattern).as_posix()
     return of_gt, of_lq
 
 
 def _selecting(branch: Branch, top: Path, *, unwrapped: bool = False) -> str:
-    """Return the value of --data that selects a branch, and those of its name in other clips and splits."""
+    """Return the value of --data that selects a branch, and the branches of the same name in other clips and splits."""
     if branch.pattern:
         return in_all_folders(top, _typed(branch.path, top).joinpath(*branch.pictures[0]), branch.pattern)
     selected = in_all_folders(top, _typed(branch.path, top))
