@@ -22,8 +22,8 @@ class RunGroup:
 
     Args:
         runs: The numbers of these runs among all runs.
-        averaged: The runs of which a mean may be taken.
-        is_mixed: The seeds are not one experiment, so they have no mean.
+        averaged: The runs that may be averaged.
+        is_mixed: The runs differ in more than their seed, so they are not averaged.
     """
 
     name: str
@@ -105,7 +105,7 @@ def _group(variant: Variant, numbers: Mapping[int, int]) -> RunGroup:
 def _mean_line(name: str, seeds: Mapping[int, Curve], colour: int) -> Line | None:
     """Return the mean over the range that all seeds cover; None without two seeds or such a range.
 
-    Seeds that trained for the same time log at different steps; each is interpolated linearly between its own.
+    Seeds with equal time budgets log at different steps, so each curve is interpolated linearly.
     """
     if len(seeds) < 2:
         return None
@@ -126,7 +126,7 @@ def _with_nan(curve: Curve) -> list[float]:
 
 
 def _rest(curve: Curve, step: float) -> Curve:
-    """Return the part of a curve that continues after a step, from its last point until then."""
+    """Return the part of a curve after a step. It starts at the last point that is not after this step."""
     if curve.steps[-1] <= step:
         return Curve()
     start = sum(each <= step for each in curve.steps) - 1

@@ -25,8 +25,8 @@ WIDTH = 7.0  # inches: the two columns of a page
 PANEL_HEIGHT = 2.7  # inches
 LINE_HEIGHT = 0.16  # inches, of the legend and the notes
 FONT_SIZE = 8
-LETTERS = 95  # that fit into the width
-NOTE_LETTERS = 115  # likewise, in the smaller font of the notes
+LETTERS = 95  # characters that fit into the width of the figure
+NOTE_LETTERS = 115  # the same for the smaller font of the notes
 MOST_CAVEATS = 4
 
 
@@ -59,7 +59,7 @@ def write_curves(path: Path, runs: Sequence[Run]) -> list[Path]:
 def _draw(charts: Mapping[tuple[str, str], Chart], labels: Sequence[str], notes: Sequence[str]) -> Figure:
     """Set the legend above the panels, and the notes below them."""
     labels = [textwrap.fill(label, LETTERS) for label in labels]
-    handle = 8  # letters
+    handle = 8  # width of a legend's line symbol, in characters
     legend_columns = max(1, min(len(labels), LETTERS // (handle + max(map(len, labels)))))
     legend_lines = math.ceil(sum(label.count("\n") + 1 for label in labels) / legend_columns)
     note_lines = [line for note in notes for line in textwrap.wrap(note, NOTE_LETTERS)]

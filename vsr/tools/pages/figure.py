@@ -1,7 +1,7 @@
 """The figure of a paper: one frame with a box, and the enlarged crop of each method with its PSNR.
 
-Below each crop may stand its error against the ground truth, and its temporal profile: the middle line of the box in
-one frame after another. Flicker shows there as horizontal stripes.
+Below each crop, the figure can show its error against the ground truth, and its temporal profile. The profile stacks
+the middle row of the box from successive frames, so flicker appears as horizontal stripes.
 """
 
 import logging
@@ -39,13 +39,13 @@ WIDTH = 7.0  # inches: the two columns of a page
 GAP = 0.04  # inches between pictures
 LABEL = 0.30  # inches below a picture, for two lines
 FONT_SIZE = 7.5
-MOST_IN_ONE_ROW = 3  # crops; more are set in two rows
-MOST_STACKS_IN_ONE_ROW = 7  # likewise, if error maps or profiles stand below them
+MOST_IN_ONE_ROW = 3  # more crops than this are set in two rows
+MOST_STACKS_IN_ONE_ROW = 7  # the same limit if the crops have error maps or profiles below them
 MARGIN = 0.14  # inches on the right, for the names of those rows
 PROFILE_FRAMES = 100  # at most, around the shown frame
-PROFILE_HEIGHT = 0.6  # times that of a crop
+PROFILE_HEIGHT = 0.6  # relative to the height of a crop
 ERROR_COLOURS = "inferno"
-ERROR_PERCENTILE = 99.5  # of all errors in the crops has the brightest colour, so that no single pixel darkens the maps
+ERROR_PERCENTILE = 99.5  # this percentile of the errors gets the brightest colour, so outliers do not darken the maps
 INPUT = "input"
 TRUTH = "ground truth"
 
@@ -62,7 +62,7 @@ class Panel:
 
     Args:
         picture: The whole frame (h, w, 3).
-        value: Its value as text.
+        value: The metric of the frame, as text.
         source: The run that has restored it, INPUT or TRUTH.
         error: The mean absolute error of the channels within the box (h, w), in levels of 8 bits.
         profile: The middle line of the box in successive frames (t, w, 3).
@@ -94,7 +94,7 @@ def write_figure(
 
     Raises:
         ValueError: The frame or the box does not exist, a run has not saved the frame, or another file is in the way;
-            an error map lacks the ground truth, or a profile a clip.
+            the error map has no ground truth, or the frame for the profile is not part of a clip.
     """
     figure_files(path)  # refuses before the frames are read
     set_name, key = _choose_frame(runs, frame)
@@ -138,7 +138,7 @@ def _panels(runs: Sequence[Run], set_name: str, key: str) -> list[Panel]:
     metric = _metric(runs, set_name)
     if found := differences(runs, set_name, metric):
         log.info("%s on %s: not comparable, the runs differ in %s", metric, set_name, ", ".join(found))
-    if of_measurement(telling_pairs(runs), set_name, metric):  # a figure has no caption that could explain them
+    if of_measurement(telling_pairs(runs), set_name, metric):  # a figure has no caption for a caveat
         log.info("figure: has no values, as they were measured in different ways")
         metric = ""
     panels = [_restored(run, set_name, key, metric) for run in runs]
@@ -272,7 +272,7 @@ class _Sheet:
 
     def picture(self, pixels: np.ndarray, left: float, top: float, width: float, height: float) -> Axes:
         axes = self.axes(left, top, width, height)
-        axes.imshow(pixels, interpolation="none", aspect="auto")  # the PDF gets the very pixels
+        axes.imshow(pixels, interpolation="none", aspect="auto")  # the PDF embeds the pixels unchanged
         axes.set_axis_off()
         return axes
 
@@ -294,7 +294,7 @@ class _Sheet:
 
 
 def _draw(whole: Panel, panels: Sequence[Panel], box: Region) -> Figure:
-    """Set the frame on the left, as high as the rows of crops on its right. All lengths are in inches."""
+    """Draw the frame on the left, as high as the rows of crops on its right. All lengths are in inches."""
     errors = [panel.error for panel in panels if panel.error is not None]
     has_profiles = any(panel.profile is not None for panel in panels)
     tiles = [1.0] + [1.0] * bool(errors) + [PROFILE_HEIGHT] * has_profiles  # of one method, in heights of a crop
@@ -340,7 +340,7 @@ def _draw(whole: Panel, panels: Sequence[Panel], box: Region) -> Figure:
 
 
 def _mark_box(axes: Axes, box: Region, *, with_line: bool) -> None:
-    """Draw the box on the frame, and the line whose course a temporal profile shows."""
+    """Draw the box on the frame, and the row of pixels that the temporal profile shows."""
     left, top = box.left - 0.5, box.top - 0.5  # whole numbers are the centres of pixels
     axes.add_patch(Rectangle((left, top), box.width, box.height, fill=False, edgecolor="red", linewidth=1))
     if with_line:

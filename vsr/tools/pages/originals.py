@@ -34,10 +34,11 @@ def originals(
     Args:
         runs: The first one whose data set is available provides the pictures.
         size: Height and width of the restored frames.
-        keep: Gets each picture (h, w, 1 or 3) of 8 bits, and returns what is kept of it, such as a file or one line.
+        keep: Gets each 8-bit picture (h, w, 1 or 3), and returns the value to store, such as a file or one row.
 
     Returns:
-        What is kept of 'input' and 'ground truth', by frame; empty if no data set is available, which is logged.
+        The results of ``keep`` for 'input' and 'ground truth', by frame. If no data set is available, that is logged,
+        and the result is empty.
     """
     reason = "no run has this data set"
     for run in runs:
@@ -61,7 +62,7 @@ def originals(
 
 
 def _options(run: Run) -> Mapping[str, Any]:
-    """Return a run's options, with the user's code imported. Loading those of other runs would only import PyTorch."""
+    """Return a run's options. Load them anew only if the user's code must be imported, as loading imports PyTorch."""
     if not run.options.get("imports") and not run.options.get("basicsr"):
         return run.options
     if run.restored_by:  # its options may name this stand-in
@@ -73,7 +74,7 @@ def _dataset(options: Mapping[str, Any], name: str) -> Any:
     """Return the data set with this name in the run's options; None if it has none."""
     for key, section in options["datasets"].items():
         if key != "train" and name == (section.get("name") or key):
-            # The run has described its set.
+            # The run has already logged the description of this set.
             with logs.muted(logging.INFO), splitting_scenes(options.get("split_scenes", "auto")):
                 return build_dataset(
                     with_demo_paths(section),
@@ -112,8 +113,8 @@ def _shown(image: np.ndarray, size: tuple[int, int], options: Mapping[str, Any])
 
 
 def _sample(dataset: Any, key: str) -> Mapping[str, Any]:
-    """Return the sample of a frame. vsr's own sets give it as arrays, which spares the import of PyTorch."""
-    if isinstance(dataset, GreyDataset):  # it converts tensors, and ``_shown`` does the same
+    """Return the sample of a frame. vsr's own sets return NumPy arrays, so PyTorch need not be imported."""
+    if isinstance(dataset, GreyDataset):  # unwrap it: it needs tensors, and ``_shown`` converts to grey anyway
         dataset = dataset.dataset
     has_arrays = type(dataset).__module__.startswith("vsr.") and isinstance(dataset, ArraySet)
     read = dataset.sample_arrays if has_arrays else dataset.__getitem__

@@ -128,7 +128,7 @@ def _best_values(runs: Sequence[Run], *, bold: bool) -> dict[str, Any]:
     """Return the best value of each metric for each run, and the metrics' definitions.
 
     Args:
-        bold: Mark the best run. Among seeds that would only mark luck.
+        bold: Mark the best run. This is off for runs with several seeds, where the best run is only the luckiest.
     """
     metrics = metrics_of(runs)
     rows: list[list[_Cell]] = [[_Cell(_progress(run))] for run in runs]

@@ -27,7 +27,7 @@ from vsr.utils.own_files import PAGE_PICTURES
 
 log = logging.getLogger(__name__)
 
-MOST_STEPS = 5  # validations to show pictures of
+MOST_STEPS = 5  # the page shows the pictures of at most this many validations
 LARGEST_PAGE = 24_000_000  # bytes of embedded pictures; more go into a folder beside the page
 
 
@@ -190,7 +190,7 @@ def _copied(path: Path, folder: Path) -> str:
 
 
 def _remove_others(folder: Path, page: Path, used: set[str]) -> None:
-    """Remove the pictures that only the page that is about to be replaced has used; other files stay."""
+    """Delete the pictures that the old page used and the new page does not. Other files stay."""
     if folder.is_dir() and page.is_file():
         earlier = set(re.findall(r'/([0-9a-f]{24}\.png)"', page.read_text(encoding="utf-8", errors="replace")))
         for name in earlier - used:

@@ -15,8 +15,8 @@ from vsr.tools.tables.table_text import ablation_table, shown_columns
 from vsr.utils.text import aligned, and_more
 
 NONE = "-"
-LINE_WIDTH = 120  # up to which the options of all runs stand side by side
-MOST_OPTIONS = 10  # with the values of a few runs, they fill a screen
+LINE_WIDTH = 120  # the options of all runs are printed side by side if they fit into this width
+MOST_OPTIONS = 10  # more differing options would not fit on a screen
 CHANGE_RESULTS: tuple[Effect, ...] = (*TRAINING, "measurement")
 
 
@@ -64,7 +64,7 @@ def _progress(run: Run) -> str:
 
 
 def _options(runs: Sequence[Run], *, with_seed: bool) -> list[str]:
-    """Return the options that differ and change results, the weightiest first, in one line each."""
+    """Return a line for each option that differs and affects the results. The network's options come first."""
     effects = [effect for effect in CHANGE_RESULTS if with_seed or effect != "seed"]
     differing = different_options(runs, effects)
     other_classes = [key.removesuffix("type") for key, _ in differing if key.endswith(".type")]
