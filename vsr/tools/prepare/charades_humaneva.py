@@ -59,7 +59,7 @@ UNPACKED = ".unpacked"  # in the output folder: unpacked files that are not conv
 
 @dataclass(frozen=True, kw_only=True)
 class Settings:
-    """What the commands for both data sets take; see their help. Clips of less than ``shortest`` frames are counted."""
+    """The arguments of both commands; see their help. Clips of fewer than ``shortest`` frames are reported."""
 
     workers: int
     dry_run: bool = False
@@ -132,7 +132,10 @@ def prepare_charades(source: str, root: str, **how: Any) -> list[str]:
 
 
 def _charades_lists(folder: Path, source: Path) -> SettleLists:
-    """Return how the lists are made: by people, if the official lists lie in the root, or in or beside the source."""
+    """Return the function that makes the lists. It splits by actor if it finds the official CSV files.
+
+    They may lie in the root, in the source, or beside the source.
+    """
     places = [place / below for place in (folder, source, source.parent) for below in ("", "Charades")]
     official = next((place for place in places if all((place / name).is_file() for name in OFFICIAL_LISTS)), None)
     split: Split = split_by_hash
@@ -166,7 +169,7 @@ def _unpack_clips(archive: Path, clips: Collection[str], folder: Path) -> None:
 
 
 class Need(NamedTuple):
-    """What a clip takes on a disk."""
+    """The disk space and the number of files that a clip needs."""
 
     bytes: float
     files: float
@@ -376,7 +379,7 @@ def _finish(target: Path, known: Collection[str], lists: SettleLists, settings: 
 
 
 def reduced(frame: Frame, size: int | None) -> Frame:
-    """Return a frame with ``size`` as its shorter side, unless it is smaller; by area, as the data sets resize."""
+    """Downscale a frame so that its shorter side is at most ``size``. Use area interpolation, as the data sets do."""
     height, width = frame.shape[:2]
     if size is None or min(height, width) <= size:
         return frame
@@ -389,6 +392,6 @@ def _mean_need(jobs: Sequence[ClipJob]) -> Need:
     """Return the mean space that these clips will take."""
     needs = []
     for job in jobs:
-        with contextlib.suppress(ValueError, OSError):  # the job reports a damaged clip, after it has done the others
+        with contextlib.suppress(ValueError, OSError):  # the job itself reports a damaged clip later
             needs.append(job.estimate())
     return Need(*map(statistics.fmean, zip(*needs or [Need(0, 0)], strict=True)))

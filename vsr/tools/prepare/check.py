@@ -41,7 +41,7 @@ from vsr.utils.progress import Progress
 from vsr.utils.text import amount, some
 
 DECODED = 64  # files of a set to decode, unless all are decoded; half as many if it has no LQ files
-REACH = 4  # LQ frames before and after its own that GT is compared with
+REACH = 4  # each GT frame is also compared with this many LQ frames before and after its own
 
 
 @dataclass
@@ -81,7 +81,7 @@ class SetCheck:
         return not self.problems
 
     def problem(self, text: object) -> None:
-        """Add a problem, unless a known one already includes it."""
+        """Add a problem, unless the first problem's text already includes it."""
         if not any(str(text) in known for known in self.problems[:1]):
             self.problems.append(str(text))
 
@@ -148,12 +148,12 @@ def _faulty_images(section: DatasetOptions, result: SetCheck, options: Options) 
     """Build a failed data set again to collect all its problems; return the rows of its index that have files."""
     images = []
     for name, part in _parts(section).items():
-        # An error that stops it even now is the known one, or one of any kind that follows from the lost files.
+        # Ignore errors here. They repeat the known error, or follow from the files that were dropped.
         with collecting() as found, logs.muted(logging.WARNING), contextlib.suppress(Exception):
             dataset_of(options, result.key, part)
         for problem in dict.fromkeys(found.problems):
             result.problem(problem)
-        for index in found.indexes[:1]:  # a second one is that of the sharp LQ
+        for index in found.indexes[:1]:  # a second index would be for the sharp LQ
             if any(clip.main.numbered for clip in index.clips):  # each frame of a video would repeat its problem
                 continue
             images += [row._replace(key=f"{name}/{row.key}") if name else row for row in index.rows() if row.files]
@@ -258,14 +258,14 @@ def _check_images(
 def _check_values(
     images: Sequence[Row], chosen: Sequence[Row], looks: Sequence["_Look"], reading: Reading, result: SetCheck
 ) -> None:
-    """Describe the values of the arrays. One wrong value stops a run, so more than the ``chosen`` ones are read."""
+    """Describe the values of the arrays. One bad value stops a run, so also read files beyond the ``chosen`` ones."""
     decoded = {image.key for image in chosen}
     for side in ("GT", "LQ"):
         rules = reading.rules(of_lq=side == "LQ")
         found = [look.values[side] for look in looks if side in look.values]
         if not found:
             continue
-        is_fit = not any(values.fault for values in found)  # else all files may have that fault
+        is_fit = not any(values.fault for values in found)  # after a fault, read no more: all files may have it
         others = (image for image in images if is_fit and image.key not in decoded)
         files = (
             (image.storage_of(path), path) for image in others for path in image.files if _side(image, path) == side
@@ -300,7 +300,7 @@ def _check_sizes(
     found: tuple[Counter[str], ...] = Counter(), Counter(), Counter()  # of GT, LQ, sharp LQ
     by_clip: dict[str, dict[str, list[str]]] = defaultdict(lambda: defaultdict(list))
     small = []
-    _headers(images[0])  # before the threads, so that the bands of the others are compared with those of the first
+    _headers(images[0])  # read it before the threads start, because it sets the expected number of bands
     for image, answers in zip(images, _in_threads(_headers, images, f"datasets.{result.key}: headers"), strict=True):
         for answer in answers:
             if isinstance(answer, str):
@@ -348,11 +348,11 @@ def _check_clips(by_clip: Mapping[str, Mapping[str, Sequence[str]]], result: Set
 
 
 class Values(NamedTuple):
-    """What a file holds, before it is mapped to [0, 1].
+    """Statistics of the stored values of a file, before they are mapped to [0, 1].
 
     Args:
         low, high: The range of the finite values; infinite if there is none.
-        outside: The number of finite values outside the range.
+        outside: The number of finite values outside the range that is mapped to [0, 1].
         fault: Why a data set cannot use the values; '': it can.
     """
 
@@ -398,7 +398,7 @@ def _look(reading: Reading, image: Row) -> _Look:
                 if fault := look.values[side].fault:
                     look.faults.append(fault)
                     continue
-            video = storage.video_of(path)  # its frames at their own size would take a seek each
+            video = storage.video_of(path)  # reading a video's frames at full size would need a seek for each
             frames.append(video.reduced(path) if video else glimpse(storage, path))
         except (ValueError, OSError) as error:
             look.faults.append(str(error))
@@ -429,7 +429,7 @@ def _by(size: tuple[int, int]) -> str:
 
 # --- the values of array files ------------------------------------------------------------------------
 
-CHECKED_BYTES = 1 << 31  # of GT, and of LQ, of one set, besides the sample that is decoded
+CHECKED_BYTES = 1 << 31  # per set, read at most this much of GT and of LQ, besides the decoded sample
 
 
 def values_of(source: Source, rules: ArrayRules) -> Values:
@@ -453,7 +453,7 @@ def values_of(source: Source, rules: ArrayRules) -> Values:
 
 
 def within_budget(sources: Iterable[Source], rules: ArrayRules) -> tuple[list[Source], bool]:
-    """Return the first images whose values may stop a run, of up to CHECKED_BYTES, and whether these are all."""
+    """Return the first images that may hold invalid values, up to CHECKED_BYTES, and whether all of them fitted."""
     chosen: list[Source] = []
     left = CHECKED_BYTES
     for source in sources:
@@ -466,7 +466,7 @@ def within_budget(sources: Iterable[Source], rules: ArrayRules) -> tuple[list[So
 
 
 def _bytes_to_check(source: Source, rules: ArrayRules) -> int:
-    """Return the size of an image whose values may stop a run; 0 if its type cannot hold such values."""
+    """Return the bytes to read to check an image's values; 0 if its dtype cannot hold an invalid value."""
     header = source.header
     if header is None:  # an ordinary picture, with color: bands
         return 0 if rules.range is None else os.path.getsize(source.path)

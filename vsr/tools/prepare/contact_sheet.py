@@ -18,7 +18,7 @@ from vsr.media.images import Array, Frame, as_rgb8, read_image
 Stages = Sequence[Mapping[str, Any]]
 
 FRAMES = 8  # frames to degrade, enough for the effects of codecs and frame patterns
-SHOWN = 3  # number of neighbouring frames with a detail
+SHOWN = 3  # number of consecutive frames whose enlarged detail is shown
 DETAIL, ZOOM = 96, 3  # side of a detail in pixels of LQ, and its magnification
 _LABEL, _GAP = 24, 6  # pixels on the sheet
 
@@ -33,7 +33,7 @@ def contact_sheet(
     seed: int = 0,
     show_bands: Sequence[int] = (),
 ) -> Frame:
-    """Return a sheet, uint8 RGB: for each list of degradations a whole frame, and a detail of it and of the next two.
+    """Return a uint8 RGB sheet with a row per list of degradations: a frame, and a detail of it and of the next two.
 
     The detail is taken where the motion is largest. The first row shows the original clip in the size of LQ.
 

@@ -31,14 +31,14 @@ class Archive:
     file: str
     addresses: Mapping[str, str]  # direct download addresses by the server's name
     size: int = 0  # in bytes; 0: unknown
-    files: int = 0  # in it; 0: unknown
+    files: int = 0  # number of files in the archive; 0: unknown
 
 
 def fetch_archives(archives: Sequence[Archive], folder: Path, *, server: str, page: str, dry_run: bool = False) -> bool:
     """Download missing archives into ``folder``, or in a dry run log their addresses. Return whether all exist.
 
-    ``server`` is a key of their addresses. A failed download does not affect the others: InterruptedTransferError lists
-    all at the end, with ``page``, the official page.
+    ``server`` is a key of ``Archive.addresses``. A failed download does not stop the others. At the end,
+    InterruptedTransferError lists all failures and names ``page``, the official download page.
     """
     missing = [archive for archive in archives if not (folder / archive.file).is_file()]
     for archive in missing if dry_run else ():

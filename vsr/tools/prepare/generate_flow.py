@@ -76,8 +76,8 @@ def generate_flow(
 
     Raises:
         FileNotFoundError: A path is missing.
-        ValueError: An argument is out of range, a frame is damaged, a flow is not finite, or the folder belongs to
-            something else; see ``vsr.tools.prepare.jobs.target_folder``.
+        ValueError: An argument is out of range, a frame is damaged, a flow is not finite, or the output folder holds
+            files from other data or settings; see ``vsr.tools.prepare.jobs.target_folder``.
         ImportError: For RAFT: torchvision is missing or does not match torch.
         OSError: The disk is full.
     """
@@ -240,7 +240,7 @@ def _batches(windows: Sequence[Window], pairs_at_a_time: Callable[[tuple[int, in
 
 
 def _read(storage: Storage, path: str, size: tuple[int, int]) -> Frame:
-    """Return a frame as RGB of 8 bits; of an array its first three bands."""
+    """Return a frame as 8-bit RGB. For an array file, use its first three bands."""
     try:
         frame = as_rgb8(storage.read(path))
     except ValueError as error:

@@ -106,8 +106,8 @@ def find_gopro(sources: Sequence[Path], *, gamma: bool = False) -> dict[str, GoP
     copies have ``train/input/CLIP-FRAME.png`` and ``train/target/...``.
 
     Args:
-        gamma: Use blur_gamma, averaged with a camera's response curve, instead of blur, with which all
-            successors of MPRNet are measured.
+        gamma: Use the folder blur_gamma, whose frames were averaged with a camera's response curve. The default is
+            blur, on which all successors of MPRNet are evaluated.
 
     Returns:
         The splits that exist, 'train' and 'test'.

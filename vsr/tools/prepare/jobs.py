@@ -1,6 +1,6 @@
-"""What all commands that prepare data share: output folders, work in several processes, and estimates of disk space.
+"""Helpers for all commands that prepare data: output folders, worker processes, and estimates of disk space.
 
-The same command continues a killed run, with the same result as an uninterrupted one.
+Repeating a command resumes a killed run, with the same result as an uninterrupted run.
 """
 
 import contextlib
@@ -62,17 +62,17 @@ def target_folder(
 ) -> Iterator[Path]:
     """Lock an output folder for the duration of the block, and yield its absolute path.
 
-    The folder is created with its parents. Its ``vsr.json`` stores the recipe and, after the block has succeeded, that
-    the folder is complete. A folder of an earlier run with the same recipe is continued. One in which an earlier run
-    has made nothing counts as new.
+    The folder is created with its parents. Its ``vsr.json`` stores the recipe, and marks the folder as complete once
+    the block has succeeded. An earlier run with the same recipe is resumed. If an earlier run has written no results,
+    the folder counts as new.
 
     Args:
         folder: A new or empty folder, or that of an earlier run.
         recipe: Everything that affects the output, as JSON values.
-        sources: The files that it is made from. More may be added later, but none may change, except after a
-            ValueError: then the user replaces a damaged one.
-        byproducts: Names in the folder that are no results, such as a report. If a complete run has left nothing else,
-            a run with another recipe removes them.
+        sources: The input files. A later run may add files, but must not change any. The exception is a run after a
+            ValueError, so that the user can replace a damaged file.
+        byproducts: Names in the folder that are not results, such as a report. If a complete run has written nothing
+            else, a run with another recipe removes them.
         dry_run: Make the same checks, write nothing.
 
     Raises:
@@ -118,7 +118,7 @@ def target_folder(
 
 @dataclass(frozen=True)
 class _Run:
-    """The content of ``vsr.json``; ``sources`` has the ``content_mark`` of files by their path from the folder."""
+    """The content of ``vsr.json``. ``sources`` maps each input's path, relative to the folder, to its hash."""
 
     recipe: dict[str, Any]
     sources: dict[str, str]
@@ -235,8 +235,8 @@ def run_jobs(
 ) -> list[Result]:
     """Return ``work(job)`` for every job, in order, and log the progress.
 
-    The first error stops everything. Outputs of completed jobs are kept; those of killed ones do not exist if the jobs
-    write through ``write_once``.
+    The first error stops all jobs. The outputs of completed jobs are kept. A killed job leaves no partial output if it
+    writes through ``write_once``.
 
     Args:
         work: A module-level function (not a lambda), because it is sent to other processes.
@@ -265,7 +265,7 @@ def _in_processes(work: Callable[[Job], Result], jobs: Sequence[Job], workers: i
     context = multiprocessing.get_context("forkserver" if "forkserver" in _METHODS else "spawn")
     if "forkserver" in _METHODS:
         # If Ctrl-C stopped a worker before ``_start_worker``, the pool would kill the others during their work.
-        start_fork_server(["cv2"], {signal.SIGINT})  # its threads start at first use
+        start_fork_server(["cv2"], {signal.SIGINT})  # safe to preload: its threads start at first use
     pool = ProcessPoolExecutor(workers, mp_context=context, initializer=_start_worker)
     try:
         yield from map_in(pool, work, jobs, ahead=4 * workers)
@@ -293,7 +293,7 @@ def _start_worker() -> None:
 # --- disk space ---------------------------------------------------------------------------------------
 
 SAMPLES = 6
-SIDE = 512  # pixels: the middle of an image stands for all of it
+SIDE = 512  # side in pixels of the centre crop that is encoded for this estimate
 RAW_BYTES = 3  # of a pixel
 
 
@@ -327,7 +327,7 @@ def middle_of(picture: Frame, height: int, width: int) -> Frame:
 def _png_bytes_per_pixel(sources: Sequence[Path]) -> float:
     ratios = []
     for source in spread(sources, SAMPLES):
-        with contextlib.suppress(ValueError, OSError):  # the job reports a damaged image, after it has done the others
+        with contextlib.suppress(ValueError, OSError):  # the job itself reports a damaged image later
             middle = middle_of(read_image(source, most_bits=16), SIDE, SIDE)
             ratios.append(len(encode_png(middle)) / (middle.shape[0] * middle.shape[1]))
     return statistics.fmean(ratios or [RAW_BYTES])

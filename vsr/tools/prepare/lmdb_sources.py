@@ -26,7 +26,7 @@ from vsr.utils.frame_indices import spread
 MAX_KEY = 511  # LMDB's limit in bytes
 COMPARED = 100  # pairs whose sizes are compared before writing
 
-Maker = Callable[[], Iterator["ImageToStore"]]  # yields what is made from an image or a pair, without computing it
+Maker = Callable[[], Iterator["ImageToStore"]]  # lazily yields the images that are made from an image or a pair
 
 
 @dataclass(frozen=True)

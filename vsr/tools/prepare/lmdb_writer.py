@@ -5,8 +5,8 @@
                            vsr.json       the arguments of the build, and at the end a digest of its sources
                            build.lock     locked by the process that builds it
 
-A killed build continues where it stopped: images that are in both the journal and data.mdb, and whose file has not
-changed since, are kept.
+A killed build resumes where it stopped. It keeps the images that are in both the journal and data.mdb, if their source
+files have not changed.
 """
 
 import contextlib
@@ -134,12 +134,12 @@ def make_lmdb(
 
     Args:
         sources: The images; None: all in the recipe's root.
-        workers: Number of threads that read and encode; None: one per core. (OpenCV releases Python's lock,
-            so threads are as fast as processes.)
+        workers: Number of threads that read and encode; None: one per core. OpenCV releases the GIL, so threads are as
+            fast as processes.
         resume: Continue an interrupted build, if there is one; a finished one is kept.
         fresh: Discard an interrupted build.
-        verify: Which images to compare with their files at the end: 'sample', 'all' or 'none'. That
-            every image exists and is complete is always checked.
+        verify: Which images to compare with their files at the end: 'sample', 'all' or 'none'. The build always checks
+            that every image exists and is complete.
 
     Raises:
         FileNotFoundError, FileExistsError, PermissionError, ValueError: As in ``plan_lmdb``; or there is an
@@ -167,7 +167,8 @@ def make_lmdb(
             (partial / name).unlink(missing_ok=True)
         if recipe.folder.exists():  # it did not exist at the start
             raise FileExistsError(f"target: expected a new folder, got '{recipe.folder}', which another process made.")
-        if sys.platform == "win32":  # renames no folder with an open file: that also keeps out another process
+        # Windows cannot rename a folder with an open file. That rule also keeps another process out.
+        if sys.platform == "win32":
             lock.close()
         take_place(partial, recipe.folder)
         (recipe.folder / "build.lock").unlink(missing_ok=True)
@@ -227,7 +228,7 @@ def _mark_of(sources: Sources) -> str:
 
 
 def _check_current(recipe: Recipe, sources: Sources | None) -> None:
-    """Raise ValueError if the images have changed since an LMDB was built from them. They may have been removed."""
+    """Raise ValueError if the source images have changed since the LMDB was built. Deleting all of them is allowed."""
     mark = FolderRecord(recipe.folder).read().get("content")
     if mark is None:
         return
@@ -351,7 +352,7 @@ def _verify(folder: Path, sources: Sources, mode: str) -> None:
 
 # --- data.mdb and its journal -------------------------------------------------------------------------
 
-BATCH_BYTES = 32 << 20  # size of a commit, each of which waits for the disk
+BATCH_BYTES = 32 << 20  # bytes per commit; each commit waits for the disk
 FIRST_MAP = 64 << 20  # initial size limit of the LMDB; doubled when it is reached, but by MAP_STEP at most
 MAP_STEP = 1 << 30  # on Windows the file is as large as the map while it is open
 
@@ -400,7 +401,7 @@ class GrowingDatabase:
             self.commit()
 
     def commit(self) -> None:
-        """Write the batch: first the journal, so that every image has its line."""
+        """Write the batch. The journal is written first, so that every stored image has a journal line."""
         try:
             self._journal.writelines(json.dumps(made.line) + "\n" for made in self._batch)
             self._journal.flush()

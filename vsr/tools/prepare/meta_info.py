@@ -60,7 +60,7 @@ def _kind(storage: Storage, root: str, path: Path) -> str:
     if path.is_file():
         return "clips"
     try:
-        with noted():  # the search for the list itself reports what it skips
+        with noted():  # stay silent; the later search for the list reports the skipped files
             names = storage.images(root, "root")
     except ValueError:  # no images, so there are videos or nothing, which clips() reports
         return "clips"

@@ -18,7 +18,7 @@ from vsr.utils.files import write_once
 # The 20 rows between training and validation are not used.
 TRAIN = {"top": (0, 160), "bottom": (340, 500)}
 VAL = {"middle": (180, 320)}
-WIDTH = 740  # of 741 columns, a multiple of the scales
+WIDTH = 740  # the 741 columns are cropped to a multiple of the scales
 
 
 def prepare_motorcycle(output: str | Path) -> list[str]:

@@ -20,7 +20,7 @@ log = logging.getLogger(__name__)
 
 @dataclass(frozen=True)
 class Work:
-    """How the images of a data set are written. Each way continues an interrupted run, and keeps what exists.
+    """Settings for writing the images of a data set. Both files and LMDBs resume an interrupted run.
 
     Args:
         lmdb: The encoding of LMDBs: png, tiles or raw; None: write files.
@@ -83,7 +83,7 @@ def lmdb_of(recipe: Recipe, count: int, *, workers: int) -> Path:
 
 
 def first_faults(faults: Sequence[str], most: int = 5) -> str:
-    """Return the first of the things that a data set lacks, for an error."""
+    """Join the first ``most`` faults of a data set for an error message."""
     more = f"; and {len(faults) - most} more" if len(faults) > most else ""
     return "; ".join(faults[:most]) + more
 

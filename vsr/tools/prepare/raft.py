@@ -1,8 +1,8 @@
 """Optical flow by RAFT (Teed and Deng, ECCV 2020, arXiv:2003.12039), with torchvision's networks.
 
 The weights are official ones, such as ``raft-sintel.pth`` and ``raft-small.pth``, or torchvision's own. vsr does not
-implement the networks itself, because they are only needed for data preparation, and DIS (files/flow.py) needs no
-weights. torchvision is only imported if RAFT is selected.
+implement the networks itself, because they are only needed for data preparation, and DIS (media/optical_flow.py) needs
+no weights. torchvision is only imported if RAFT is selected.
 """
 
 import re
@@ -52,14 +52,14 @@ _LARGE = ("update_block.recurrent_block.convgru2.", "mask_predictor.")  # parame
 
 
 def torchvision_name(name: str) -> str:
-    """Return torchvision's name of a parameter, given that or the one in the official code."""
+    """Return torchvision's name of a parameter. ``name`` may be the official name, or already torchvision's."""
     for old, new in _NAMES:
         name = old.sub(new, name)
     return name
 
 
 def load_raft(path: str | Path, device: str | torch.device = "cpu") -> nn.Module:
-    """Build torchvision's small or large RAFT, as the weights show, from an official file or one of torchvision."""
+    """Load an official or a torchvision checkpoint into torchvision's RAFT. The keys decide between small and large."""
     weights = {torchvision_name(name): value for name, value in read_weights(path).items()}
     size = "large" if any(name.startswith(_LARGE) for name in weights) else "small"
     network = _raft(size)
@@ -158,7 +158,7 @@ def _prepared(frames: Sequence[Frame], device: torch.device, *, bgr: bool) -> Te
 
 
 def _enlarged(size: tuple[int, int]) -> tuple[int, int]:
-    """Return the size to which small frames are enlarged: with padding, their flow would be off by half a pixel."""
+    """Return the size to which small frames are enlarged. Padding them instead would shift the flow by half a pixel."""
     factor = min(max(1.0, MIN_SIDE / min(size)), MOST_ENLARGED)
     return round(size[0] * factor), round(size[1] * factor)
 

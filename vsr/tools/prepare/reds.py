@@ -236,7 +236,7 @@ def _place(target: Path, clips: Mapping[str, Found], *, copy: bool, workers: int
         run_jobs(_copy_clip, jobs, workers=workers, what=str(target), unit="clips")
         return
     for name, clip in clips.items():
-        goal = Path(way_to(clip.folder, target))  # Windows follows no link that is written with slashes
+        goal = Path(way_to(clip.folder, target))  # Windows cannot follow a link whose target has forward slashes
         link = target / name
         if link.is_symlink():
             if link.readlink() == goal:

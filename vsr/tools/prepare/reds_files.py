@@ -115,7 +115,7 @@ def clips_in_archive(names: Iterable[str], folder: Path) -> Clips:
 
 
 def _with_reds4_in_train(found: Sequence[tuple[str, str, Found]]) -> Iterator[tuple[str, str, Found]]:
-    """Yield each clip with its subset and name; those that FMA-Net has moved from train to val, with their origin."""
+    """Yield (subset, name, clip). The REDS4 clips that FMA-Net's layout moves to val are assigned to train again."""
     names_in = defaultdict(set)
     for _, _, clip in found:
         names_in[clip.folder.parent].add(clip.folder.name)

@@ -41,10 +41,10 @@ class StereoFiles:
 def find_marked(root: str | Path, argument: str = "root") -> list[StereoFiles]:
     """Find pairs by the suffixes of their files' names (see MARKS), in a folder or its direct subfolders.
 
-    Or in one folder per view, such as left and right: see ``vsr.data.files.stereo_layouts``. In a folder per scene,
-    other images are ignored, and the first existing one of disp0.pfm, .npy and .png is its disparity, unless it is a
-    PNG with 8 bits or colours, which only visualises it. If no name in the folder itself shows the view, consecutive
-    files in order of their names are pairs, as in iPASSR. Folders that are named like LQ are skipped.
+    The views may also lie in one folder each, such as left and right: see ``vsr.data.files.stereo_layouts``. If each
+    scene has a folder, its other images are ignored. Its disparity is the first existing file of disp0.pfm, .npy and
+    .png. A PNG with 8 bits or colours is only a visualisation, and does not count. If no file name in the root shows
+    the view, consecutive files in name order are pairs, as in iPASSR. Folders that are named like LQ are skipped.
 
     Raises:
         FileNotFoundError: The folder does not exist.
@@ -93,7 +93,7 @@ def find_marked(root: str | Path, argument: str = "root") -> list[StereoFiles]:
 
 
 def holds_only_lq(folder: Path) -> bool:
-    """Return whether all that a folder has lies in folders that are named like LQ, as in the test set of a contest."""
+    """Return whether all data of a folder lie in subfolders that are named like LQ, as in a contest's test set."""
     inside = subfolders(folder)
     return bool(inside) and not _images(folder) and all(map(_is_lq, inside))
 
@@ -103,7 +103,7 @@ def _is_lq(name: str) -> bool:
 
 
 def _without_lq(folder: Path, names: Sequence[str], argument: str) -> list[str]:
-    """Return the subfolders that are not named like LQ: all pairs that are found become GT."""
+    """Return the subfolders that are not named like LQ, because every pair that is found is used as GT."""
     lq = list(filter(_is_lq, names))
     if holds_only_lq(folder):
         raise ValueError(f"{argument}: expected GT in '{folder}', got only {some(lq)}, named like LQ. Name the GT.")
@@ -156,7 +156,7 @@ def subfolders(folder: Path) -> tuple[str, ...]:
 
 
 def without_wrapping(folder: Path) -> Path:
-    """Return the folder with the data of an archive that holds it in one folder, such as Flickr1024/."""
+    """Descend through the single wrapper folders of an unpacked archive, such as Flickr1024/, to the data."""
     while not _images(folder) and len(inside := subfolders(folder)) == 1 and not _images(folder / inside[0]):
         if inside[0].lower() in ("testing", "training") or (folder / inside[0]).is_symlink():
             break

@@ -115,7 +115,7 @@ def prepare_flickr1024(
 
 
 def _flickr_parts(top: Path) -> dict[str, Path]:
-    """Return the folder of each part. Pairs in ``top`` itself are iPASSR's training set, or the part in its name."""
+    """Return the folder of each part. Images directly in ``top`` are the part that its name states, or else train."""
     inside = _by_small_name(top)
     found = {part: inside[name.lower()] for part, (name, _) in FLICKR.items() if name.lower() in inside}
     if found or not images_in(top):
@@ -173,7 +173,7 @@ def prepare_stereo(
 
 
 def _refuse_lq_beside_gt(folder: Path) -> None:
-    """Raise ValueError for lr_x4 beside hr. A name alone shows nothing: the user's photos may lie in input."""
+    """Raise ValueError for a folder such as lr_x4 beside hr. Without a GT sibling, a name such as input is allowed."""
     if role_of(folder.name).side != LQ:
         return
     if truths := [name for name in subfolders(folder.parent) if role_of(name).side == GT]:
@@ -184,7 +184,7 @@ def _refuse_lq_beside_gt(folder: Path) -> None:
 
 
 def _without_test_scenes(pairs: Sequence[StereoFiles]) -> list[StereoFiles]:
-    """Return the pairs of Middlebury that papers train on. Its downloads have no split, and patches have no names."""
+    """Drop Middlebury's test scenes, as papers do. The downloads have no split, and the patches lose their names."""
     kept = [files for files in pairs if not _MIDDLEBURY_TEST.match(files.name)]
     names = [files.name for files in pairs]
     if not kept:
@@ -224,7 +224,7 @@ def _unpacked(source: str, output: str, argument: str, *, named: str = "", dry_r
 PATCH = (30, 90)  # height and width in LQ pixels
 STRIDE = 20  # distance between patches in LQ pixels
 MARGIN = (2, 4)  # unused LQ pixels before the first patch, and at least after the last one
-_SUBSETS = {"hr": 1} | {f"lr_x{scale}": scale for scale in SCALES}  # of a test set: by how much each is reduced
+_SUBSETS = {"hr": 1} | {f"lr_x{scale}": scale for scale in SCALES}  # the folders of a test set, with their scales
 
 
 class PairSet(NamedTuple):
@@ -233,7 +233,7 @@ class PairSet(NamedTuple):
     root: Path
     pairs: Sequence[StereoFiles]
     halved: bool = False  # reduce them to half their size first, as for training on Middlebury
-    multiple: int = MULTIPLE  # to which the sides are cropped in a test set
+    multiple: int = MULTIPLE  # a test set's images are cropped to a multiple of this
 
 
 def patch_windows(height: int, width: int) -> list[Region]:
@@ -375,7 +375,7 @@ def _disparity(files: StereoFiles, multiple: int) -> Disparity:
 
 
 def _whole_images(files: StereoFiles, multiple: int, scales: Mapping[str, int]) -> Iterator[ImageToStore]:
-    """Yield the views of a pair for a test set; ``scales`` has their reductions, by the beginning of their keys."""
+    """Yield the views of a pair for a test set. ``scales`` maps each key prefix to its downscaling factor."""
     for view, path in enumerate((files.left, files.right)):
         high = Shared(functools.partial(high_image, path, multiple=multiple))
         for start, scale in scales.items():

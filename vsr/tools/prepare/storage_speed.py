@@ -27,7 +27,7 @@ from vsr.utils.files import link_or_copy
 from vsr.utils.progress import size_text
 
 ROUNDS = 4  # the storages take turns; the fastest round of each counts
-MOST_MEMORY = 0.6  # share of the free memory up to which a set is assumed to fit
+MOST_MEMORY = 0.6  # a set is assumed to fit into RAM if it needs less than this share of the free memory
 WORTH = 1.3  # minimum speed-up over files for recommending another storage
 ENCODINGS = {"lmdb png": ("png", "png"), "lmdb tiles": ("tiles", "raw"), "lmdb raw": ("raw", "raw")}  # for GT and LQ
 # Arguments that select from the whole set, and files beside it.
@@ -140,7 +140,7 @@ def advice(found: Comparison, *, free_memory: int, cores: int) -> list[str]:
             f"No form of the set fits into the memory ({free} free): the disk is the limit; "
             "the speeds above, measured from memory, are upper bounds. Choose the smallest form."
         )
-    if best.storage == "lmdb tiles" and _has_tile_copies(found.section):  # the measured files have none
+    if best.storage == "lmdb tiles" and _has_tile_copies(found.section):  # the measurement ran without these copies
         lines.append("The set's copies in FOLDER.tiles are read like lmdb tiles: no LMDB is needed.")
     elif disk.seconds / best.seconds < WORTH:
         best = disk
@@ -190,8 +190,8 @@ def _part(rows: list[Row], count: int, needed: int) -> list[Row]:
 def _copy_part(part: list[Row], storage: Any, folder: Path, depth: int | None) -> bool:
     """Write the images' files, or links to them, to the folders gt and lq; return whether there are LQ files.
 
-    Clips that are identified by their last ``depth`` folders, and come from several roots, get the root's name in
-    these.
+    If clips come from several roots, and are identified by their last ``depth`` folders, the root's name is added to
+    the first of these folders.
     """
     has_lq = all(row.lq is not None for row in part)
     for row in part:

@@ -257,7 +257,7 @@ def extract_subimages(
 
 
 def _images(root: Path, targets: Sequence[Path]) -> dict[str, Path]:
-    """Return the images in a folder, by their relative paths without suffix; not the parts in a target inside it."""
+    """Return a folder's images by their relative paths without suffix. Skip the output folders inside it."""
     inside = tuple(f"{way_to(target, root)}/" for target in targets if (target / FOLDER_RECORD).is_file())
     names = [name for name in DiskStorage().images(str(root), "root") if not name.startswith(inside)]
     return {stem(name): root / name for name in each_once(names, root)}
@@ -278,7 +278,7 @@ def _template(images: Mapping[str, Sequence[Path]], others: Mapping[str, Path]) 
 
 
 class Output(NamedTuple):
-    """Cuts of the images in ``source``, and the folder for their parts; for an LMDB without its suffix."""
+    """The cuts of the images in ``source``, and their output folder. For an LMDB, ``target`` lacks the .lmdb."""
 
     cuts: Sequence[Cut]
     target: Path

@@ -19,7 +19,7 @@ log = logging.getLogger(__name__)
 
 SHARE_OF_FREE = 0.5  # the rest of the disk is left for the training
 PER_JOB = 100  # pictures
-PER_WORKER = 50_000_000  # bytes of PNG, about a second of work: for less, starting a process takes longer
+PER_WORKER = 50_000_000  # bytes of PNG per worker, about a second of work; less would not repay starting a process
 
 _SKIPPED = "%s: skipped, as %s. Training decodes the PNG files, which is slower"
 
@@ -53,7 +53,7 @@ def make_copy(root: Path, *, workers: int, dry_run: bool = False) -> None:
     except OSError as error:
         if error.errno not in (*DISK_FULL, errno.EACCES, errno.EROFS):
             raise
-        if is_new and folder.exists():  # a quota does not show in the free space, and the training needs some of it
+        if is_new and folder.exists():  # remove it: a quota may be full, and the training needs room
             remove_tree(folder)
         reason = "the disk or your quota is full" if error.errno in DISK_FULL else "it cannot be written"
         log.info(_SKIPPED, folder, reason)

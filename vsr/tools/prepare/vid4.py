@@ -48,7 +48,7 @@ CLIPS = {
 }
 SCALE = 4
 REDUCED = {"BIx4": "bicubic", "BDx4": "bd"}
-# Copies also hold enlarged and restored frames of the same size. These names of folders mark the ground truth.
+# Downloads also hold upscaled and restored frames of the same size. These folder names mark the ground truth.
 GT_NAMES = frozenset({"gt", "hr", "truth", "original", "inputs"})
 Frames = Mapping[str, Sequence[Path]]  # by clip
 
@@ -56,7 +56,7 @@ Frames = Mapping[str, Sequence[Path]]  # by clip
 def prepare_vid4(source: str | None, root: str, *, fetch: bool, workers: int, dry_run: bool = False) -> list[str]:
     """Write GT, BIx4 and BDx4 below ``root``, and return lines that describe them. Call it again to continue.
 
-    Those of the three folders that the user has put there are checked and kept.
+    If the user has already put one of these folders there, it is checked and kept.
 
     Args:
         source: A folder or an archive with Vid4; None: ``root`` is searched.
@@ -108,7 +108,7 @@ def _downloaded(folder: Path) -> Path:
 def _frames_of(name: str, source: Path, output: Path) -> list[Path]:
     """Return the GT files of a clip: those in a folder of its name, or below one, that have its size.
 
-    What an earlier run has written into ``output`` may be incomplete, so it counts only if there is nothing else.
+    The files that an earlier run has written into ``output`` may be incomplete, so they are used only as a last resort.
     """
     clip = CLIPS[name]
     candidates: dict[Path, list[Path]] = {}
@@ -147,7 +147,7 @@ def _names(folder: Path, source: Path) -> set[str]:
 
 
 def _provide(folder: Path, frames: Frames, kind: str | None, *, workers: int, dry_run: bool) -> Frames:
-    """Write the frames into a folder, reduced in the way ``kind``, unless it is the user's; return its files."""
+    """Write the frames into a folder, downscaled by ``kind``, and return its files. A user's folder is only checked."""
     if any((folder / name).is_dir() for name in CLIPS) and not (folder / FOLDER_RECORD).exists():
         return _users_frames(folder, frames, kind)
 
@@ -169,7 +169,7 @@ def _provide(folder: Path, frames: Frames, kind: str | None, *, workers: int, dr
 
 
 def _users_frames(folder: Path, frames: Frames, kind: str | None) -> Frames:
-    """Return the files of a folder that vsr has not written; raise ValueError unless they are all frames."""
+    """Return the files of a folder that vsr has not written. Raise ValueError if their number or size is wrong."""
     found = {}
     for name, clip in CLIPS.items():
         height, width = (side // SCALE if kind else side for side in clip.size)

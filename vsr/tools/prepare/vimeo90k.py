@@ -36,7 +36,7 @@ log = logging.getLogger(__name__)
 PAGE = "http://toflow.csail.mit.edu"
 ARCHIVE = Archive("vimeo_septuplet.zip", {"csail": "http://data.csail.mit.edu/tofu/dataset/vimeo_septuplet.zip"})
 
-LISTS = {  # in the archive, and lists by motion that others have made from its test list
+LISTS = {  # the archive's lists, and third-party subsets of its test list by the speed of motion
     "train": ("sep_trainlist.txt",),
     "test": ("sep_testlist.txt",),
     "test_fast": ("fast_testset.txt", "sep_fast_testset.txt"),

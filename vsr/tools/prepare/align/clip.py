@@ -39,12 +39,12 @@ from vsr.utils.progress import Progress
 from vsr.utils.resources import processors
 from vsr.utils.trash import remove_tree
 
-LARGEST_SCALE = 4  # that is chosen by default: most networks, and `vsr recipes new`, have no larger one
+LARGEST_SCALE = 4  # the limit of the default scale; most networks, and `vsr recipes new`, support no larger one
 
 LONGEST = 250  # frames that are fitted together; longer shots are divided
 SEARCHED = 1 << 14  # frames of GT that are searched for a shot, at most
 THUMBNAIL = (96, 128)  # height and width, at most
-NEAR = 4  # frames on each side with which the difference of a pair is compared
+NEAR = 4  # the difference of a pair is compared with this many pairs on each side
 
 
 @dataclass(frozen=True)
@@ -80,7 +80,7 @@ class Partners(NamedTuple):
 
 
 class Run(NamedTuple):
-    """Consecutive pairs with one result, by their positions in a shot."""
+    """Consecutive pairs of a shot with the same result, such as KEPT or BLENDED, given by their positions."""
 
     result: str
     positions: list[int]
@@ -151,7 +151,7 @@ class ClipAligner:
         return cuts
 
     def _shots(self, numbers: list[int]) -> Iterator[AlignedShot]:
-        """Yield the results for some frames; those that are not found with the others get a search of their own."""
+        """Align these LQ frames and yield the results. Frames without a match in GT are retried in smaller groups."""
         stored = read_or_make(self.work / f"{numbers[0]}-{numbers[-1]}.json", lambda: self._shot_as_json(numbers))
         lost = numbers
         if stored:
@@ -159,7 +159,7 @@ class ClipAligner:
             self.last_match = Match(partners, np.array(geometry), error)
             lost = [number for number, partner in zip(numbers, partners, strict=True) if partner == NO_PARTNER]
             yield AlignedShot.from_json(stored)
-        if lost == numbers:  # a shot is searched for by its middle frame: each half has another
+        if lost == numbers:  # the search uses the middle frame, so each half gets a new attempt with another frame
             middle = len(lost) // 2
             parts = [lost[:middle], lost[middle:]]
         else:
@@ -231,7 +231,7 @@ class ClipAligner:
         return self.settings.scale or int(read_or_make(self.work.parent / "scale.json", lambda: default_scale(zoom)))
 
     def _write(self, pairs: Sequence[Partners], blended: Sequence[bool], registration: Registration) -> AlignedShot:
-        """Write all pairs aside, and move those that agree into the output, as clips without gaps."""
+        """Write all pairs to a temporary folder. Move those whose LQ matches GT to the output, as gapless clips."""
         differences = self._write_aside(pairs, registration)
         rows: list[Row] = []
         names: dict[int, str] = {}  # of the kept pairs in the output, by position
@@ -270,7 +270,7 @@ class ClipAligner:
         return AlignedShot(rows, fit, examples)
 
     def _write_aside(self, pairs: Sequence[Partners], registration: Registration) -> list[float]:
-        """Write the pairs into the folder of work; return their differences."""
+        """Write the pairs into the temporary work folder, and return their differences."""
         remove_tree(self.work / "frames", ignore_errors=True)
 
         def write(item: tuple[int, tuple[Frame, Frame]]) -> float:
@@ -308,12 +308,12 @@ def _grey_picture(edition: Edition, number: int, *, side: int) -> Array:
 def find_runs(
     pairs: Sequence[Partners], differences: Sequence[float], blended: Sequence[bool], tolerance: float
 ) -> list[Run]:
-    """Divide the pairs of a shot into runs that have one result and no jump."""
+    """Divide the pairs of a shot into runs of consecutive pairs with the same result and no gap in LQ or GT."""
     runs: list[Run] = []
     for position, pair in enumerate(pairs):
         near = range(max(0, position - NEAR), min(len(pairs), position + NEAR + 1))
         usual = float(np.median([differences[other] for other in near]))
-        # If GT lacks a frame, two LQ frames get one partner, and the worse of them is wrong.
+        # If GT lacks a frame, two LQ frames match the same GT frame, and the worse match is wrong.
         best_with_partner = min(differences[other] for other in near if pairs[other].gt == pair.gt)
         limit = min(tolerance, 2 * usual + 2, 1.5 * best_with_partner + 0.5)
         result = KEPT if differences[position] <= limit else DIFFERS

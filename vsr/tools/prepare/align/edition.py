@@ -18,8 +18,8 @@ from vsr.utils.parallel_map import map_ahead
 from vsr.utils.progress import Progress
 from vsr.utils.provenance import content_mark, short_digest
 
-_SEEK = 16  # frames from which seeking is tried instead of reading on
-_BLACK = 32  # level of bars, at most
+_SEEK = 16  # for a gap of more frames than this, seek instead of decoding the frames between
+_BLACK = 32  # highest grey level of a black bar
 
 
 def clips_digest(clips: Sequence[Clip]) -> str:
@@ -45,7 +45,7 @@ class Edition:
         return f"{number:08d}" if self._video else stem(self.clip.files[number])
 
     def frames(self, numbers: Sequence[int]) -> Iterator[Frame]:
-        """Yield the frames with these numbers, which do not descend."""
+        """Yield the frames with these numbers, which must be sorted and may repeat."""
         if self._video is None:
             yield from map_ahead(lambda number: read_image(self.clip.path(number), most_bits=16), numbers)
             return
@@ -66,7 +66,7 @@ class Edition:
         area = size[0] * size[1]
         with path.open("ab") as file:
             done = file.tell() // area
-            file.truncate(done * area)  # a killed run may have left a part of one
+            file.truncate(done * area)  # a killed run may have left an incomplete thumbnail
             if done >= len(self):
                 return
             progress = Progress(f"reading {self.clip.folder}", len(self), unit="frames", done=done)
@@ -89,9 +89,9 @@ def inside_bars(pictures: Sequence[Array] | Array, margin: int) -> Region:
 
 
 def _bar(lines: Array, margin: int) -> int:
-    """Return the number of first lines that are a bar: they are black, and end at an edge, unlike a dark scene."""
+    """Return the height of a black bar in the first lines, plus the margin. Unlike a dark scene, a bar has an edge."""
     usual, bright = np.quantile(lines[: len(lines) // 3], (0.5, 0.9), axis=1)
-    black_level = min(bright[0] + 3 + bright[-1] / 8, _BLACK)  # the picture rings into the bar
+    black_level = min(bright[0] + 3 + bright[-1] / 8, _BLACK)  # allow for ringing from the picture into the bar
     bar = int(np.argmax(bright > black_level))
     ends_at_an_edge = usual[bar : bar + 3].max() > usual[max(0, bar - 3)] + 4
     return bar + margin if bar and ends_at_an_edge else 0

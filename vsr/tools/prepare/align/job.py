@@ -1,4 +1,4 @@
-"""Align two editions clip by clip, and write the table and the summary. A killed job continues.
+"""Align two editions clip by clip, and write the table and the summary. A killed job can be resumed.
 
 Before it starts, the disk space and the time are estimated from the headers of the files.
 """
@@ -90,7 +90,7 @@ def _paired_clips(lq_root: str, gt_root: str) -> list[tuple[Clip, Clip]]:
 
 
 def _align_clip(lq: Clip, gt: Clip, root: Path, work: Path, settings: Settings) -> list[AlignedShot]:
-    """Align a clip unless an earlier run has; its folder of work is then replaced by one file."""
+    """Align a clip unless an earlier run has done so. Then replace its work folder by one JSON file."""
 
     def run() -> object:
         return [shot.to_json() for shot in ClipAligner(lq, gt, root, work, settings).run()]
@@ -167,8 +167,8 @@ def _log_peculiarities(fits: Sequence[Fit], clips: Sequence[str], root: Path) ->
 
 USUAL_SHOT = 100  # frames; the cuts are not known yet
 SECONDS_A_PAIR, SECONDS_A_MEGAPIXEL = 0.05, 0.2  # of processor time on one core: for each pair, and for its GT
-MOST_ENLARGED = 8  # times by which --scale may enlarge GT
-HOPELESS = 3  # times the free space from which a job is refused; cartoons take a third of the estimate
+MOST_ENLARGED = 8  # --scale may enlarge GT by at most this factor
+HOPELESS = 3  # refuse a job if its estimate exceeds the free space by this factor; cartoons need only a third
 _ADVICE = "--most 30 writes only the first 30 frames of each shot"
 
 

@@ -14,10 +14,10 @@ from vsr.tools.prepare.align.edition import Edition, inside_bars, masked
 FASTEST = 3  # GT frames per LQ frame, at most
 SAMPLED = 6  # frames of a shot to which a geometry is fitted
 NO_PARTNER = -1
-_TINY = (12, 16)  # size of the pictures by which all of GT is searched
-_CANDIDATES = 4  # places that such a search returns
+_TINY = (12, 16)  # size of the thumbnails in the coarse search through all of GT
+_CANDIDATES = 4  # the coarse search returns at most this many frames
 _AROUND = 50  # GT frames before and after an expected one that are tried
-_UNEVEN = 0.1  # cost of a step that differs from the usual one, in the logarithm of a frame's squared error
+_UNEVEN = 0.1  # penalty for a step that differs from the usual step, in units of a frame's log squared error
 _GUESSES = [  # geometries that such a search tries
     np.array([[x, 0, side * max(0, 1 - x)], [0, y, 0], [0, 0, 1]])
     for x, y in itertools.product(np.geomspace(0.5, 2, 13), repeat=2)
@@ -26,7 +26,7 @@ _GUESSES = [  # geometries that such a search tries
 
 
 class Match(NamedTuple):
-    """The GT frame of each frame of a shot, or NO_PARTNER; the geometry; the usual mismatch."""
+    """The GT frame of each frame of a shot (or NO_PARTNER), the geometric transform, and the typical error."""
 
     partners: list[int]
     geometry: Array
@@ -66,12 +66,12 @@ class Search:
         views = (views - (views.sum(1) / pixels)[:, None]) * covered
         gt_variance = (self._tiny**2 @ covered.T - (self._tiny @ covered.T) ** 2 / pixels).clip(pixels)
         correlation = self._tiny @ views.T / np.sqrt(gt_variance * ((views**2).sum(1) + 1))
-        significance = pixels**0.25 * (pixels > 30)  # few pixels fit by chance
+        significance = pixels**0.25 * (pixels > 30)  # a small overlap may correlate by chance
         return np.asarray(np.arctanh(correlation.clip(0, 0.999)) * significance)
 
 
 def match_shot(shot: Array, gt: Edition, search: Search, last: Match | None) -> Match | None:
-    """Match the thumbnails of a shot, which probably follows the ``last``; None if its middle frame is not in GT."""
+    """Find a shot's thumbnails in GT, trying first behind the ``last`` match; None if the middle frame is not in GT."""
     shot = masked(shot, inside_bars(shot, 1))
     middle = len(shot) // 2
     anchor = shot[middle]
@@ -96,7 +96,7 @@ def match_shot(shot: Array, gt: Edition, search: Search, last: Match | None) -> 
 
 
 def _match_near(picture: Array, gt: Edition, centre: int, rough: Array, reach: int) -> Match:
-    """Match a picture with the GT frames within ``reach`` of one, from a rough geometry."""
+    """Match a picture with the GT frames within ``reach`` frames of ``centre``, starting from a rough geometry."""
     first, window = _window(gt, centre, reach)
     number = first + int(np.argmin([mismatch(picture, frame, rough) for frame in window]))
     geometry, error = find_geometry(picture, _without_bars(gt, number), rough)
@@ -111,7 +111,7 @@ def _without_bars(gt: Edition, number: int) -> Array:
 
 
 def _window(gt: Edition, centre: int, reach: int) -> tuple[int, Array]:
-    """Return the number of the first thumbnail within ``reach`` of a frame, and all of them, without their bars."""
+    """Return the first frame number and the thumbnails within ``reach`` frames of ``centre``, with bars masked."""
     centre = min(max(0, centre), len(gt) - 1)
     first = max(0, centre - reach)
     window = gt.thumbnails(first, centre + reach + 1 - first)
@@ -119,14 +119,14 @@ def _window(gt: Edition, centre: int, reach: int) -> tuple[int, Array]:
 
 
 def _best_offset(frames: Sequence[Array], gt: Edition, partners: Sequence[int], geometry: Array) -> Match:
-    """Move all partners by the same number of frames while a geometry that is fitted anew matches better.
+    """Shift all GT partners by a common offset, and refit the geometry, for as long as the match improves.
 
     When the camera moves, a wrong geometry hides a wrong offset, so neither can be found without the other.
     """
     tried: dict[int, Match] = {}
 
     def cost(offset: int) -> float:
-        # In a steady pan all offsets are equal: another one must be clearly better than none.
+        # In a steady pan, all offsets match equally well. So an offset must be clearly better than 0.
         penalty = 1.04 + 0.005 * abs(offset) if offset else 1
         return tried[offset].error * penalty
 
@@ -144,7 +144,7 @@ def _best_offset(frames: Sequence[Array], gt: Edition, partners: Sequence[int], 
 
 
 def _extend(shot: Array, gt: Edition, anchor: Match) -> Match:
-    """Extend the match of the middle frame to the whole shot: find partners and fit the geometry, in turns."""
+    """Extend the middle frame's match to the whole shot, by finding partners and refitting the geometry in turns."""
     first, window = _window(gt, anchor.partners[0], FASTEST * len(shot) // 2 + _AROUND)
     match = anchor
     sampled = np.array([len(shot) // 2])  # the frames of the shot that ``match`` is about
@@ -181,10 +181,10 @@ def _costs(shot: Array, window: Array, geometry: Array, sampled: Array, partners
     powers = np.vander(gt[partners].ravel(), 4)
     curve = np.linalg.lstsq(powers, lq[sampled].ravel(), rcond=1e-4)[0].astype(np.float32)
     gt = np.polyval(curve, gt.clip(gt[partners].min() - 0.1, gt[partners].max() + 0.1))  # a cubic must not extrapolate
-    if len(sampled) > 2:  # logos, and what else differs in all frames
+    if len(sampled) > 2:  # cancel logos and other differences that are the same in all frames
         gt += np.median(lq[sampled] - gt[partners], 0)
     variance = lq[sampled].var()
-    shared = lq.mean(0)  # without what all frames share, float32 is exact enough
+    shared = lq.mean(0)  # subtracting the mean frame keeps float32 accurate enough
     lq = _zero_mean(lq - shared)
     gt = _zero_mean(gt - shared)
     squares = (lq**2).sum(1)[:, None] + (gt**2).sum(1) - 2 * lq @ gt.T
@@ -198,7 +198,7 @@ def _zero_mean(pictures: Array) -> Array:
 def _cadence(steps: Array) -> Array:
     """Return the regular pattern in the steps from one GT frame to the next, such as 1 1 1 1 0 for 24 and 30 fps.
 
-    It decides where compression has made neighbouring frames alike.
+    The pattern breaks ties where compression has made neighbouring frames look alike.
     """
     periods = [period for period in range(1, 7) if 4 * period < len(steps)]
     period = min(periods, key=lambda each: np.mean(steps[each:] != steps[:-each]), default=1)
@@ -211,7 +211,7 @@ def _cadence(steps: Array) -> Array:
 
 
 def _cheapest_path(costs: Array, steps: Array) -> Array:
-    """Return a column for each row, never going back, with the least sum of costs and of departures from ``steps``.
+    """Return one column per row, never decreasing, that minimises the costs plus the deviations from ``steps``.
 
     This is Viterbi's algorithm.
     """
@@ -234,7 +234,7 @@ def _cheapest_path(costs: Array, steps: Array) -> Array:
 
 # --- blended frames, which a change of frame rate leaves ----------------------------------------------
 
-LEAST_WEIGHT = 0.2  # of the second frame in a mixture
+LEAST_WEIGHT = 0.2  # a frame counts as blended only if the second frame has at least this weight
 EXPLAINED = 0.25  # share of the squared difference from GT that the second frame must explain
 VISIBLE = 1.5  # levels by which the second frame must change some pixel of a thumbnail
 
@@ -277,7 +277,7 @@ def _tone_curve(gt: Array, lq: Array) -> np.polynomial.Polynomial:
 def _harmless_changes(picture: Array, known: Array) -> Array:
     """Return an orthonormal basis (pixels, 4) for a small shift and for flicker.
 
-    Film weaves, and in a pan a shifted frame looks like a mixture with the next one.
+    Film jitters in the scanner (gate weave), and in a pan a shifted frame looks like a blend with the next frame.
     """
     down, across = np.gradient(picture)
     terms = np.stack([down[known], across[known], picture[known], np.ones(known.sum())], 1)
@@ -285,7 +285,7 @@ def _harmless_changes(picture: Array, known: Array) -> Array:
 
 
 def _is_mixed_in(change: Array, residual: Array, harmless: Array) -> bool:
-    """Return whether LQ's difference from its GT frame is a share of the ``change`` to another GT frame."""
+    """Return whether the residual, LQ minus its GT frame, is a fraction of the ``change`` to another GT frame."""
     change = change - harmless @ (harmless.T @ change)
     residual = residual - harmless @ (harmless.T @ residual)
     weight = float(change @ residual / (change @ change + 1e-6))

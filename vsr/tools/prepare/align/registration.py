@@ -1,4 +1,4 @@
-"""Give GT the geometry and the colours of LQ, and measure what still differs.
+"""Warp and recolour GT to match LQ, and measure the remaining difference.
 
 Bad lines at the edges, and a station's logo or other text that only one edition shows, are cropped away.
 """
@@ -31,10 +31,10 @@ from vsr.media.images import Array, Frame
 from vsr.tools.prepare.align.edition import inside_bars, masked
 
 _FIT_SIDE = 1024  # long side in pixels at which a shot is fitted
-_COMPARE_SIDE = 384  # and at which each frame is compared
-_LOCAL = (9, 9)  # pixels at that size over which a difference is averaged
-_UNMOVED = 0.04  # LQ pixels up to which GT is only cropped, not interpolated
-_SAME_COLOUR = 0.4  # mean levels up to which GT keeps its colours
+_COMPARE_SIDE = 384  # long side in pixels at which each frame is compared
+_LOCAL = (9, 9)  # window, at that size, over which a difference is averaged
+_UNMOVED = 0.04  # if GT is within this many LQ pixels of a whole-pixel shift, it is cropped, not interpolated
+_SAME_COLOUR = 0.4  # GT is recoloured only if the mean colour change exceeds this many levels
 
 
 class Registration:
@@ -43,7 +43,7 @@ class Registration:
     Args:
         scale: Returns the scale of the output, given the GT pixels per LQ pixel.
         perspective: Fit a homography, as for photos.
-        tolerance: The local difference in levels from which a pair is rejected.
+        tolerance: A pair is rejected if its local difference exceeds this many levels.
 
     Attributes:
         region: The part of LQ that both editions show, without bars, logos and edges that differ; it may be empty.
@@ -94,11 +94,11 @@ class Registration:
             self._avoid_logos(lq, warped, tolerance)
 
     def pair(self, lq: Frame, gt: Frame) -> tuple[Frame, Frame, float]:
-        """Return the region of LQ, unchanged; GT for it; and their largest local difference in levels."""
+        """Return the unchanged crop of LQ, the registered GT, and their largest local difference in levels."""
         lq_grey = grey(levels(lq, within(lq.shape, _COMPARE_SIDE)))
         gt_grey = grey(levels(gt, within(gt.shape, 2 * _COMPARE_SIDE)))
         geometry = self.geometry
-        own_geometry = refine([(lq_grey, gt_grey)], geometry)  # film weaves, and differently in each scan
+        own_geometry = refine([(lq_grey, gt_grey)], geometry)  # film jitters, and differently in each scan
         if mismatch(lq_grey, gt_grey, own_geometry) < 0.7 * mismatch(lq_grey, gt_grey, geometry) - 1e-4:
             geometry = own_geometry
         registered = self._registered(gt, geometry)
@@ -124,7 +124,7 @@ class Registration:
         return self.region.of(lq.transpose(2, 0, 1)).transpose(1, 2, 0)
 
     def _difference(self, lq: Frame, registered: Array, side: int | None) -> Array:
-        """Return how much the region differs at each pixel, in levels and without noise; reduced to a long side."""
+        """Return the region's smoothed difference at each pixel, in levels. ``side`` limits the map's long side."""
         size = (self.region.height, self.region.width)
         if side is not None:
             size = within(size, side)
@@ -175,7 +175,7 @@ def _positions(region: Region, size: Sequence[int]) -> Array:
 def _common(corners: Array) -> Region:
     """Return the pixels within all of some quadrangles, (n, 3, 4) as from ``_corners``."""
     x, y = (corners[:, :2] / corners[:, 2:] + 0.5).swapaxes(0, 1)
-    slack = 0.25  # a pixel counts if no more of it is missing
+    slack = 0.25  # a pixel counts as inside if at most this fraction of it is outside
     top = int(np.ceil(y[:, :2].max() - slack))
     bottom = int(y[:, 2:].min() + slack)
     left = int(np.ceil(x[:, ::2].max() - slack))
@@ -192,7 +192,7 @@ def _without_edges(region: Region, difference: Array) -> Region:
 
 
 def _bad_lines(differences: Array) -> int:
-    """Return how many of the first lines to drop: up to the last one within a sixteenth that stands out."""
+    """Return how many leading lines to drop: all up to the last outlier within the first sixteenth of the lines."""
     stands_out = differences[: len(differences) // 16] > 2 * np.median(differences) + 2
     return int(np.flatnonzero(stands_out).max(initial=-1)) + 1
 
@@ -209,16 +209,18 @@ def _shift(x: float, y: float) -> Array:
 
 # --- logos --------------------------------------------------------------------------------------------
 
-FAINTEST = 6  # levels by which a logo differs, at least
-BORDER = 0.3  # share of the width and height, at each edge, in which logos lie
+FAINTEST = 6  # a logo differs by at least this many levels
+BORDER = 0.3  # logos lie within this share of the width or height from an edge
 LEAST_KEPT = 0.5  # share of the region that must remain
 
 
 def without_logos(region: Region, size: tuple[int, int], differences: Array, tolerance: float) -> Region:
-    """Return the largest part of a region that avoids what differs near an edge in most frames; else all of it.
+    """Return the largest part of a region without logos, or the whole region if there are none or too little remains.
+
+    A logo is an area near an edge that differs in most frames.
 
     Args:
-        size: (height, width) of the LQ frames, in whose pixels the region is.
+        size: (height, width) of the LQ frames. ``region`` is given in their pixels.
         differences: (n, h, w) of some whole frames at any size, in levels, averaged locally.
     """
     reduction = size[0] / differences.shape[1]
@@ -231,7 +233,7 @@ def without_logos(region: Region, size: tuple[int, int], differences: Array, tol
     threshold = min(tolerance, max(FAINTEST, 2 * float(centre.max())))
     if centre.max() > threshold:
         return region  # the editions differ in other ways
-    # A logo reaches as far as half of the threshold: its edges are soft.
+    # A logo has soft edges, so it includes all connected pixels above half of the threshold.
     count, labels, boxes, _ = cv2.connectedComponentsWithStats((lasting > threshold / 2).astype(np.uint8))
     kept = region
     for label in range(1, count):

@@ -1,7 +1,7 @@
 """Find cuts and dissolves from thumbnails of the frames.
 
-ffmpeg's scdet compares pixels in place, and takes flashes and fast motion for cuts. Here pictures are compared after
-their motion, brightness and contrast have been compensated.
+ffmpeg's scdet compares pixels in place, so it mistakes flashes and fast motion for cuts. This module compares pictures
+after compensating their motion, brightness and contrast.
 """
 
 import itertools
@@ -15,16 +15,16 @@ from numpy.typing import NDArray
 Thumbnail = NDArray[np.uint8]
 
 SIZE = (64, 48)  # width and height of a thumbnail
-FLASH = 4  # frames after which the picture must be back for a change to be no cut
-AROUND = 6  # frames on each side of a cut with which its change is compared
-CUT = 0.35  # ``difference`` from which frames belong to different shots, however much else moves
-JUMP, JUMP_FACTOR = 0.04, 5  # smaller differences are cuts if they are this many times those around them
-FLUTTER_FACTOR = 2  # they must also be this many times the changes around them that do not last
+FLASH = 4  # a change is a flash, not a cut, if the picture returns within this many frames
+AROUND = 6  # the change at a cut is compared with the changes of this many frames on each side
+CUT = 0.35  # a ``difference`` above this is a cut, however much the nearby frames change
+JUMP, JUMP_FACTOR = 0.04, 5  # a change above JUMP is a cut if it is JUMP_FACTOR times the nearby lasting changes
+FLUTTER_FACTOR = 2  # it must also be this many times the nearby changes, including those that do not last
 DISSOLVES = (2, 4, 8, 16, 32)  # half lengths to look for, in frames
-MIXED = 0.4  # distance of a dissolve's middle from the mean of its ends, relative to their distance
-UNLIKE = 0.25  # ``difference`` of the ends of a dissolve, at least
+MIXED = 0.4  # a dissolve's middle is this close to the mean of its ends, relative to their distance
+UNLIKE = 0.25  # the two ends of a dissolve must have a ``difference`` above this
 CONTEXT = 2 * max(DISSOLVES)  # frames on each side that can affect the results for a frame
-BLACK = 24  # level of bars, at most
+BLACK = 24  # highest grey level of a black bar
 _SPREAD = 40  # levels: the usual standard deviation of ``_normalised``
 
 
@@ -36,7 +36,7 @@ def thumbnail(picture: NDArray[Any]) -> Thumbnail:
 
 
 def find_cuts(thumbnails: Sequence[Thumbnail]) -> list[int]:
-    """Return the positions of the frames that begin a new shot, without the first; flashes are no cuts."""
+    """Return the position of the first frame of each shot, except the first shot. Flashes do not count as cuts."""
     changes = np.array([0, *itertools.starmap(difference, itertools.pairwise(thumbnails))], np.float32)
     lasting = changes.copy()
     for at in np.flatnonzero(changes > JUMP).tolist():
@@ -45,7 +45,7 @@ def find_cuts(thumbnails: Sequence[Thumbnail]) -> list[int]:
     for at in np.flatnonzero(lasting > JUMP).tolist():
         # The largest change nearby may be another cut, and the two largest that do not last may be a flash.
         stands_out = lasting[at] > JUMP_FACTOR * _largest_around(lasting, at, rank=2)
-        # Wings change the picture in every frame, although few of these changes last.
+        # Flapping wings change the picture in every frame, although few of these changes last.
         flutters = lasting[at] < FLUTTER_FACTOR * _largest_around(changes, at, rank=3)
         if lasting[at] > CUT or (stands_out and not flutters):
             cuts.append(at)
@@ -53,7 +53,7 @@ def find_cuts(thumbnails: Sequence[Thumbnail]) -> list[int]:
 
 
 def _lasting_change(thumbnails: Sequence[Thumbnail], at: int) -> float:
-    """Return the least ``difference`` between frames before ``at`` and frames from there on, FLASH frames between."""
+    """Return the smallest ``difference`` across position ``at``, between frames with at most FLASH frames between."""
     before = range(max(0, at - FLASH), at)
     after = range(at, min(len(thumbnails), at + FLASH + 1))
     pairs = [(one, other) for one in before for other in after if other - one <= FLASH + 1]
@@ -88,11 +88,11 @@ def find_dissolves(thumbnails: Sequence[Thumbnail]) -> NDArray[np.bool_]:
 
 
 def difference(one: Thumbnail, other: Thumbnail) -> float:
-    """Return what motion does not explain between two thumbnails: below 0.1 in most shots, 0.5 between shots."""
+    """Return the error between two thumbnails after motion compensation: mostly below 0.1 in a shot, 0.5 at a cut."""
     lit = np.maximum(one, other) > BLACK
     rows = np.flatnonzero(lit.any(1))
     columns = np.flatnonzero(lit.any(0))
-    if min(len(rows), len(columns)) > 18:  # without bars, which all shots share; DIS needs 16 pixels
+    if min(len(rows), len(columns)) > 18:  # crop the bars, which all shots share; DIS needs 16 pixels
         one, other = (image[rows[1] : rows[-1], columns[1] : columns[-1]] for image in (one, other))
     first = _normalised(one)
     second = _normalised(other)
@@ -111,5 +111,5 @@ def _detail(image: Thumbnail) -> NDArray[Any]:
 def _normalised(image: Thumbnail) -> Thumbnail:
     """Return the detail of a thumbnail with about the same contrast everywhere."""
     detail = _detail(image)
-    power = cv2.GaussianBlur(detail**2, (0, 0), 4) + 0.1 * detail.var() + 1  # noise of flat parts must stay weak
+    power = cv2.GaussianBlur(detail**2, (0, 0), 4) + 0.1 * detail.var() + 1  # do not amplify noise in flat areas
     return np.asarray((128 + 1.2 * _SPREAD * detail / np.sqrt(power)).clip(0, 255), np.uint8)

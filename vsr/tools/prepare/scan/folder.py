@@ -1,6 +1,6 @@
 """Scan the clips of a root, and write the list of their shots and a contact sheet into a folder.
 
-``find_stretches`` divides each clip, by the measures of its frames, into shots and parts that are unfit for training.
+``find_stretches`` divides each clip into shots and parts that are unfit for training, by the frames' measurements.
 """
 
 import itertools
@@ -28,15 +28,15 @@ from vsr.tools.prepare.scan.frames import PART, STILL, Frames, Measured
 log = logging.getLogger(__name__)
 
 LIST, SHEET = "shots.txt", "sheet.html"
-LONG = 20_000_000  # bytes from which a video is long
-DEINTERLACE = "# deinterlace: "  # begins a line of the list if data sets need this option to count the same frames
+LONG = 20_000_000  # a video of at least this many bytes counts as long
+DEINTERLACE = "# deinterlace: "  # starts the list's line for the option that data sets need to count the same frames
 
 KINDS = ("shot", "blurred", "repeated", "fade", "flat", "black")  # of a frame; a later one takes precedence
 SHOT, BLURRED, REPEATED, FADE, FLAT, BLACK = range(len(KINDS))
 
 
 def scan_folder(root: str) -> Path:
-    """Return the default folder for the scan of a root: beside it. An LMDB shares that of its source."""
+    """Return the default folder for a root's scan, beside the root. An LMDB uses the folder of its source."""
     path = absolute(root)
     return path.parent / f"{path.stem if path.is_file() else path.name.removesuffix('.lmdb')}_scan"
 
@@ -153,7 +153,7 @@ def _pictures(job: Measured, stretches: Sequence[Stretch]) -> Iterator[tuple[Str
             if position not in shot.frames:
                 break
             third = 3 * shot.frames.index(position) // len(shot.frames)
-            if third not in files or third == 2:  # of the last third the last picture, else the first
+            if third not in files or third == 2:  # keep the first picture of a third, but the last of the final third
                 files[third] = jpeg
             upcoming = next(previews, None)
         yield stretch, list(files.values())
@@ -167,19 +167,19 @@ def _box(shot: Shot) -> str:
 
 # --- dividing a clip ----------------------------------------------------------------------------------
 
-BLUR = 0.5  # share of the usual sharpness below which frames are blurred
-SMOOTHED = 9  # frames of which most must be blurred
+BLUR = 0.5  # a frame is blurred if it has less than this share of the typical sharpness
+SMOOTHED = 9  # window in frames; a frame counts as blurred only if most of its window is
 EDGE = 2  # pixels next to a bar that are dropped with it: they are often darker
 
 
 def find_stretches(clips: Sequence[Frames], *, keep: Collection[str] = ()) -> Iterator[list[Stretch]]:
     """Yield the stretches of each clip, which cover all its frames.
 
-    Clips are judged together: a frame is blurred in comparison with all of its size, and a shot may repeat one of
-    an earlier clip.
+    The clips are judged together. A frame's sharpness is compared with all frames of the same size, and a shot may
+    repeat a shot of an earlier clip.
 
     Args:
-        keep: 'blurred' and 'repeated' frames are not searched for if they are named.
+        keep: The kinds of frames to keep without a check: 'blurred', 'repeated', or both.
     """
     by_size = defaultdict(list)
     for frames in clips:
@@ -239,7 +239,7 @@ def _runs(kinds: NDArray[Any], cuts: Iterable[int]) -> list[range]:
 def _picture(frames: Frames, size: tuple[int, int], usual: NDArray[Any]) -> Region:
     """Return the part of a shot's frames within the bars.
 
-    Dark scenery looks like a bar as well: it only counts as far as it is symmetric, or as the clip's ``usual`` bars go.
+    Dark scenery can look like a bar. So a bar counts only as far as it is symmetric, or within the ``usual`` bars.
     """
     own = np.median(frames["bars"], axis=0)
     rows = _between_bars(own[0], usual[0], size[0])

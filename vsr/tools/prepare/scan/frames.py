@@ -22,14 +22,14 @@ from vsr.utils.parallel_map import map_ahead
 from vsr.utils.progress import Progress
 from vsr.utils.provenance import content_mark, short_digest
 
-VERSION = 2  # of the measures; parts of other versions are not used
+VERSION = 2  # version of the measurements; stored parts of other versions are not used
 PART = 1000  # frames
-STILL = 8  # repetitions of a frame from which they count; animation holds its drawings for up to four frames
-SAME_PIXEL, SAME_MEAN = 6, 0.3  # levels by which a codec changes a repeated frame: at most, and on average
-SAME_PREVIEW = 3  # the same at any pixel of its preview
-COMPARED = 360  # rows of a frame that are compared for this, at least
+STILL = 8  # a frame is frozen after this many repetitions; animation holds a drawing for up to four frames
+SAME_PIXEL, SAME_MEAN = 6, 0.3  # a codec changes a repeated frame by up to these levels: per pixel, and on average
+SAME_PREVIEW = 3  # the limit per pixel for the frame's preview
+COMPARED = 360  # the check for repeated frames compares at least this many rows
 PREVIEW = 128  # width of the pictures for the contact sheet
-EVERY = 8  # their distance in frames
+EVERY = 8  # the contact sheet stores a picture every this many frames
 MEASURES = np.dtype([
     ("size", "i4", 2),  # height, width
     ("bars", "i4", (2, 2)),  # black pixels at the top and bottom, left and right
@@ -47,7 +47,7 @@ Frames = NDArray[Any]  # of MEASURES
 
 @dataclass
 class _Look:
-    """The MEASURES that a frame has by itself, and its small copies."""
+    """The MEASURES that are computed from a single frame, and its thumbnail and preview."""
 
     size: tuple[int, int]
     bars: tuple[tuple[int, int], tuple[int, int]]
@@ -61,7 +61,7 @@ class _Look:
 
 
 class _Compared(NamedTuple):
-    """The copies of a frame that tell a frozen picture from a quiet shot."""
+    """Two small copies of a frame, which are compared to distinguish a frozen picture from a static shot."""
 
     preview: NDArray[Any]
     pixels: NDArray[Any]
@@ -88,7 +88,7 @@ class Measured(NamedTuple):
 
     @classmethod
     def below(cls, folder: Path, clip: Clip, deinterlace: str | None) -> "Measured":
-        """Choose a subfolder by everything that affects the measures."""
+        """Return the Measured of a clip. Its subfolder is named by a hash of all that affects the measurements."""
         versions = [(file, file_version(clip.folder / file)) for file in clip.files]
         content = content_mark(clip.folder) if clip.is_video else versions
         key = repr((VERSION, DECODING, PART, deinterlace, clip.name, content))
@@ -108,7 +108,7 @@ class Measured(NamedTuple):
             yield from zip(shown.tolist(), map(bytes, np.split(data, ends)), strict=False)
 
     def measure(self) -> str:
-        """Store the missing parts, of which the last has fewer than PART frames; return an error of the clip, or ''."""
+        """Measure and store the missing parts; return the clip's error, or ''. The last part has under PART frames."""
         parts = self.parts()
         if parts and len(_read(parts[-1], "frames")[0]) < PART:
             return ""
@@ -141,7 +141,7 @@ class Measured(NamedTuple):
             yield np.asarray(cv2.cvtColor(levels, cv2.COLOR_RGB2BGR), np.uint8)
 
     def _store(self, number: int, looks: Sequence[_Look], before: int) -> None:
-        """Write a part; ``looks`` has ``before`` frames before it, and some after it."""
+        """Write a part. ``looks`` also holds context: ``before`` frames before the part, and some frames after it."""
         thumbnails = [look.thumbnail for look in looks]
         cuts = set(find_cuts(thumbnails))
         dissolves = find_dissolves(thumbnails)
@@ -228,7 +228,7 @@ def _bars(lines: NDArray[Any]) -> tuple[int, int]:
 
 
 def _sharpness(lines: NDArray[Any]) -> float:
-    """Return the largest change within one pixel, relative to that within 16, as a mean over grey lines (n, length)."""
+    """Return the ratio of the largest change over 1 pixel to that over 16 pixels, for grey lines (n, length)."""
     if lines.shape[1] <= 16:
         return 1.0
     near, far = (cv2.absdiff(lines[:, gap:], lines[:, :-gap]).max(1).sum() for gap in (1, 16))
