@@ -1,7 +1,7 @@
 """Check the runs of a sweep before it trains.
 
-Stored runs that differ from what the sweep asks for are refused, kept or archived. The variants of a fine-tuning
-inherit its weights and its low learning rate, so ``_check_start`` checks that these suit each of them.
+Stored runs that differ from what the sweep asks for are refused, kept or archived. If the option file fine-tunes, the
+variants inherit its pretrained weights and its low learning rate. ``_check_start`` checks that both suit each variant.
 """
 
 import itertools
@@ -36,7 +36,7 @@ WAYS_OUT = (
     "and trains them again."
 )
 
-LEAST_RATE = 1e-4  # with which recipes train from random weights
+LEAST_RATE = 1e-4  # the lowest learning rate with which the recipes train from random weights
 _FROM_SCRATCH = "path.pretrain_network_g: null, train.optim_g.lr: 2e-4"
 
 
@@ -51,13 +51,13 @@ def check_runs(
     """Check that the existing folders of runs and their stages hold what the sweep asks for.
 
     Args:
-        fresh: Archive those that do not.
-        keep: Count the runs of these variants although they differ; empty: of all variants; None: of none.
+        fresh: Archive the stored runs that differ from the sweep.
+        keep: The variants whose stored runs count although they differ. Empty: all variants. None: no variant.
         retrain: Archive the runs of these variants although they do not differ.
         others: The rest of the sweep, if only some runs are checked. Stages that they need are not retrained.
 
     Raises:
-        ValueError: Some hold other runs, and no flag covers them; or a new run would be refused.
+        ValueError: A stored run differs, and no flag covers it; or a new run would be refused.
     """
     kept = _roots_of(runs, keep) if keep is not None else set()
     needed = {stage.root for run in (*runs, *others) if not run.is_named(retrain) for stage in run.stages}
@@ -99,7 +99,7 @@ def _roots_of(runs: Sequence[SweepRun], named: Collection[str]) -> set[Path]:
 
 
 def _keep(run: SweepRun, changes: Sequence[Difference]) -> None:
-    """Store in the record of a run that it counts for what the sweep asks for."""
+    """Record that the stored run counts as the run that the sweep asks for, despite these changes."""
     log.info("--keep: %s counts, although %s", run.root, and_more(changes, 3))
     trained = trained_record(run.root)
     assert trained is not None
@@ -120,12 +120,12 @@ def _refusal(stale: Sequence[tuple[SweepRun, Sequence[Difference]]]) -> str:
 
 
 def _check_batches(runs: Sequence[SweepRun], new: Collection[Path]) -> None:
-    """Refuse variants that state different batches, and would take the same samples a step, if one of them is new."""
+    """Refuse variants whose different batch sizes would give the same total batch size, if one of them is new."""
     for one, other in itertools.combinations(runs, 2):
         pair = (one.options, other.options)
         stated = {(stated_batch(options), options.training.reference_batch) for options in pair}
         taken = {(samples_a_step(options), batch_factor(options)) for options in pair}
-        # A larger network may need a smaller batch for its memory, and is rightly given the same total.
+        # A larger network may need a smaller batch to fit into memory. The same total is then intended.
         is_same_network = one.options.network_g == other.options.network_g
         if len(stated) > len(taken) and is_same_network and (one.root in new or other.root in new):
             with refusing(other.options.accept), logs.muted(logging.WARNING):
@@ -139,7 +139,7 @@ def _check_batches(runs: Sequence[SweepRun], new: Collection[Path]) -> None:
 
 
 def _check_named_stage(run: SweepRun) -> None:
-    """Raise ValueError now, and not in each run, if the stage that the option file names cannot be taken."""
+    """Raise ValueError once, before any run starts, if the earlier stage in the option file cannot be used."""
     if not isinstance(run.options.path.pretrain_network_g, StageOptions):
         return
     try:
@@ -151,11 +151,11 @@ def _check_named_stage(run: SweepRun) -> None:
 
 
 def _check_start(run: SweepRun) -> None:
-    """Raise ValueError now, and not in each run, if a new run cannot use what it inherits from the option file."""
+    """Raise ValueError before any run starts if the inherited weights or learning rate do not suit a new run."""
     try:
         with logs.muted(logging.WARNING):
             inherited = load_options(run.arguments[1])
-    except OptionError:  # only the variants complete the file
+    except OptionError:  # the file is valid only with the variants' overrides
         return
     weights = inherited.path.pretrain_network_g
     options = run.options
@@ -185,7 +185,7 @@ def _check_start(run: SweepRun) -> None:
 
 
 def _flag_for_all(run: SweepRun) -> str:
-    """Return the end of the remedy; --set takes no option that the sweep file varies."""
+    """Return the end of the error's advice. It omits --set if the sweep file varies one of these options."""
     varied = (run.membership and run.membership.varied) or ()
     if overlaps("path.pretrain_network_g", varied) or overlaps("train.optim_g.lr", varied):
         return "."

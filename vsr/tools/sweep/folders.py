@@ -1,4 +1,4 @@
-"""Find the folder of each run of a sweep: by what the folder holds, and only then by its name."""
+"""Find the folder of each run of a sweep, by the stored run in the folder, and only then by the folder's name."""
 
 import difflib
 import itertools
@@ -25,7 +25,7 @@ log = logging.getLogger(__name__)
 
 @dataclass(frozen=True)
 class _Stored:
-    """A folder with a trained run. ``variant`` is from the last sweep that used it; without one, the folder's name."""
+    """A folder with a trained run. ``variant`` is its variant in the last sweep that used it, or else its name."""
 
     root: Path
     record: Record
@@ -36,7 +36,7 @@ class _Stored:
 def in_their_folders(runs: Sequence[SweepRun]) -> list[SweepRun]:
     """Return the runs, and their stages, with the names of the folders that hold them. Nothing is written.
 
-    A run that no folder holds keeps its name, unless that folder holds another run of the sweep.
+    A run that is not stored anywhere keeps its name, unless the folder of that name holds another run of the sweep.
     """
     wanted = list({stage.root: stage for run in runs for stage in run.stages}.values())
     roots = {run.root: run.root for run in wanted if trained_record(run.root) and _fits_its_folder(run)}
@@ -75,7 +75,7 @@ def _stored_runs(parents: Collection[Path], without: Collection[Path]) -> list[_
 
 
 def _may_take(run: SweepRun, stored: _Stored, stated_names: Collection[str]) -> bool:
-    """Return whether a folder may count for a run, if it holds that experiment."""
+    """Return whether a run may adopt a stored folder, provided that the folder holds the same experiment."""
     if stored.root.parent != run.root.parent:
         return False
     owners = [name for name in stated_names if re.fullmatch(rf"{re.escape(name)}(_[^=]+=.*)?", stored.variant)]
@@ -83,7 +83,7 @@ def _may_take(run: SweepRun, stored: _Stored, stated_names: Collection[str]) -> 
         return max(owners, key=len) == run.stated_name
     if stored.record.source is not None or _is_same_variant(run, stored):
         return True
-    # Without a record of the code only a name shows an edit, unless the name followed from the overrides.
+    # Without a record of the code, only a chosen name could reveal an edit. So adopt only generated names.
     return run.stated_name is None and "=" in stored.variant
 
 
@@ -98,17 +98,17 @@ def _is_same_variant(run: SweepRun, stored: _Stored) -> bool:
 def _holds(stored: _Stored, run: SweepRun) -> bool:
     """Return whether a folder of another name holds the run.
 
-    The sweep may train its own runs longer, and validate those of any sweep again. Other runs must be equal.
+    The sweep may train its own runs longer, and may validate the runs of any sweep again. Other runs must be equal.
     """
     varied = (run.membership.varied if run.membership else None) or ()
     is_own = _is_same_variant(run, stored)
     newest = stored.record.versions[0]
-    for change in differences(newest, run.stated):  # first what needs no network and no data
+    for change in differences(newest, run.stated):  # first the cheap checks, without network and data
         if change.affects == "place" or change.key.startswith(STARTING_WEIGHTS):
             continue
         is_harmless = change.affects in ("speed", "logs")
         is_harmless |= change.affects == "measurement" and (stored.is_of_sweep or _is_stage_folder(stored))
-        is_harmless |= change.affects in ("length", "result") and is_own  # ``conflicts`` judges the latter
+        is_harmless |= change.affects in ("length", "result") and is_own  # ``conflicts`` checks "result" below
         if not is_harmless or (is_within(change.key, varied) and not is_own):
             return False
     if not is_own and stored.record.samples not in (None, samples_a_step(run.options)):
@@ -135,14 +135,14 @@ def _renamed(run: SweepRun, name: str) -> SweepRun:
 
 
 def _moved(run: SweepRun, roots: dict[Path, Path]) -> SweepRun:
-    """Return a run in its folder, which starts from the folder of its earlier stage."""
+    """Return a run renamed to its folder in ``roots``, with its starting weights from its earlier stage's folder."""
     root = roots[run.root]
     moved = run if root == run.root else _renamed(run, root.name)
     named = run.options.path.pretrain_network_g
     if run.earlier is None or not isinstance(named, StageOptions):
         return moved
     earlier = _moved(run.earlier, roots)
-    if "--set" not in earlier.arguments:  # the run of the option file that is named
+    if "--set" not in earlier.arguments:  # this stage is the unchanged run of its option file
         return replace(moved, earlier=earlier)
     stage_file = (earlier.root / OPTIONS).as_posix()
     path = replace(run.options.path, pretrain_network_g=replace(named, stage=stage_file))

@@ -1,4 +1,4 @@
-"""The processes of a sweep's runs: which GPUs are free, where each run starts, and how it stops with the sweep."""
+"""Find free GPUs, start a sweep's runs as processes on them, and stop the processes with the sweep."""
 
 import contextlib
 import logging
@@ -24,18 +24,18 @@ log = logging.getLogger(__name__)
 
 LAST_LINES = 12  # of the output of a failed run
 POLL = 0.1  # seconds between checks of the processes
-ASK_AGAIN = 30.0  # seconds after which a GPU that was taken is asked again
+ASK_AGAIN = 30.0  # seconds between two queries of a busy GPU
 # Errors of the GPU itself. A run that is too large for it ends with PyTorch's "CUDA out of memory" instead.
 _FAULT_OF_GPU = re.compile(
     r"CUDA error: (out of memory|unknown error|initialization error)|busy or unavailable|uncorrectable (ECC|NVLink)"
 )
 
 VISIBLE = "CUDA_VISIBLE_DEVICES"
-IDLE_BYTES = 1.5 * 2**30  # a desktop and the context of the query take about this much
-FULL_BELOW = 0.25  # share of a GPU's memory that is free
+IDLE_BYTES = 1.5 * 2**30  # a GPU is idle if less is in use; a desktop and the query take about this much
+FULL_BELOW = 0.25  # a GPU is full if at most this share of its memory is free
 QUERY_SECONDS = 120  # for a process that imports torch and asks one GPU
 _QUERY = "import torch; print(*torch.cuda.mem_get_info(0))"
-_TAKEN = re.compile("out of memory|busy or unavailable")  # errors of a GPU that has no room for another context
+_TAKEN = re.compile("out of memory|busy or unavailable")  # errors of a GPU without room for another CUDA context
 
 
 @dataclass(frozen=True)
@@ -64,7 +64,7 @@ class _Active:
 
 
 class RunProcesses:
-    """Starts runs, and passes a signal to stop on to them. Close it: no run outlives that.
+    """Starts runs as processes, and forwards stop signals to them. ``close`` stops all runs that are still active.
 
     ``start`` and ``wait`` raise KeyboardInterrupt after any signal that would stop a run.
 
@@ -111,9 +111,9 @@ class RunProcesses:
             raise KeyboardInterrupt
 
     def close(self) -> None:
-        """Ask the active runs to stop, and wait while they save their states; a second Ctrl-C kills them."""
+        """Ask the active runs to stop, and wait while they save their training states. A second Ctrl-C kills them."""
         try:
-            if sys.platform != "win32":  # there it would kill them, and the console sends them its signals anyway
+            if sys.platform != "win32":  # on Windows, terminate() kills, and the console signals the runs anyway
                 for run in self.active:
                     run.process.terminate()
             for run in self.active:
@@ -132,8 +132,8 @@ def run_on_gpus(
 ) -> Generator[Ended, None, None]:
     """Run commands, by their labels, each on a GPU that has room at that moment; yield them as they end.
 
-    A command waits until ``is_ready`` accepts its label; it is dropped if that has not happened when all others have
-    ended.
+    A command waits until ``is_ready`` accepts its label. It is dropped if it is still not ready when all other commands
+    have ended.
     """
     waiting = list(commands)
     usable = list(gpus)
@@ -157,7 +157,7 @@ def run_on_gpus(
 
 
 def _choose(usable: Sequence[str], ours: set[str | None]) -> list[str]:
-    """Return the GPUs on which a run can start now; ``ours`` have one already."""
+    """Return the GPUs on which a run can start now. ``ours`` are the GPUs that already have a run of this sweep."""
     answers = ask_gpus([name for name in usable if name not in ours])
     idle = [gpu.name for gpu in answers if gpu.is_idle]
     if idle or ours:
@@ -169,7 +169,7 @@ def _choose(usable: Sequence[str], ours: set[str | None]) -> list[str]:
 
 
 def _gpu_is_faulty(ended: Ended) -> bool:
-    """Return whether a run has failed because of its GPU, and asking that GPU would not protect the next run."""
+    """Return whether a run has failed because of a GPU that still looks idle, and so would get the next run."""
     if not (ended.status and ended.gpu and _FAULT_OF_GPU.search(ended.output)):
         return False
     return all(gpu.is_idle for gpu in ask_gpus([ended.gpu]))
@@ -177,7 +177,7 @@ def _gpu_is_faulty(ended: Ended) -> bool:
 
 @dataclass(frozen=True)
 class Gpu:
-    """A GPU, by its value of CUDA_VISIBLE_DEVICES, and its memory in bytes; 0 of 0 if it is too full to answer."""
+    """A GPU's value of CUDA_VISIBLE_DEVICES, and its memory in bytes. Both sizes are 0 if it is too full to query."""
 
     name: str
     free: int
@@ -185,7 +185,7 @@ class Gpu:
 
     @property
     def is_full(self) -> bool:
-        """Whether a run has little hope to fit."""
+        """Whether too little memory is free to try a run."""
         return self.free <= FULL_BELOW * self.total
 
     @property
@@ -195,7 +195,7 @@ class Gpu:
 
 
 def gpu_names() -> list[str]:
-    """Return a value of CUDA_VISIBLE_DEVICES for each GPU that runs may use; empty if VSR_DEVICE chooses for them."""
+    """Return a value of CUDA_VISIBLE_DEVICES for each GPU that runs may use; [] if VSR_DEVICE sets another device."""
     count = torch.cuda.device_count() if os.environ.get(VARIABLE, "cuda") in ("", "cuda") else 0
     if not count:
         return []
@@ -208,9 +208,9 @@ def gpu_names() -> list[str]:
 
 
 def ask_gpus(names: Sequence[str]) -> list[Gpu]:
-    """Return the present memory of these GPUs; one that gives no answer is missing, and does not hide the others.
+    """Return the current free and total memory of these GPUs. A GPU that cannot be queried is omitted.
 
-    nvidia-smi answers without a context, which would take memory from the jobs on a GPU.
+    nvidia-smi is tried first, because it needs no CUDA context, which would take memory from the jobs on the GPU.
     """
     rows = _rows_of_nvidia_smi()
     found = [_from_nvidia_smi(name, rows) or _from_torch(name) for name in names]
@@ -224,7 +224,7 @@ def _rows_of_nvidia_smi() -> list[dict[str, str]]:
 
 
 def _is_numbered_alike(rows: Sequence[dict[str, str]]) -> bool:
-    """Return whether CUDA numbers the GPUs as nvidia-smi does: by default it takes the fastest kind first."""
+    """Return whether CUDA numbers the GPUs as nvidia-smi does. By default, CUDA puts the fastest model first."""
     return os.environ.get("CUDA_DEVICE_ORDER") == "PCI_BUS_ID" or len({row["name"] for row in rows}) == 1
 
 
@@ -243,7 +243,7 @@ def _from_nvidia_smi(name: str, rows: Sequence[dict[str, str]]) -> Gpu | None:
 
 
 def _from_torch(name: str) -> Gpu | None:
-    """Ask in a process that sees only this GPU, and whose context ends with it."""
+    """Query the GPU in a subprocess that sees only this GPU, so that the CUDA context is freed when it exits."""
     environment = {**os.environ, VISIBLE: name}
     try:
         done = subprocess.run(

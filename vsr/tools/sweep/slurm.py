@@ -40,7 +40,7 @@ def submit(
         RuntimeError: sbatch is missing or failed.
     """
     vsr = shlex.join([sys.executable, "-m", "vsr"])
-    # Others can read the script of a job, but not its environment.
+    # Pass credentials in the environment, because other users can read a job's script.
     secrets = {flag: f"VSR_FLAG_{number}" for number, flag in enumerate(flags) if flag != without_logins(flag)}
     words = [f'"${secrets[word]}"' if word in secrets else shlex.quote(word) for word in (str(path), *flags)]
     files = shlex.quote(hand_over(runs[0].root.parent / SUBMITTED))  # all nodes see the folder of the runs
@@ -61,7 +61,7 @@ def submit(
 
 
 def _arrays(runs: Sequence[SweepRun]) -> list[list[int]]:
-    """Return the numbers of the runs in groups, each of which needs only the groups before it."""
+    """Return the numbers of the runs in groups. Each group depends only on the groups before it."""
     by_root = {run.root: run for run in numbered(runs)}
 
     def turn(run: SweepRun) -> int:

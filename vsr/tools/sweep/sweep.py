@@ -54,15 +54,15 @@ TRAIN = (sys.executable, "-m", "vsr", "train")
 TEST = (sys.executable, "-m", "vsr", "test")
 _NAMES_WEIGHTS = re.compile(r"^[^=]*(pretrain_(network|model)_g|param_key_g|strict_load_g)", re.IGNORECASE)
 
-BUDGET = ("fraction", "hours", "fit_batch")  # options of train that all stages take from the last one
+BUDGET = ("fraction", "hours", "fit_batch")  # all stages take these options of train from the last stage
 
 
 def read_sweep(path: Path, flags: Flags = NO_FLAGS, *, with_code: bool = True) -> list[SweepRun]:
     """Read a sweep file, check the options of each run, and find the folder that holds it. Nothing is written.
 
-    ``opt`` names the option file or recipe; ``grid`` has lists of values by key path, and every combination is
-    trained; ``runs`` is a list of overrides by key path, instead of the grid or for each of its combinations.
-    Each of these variants is trained with each of ``seeds``; ``baseline`` is the name or the overrides of one.
+    ``opt`` names the option file or recipe. ``grid`` has lists of values by key path, and every combination is trained.
+    ``runs`` is a list of overrides by key path, which replaces the grid or is combined with each of its points. Each
+    variant is trained with each of the ``seeds``. ``baseline`` is the name or the overrides of one variant.
 
     Args:
         with_code: Compare the code of stored runs, too.
@@ -75,12 +75,12 @@ def read_sweep(path: Path, flags: Flags = NO_FLAGS, *, with_code: bool = True) -
     all_stages = file.all_stages or flags.all_stages
     if file.last_stage_only and not all_stages:
         raise OptionError([f"{path}: expected all_stages: true for last_stage_only, got none. Add it."])
-    present = Present(with_code=with_code, device=torch.device("cpu"))  # a GPU in use would look taken to the runs
+    present = Present(with_code=with_code, device=torch.device("cpu"))  # a GPU used here would look busy to the runs
     runs: list[SweepRun] = []
     stages: list[SweepRun] = []
     stated: list[Options] = []  # with the hours of all stages
     for planned in file.runs:
-        # Warnings are the same for each seed. What the overrides replace is in the log of each run.
+        # Warn only for the first seed. Each run's own log lists the values that the overrides replace.
         is_further_seed = planned.membership is not None and any(planned.membership == run.membership for run in runs)
         with logs.muted(logging.WARNING if is_further_seed else logging.INFO):
             options = load_options(planned.option_file, planned.overrides, kind="train")
@@ -96,10 +96,10 @@ def read_sweep(path: Path, flags: Flags = NO_FLAGS, *, with_code: bool = True) -
     roots = [run.root for run in (*runs, *stages)]
     if twice := [root.name for root in roots if roots.count(root) > 1]:
         raise OptionError([f"{path}: expected distinct names of runs, got {twice[0]} twice. Rename or remove one."])
-    for run in (*runs, *stages):  # now: the user may edit them while the sweep trains
+    for run in (*runs, *stages):  # read their files now, as the user may edit them while the sweep trains
         present.files(run.options)
     runs = in_their_folders(_with_comparison(runs, stated))
-    for run in numbered(runs):  # new runs get what a stored one keeps, so that all compare
+    for run in numbered(runs):  # new runs take the kept values of stored runs, so that all are comparable
         trained = trained_record(run.root)
         if trained and run.keeping(trained.options).arguments != run.arguments:
             runs = [each.keeping(trained.options) for each in runs]
@@ -107,7 +107,7 @@ def read_sweep(path: Path, flags: Flags = NO_FLAGS, *, with_code: bool = True) -
 
 
 def _with_comparison(runs: Sequence[SweepRun], stated: Sequence[Options]) -> list[SweepRun]:
-    """Complete each membership with what only the loaded options show: BasicSR's keys have other names in them."""
+    """Complete each membership from the loaded options, in which BasicSR's keys have been renamed to vsr's."""
     hours = {options.training.hours for options in stated}
     equal_time = len(hours) == 1 and None not in hours
     changes = [
@@ -126,7 +126,7 @@ def _with_comparison(runs: Sequence[SweepRun], stated: Sequence[Options]) -> lis
 def counted_runs(path: Path) -> tuple[list[SweepRun], list[Note]]:
     """Return the runs that count for a sweep file with the flags of its last start, and remarks on its runs.
 
-    No code is run: this serves tables.
+    This function serves tables, so it does not run the networks.
     """
     flags = stored_flags(path)
     if flags.arguments():
@@ -141,7 +141,7 @@ def counted_runs(path: Path) -> tuple[list[SweepRun], list[Note]]:
 
 
 def _runs_with_code(path: Path) -> list[Path]:
-    """Return runs that may be of a sweep, one for each copy of code that would run, and the newest first."""
+    """Return the runs that may belong to a sweep, newest first, and only one for each distinct copy of the code."""
     layers = read_chain(option_file(str(read_file(path).get("opt"))), kind="train")
     folders = [layer.at("path", "experiments_root") for layer in layers]
     folder = Path(next(filter(None, reversed(folders)), PathOptions().experiments_root)).expanduser()
@@ -186,7 +186,7 @@ def how_to_finish(path: Path) -> str:
 
 
 def split_counted(runs: Sequence[SweepRun]) -> tuple[list[SweepRun], list[Note]]:
-    """Return the runs that are finished as the sweep asks for them, and a note on each other one."""
+    """Return the runs that have finished as the sweep asks, and a note on each of the other runs."""
     counted = []
     notes = []
     for run in runs:
@@ -221,7 +221,7 @@ class Job:
         """For ``vsr train`` or ``vsr test``."""
         if not self.is_test:
             return self.run.arguments
-        # vsr test would take starting weights among the overrides for those to test.
+        # Drop the overrides of the starting weights, or vsr test would test those weights.
         file, overrides = self.run.arguments[:2], self.run.arguments[3:]
         overrides = [text for text in overrides if not _NAMES_WEIGHTS.search(text)]
         return [*file, "--set", *overrides, override("name", self.run.options.name)]
@@ -265,7 +265,7 @@ class _Schedule:
         self._trainings = {job.run.root: label for label, job in self.jobs.items() if not job.is_test}
 
     def is_ready(self, label: str) -> bool:
-        """Return whether a job has all that it needs from others."""
+        """Return whether a job can start, because it does not have to wait for another job."""
         if self._is_given_up:
             return False
         job = self.jobs[label]
@@ -275,7 +275,7 @@ class _Schedule:
             return False
         if job.is_test or share_steps(job.run):
             return True
-        # The first seed that can measures the speed.
+        # The first remaining seed starts alone, and measures the speed for all seeds.
         seeds = [self._trainings[root] for root in job.run.seeds if root in self._trainings]
         return label == next(seed for seed in seeds if seed not in self._ended)
 
@@ -315,8 +315,8 @@ class _Schedule:
 def train_all(runs: Sequence[SweepRun]) -> list[SweepRun]:
     """Train each run in a separate process, side by side if several GPUs are free; return those that did not finish.
 
-    A run follows its earlier stages, and its test follows it. Finished runs are skipped, and an interrupted run
-    continues: the same command resumes the sweep. All take the user's files from the active snapshot.
+    A run starts after its earlier stages, and its test starts after the run. Finished runs are skipped, and an
+    interrupted run resumes, so the same command resumes the sweep. All runs use the active snapshot of the user's code.
 
     Raises:
         KeyboardInterrupt: A signal has stopped the sweep, after the active runs have saved their states.
@@ -355,7 +355,7 @@ def _execute(job: Job) -> Ended:
 def with_earlier_stages(
     run: SweepRun, planned: PlannedRun, last_stage_only: Sequence[str], known: list[SweepRun]
 ) -> SweepRun:
-    """Return a run with its stages. ``known`` has the stages of the runs before it, and gets the new ones."""
+    """Return a run with its earlier stages. ``known`` has the stages of previous runs; new stages are added to it."""
     passed_on = [text for text in planned.overrides if not is_within(key_in(text), last_stage_only)]
     stages = read_stages(RecipeStage(planned.option_file, run.options), passed_on)
     if len(stages) == 1:
@@ -381,7 +381,7 @@ def with_earlier_stages(
 
 
 def _with_share_of_hours(run: SweepRun, all_steps: int) -> SweepRun:
-    """Give a stage the share of train.hours that it has of the recipe's steps."""
+    """Give a stage a share of train.hours in proportion to its share of the recipe's steps."""
     train = run.options.training
     if train.hours is None:
         return run
@@ -396,7 +396,7 @@ def _is_same_stage(one: SweepRun, other: SweepRun, following: Options) -> bool:
     effects: list[Effect] = list(TRAINING)
     if isinstance(named, StageOptions) and named.weights == "best":
         effects.append("measurement")
-    is_as_precise = one.options.training.precision == other.options.training.precision  # 'auto' differs from none
+    is_as_precise = one.options.training.precision == other.options.training.precision  # 'auto' differs from unset
     return one.earlier is other.earlier and is_as_precise and not differences(one.options, other.options, effects)
 
 
@@ -419,7 +419,7 @@ def with_seeds(runs: Sequence[SweepRun]) -> list[SweepRun]:
 
 
 def _group(run: SweepRun) -> str:
-    """Return a text that only the seeds of one variant and stage share."""
+    """Return a key that is equal only for the seeds of one variant and stage."""
     values = chosen_values(run.options, ("rates", "result", "length"))
     values.pop(STAGE_FILE, None)
     return repr([run.membership.variant if run.membership else None, values])
@@ -439,7 +439,7 @@ def share_steps(run: SweepRun) -> bool:
 def _measured_budget(run: SweepRun) -> Budget | None:
     for root in run.seeds:
         budget = read_budget(root)
-        # Without a state it may be left from a start with other options.
+        # Without a saved state, the budget may be left over from a start with other options.
         if budget is not None and budget.hours == run.options.training.hours and trained_record(root):
             return budget
     return None

@@ -21,7 +21,7 @@ log = logging.getLogger(__name__)
 
 KEYS = ("opt", "grid", "runs", "seeds", "baseline", "all_stages", "last_stage_only", "test")
 LONGEST = 100  # characters of a run's name
-SUFFIX_BYTES = 9  # that a name keeps free for a digest
+SUFFIX_BYTES = 9  # bytes that a name keeps free for a hash suffix
 
 Overrides = Mapping[str, Any]  # values by key path
 
@@ -46,7 +46,7 @@ class SweepFile:
     """What a sweep file asks for.
 
     Args:
-        runs: All variants with the first seed come first, so that results come in pairs.
+        runs: The runs, seed by seed, so that all variants get a result with one seed before the next seed starts.
         all_stages: Train the earlier stages of each run, too.
         last_stage_only: Key paths whose overrides the earlier stages do not get.
         test: Test each run when it has finished.
@@ -110,7 +110,7 @@ def _runs(given: Mapping[str, Any], path: Path, common: Sequence[str]) -> list[P
             chosen = {key: value for key, value in overrides.items() if key != "name"}
             arguments = [*_arguments(chosen), *common, *_arguments(own)]
             membership = None
-            if "manual_seed" not in varied:  # else the entries are no variants, and tables group them by their options
+            if "manual_seed" not in varied:  # if it is varied, tables group the runs by their options instead
                 membership = Membership(variant=name, number=number, baseline=number == baseline_number, varied=varied)
             planned.append(PlannedRun(given["opt"], arguments, membership, stated))
     return planned
@@ -150,7 +150,7 @@ def _variants(given: Mapping[str, Any], path: Path) -> list[Overrides]:
 
 
 def _with_written_name(entry: Overrides, number: int, path: Path) -> Overrides:
-    """Return an entry of runs whose name is the text in the file, also if YAML takes it for a number: 1.10."""
+    """Return an entry of runs with its name as written in the file, even if YAML reads it as a number, such as 1.10."""
     name = entry.get("name", "")
     if isinstance(name, str):
         return entry
@@ -217,7 +217,7 @@ def _names(base: str, variants: Sequence[Overrides], grid: Mapping[str, Sequence
 
     distinct = []
     for overrides, name in zip(variants, names, strict=True):
-        if names.count(name) > 1 and name != overrides.get("name"):  # long values, or ones that differ in signs alone
+        if names.count(name) > 1 and name != overrides.get("name"):  # the values were cut, or differ only in symbols
             texts = {key: value_text(value) for key, value in overrides.items()}
             distinct.append(f"{name}_{digest_of(texts)[:8]}")
         else:

@@ -38,7 +38,8 @@ class SweepRun:
         membership: The variant of the run; None for an earlier stage.
         earlier: The stage that it starts from, if the sweep trains that.
         stated_name: The name that the sweep file gives its variant; None: the name follows from the overrides.
-        seeds: The folders of the runs that differ from this one only in their seed, with its own; set with train.hours.
+        seeds: The folders of this run and of the runs that differ from it only in their seed. Set only with
+            train.hours.
         tests: The sweep tests it when it has finished.
     """
 
@@ -72,7 +73,7 @@ class SweepRun:
 
     @cached_property
     def stated(self) -> Record:
-        """Its record as far as the options state it."""
+        """The run's record with only its options."""
         return Record(options=to_data(self.options))
 
     def arguments_with(self, override: str) -> list[str]:
@@ -99,8 +100,8 @@ class SweepRun:
             write_membership(self.root, self.membership)
 
     def status(self) -> Status:
-        """Return how far the run has come on the way to the step that the sweep asks for."""
-        last_step = as_planned(self.options).training.total_iter  # hours fix it only once the run has begun
+        """Return the run's progress towards the last step that the sweep asks for."""
+        last_step = as_planned(self.options).training.total_iter  # train.hours sets it only once the run has begun
         return status_of(self.root, self.options, last_step=last_step)
 
     def finished(self) -> bool:
@@ -120,7 +121,7 @@ class SweepRun:
     # ---------------------------------------------------------------- training
 
     def conflicts(self) -> list[Difference]:
-        """Return why the run in the folder cannot become the one that is asked for; empty if it can."""
+        """Return the differences that prevent the stored run from resuming as the requested run; [] if it can."""
         trained = trained_record(self.root)
         if trained is None:
             return []
@@ -138,14 +139,14 @@ class SweepRun:
             return replace(asked, start=self.present.start(self.options))
         if trained.start is None or trained.start.run is None:
             return asked
-        # The record of the stage decides, not its folder: that may be renamed, or deleted to save space.
+        # Compare the stage by its stored record, because its folder may be renamed, or deleted to save space.
         stage = self.earlier._asked_of_stage(trained.start.run)
         return replace(asked, start=replace(trained.start, digest="", run=stage))
 
     # ---------------------------------------------------------------- measuring
 
     def outdated_measurement(self) -> list[Difference]:
-        """Return how the sweep would validate the run differently than it was; ``vsr train`` mends that."""
+        """Return how the sweep's validation differs from the stored one. ``vsr train`` then validates again."""
         stored = read_record(self.root)
         keys = validation_keys(self.options.datasets)
         sections = stored.options.get("datasets") or {}
@@ -155,7 +156,7 @@ class SweepRun:
         return [each for each in found if not is_within(each.key, only_tested)]
 
     def outdated_test(self) -> list[str]:
-        """Describe how the sweep would test the run differently than it was."""
+        """Describe how the sweep's test differs from the stored test."""
         stored = read_record(self.results)
         keys = [key for key in self.options.datasets if key != "train"]
         now = self.present.record(self.options, keys, of_test=True)
@@ -165,7 +166,7 @@ class SweepRun:
         return found
 
     def has_test(self) -> bool:
-        """Return whether a complete test has measured the weights that the run hands out."""
+        """Return whether a complete test has measured the checkpoint that ``--weights RUN`` would load."""
         with logs.muted(logging.WARNING):
             weights = run_weights(self.root / names.MODELS)
         if weights is None or not (self.results / names.REPORT).is_file():
@@ -175,14 +176,14 @@ class SweepRun:
         return tested.start is not None and trained is not None and tested.start.digest == trained.digest
 
     def is_tested(self) -> bool:
-        """Return whether that test has measured them in the way that is asked for."""
+        """Return whether the run has such a test, and the test's settings are up to date."""
         return self.has_test() and not self.outdated_test()
 
 
 def trained_record(root: Path) -> Record | None:
     """Return the record of the run in a folder; None if it has saved nothing, so that nothing can be lost."""
     if not (root / names.RECORD).is_file() and (path := states.newest_valid(root / names.STATES)):
-        return record_of_state(states.load(path))  # a state holds a copy
+        return record_of_state(states.load(path))  # the training state holds a copy of the record
     has_states = any((root / names.STATES).glob(names.state_name("*")))
     if has_states or _has_weights(root) or status_of(root).finished:
         return read_record(root)
