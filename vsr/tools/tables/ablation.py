@@ -26,7 +26,7 @@ from vsr.tools.tables.columns import Column, Columns
 from vsr.utils.text import and_more
 
 OF_A_VARIANT: tuple[Effect, ...] = ("rates", "result", "length", "measurement")
-# A difference in these parts of a record makes another variant. Other steps within the same train.hours do not.
+# A difference in these parts of a record makes another variant. Different step counts in equal train.hours do not.
 CHOSEN: tuple[Part, ...] = ("options", "source", "output", "start")
 
 CONFIDENCE = 0.95
@@ -67,14 +67,14 @@ def variants_of(runs: Sequence[Run], baseline: str | None = None) -> list[Varian
 
 
 def _group_by_variant(runs: Sequence[Run]) -> list[list[Run]]:
-    """Put each run into the first group with all of whose runs it agrees.
+    """Put each run into the first group in which it agrees with every run.
 
     Agreeing with one run is not enough: a run without a record of its code agrees with runs of any code.
     """
     candidates = [_Candidate(run, _without_own_name(run)) for run in runs]
-    has_versions = any(candidate.record.kept for candidate in candidates)  # which may have other numbers
+    has_versions = any(candidate.record.kept for candidate in candidates)  # --keep may have accepted other numbers
     groups: list[_Group] = []
-    shelves: dict[object, list[_Group]] = {}  # so that a run is compared only with the groups that may take it
+    shelves: dict[object, list[_Group]] = {}  # buckets, so that a run is compared only with groups that may match
     for candidate in candidates:
         run = candidate.run
         if run.membership:
@@ -92,7 +92,7 @@ def _group_by_variant(runs: Sequence[Run]) -> list[list[Run]]:
 
 
 class _Group(NamedTuple):
-    """The runs of a variant. Of those that record the same facts, only the first is kept in ``speakers``."""
+    """The runs of a variant. ``speakers`` has one representative run for each set of recorded facts."""
 
     runs: list[Run]
     speakers: dict[frozenset[str], "_Candidate"]
@@ -107,7 +107,7 @@ class _Candidate:
 
     @cached_property
     def numbers(self) -> dict[str, float]:
-        """The numbers that the user has chosen. They tell the runs of a search apart at a glance."""
+        """The numeric options that the user has chosen. They are a fast way to tell the runs of a search apart."""
         chosen = chosen_values(self.record.options, OF_A_VARIANT)
         return {key: value for key, value in chosen.items() if type(value) in (int, float)}
 
@@ -119,13 +119,13 @@ class _Candidate:
             return ours.variant == theirs.variant and self.run.is_test == other.run.is_test
         if ours or theirs or not (self.run.options and other.run.options):
             return False
-        # In runs whose code is unchecked only the cost shows an edit of the code.
+        # If the code was not recorded, only a different cost (parameters, MACs) reveals an edit.
         if self.run.cost and other.run.cost and self.run.cost != other.run.cost:
             return False
         if self.numbers != other.numbers and not (self.record.kept or other.record.kept):
             return False
         found = differences(self.record, other.record, OF_A_VARIANT)
-        if self.run.is_test and self.run.trained.record.options:  # the code of their runs decides
+        if self.run.is_test and self.run.trained.record.options:  # compare the code of their trainings instead
             found = [each for each in found if each.part != "source"]
         found = [each for each in found if each.part != "source" or each.affects != "measurement"]
         return not any(difference.part in CHOSEN for difference in found)
@@ -142,12 +142,12 @@ def _without_own_name(run: Run) -> Record:
 
     record = run.record
     if record.start and record.start.run is None and own_folder.search(str(run.weights)):
-        record = replace(record, start=None)  # weights of its own, of which nothing more is known
+        record = replace(record, start=None)  # the weights lie in its own folder, and have no training record
     return replace(record, options=without_name(record.options))
 
 
 def _with_distinct_seeds(group: list[Run]) -> list[list[Run]]:
-    """Split runs of equal options if a seed repeats: then their code differed, and only their names show it."""
+    """Split a group in which a seed repeats. Its runs must differ in their code, which only their names show."""
     if not _repeats_a_seed(group):
         return [group]
     by_name: dict[str, list[Run]] = {}
@@ -354,7 +354,7 @@ def compare_variants(variants: Sequence[Variant]) -> Ablation:
 
 
 def with_columns(ablation: Ablation, columns: Columns) -> Ablation:
-    """Add the scores of clips and of means. They have a mean and a difference where all their sets have one."""
+    """Add the scores of clips and of means. Such a column gets a score only if each of its sets has one."""
     further = {column: sets for column, sets in columns.sources.items() if column not in ablation.columns}
     if not further:
         return ablation
@@ -422,7 +422,7 @@ def _comparable_columns(
     variant: Variant, baseline: Variant, columns: Sequence[Column]
 ) -> tuple[list[Column], list[Note]]:
     """Return the columns in which a variant may be compared with the baseline, and why it may not in the others."""
-    if not columns:  # one of them has no mean, which has a line of its own
+    if not columns:  # one of the two has no mean, which another note reports
         return [], []
     pairs = telling_pairs(baseline.runs, variant.runs)
     start = f"{variant.name}: not comparable with {baseline.name}"
@@ -441,7 +441,7 @@ def _titles(columns: Iterable[Column]) -> str:
 
 
 def _by_reason(found: Mapping[Column, Sequence[str]]) -> list[tuple[str, str]]:
-    """Return the columns that have the same differences, and these, both in words."""
+    """Group the columns by their differences. Return (columns, differences) as text for each group."""
     columns: dict[str, list[str]] = {}
     for (set_name, metric), reasons in found.items():
         columns.setdefault(", ".join(reasons), []).append(f"{metric} on {set_name}")
@@ -449,9 +449,10 @@ def _by_reason(found: Mapping[Column, Sequence[str]]) -> list[tuple[str, str]]:
 
 
 def _tests_if_all_have_one(variants: Sequence[Variant]) -> tuple[list[Variant], list[str]]:
-    """Replace training runs by their tests, all or none: a test has the best weights, a validation the last ones.
+    """Replace the training runs by their tests, but only if every run has a test.
 
-    Also return the names of the runs without a test, if others have one.
+    A test measures the best checkpoint and a validation the last one, so the two must not be mixed. If only some runs
+    have a test, also return the names of the runs without one.
     """
     tests = {run.name: run if run.is_test else own_test(run) for variant in variants for run in variant.runs}
     if untested := [name for name, test in tests.items() if test is None]:

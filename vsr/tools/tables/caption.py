@@ -12,7 +12,7 @@ from vsr.utils.names import BEST_WEIGHTS
 from vsr.utils.text import amount
 
 MOST_WORDS = 50
-MOST_SETS = 4  # that the caption names; the head of the table has them all
+MOST_SETS = 4  # the caption names at most this many sets; the table's header has them all
 _COLOURS = {"RGB": "RGB", "Y": "Y channel"}
 _USUAL = ("2-D window", "crop 0")  # parts of a definition that readers take for granted
 _INFERENCE = {  # by the option in val
@@ -28,7 +28,7 @@ Rows = Mapping[str, Sequence[Run]]  # the runs of each row, by its name
 
 @dataclass(frozen=True, kw_only=True)
 class Caption:
-    """Sentences without their full stops, the weightiest first.
+    """The sentences of a caption, without their full stops, and the most important first.
 
     Args:
         needed: Without these, the numbers cannot be read.
@@ -147,13 +147,13 @@ def origins(runs: Sequence[Run]) -> Iterator[Note]:
 
 
 def mixed_precision(run: Run) -> str | None:
-    """Return the type of 16 bits in which the weights of a run were trained; None for float32, or if it is unknown."""
+    """Return the 16-bit dtype in which a run was trained; None for float32, or if it is unknown."""
     precision: str = (run.trained.record.options.get("train") or {}).get("precision", "float32")
     return None if precision == "float32" else precision
 
 
 def sentences(notes: Sequence[Note], rows: Rows) -> list[str]:
-    """Return a sentence for each clause of these notes, which names the rows unless it is true of all."""
+    """Return a sentence for each clause of these notes. It names the rows that it applies to, unless these are all."""
     names: dict[str, list[str]] = {}
     for note in notes:
         if note.printed:

@@ -86,7 +86,7 @@ class Columns:
 
     @property
     def means(self) -> dict[Column, list[Column]]:
-        """For each number that is a mean over places, the numbers of these."""
+        """Map each column that is a mean over places to the columns that it averages."""
         return {
             (result.place.name, metric): [(place.name, metric) for place in result.place.mean_of]
             for result in self.results
@@ -136,7 +136,7 @@ def choose_columns(choice: Choice, runs: Sequence[Run], measured: Sequence[Colum
 
     Args:
         measured: Each set and metric of the runs.
-        is_ablation: Each value comes with its interval, and so has a cell to itself.
+        is_ablation: Each value is shown with its confidence interval, so each metric needs its own cell.
 
     Raises:
         ValueError: A name is unknown, or the chosen metrics were not measured on the chosen sets.
@@ -188,7 +188,7 @@ class _Named:
 
 
 def _read_names(names: Sequence[str], metrics: Sequence[str], places: Sequence[Place]) -> _Named:
-    """Sort the words into metrics, places and costs, whatever their case. A clip needs no set before its name."""
+    """Sort the words into metrics, places and costs, ignoring case. A clip may be named without its set."""
     by_spelling = {metric.lower(): metric for metric in metrics}
     named = _Named([], [], [], [])
     for word in dict.fromkeys(name.lower() for name in names):

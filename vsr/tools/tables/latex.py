@@ -1,8 +1,8 @@
 """Lay out a table in LaTeX so that it fits a page.
 
 A table that is too wide is transposed. If that does not fit either, its columns continue in another block below, and
-blocks that do not fit continue in another float. Such a table needs only the package booktabs. One whose layout the
-user has chosen keeps it, up to the width of a conference's page, and graphicx shrinks it where the page is narrower.
+blocks that do not fit continue in another float. Such a table needs only the package booktabs. A layout that the user
+has chosen is kept up to the width of a conference page. On a narrower page, graphicx shrinks the table.
 """
 
 import itertools
@@ -20,36 +20,36 @@ log = logging.getLogger(__name__)
 
 # Lengths are in points. The page is that of the class article.
 PAGE_WIDTH = 345
-WIDE_PAGE = 640  # eight cells such as 30.53/0.8699; on the 496 of CVPR they shrink by a sixth
+WIDE_PAGE = 640  # fits eight cells such as 30.53/0.8699; CVPR's width of 496 shrinks them by a sixth
 COLUMN_WIDTH = 229  # with the option twocolumn
 PAGE_LINES = 50  # of a float, in \footnotesize
 PADDING = 3  # on each side of a cell
 NAME_WIDTH = 110  # longer names are wrapped
 TITLE_WIDTH = 30  # longer titles are wrapped, unless their numbers or words are wider
 WORD_WIDTH = 90  # longer words of titles and of the caption are broken
-BOLD = 1.16  # times as wide
+BOLD = 1.16  # bold text is this many times as wide
 MOST_NOTES = 12  # sentences in one paragraph
 MOST_ROW_LINES = 30  # of a block
 MARKS = ("{}", r"\textbf{{{}}}", r"\underline{{{}}}")  # by rank
-SHRINK = r"\resizebox{\ifdim\width>\linewidth\linewidth\else\width\fi}{!}{"  # and never enlarge
+SHRINK = r"\resizebox{\ifdim\width>\linewidth\linewidth\else\width\fi}{!}{"  # shrinks, but never enlarges
 
 EM = 8.7  # points; a little more than that of \footnotesize, as the widths are estimates
 
-_SPECIAL = {  # pylatexenc passes most of these on, or prints another sign
+_SPECIAL = {  # pylatexenc leaves most of these unchanged, or prints a wrong symbol
     "|": r"\textbar{}",
     '"': r"\texttt{\char34}",
     "`": r"\textasciigrave{}",
-    "[": "{[}",  # after the end of a row, brackets and a star would be its arguments
+    "[": "{[}",  # after \\, LaTeX would read brackets and a star as its arguments
     "]": "{]}",
     "*": "{*}",
-    "±": r"$\pm$",  # in many cells, which authors edit
+    "±": r"$\pm$",  # written in a short form, because authors edit the many cells that have it
     "\N{MINUS SIGN}": "$-$",
     "\N{DAGGER}": r"$^\dagger$",  # as text, these two may come from a bitmap font, which publishers refuse
     "\N{MULTIPLICATION SIGN}": r"$\times$",
 }
-# Half of pylatexenc's commands need a package or another font encoding. Those of these characters do not.
+# Half of pylatexenc's commands need a package or another font encoding. The commands for these characters do not.
 _IN_DEFAULT_FONTS = re.compile("(?![«»¸ÐÞðþĄąĐđĘęĮįŉŊŋŲų])[ -žΑ-ώϑϕϖϱϵ–—‘’“”†‡…⁰⁴-₉€ℓ™←-↕∂∆∇−√∞≈≠≤≥]")  # noqa: RUF001
-# For letters that pylatexenc lacks, as in Vietnamese: those above the letter come first. TeX has no other accents.
+# Accents for letters that pylatexenc lacks, as in Vietnamese. Accents above the letter come first. TeX has no others.
 _ACCENTS = {
     "\u0302": "^", "\u0306": "u", "\u0308": '"', "\u0304": "=", "\u0307": ".", "\u0303": "~", "\u030c": "v",
     "\u0300": "`", "\u0301": "'", "\u0323": "d", "\u0327": "c",
@@ -64,7 +64,7 @@ class LatexColumn:
         texts: The text of each cell, which may have several lines.
         ranks: For each text, the rank of each number in its first line, as in '30.53/0.8699': 1 makes it bold, and 2
             underlines it.
-        heading: Stands above the titles of all neighbours that have it; costs have none.
+        heading: A header that spans all adjacent columns with the same heading. Costs have none.
         stacked: The bracket that follows a number gets a line of its own.
     """
 
@@ -139,7 +139,7 @@ def latex_table(
 
 @dataclass(frozen=True)
 class _Layout:
-    """The column of the names, which ``corner`` heads, and the other columns in blocks; ``width`` is the largest."""
+    """The name column with its header ``corner``, the other columns in blocks, and the widest block's ``width``."""
 
     corner: str
     names: Names
@@ -174,7 +174,7 @@ def _layout(corner: str, names: Sequence[str], columns: Block, page: float) -> _
 
 
 def _transposed(names: Sequence[str], columns: Block, page: float) -> _Layout:
-    """Return the layout with a column for each name: few methods on many sets fit a page only so."""
+    """Return the layout with a column for each name. It lets a table of few methods and many sets fit a page."""
     of_names = []
     for row, name in enumerate(names):
         texts = [column.texts[row] for column in columns]
@@ -297,7 +297,7 @@ def _line_count(sentences: Sequence[str]) -> int:
 
 
 def latex(text: str) -> str:
-    """Return text for LaTeX, on one line. A character that pdfTeX lacks is its code there, see ``unprintable``."""
+    """Escape text for LaTeX, on one line. pdfTeX prints the code point of a character in ``unprintable``."""
     parts = []
     for character in plain(text):
         command = _command(character)
@@ -318,7 +318,7 @@ def unprintable(text: str) -> list[str]:
 
 
 def width_of(text: str) -> float:
-    """Return an estimate from above of the printed width, in points."""
+    """Return an upper estimate of the printed width, in points."""
     return EM * sum(map(_ems, text))
 
 
@@ -334,7 +334,7 @@ def wrapped(text: str, width: float) -> list[str]:
 
 
 def _command(character: str) -> str | None:
-    """Return what prints a character in the default fonts; None if nothing does."""
+    """Return the LaTeX command that prints a character in the default fonts; None if there is none."""
     from pylatexenc.latexencode import unicode_to_latex  # slow to import
 
     if character in _SPECIAL:

@@ -1,4 +1,4 @@
-"""Count and time the network of a row of a table, if its code still builds the one that was measured."""
+"""Count the parameters and MACs of a row's network and time it, if the code still builds the measured network."""
 
 import logging
 from collections.abc import Mapping, Sequence
@@ -33,7 +33,7 @@ class RowCost:
     """What is known about the network of a run.
 
     Args:
-        option: Builds the measured network, so that it can be timed; None: today's code does not.
+        option: The option that builds the measured network, for timing it. None: today's code builds another network.
         remark: A remark for the caption.
     """
 
@@ -43,7 +43,7 @@ class RowCost:
 
 
 def code_of_row(run: Run) -> AbstractContextManager[None]:
-    """Take the code with which a row was measured in this block, if its training has kept that."""
+    """Return a context that uses the code with which a row was measured, if its training has stored that code."""
     named = run.weights if run.is_test else run.root
     return code_of_run(None if run.is_of_edited_network else named, measuring=run.record.measuring)
 
@@ -79,7 +79,7 @@ def _builds_measured_network(option: Mapping[str, Any], run: Run) -> bool:
         counted = count_cost(option, run.cost.size)
         return counted.parameters == run.cost.parameters and run.cost.macs in (None, counted.macs)
     checkpoint = run.weights if run.is_test else newest_weights(run.root / MODELS)
-    # Published files may store their tensors in another form than the network has them.
+    # Published checkpoints may store their tensors in another form than the network's state dict.
     if checkpoint is None or not has_started(root_of(checkpoint)):
         return True
     weights = checkpoint_entries(checkpoint).get("params")

@@ -124,11 +124,11 @@ def make_table(
 
 @dataclass(frozen=True, kw_only=True)
 class _Compared:
-    """The runs of a table, and what is said of them.
+    """The runs of a table, and the texts about them.
 
     Args:
         runs: The runs or tests whose values are shown.
-        rows: Those of each row, by its name.
+        rows: The runs of each row, by the row's name.
         ablations: The means over seeds: of all variants together, or of each method alone. Empty: a row for each run.
         method: Sentences for the caption.
         details: Lines for the author.
@@ -178,7 +178,8 @@ class _Costs:
     """Collects the costs of all rows.
 
     Args:
-        asked: The input size for all rows; None: a prediction network has its own, and the others that of the first.
+        asked: The input size for all rows. If it is None, a prediction network uses its own size, and all other
+            networks use the size of the first of them.
         wanted: The costs that the table shows.
         sizes: The names of the counted rows, by their input size.
     """
@@ -287,7 +288,7 @@ def _quoted_rows(path: Path, runs: Sequence[Run], measured: Sequence[Column], co
     rows = []
     for row in read_quoted(path, [*measured, *of_clips]):
         places = dict(row.places)
-        for mean, parts in columns.means.items():  # it is no more exact than what it is made of
+        for mean, parts in columns.means.items():  # a mean gets no more decimal places than its parts
             places[mean] = min(row.places.get(part, 0) for part in parts)
         rows.append(replace(row, values=columns.values(row.values, {}), places=places))
     return rows
@@ -297,7 +298,7 @@ def _input_row(runs: Sequence[Run], columns: Columns, other_tasks: Collection[Co
     """Return the values of the unprocessed input, from the first run that has each; None if no run measured it.
 
     Args:
-        other_tasks: The sets and metrics in which the input scores otherwise for each run.
+        other_tasks: The sets and metrics in which the runs differ so that even the input's score differs.
     """
     parts = [(name, part) for run in runs for name, part in run.measured.items() if part.baseline]
     if not parts:
@@ -371,7 +372,7 @@ def _quoted_values(
 
 
 def _number(value: Any, text: str | None, where: str) -> Decimal:
-    """Return a number with the digits of its ``text``; None: it comes from a merge of YAML."""
+    """Return a number with the digits of its ``text`` in the file. ``text`` is None for a value from a YAML merge."""
     if type(value) not in (int, float) or not math.isfinite(value):
         raise ValueError(f"{where}: expected a number, got {value!r}.")
     return Decimal(text if text and type(value) is float else str(value))

@@ -69,9 +69,9 @@ class Table:
     Args:
         caption: Explains the numbers to the readers of a paper.
         details: Lines for the author of the runs: the exact definitions, and the weights that were measured.
-        doubts: The limits of the caption, and further remarks, in the author's terms.
-        unranked: The columns that do not compare.
-        has_other_lengths: One reason for that is the stated length of the trainings.
+        doubts: The caption's limits and further remarks, worded for the author of the runs.
+        unranked: The columns whose values are not comparable.
+        has_other_lengths: One reason for ``unranked`` is that the options state different training lengths.
         methods_in: The layout that the user has chosen; None: rows, or in LaTeX whichever fits the page.
     """
 
@@ -126,7 +126,7 @@ class ShownColumn:
 
 @dataclass(frozen=True)
 class Unit:
-    """A unit of a cost, for columns whose smallest value is at least ``smallest``, before it is multiplied."""
+    """A unit of a cost. A column uses it if its smallest value, before ``factor``, is at least ``smallest``."""
 
     title: str
     factor: float
@@ -144,7 +144,7 @@ UNITS = {
         Unit("Training (s)", 3600, 1),
     ),
 }
-MOST_PLACES = 6  # in millions, these are single parameters
+MOST_PLACES = 6  # six decimal places of a million show single parameters
 
 
 def ablation_table(ablation: Ablation) -> Table:
@@ -173,16 +173,16 @@ def shown_columns(table: Table) -> list[ShownColumn]:
 
 
 def _cost_column(cost: str, rows: Sequence[Row]) -> ShownColumn:
-    """Return a cost in the largest unit that shows its smallest value; counts that differ get the digits to show it.
+    """Return a cost in the largest unit that suits its smallest value. Add digits until different counts differ.
 
-    A quoted value keeps its digits, and its unit unless it is small itself.
+    A quoted value keeps its digits. The column switches to a smaller unit only if the quoted values are small, too.
     """
     smallest = min((row.costs[cost] for row in rows if row.costs.get(cost)), default=math.inf)
     quoted = [row.costs[cost] for row in rows if cost in row.places]
     unit = next(unit for unit in UNITS[cost] if max([smallest, *quoted]) >= unit.smallest)
     distinct = {row.costs[cost] * unit.factor for row in rows if cost in row.costs and cost not in row.places}
     places = unit.places
-    if smallest < unit.smallest:  # two digits of it
+    if smallest < unit.smallest:  # show two significant digits of the smallest value
         places = max(places, 1 - math.floor(math.log10(smallest * unit.factor)))
     is_counted = cost in (PARAMETERS, MACS)  # times always differ
     while is_counted and places < MOST_PLACES and len({f"{value:.{places}f}" for value in distinct}) < len(distinct):
@@ -225,7 +225,7 @@ def _ranked_values(table: Table, column: Column) -> list[Cell]:
 
 
 def _score_columns(table: Table, result: ResultColumn) -> list[ShownColumn]:
-    """Return means and differences; only a variant that is better beyond noise is bold."""
+    """Return the columns of means and differences. Only a variant that is significantly better is bold."""
     (column,) = result.columns
     places_of_others = _places(table, column)
     places = max(3, places_of_others)  # seeds often differ by less than 0.01 dB
@@ -287,7 +287,7 @@ def _above(mean: str, difference: Cell) -> str:
 
 
 def _markdown(table: Table) -> str:
-    """Return the table for its author, who reads the limits of the comparison in vsr's own terms."""
+    """Return the table as Markdown for the author of the runs, with the caveats in vsr's own terms."""
     caption, notes = replace(_caption(table, shown_columns(table), ""), limits=()).fitted()
     return in_markdown(table, [". ".join(caption)], [*notes, *table.doubts], underline=True)
 
