@@ -31,7 +31,7 @@ from vsr.weights.trained_with import TrainedWith
 
 log = logging.getLogger(__name__)
 
-_ROUNDING = 1e-4  # of an output
+_ROUNDING = 1e-4  # two outputs that differ by less than this count as equal
 
 
 def average(
@@ -39,8 +39,8 @@ def average(
 ) -> None:
     """Write the mean of checkpoints; the help of ``vsr weights average`` explains the arguments.
 
-    A .pth file gets the mean of each entry, such as params and params_ema, if vsr has written the same entries into all
-    checkpoints. Any other result has the mean of the weights with which each checkpoint restores.
+    If vsr has written the same entries into all checkpoints, such as params and params_ema, a .pth target gets the mean
+    of each entry. Otherwise the target gets the mean of the weights that each checkpoint uses for inference.
 
     Raises:
         ValueError: The factors are wrong, or the checkpoints belong to different networks.
@@ -90,10 +90,10 @@ def _check_target(target: Path, files: Sequence[Path], *, overwrite: bool) -> No
 
 
 def _common_record(files: Sequence[Path]) -> TrainedWith:
-    """Return the record for the mean: that of the first checkpoint which has one.
+    """Return the training record to store with the mean. It is taken from the first checkpoint that has a record.
 
     Raises:
-        ValueError: Two checkpoints give their tensors different meanings.
+        ValueError: Two checkpoints were trained with incompatible settings or networks.
     """
     known = [(file, record) for file in files if (record := _record_of(file)) != TrainedWith()]
     if not known:
@@ -109,7 +109,7 @@ def _common_record(files: Sequence[Path]) -> TrainedWith:
 
 
 def _record_of(file: Path) -> TrainedWith:
-    """Return the record of a checkpoint, with the network of the options beside it if it names none."""
+    """Return a checkpoint's record. If that names no network, take the network from the option file beside it."""
     options = None
     if restorer_of(file) is None:
         with contextlib.suppress(ValueError):  # the mean does not need the user's code
@@ -119,7 +119,7 @@ def _record_of(file: Path) -> TrainedWith:
 
 
 def _other_network(file: Path, ours: TrainedWith, theirs: TrainedWith) -> list[str]:
-    """Return the arguments in which two networks differ, if they compute something else with the same weights."""
+    """Return the arguments in which two networks differ, if the same weights give different outputs in them."""
     if ours.restorer is None or theirs.restorer is None:
         return []
     networks = (ours.restorer.network, theirs.restorer.network)
@@ -138,7 +138,7 @@ def _other_network(file: Path, ours: TrainedWith, theirs: TrainedWith) -> list[s
 @torch.no_grad()
 def _on_noise(file: Path, option: Mapping[str, Any]) -> Tensor:
     network = load_network(file, option)
-    torch.manual_seed(0)  # building has drawn numbers
+    torch.manual_seed(0)  # building the network has advanced the random generator
     x = noise_for(network)
     return select_output(network(x, **example_extras(network, x)), "restored")
 
@@ -147,7 +147,7 @@ def _on_noise(file: Path, option: Mapping[str, Any]) -> Tensor:
 
 
 def _common_entries(files: Sequence[Path]) -> list[str]:
-    """Return the entries that each checkpoint has; none unless vsr has written the same ones into all."""
+    """Return the checkpoints' keys, such as params_ema; [] unless vsr wrote all of them with the same keys."""
     entries = []
     for file in files:
         content = read_file(file, device="meta") if file.suffix == ".pth" else None
@@ -163,12 +163,12 @@ def _mean(
     """Return the mean of one entry. Only one checkpoint is in memory at a time, beside the sums.
 
     Args:
-        averaged: For each file, whether params_ema comes before params, if there is no ``entry``.
+        averaged: For each file, whether to prefer params_ema to params. It is used only if ``entry`` is None.
     """
     sums: dict[str, Tensor] = {}
     types: dict[str, torch.dtype] = {}
     for file, share, is_averaged in zip(files, shares, averaged, strict=True):
-        with logs.muted(logging.INFO if entry else logging.DEBUG):  # else the log shows which entry is taken
+        with logs.muted(logging.INFO if entry else logging.DEBUG):  # without ``entry``, log which entry is read
             weights = in_own_names(read_weights(file, entry, averaged=is_averaged), str(file), sums.keys())
         if not sums:
             sums = {name: _start_of_sum(tensor) for name, tensor in weights.items()}

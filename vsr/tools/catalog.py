@@ -1,4 +1,4 @@
-"""The rows of the tables in docs/networks.md: which recipes and weights belong together, and what was checked of them.
+"""The rows of the tables in docs/networks.md: each network's recipes and weights, and how vsr has checked them.
 
 ``vsr.tools.info`` adds the costs, the published results and the licences. After a change, run ``vsr info --write``.
 """
@@ -21,14 +21,14 @@ class Entry:
     """A network in one size, for one task.
 
     Args:
-        title: The network's name in the paper, and what sets it apart from its neighbours.
+        title: The network's name in the paper, and how it differs from similar entries.
         train: The training recipe, below options/ and without .yml.
         test: The recipe that tests the weights.
         weights: A name in ``vsr.weights.published.TABLE``, or a file; None: vsr lists no published weights.
         network: The option network_g of an entry without recipes.
         checked: What was checked besides ``COMPARED_WITH``. A test or benchmarks/RESULTS.md must show it.
-        weights_were_run: Whether that check used these very weights.
-        has_own_option: Whether it uses an option that the code of ``COMPARED_WITH`` does not have.
+        weights_were_run: Whether the check in ``checked`` was run with ``weights``.
+        has_own_option: Whether the entry uses an option that the reference code in ``COMPARED_WITH`` lacks.
     """
 
     title: str
@@ -49,7 +49,7 @@ _OF_BASICSR = (
     "BasicVSR", "BasicVSRPlusPlus", "DUF", "ECBSR", "EDSR", "EDVR", "IconVSR", "MSRResNet", "RCAN", "RIDNet", "RRDBNet",
     "SRVGGNetCompact", "SpyNet", "SwinIR", "TOFlow", "UNetDiscriminatorSN", "VGGStyleDiscriminator",
 )  # fmt: skip
-# The code whose outputs for random weights are stored in tests/golden, by network
+# Maps each network to the reference code whose outputs, for random weights, are stored in tests/golden.
 COMPARED_WITH = {
     **dict.fromkeys(_OF_THE_AUTHORS, "the authors' code"),
     **dict.fromkeys(_OF_BASICSR, "BasicSR"),

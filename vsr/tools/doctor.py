@@ -1,4 +1,4 @@
-"""Reports what is installed, which code each operator runs here and why, its speed and its accuracy."""
+"""Report what is installed, which implementation each operator uses and why, and its speed and accuracy."""
 
 import ctypes
 import importlib
@@ -40,7 +40,7 @@ VARIABLES = (
 
 
 class Case(NamedTuple):
-    """An operator of torch.ops.vsr, realistic arguments for it, and its definition in PyTorch."""
+    """An operator of torch.ops.vsr, realistic arguments, and its definition (the reference in plain PyTorch)."""
 
     op: str
     shape: str
@@ -167,7 +167,7 @@ def compare(case: Case) -> dict[str, Any]:
 
 
 def measure(arguments: tuple[Any, ...], *functions: Callable[..., Any]) -> list[float]:
-    """Return each function's shortest time in milliseconds. They take turns, so a busy machine slows all alike."""
+    """Return each function's best time in ms. The calls alternate, so that other load slows all functions equally."""
     best = [math.inf] * len(functions)
     rounds = 0
     end = time.perf_counter() + SECONDS
@@ -207,8 +207,7 @@ def installed() -> dict[str, str]:
 
 
 def torchvision() -> str:
-    """Look for torchvision without importing it: vsr does not need it, and a version for another torch fails to
-    import."""
+    """Look for torchvision without importing it. vsr does not need it, and a mismatched version fails to import."""
     if importlib.util.find_spec("torchvision") is None:
         return "not installed (not needed)"
     try:
@@ -328,9 +327,9 @@ def text(report: dict[str, Any]) -> str:
 
 
 def examination() -> dict[str, Any]:
-    """Return what is installed, what each operator runs, the problems, and warnings of faults that have a fallback."""
+    """Return the installed software, each operator's results, the problems, and warnings for faults with a fallback."""
     _cpu, *gpus = devices()
-    # First, while this process does not hold the GPU: some admit only one.
+    # Run the GPU trials first, before this process holds the GPU. Some GPUs allow only one process at a time.
     trials = {str(gpu): deform_choice.verdict(gpu, again=True) for gpu in gpus if library.mode() != "off"}
     with full_float32():
         rows = [examine(case) for case in cases()]

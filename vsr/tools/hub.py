@@ -22,7 +22,7 @@ _OWN_TITLES = (_TITLE, "initial commit")  # of commits: vsr's, and the Hub's
 
 
 def check_push(repository: str, *, private: bool = True) -> None:
-    """Raise an error if ``push`` would lack the package, a login or a valid name, or a private repository."""
+    """Raise an error if the Hub's package, the login or a valid name is missing, or ``private`` cannot be met."""
     name = repository.removeprefix("hf://")
     if not re.fullmatch(REPOSITORY, name):
         raise ValueError(f"--push: expected OWNER/REPO, got {repository!a}.")
@@ -31,7 +31,7 @@ def check_push(repository: str, *, private: bool = True) -> None:
         raise ValueError("--push: expected a login to the Hub, found none. Run `hf auth login`, or set HF_TOKEN.")
     try:
         is_exposed = private and not hub.HfApi().model_info(name).private
-    except Exception:  # it does not exist yet, or the Hub is down, which ``push`` reports; as in fetch_from_hub
+    except Exception:  # the repository is new, or the Hub is down, which ``push`` reports; see fetch_from_hub
         return
     if is_exposed:
         raise ValueError(_IS_PUBLIC.format(name))
@@ -41,8 +41,9 @@ def push(folder: Path, repository: str, *, private: bool = True, pictures: bool 
     """Upload a folder as one commit to OWNER/REPO, which is created if necessary; return its hf:// address.
 
     Args:
-        private: Refuse a repository that is public. False: make it public, unless that shows more than this folder.
-        pictures: The user shares the report and the names of files, so also their earlier versions.
+        private: True: refuse a public repository. False: make the repository public, unless its history would expose
+            more than this folder.
+        pictures: The user shares the report and the file names, so their earlier versions may become public, too.
     """
     check_push(repository, private=private)
     repository = repository.removeprefix("hf://")
@@ -72,10 +73,12 @@ def push(folder: Path, repository: str, *, private: bool = True, pictures: bool 
 
 
 def _earlier_files(api: Any, repository: str, folder: Path, rewritten: Collection[str]) -> Iterator[str]:
-    """Yield the files of any commit that the folder lacks, or has with other content. Public means all commits.
+    """Yield the files in the repository's history that the folder lacks, or has with different content.
+
+    Making a repository public exposes all its commits.
 
     Args:
-        rewritten: The files whose earlier versions show nothing more, if vsr or the Hub has written them.
+        rewritten: Files whose earlier versions are harmless, provided that vsr or the Hub made the commit.
     """
     files = filter(Path.is_file, folder.rglob("*"))
     digests = {file.relative_to(folder).as_posix(): _digests(file.read_bytes()) for file in files}
@@ -101,7 +104,7 @@ def _commits(api: Any, repository: str) -> list[Any]:
 
 
 def _digests(content: bytes) -> set[str]:
-    """Return the digests by which the Hub knows a content: that of a large file, and git's of a small one."""
+    """Return the two hashes that the Hub may store for a file: SHA-256 for LFS, and git's blob hash."""
     blob = b"blob %d\0" % len(content) + content
     return {hashlib.sha256(content).hexdigest(), hashlib.sha1(blob, usedforsecurity=False).hexdigest()}
 

@@ -193,13 +193,15 @@ def _checked(entry: Entry) -> str:
 
 
 def describe(option: Mapping[str, Any], size: Sequence[int] | None, num_frame: int, *, memory: bool) -> list[str]:
-    """Return the properties and costs of one network, one per line; of a user's that does not run, its parameters.
+    """Return the properties and costs of a network, one per line.
+
+    If a user's network does not run on an example input, its only reported cost is the number of parameters.
 
     Raises:
         ValueError: The network cannot be built, or one of vsr's own does not accept the size.
     """
     is_own = option["type"] in NETWORKS.table
-    # Other constructors may read the values of tensors, and what such a network takes is found by running it.
+    # A user's network needs real tensors: its constructor may read values, and vsr runs it to find its inputs.
     with torch.device("meta" if is_own and not memory else "cpu"):
         network = vsr.build_network(option)
     input_shapes(network, size or usual_size(network), num_frame)  # a wrong argument is an error for any network
@@ -210,13 +212,13 @@ def describe(option: Mapping[str, Any], size: Sequence[int] | None, num_frame: i
 def _costs_if_known(
     network: nn.Module, size: Sequence[int] | None, num_frame: int, *, memory: bool, is_own: bool
 ) -> dict[str, str]:
-    """Return the lines of the costs; or the parameters, and why there are no more."""
+    """Return the lines of the costs. If they cannot be counted, return the number of parameters and the reason."""
     if not SEES_OPERATORS:
         reason = f"not counted, as PyTorch {torch.__version__} lacks TorchDispatchMode"
         return {"parameters": _describe_parameters(network), "multiply-adds": reason}
     try:
         cost = complexity(network, size, num_frame=num_frame, memory=memory)
-    except Exception as error:  # whatever code of the user's raises
+    except Exception as error:  # the user's code may raise anything
         if is_own:
             raise
         reason = str(error).partition("\n")[0].rstrip(".")
@@ -255,6 +257,6 @@ def _describe_costs(network: nn.Module, cost: Complexity) -> dict[str, str]:
 
 
 def _repeated_macs(network: nn.Module, cost: Complexity) -> int:
-    """Return the multiply-adds that the network states to spend beyond its authors' code."""
+    """Return how many more multiply-adds the network needs than its authors' code, by its ``repeated_macs``."""
     count = getattr(network, "repeated_macs", None)
     return count(*cost.inputs[0][-2:]) if count else 0

@@ -106,13 +106,13 @@ def publish(
 
 
 def _modules(restorer: Restorer) -> list[str]:
-    """Return the modules that the receiver must import. A program may have imported them in place of ``imports``."""
+    """Return the modules that a user of the weights must import: ``imports``, or else the modules of the classes."""
     modules = restorer.imports or dict.fromkeys(() if restorer.is_of_fork else restorer.own.values())
     return [module for module in modules if module != "__main__" and not module.startswith("vsr.")]
 
 
 def _for_receiver(options: Mapping[str, Any], restorer: Restorer) -> dict[str, Any]:
-    """Return the options with all modules that restoring needs, and without the weights that an own network loads."""
+    """Return the options with all modules that inference needs, and without the checkpoints a user's network loads."""
     needed = {*restorer.network, *PARTS_FROM, *(key.removeprefix("network_g.") for key in restorer.left_out)}
     network = {key: value if key in needed else None for key, value in options["network_g"].items()}
     imports = list(dict.fromkeys([*(options.get("imports") or ()), *_modules(restorer)]))
@@ -145,7 +145,7 @@ def _example(code: Code | None) -> str:
 
 
 def _check_further_networks(source: Path, options: Options) -> None:
-    """Raise ValueError if a class for BasicSR restores with trained networks that the published file would lack."""
+    """Raise ValueError if a BasicSR model class needs further trained networks that the published file would lack."""
     if not is_ported(class_named(options.model_type)) or not is_of_run(source):
         return
     further = [name for name in read_file(source, device="meta") if name not in ("params", "params_ema", ENTRY)]
@@ -255,7 +255,7 @@ def _licences(run: Run, licence: str, names: FileNames) -> str:
         started = started.get("stage")
     name = without_folders(str(started))
     if not name.startswith("hf://"):
-        name = PureWindowsPath(name).name  # which also splits at slashes
+        name = PureWindowsPath(name).name  # PureWindowsPath splits at both / and \
     return f"{text}\nTraining started from {markdown_code(names.hide_in_text(name))}, whose licence also applies."
 
 

@@ -1,7 +1,8 @@
-"""Choose the files that restoring needs from the code that a run has stored. It only reads them.
+"""Select the files that inference needs from a run's stored code. The code is only read, never imported.
 
-A file is taken whole, with all that it imports. But an ``__init__.py`` mostly imports its whole package, with losses
-and data sets. So it loses the imports that restoring does not use, as does a module that only gathers others.
+A file is taken whole, with all that it imports. But an ``__init__.py`` usually imports its whole package, including
+losses and data sets. So the imports that inference does not use are removed from it. The same applies to a module that
+only imports other modules.
 """
 
 import ast
@@ -39,8 +40,8 @@ class Code:
     """The code for a published folder.
 
     Attributes:
-        modules: Those whose import registers the classes.
-        shortened: The files that have lost imports.
+        modules: The modules to import so that the classes are registered.
+        shortened: The files from which unused imports were removed.
         packages: The other packages that the files import.
     """
 
@@ -51,10 +52,10 @@ class Code:
 
 
 def restoring_code(root: Path, step: int | None, restorer: Restorer) -> Code:
-    """Return the code with which the run in ``root`` has restored at a step; None: at its last one.
+    """Return the inference code that the run in ``root`` had at a step; None: at its last step.
 
     Raises:
-        ValueError: No file that the run has stored can be imported for a class.
+        ValueError: The run has stored no importable file for one of the classes.
     """
     if restorer.is_of_fork:
         raise ValueError(
@@ -89,7 +90,7 @@ def restoring_code(root: Path, step: int | None, restorer: Restorer) -> Code:
 
 
 def _copy_at(root: Path, step: int | None) -> Path:
-    """Return the folder with the code of a step: a run that has continued with an edit has several."""
+    """Return the folder with the code of a step. A run that was resumed with edited code has several such folders."""
     labels = {
         folder.name.removeprefix(names.EARLIER_SOURCE): folder for folder in root.glob(f"{names.EARLIER_SOURCE}*")
     }
@@ -99,7 +100,7 @@ def _copy_at(root: Path, step: int | None) -> Path:
 
 
 def _is_of_project(module: str) -> bool:
-    """Return whether a module is neither vsr's, nor of an installed package, which the receiver installs, too."""
+    """Return whether a module belongs to the user's project, and not to vsr or another installed package."""
     top = module.partition(".")[0]
     path = file_of(top)
     return top != "vsr" and (path is None or is_users_file(top, path))
@@ -124,7 +125,7 @@ def _check_classes(root: Path, stored: Files, restorer: Restorer) -> None:
 
 
 def _registering(name: str, module: str, stored: Files) -> list[str]:
-    """Return the modules that may register a class: mostly its own, but the class may be of a library."""
+    """Return the modules that may register a class. That is usually its own module, unless it comes from a library."""
     if "register" in stored.get(_file_for(module, stored) or "", ""):
         return [module]
     files = [file for file, text in stored.items() if "register" in text and name in _words_in(text)]
@@ -148,14 +149,14 @@ def _words_in(text: str) -> set[str]:
 
 
 def _used_words(files: Files, gathering: Collection[str], classes: Collection[str]) -> set[str]:
-    """Return the names in the definitions that these classes lead to, and in the statements that define nothing."""
+    """Return the names used by the definitions that these classes depend on, and by other top-level statements."""
     reached = source_of([], files, classes)
     words = set(classes)
     for file, text in files.items():
         for name, statements in statements_of(text, is_script=False).items():
             if f"{module_of(file)}.{name}" in reached:
                 words |= _words_in(" ".join(statements))
-        if file not in gathering:  # what it takes from a package must stay there, used or not
+        if file not in gathering:  # its imports must keep working, even the unused ones
             words |= _words_in(" ".join(ast.unparse(node) for node in ast.parse(text).body if _is_import(node)))
     return words
 
@@ -165,7 +166,7 @@ def _is_import(node: ast.AST) -> bool:
 
 
 def _imported(file: str, text: str, words: Collection[str]) -> Iterator[str]:
-    """Yield the modules that a file imports, but for those that only an unused function or its script imports."""
+    """Yield the modules that a file imports. Skip imports in unused definitions and under ``__main__`` guards."""
     for statement in ast.parse(text).body:
         is_unused = isinstance(statement, _DEFINITIONS) and statement.name not in words
         is_script = isinstance(statement, ast.If) and "__main__" in ast.unparse(statement.test)
@@ -174,7 +175,7 @@ def _imported(file: str, text: str, words: Collection[str]) -> Iterator[str]:
 
 
 def _without_unused_imports(file: str, stored: Files, needed: Collection[str], words: set[str]) -> str:
-    """Return the text of a file without those of its imports of other stored files that restoring does not use."""
+    """Return a file's text without the imports of stored files that inference does not use."""
     text = stored[file]
     package = module_of(file).rpartition(".")[0]
     body = ast.parse(text).body

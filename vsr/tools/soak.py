@@ -85,7 +85,7 @@ def overrides(options: Options, steps: int, workers: int | None, folder: Path) -
     changes = [
         f"path.experiments_root={folder}", f"train.total_iter={steps}", "train.scale_iterations=false",
         f"val.val_freq={every}", f"logger.save_checkpoint_freq={every}", f"logger.print_freq={max(1, steps // 200)}",
-        "val.early_stop=null", f"accept=[{', '.join([*options.accept, 'never_thawed'])}]",  # nobody keeps its weights
+        "val.early_stop=null", f"accept=[{', '.join([*options.accept, 'never_thawed'])}]",  # the weights are discarded
     ]  # fmt: skip
     if workers is not None:
         changes += [f"datasets.{key}.num_worker_per_gpu={workers}" for key in options.datasets]
@@ -150,10 +150,11 @@ def read_use(pid: int, step: int) -> Use:
 def trends(process: int, uses: Sequence[Use]) -> list[Trend]:
     """Fit a line to each resource of a process after the warm-up.
 
-    Each window of steps counts with its minimum: a validation or a checkpoint takes more for a moment and returns it,
-    while a leak stays. The slope is the median over all pairs of windows (Theil-Sen), so that one unusual window does
-    not matter. A resource is flat if it grows by less than LIMITS over all windows: one file, thread or process, which
-    is less than one per validation or checkpoint; 4 MB of memory, by which allocators' pools vary.
+    Each window of steps is represented by its minimum, because a validation or a checkpoint uses more only briefly,
+    while a leak persists. The slope is the median over all pairs of windows (Theil-Sen), so that one unusual window
+    does not matter. A resource is flat if it grows by less than LIMITS over all windows. The limit for files, threads
+    and processes is 1, which detects a leak of one per validation or checkpoint. The limit for memory is 4 MB, because
+    the allocators' pools vary by that much.
 
     Raises:
         ValueError: Too few samples.
