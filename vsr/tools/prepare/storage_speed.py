@@ -210,7 +210,7 @@ def _copy_part(part: list[Row], storage: Any, folder: Path, depth: int | None) -
 
 
 def _timed(sets: Mapping[str, Any], seconds: float) -> dict[str, float]:
-    """Return the seconds per sample for each set: the same samples, in turns, the fastest round."""
+    """Return the seconds per sample of each set in its fastest round. The sets take turns on random samples."""
     threads = torch.get_num_threads(), cv2.getNumThreads()
     torch.set_num_threads(1)  # as in a loader's worker
     cv2.setNumThreads(1)
