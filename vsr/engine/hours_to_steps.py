@@ -163,7 +163,7 @@ def plan_hours(
             "train.hours: %s gets %d steps, about %s (a step takes %.3g s, a validation %.3g s)",
             run.stated.name, budget.steps, duration_text(budget.seconds), timing.step, timing.validation,
         )  # fmt: skip
-        _warn_of_cold_drive(timing, budget)
+        _note_cold_drive(timing, budget)
     return budgets
 
 
@@ -188,7 +188,7 @@ class Timing:
     cold_steps: int = 0
 
 
-def _warn_of_cold_drive(timing: Timing, budget: Budget) -> None:
+def _note_cold_drive(timing: Timing, budget: Budget) -> None:
     """Log it if uncached reads take a large part of the hours, or would if the data do not fit into the cache."""
     if budget.steps * timing.cold < NOTICEABLE * budget.seconds:
         return

@@ -244,7 +244,7 @@ def write_start(plan: RunPlan, folder: RunFolder) -> None:
         set_aside(folder, plan.start)
         folder.unwritten_options = plan.stated_text
         is_changed = folder.resumed and folder.record and folder.resumed[1].edits != folder.record.edits
-        # else written at the next save
+        # Otherwise the record is written with the next checkpoint.
         if not (is_changed and plan.start < plan.last_step and has_started(folder.root)):
             folder.write_options()
         write_budget(folder.root, plan.budget)
