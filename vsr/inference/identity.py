@@ -127,7 +127,9 @@ def _attributes(layer: Any, path: str, *, of_vsr: bool) -> Iterator[tuple[str, s
 def _state_of(kind: type) -> set[str]:
     """Return the attributes that a class changes outside its constructor, such as counters and caches."""
     own = [base for base in kind.__mro__ if not base.__module__.startswith(("torch.", "builtins"))]
-    methods = [each for base in own for name, each in vars(base).items() if name != "__init__"]
+    # From Python 3.14 on, a class has a function for its annotations, whose source text is that of the whole class.
+    skipped = ("__init__", "__annotate_func__")
+    methods = [each for base in own for name, each in vars(base).items() if name not in skipped]
     texts = [text_of_function(each) for each in methods if isinstance(each, FunctionType)]
     return set(_CHANGED.findall("".join(texts)))
 
