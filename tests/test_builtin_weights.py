@@ -86,7 +86,7 @@ def connect(tmp_path, monkeypatch):
     torch.save({"params": vsr.build_network({"type": "BasicVSR", "num_feat": 8, "num_block": 1}).state_dict()}, "w.pth")
     online = []
 
-    def fetch(name, folder, report):
+    def fetch(name, folder):
         if not online:
             raise RuntimeError("no connection")
         return tmp_path / "w.pth"

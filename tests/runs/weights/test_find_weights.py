@@ -35,7 +35,7 @@ def test_of_several_other_files_one_must_be_named(tmp_path):
 def test_a_published_name_is_fetched_into_the_cache_and_its_licence_is_logged(tmp_path, monkeypatch, caplog):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("VSR_CACHE", str(tmp_path / "cache"))
-    monkeypatch.setattr("vsr.weights.zoo.fetch", lambda name, folder, report: folder / zoo.TABLE[name].file)
+    monkeypatch.setattr("vsr.weights.zoo.fetch", lambda name, folder: folder / zoo.TABLE[name].file)
     caplog.set_level("INFO", logger="vsr")
     make(tmp_path / "cache" / "weights" / zoo.TABLE["swinir_x4"].file)
     assert find.find_weights("swinir_x4") == tmp_path / "cache" / "weights" / zoo.TABLE["swinir_x4"].file
