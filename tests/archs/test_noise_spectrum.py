@@ -98,6 +98,14 @@ def test_targets_get_the_detail_of_the_centre_frame_but_not_its_noise():
     assert of_the_noisy_centre.std() > 1.15 * SIGMA  # 1.41 between two frames, and 0 for a copy
 
 
+def test_a_misaligned_target_keeps_its_low_weight():
+    """At full weight, the noise that comes with the detail would teach the network to keep noise."""
+    sample = with_noise(leaves(side=96))[None]
+    targets = with_detail(targets_of(sample, 3), sample[:, 2], NoiseSpectrum(3), unit=1.0)
+    of_leaves, of_the_still_half = targets.trust[..., 56:88, 8:88], targets.trust[..., 8:32, 8:88]
+    assert of_leaves.mean() < of_the_still_half.mean() / 2
+
+
 @pytest.mark.slow
 def test_after_one_step_unaligned_detail_is_no_worse_than_the_input(tmp_path):
     clean = leaves()

@@ -1,10 +1,10 @@
 """MergeNet: the denoiser of `vsr recipes new --noisy`. It averages the frames where they agree, and cleans the rest.
 
-1. The neighbours move onto the centre frame, by a flow without weights.
+1. An optical flow without learned parameters warps the neighbours to the centre frame.
 2. A tiny network weighs each neighbour by its difference from the centre, as burst cameras do (Hasinoff et al., 2016).
 3. A U-Net removes the noise that the mean has left.
-4. Where the centre frame differs from all neighbours by more than chance, it shows a brief event, and has the last say.
-5. With ``keep_detail``, what was removed beyond the measured noise is picture, and goes back.
+4. Where the centre frame differs significantly from all neighbours, as in a flash, the output keeps its content.
+5. With ``keep_detail``, a Wiener filter adds back the part of the residual that exceeds the measured noise.
 6. The mean of each region is set to that of the centre frame, so that no brightness is lost or leaks from other frames.
 
 All neighbours are treated alike, so the network takes any number of them. It measures values in units of the noise, and
@@ -24,14 +24,14 @@ from vsr.interfaces import Network
 from vsr.ops.warp import flow_warp
 from vsr.registry import NETWORKS
 
-USUAL_NOISE = 0.05  # that of a video in poor light, for which the constants of the flow are made
-WINDOW = 13  # frames; more remove more noise, but each takes a flow
-LARGE = 5  # times the noise: the layers see larger differences compressed
-SURROUNDINGS = 15  # side of the square whose mean is the brightness of a place
+USUAL_NOISE = 0.05  # standard deviation in a low-light video; the constants of the flow are tuned for it
+WINDOW = 13  # frames; a longer window removes more noise, but each frame costs one more flow
+LARGE = 5  # tanh and asinh compress differences above this many standard deviations of the noise
+SURROUNDINGS = 15  # side of the square in which the local brightness is measured
 DISTRUST = 6  # before any training, the odds of a neighbour fall with this power of its error
 CHANCE = 3  # standard deviations by which the centre frame may differ from its neighbours without an event
-SPARK = 5  # the same in squares of three pixels, which a few photons reach more easily
-OVERSHOOT = 1.2  # times the measured variance of the noise: what is removed beyond that is picture
+SPARK = 5  # that threshold for 3 x 3 patches, in which shot noise has more outliers
+OVERSHOOT = 1.2  # the residual counts as detail above this multiple of the measured noise variance
 
 
 def _conv(channels: int, out_channels: int) -> nn.Conv2d:
@@ -59,7 +59,7 @@ def _doubled(x: Tensor) -> Tensor:
 
 
 def _smoothed(x: Tensor) -> Tensor:
-    """Remove most noise from (b, c, h, w). What the blur has taken is blurred and added, so a spot keeps its height."""
+    """Blur (b, c, h, w), and add the blurred residual back, so that small spots keep their amplitude."""
     blurred = local_mean(x, 3)
     return blurred + local_mean(x - blurred, 3)
 
@@ -88,9 +88,10 @@ class UNet(nn.Module):
 
 
 def _excess(errors: Tensor) -> Tensor:
-    """Return the logarithm of how many times the local error of each neighbour (b, n, 1, h, w) is that of the best."""
+    """Return log(local error / smallest local error among the neighbours), for errors (b, n, 1, h, w)."""
     local = local_mean(errors.flatten(0, 1), 5).unflatten(0, errors.shape[:2])
-    local = local.clamp(min=1 / LARGE**2)  # half of what noise gives: a repeated frame must not be the measure
+    # The floor is half the error of pure noise. Without it, a duplicate frame would make all other neighbours look bad.
+    local = local.clamp(min=1 / LARGE**2)
     return (local / local.amin(1, keepdim=True)).log()
 
 
@@ -105,22 +106,22 @@ def _scatter(values: Tensor) -> Tensor:
 
 
 def brief_events(differences: Tensor) -> Tensor:
-    """Return where the centre frame shows something of its own, (b, c, h, w) from 0 to 1.
+    """Return a soft mask (b, c, h, w) of the places where the centre frame differs significantly from its neighbours.
 
-    That is Student's test, in squares of six pixels, on the differences (b, n, c, h, w) of the aligned neighbours.
+    This is a t-test, in squares of six pixels, on the differences (b, n, c, h, w) of the aligned neighbours.
     """
     squares = local_mean(_halved(differences.flatten(1, 2)), 3).unflatten(1, differences.shape[1:3])
     is_event = (squares.mean(1).abs() / _scatter(squares) - CHANCE).clamp(0, 1)
-    return _doubled((4 * box_mean(is_event, 3)).clamp(max=1))  # with the rim, which the test misses
+    return _doubled((4 * box_mean(is_event, 3)).clamp(max=1))  # dilate the mask, because the test misses the rim
 
 
 def sparks(removed: Tensor, differences: Tensor, weights: Tensor) -> Tensor:
-    """Return where the centre frame would lose a spot far above the noise, (b, c, h, w) from 0 to 1."""
+    """Return a soft mask (b, c, h, w) of small spots, far above the noise, that the denoising has removed."""
     squares = local_mean(differences.flatten(1, 2), 3).unflatten(1, differences.shape[1:3])
-    # Neighbours that are badly aligned scatter by more than noise, so they count as little as in the mean.
+    # Badly aligned neighbours would inflate the estimate of the noise, so they get the same weights as in the merge.
     shares = weights / (weights.mean(1, keepdim=True) + 1e-6)
     squares = shares.sqrt() * (squares - (shares * squares).mean(1, keepdim=True))
-    spots = local_mean(removed, 3) - local_mean(removed, SURROUNDINGS)  # a lightning is no spark
+    spots = local_mean(removed, 3) - local_mean(removed, SURROUNDINGS)  # a flash over a large area is no spot
     is_spark = (spots.abs() / _scatter(squares) - SPARK).clamp(0, 1)
     return (9 * box_mean(is_spark, 3)).clamp(max=1)
 
@@ -139,12 +140,12 @@ class MergeNet(Network):
         num_block: Residual blocks in each of the four parts of the U-Net.
         num_frame: Frames of a window: an odd number from 3 up. The weights suit windows of any length.
         num_in_ch: Channels of a frame, and of the output: 1 for grey.
-        noise: The standard deviation of the noise within a factor of three, for values from 0 to 1: one number, or one
-            for each channel. A checkpoint brings its own.
-        far_motion: Follow motion of up to 56 pixels. false: of about three, which is faster, and truer for a scene that
-            stands still in strong noise.
+        noise: Standard deviation of the noise, for values from 0 to 1: one number, or one for each channel. It may be
+            off by a factor of three. Loading a checkpoint replaces it.
+        far_motion: true: the flow follows motion of up to 56 pixels. false: it follows about three pixels, which is
+            faster, and more accurate for static scenes in strong noise.
         keep_detail: Remove no more than the noise, so that detail stays where no flow aligns the neighbours.
-            NoisyVideoModel measures that noise during training, and the weights keep it.
+            NoisyVideoModel measures the noise during training, and the checkpoint stores it.
     """
 
     temporal = "window"
@@ -235,5 +236,5 @@ class MergeNet(Network):
         for_each = _halved(brightness).repeat_interleave(differences.shape[1], 0)
         learned = self.agreement(torch.cat((*sizes, for_each), 1).to(brightness.dtype)).to(differences.dtype)
         excess = _excess(errors.unflatten(0, differences.shape[:2])).flatten(0, 1)
-        weights = torch.sigmoid(4 * learned + 2 - DISTRUST * excess)  # the 4 lets them learn as fast as the rest
+        weights = torch.sigmoid(4 * learned + 2 - DISTRUST * excess)  # with the 4, these layers learn as fast as others
         return _doubled(weights.contiguous()).unflatten(0, differences.shape[:2])

@@ -1,7 +1,7 @@
-"""The noise of some footage for each brightness, colour and frequency. With it, MergeNet tells picture from noise.
+"""Measure the noise variance for each brightness, colour and frequency, so that MergeNet can tell detail from noise.
 
 Detail that no flow aligns, such as leaves or spray, differs from frame to frame as noise does. But it adds to the
-noise, whose strength shows in the quiet places, where aligned frames differ least.
+noise. So the noise is measured in the quiet blocks, which are those in which aligned frames differ least.
 
 Differences are in units of MergeNet's ``noise``, and pictures are from 0 to 1. Shapes: b batch, c channels, h w size of
 a frame, y x its blocks, f frequencies of all colours, l levels of brightness.
@@ -15,11 +15,11 @@ from vsr.ops.pooling import padded_avg_pool
 
 BLOCK, STRIDE = 8, 4  # side and distance of the blocks of the cosine transform, in pixels
 AROUND = 5  # side of the square of blocks in which an energy is measured
-LEVELS = 8  # of brightness, each with its own spectrum
+LEVELS = 8  # levels of brightness; each has its own spectrum
 BINS, LOWEST, BIN_WIDTH = 200, -5, 0.05  # of a histogram of logarithms of energies
 QUIET = (0.02, 0.15)  # the quantiles between which blocks differ by noise alone; lower ones are clipped or copied
-BY_CHANCE, CERTAIN = 0.1, 0.25  # times the noise: by so much the frequencies of a colour exceed it, on average
-MEMORY = 0.995  # of the statistics from batch to batch, so that fine-tuning on other footage replaces them
+BY_CHANCE, CERTAIN = 0.1, 0.25  # detail fades in between these mean excesses of energy, relative to the noise
+MEMORY = 0.995  # decay of the running statistics per batch; fine-tuning on other footage soon replaces them
 IN_COLOUR = 0.45  # detail raises the logarithm of the energy in a colour by at most this share of that in brightness
 ALIKE = 1.2  # the factor by which the energies of the colours differ by chance
 CAUTION = 4.5  # the margin grows with this power of the unevenness
@@ -79,9 +79,9 @@ class NoiseSpectrum(nn.Module):
         return (CAUTION * unevenness).clamp(0, 5).exp()
 
     def excess(self, difference: Tensor, picture: Tensor, *, times: float = 1) -> Tensor:
-        """Return the part of a difference (b, c, h, w) that so many times the noise's variance does not explain.
+        """Return the part of a difference (b, c, h, w) whose energy exceeds ``times`` the variance of the noise.
 
-        That is Wiener's filter: each frequency keeps the share of its local energy that lies above the noise.
+        This is a Wiener filter: each frequency keeps the share of its local energy that lies above the noise.
         Before any noise was measured, the result is 0.
         """
         height, width = difference.shape[-2:]
@@ -89,7 +89,7 @@ class NoiseSpectrum(nn.Module):
         rim = (STRIDE, STRIDE + -width % STRIDE, STRIDE, STRIDE + -height % STRIDE)
         with torch.autocast(difference.device.type, enabled=False):  # energies overflow in half precision
             frequencies = self._frequencies(F.pad(difference, rim))
-            is_whole = _block_means(F.pad(torch.ones_like(difference[:1, :1]), rim)) == 1  # a cut has all frequencies
+            is_whole = _block_means(F.pad(torch.ones_like(difference[:1, :1]), rim)) == 1  # edges have all frequencies
             energies = _around(is_whole * frequencies.square()) / (times * _around(is_whole.to(difference)) + 1e-8)
             noise = self._variances(F.pad(picture, rim, "replicate"))
             above = (energies / (self.margin() * _rise(energies, noise) * noise) - 1).clamp(min=0)

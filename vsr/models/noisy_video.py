@@ -12,7 +12,7 @@ Such targets never show what only frame 0 has, so alone they would teach the net
 get flashes, and it must return those of frame 0.
 
 Nor do they show the detail of frame 0 that no flow aligns, such as leaves and spray. For MergeNet with ``keep_detail``,
-the training measures the noise, and a target takes from frame 0 whatever differs by more than that.
+the training measures the noise, and adds to each target the detail of frame 0 that is stronger than the noise.
 
 Shapes: b batch, t frames of a sample, c channels, h w size of a frame.
 """
@@ -41,8 +41,8 @@ MEASURED_SIZE = (512, 512)  # a validation measures at most this part in the mid
 FLASHING_SIZE = (128, 128)  # and plants flashes in this one
 LEAST_TRUST = 0.01  # the mean weight of the pixels below which a sample gives no value
 FLASHES = {"flash_kept": 5, "faint_flash_kept": 1}  # their heights, in standard deviations of the noise
-CLEAR_GAIN = 0.1  # of the neighbour error; a network gains up to 0.07 by smoothing clean footage
-ERASED = 0.75  # a flash of five times the noise that keeps less of its height
+CLEAR_GAIN = 0.1  # least relative fall of neighbour_error; smoothing clean footage already gives up to 0.07
+ERASED = 0.75  # a flash of five times the noise counts as erased if it keeps less than this share of its height
 _FOR = "for model_type NoisyVideoModel"
 
 

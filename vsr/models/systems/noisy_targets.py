@@ -17,21 +17,21 @@ from vsr.archs.merge_net import USUAL_NOISE
 from vsr.archs.noise_spectrum import NoiseSpectrum
 from vsr.ops.warp import flow_warp
 
-SIDE = 15  # of the squares in which an error shows whether the flow is right
+SIDE = 15  # side of the squares in which the error of the alignment is measured
 TYPICAL = 0.25  # the quantile of the local errors that is taken for noise alone
-GROUPS = 4  # of pixels, by their brightness, with which the noise changes
-TOLERATED, TOLERATED_AT_REST = 1.2, 2  # times that error; beyond it the weight falls. At rest, little is misaligned
+GROUPS = 4  # groups of pixels of similar brightness, because the noise changes with the brightness
+TOLERATED, TOLERATED_AT_REST = 1.2, 2  # the weight falls above this multiple of that error; at rest, little moves
 FINEST = 0.05  # the quantile of the places whose difference is taken to be as fine-grained as noise
-COARSER = 2  # times their coarse share: a difference with more shows a scene
+COARSER = 2  # a difference with this many times their share of low frequencies is misalignment
 UNCHANGED = (0.5 / 255) ** 2  # a squared difference below this is no noise: black bars, or blocks that a codec copied
-CLEARLY = 3  # times the error that a search for motion leaves; by fitting noise, a search may halve the error
-REPEATED = 0.1  # of the usual squared difference between frames: a frame that differs less repeats another one
+CLEARLY = 3  # a place moves if the search for motion divides its error by this; fitting noise may halve it
+REPEATED = 0.1  # a frame is a duplicate if its squared difference is below this share of the usual one
 
 # The planted flashes:
 WIDTHS = (4, 16)  # the least and the largest distance of the hills whose tops become flashes, in pixels
 HEIGHTS = (0.7, 6)  # the least and the largest, in standard deviations of the noise
 TOP = 1.4  # the level of a hill at which a flash begins; they cover about a twentieth of a frame
-SHARE = 0.5  # of the frames that get flashes
+SHARE = 0.5  # the share of the frames that get flashes
 SPACING, RADIUS = 32, 4.4  # of the discs of a validation, which have 60 pixels
 
 
@@ -92,22 +92,19 @@ def targets_of(samples: Tensor, num_frame: int, *, far_motion: bool = True) -> T
 
 
 def with_detail(targets: Targets, centres: Tensor, spectrum: NoiseSpectrum, *, unit: Tensor | float) -> Targets:
-    """Measure the noise, and add to the targets what the centre frames (b, c, h, w) show beyond it.
+    """Measure the noise, and add to the targets the detail of the centre frames (b, c, h, w) that exceeds it.
 
-    Some of the centre's noise comes along, in the share that Wiener's filter would keep of that detail. So these
-    targets teach neither blur nor noise, also where they are misaligned.
+    A Wiener filter finds that detail, and it lets some of the centre's noise through. So a misaligned target no longer
+    teaches blur, but it is still worse than an aligned one, and keeps its low weight.
 
     Args:
         unit: The divisor that the samples of the targets had.
     """
     difference = targets.residual(centres / unit) / USUAL_NOISE
     pictures = _for_each(centres, difference)
-    usable = targets.trust > 0
-    spectrum.measure(difference, pictures, usable)
+    spectrum.measure(difference, pictures, usable=targets.trust > 0)
     detail = USUAL_NOISE * spectrum.excess(difference, pictures, times=2)  # the noise of both frames
-    # The wider the margin, the less detail is found, and the more a target must be aligned to count.
-    doubt = 1 - 1 / spectrum.margin().square()
-    return Targets(targets.frames + detail, targets.rest, usable * targets.trust**doubt)
+    return targets._replace(frames=targets.frames + detail)
 
 
 def _is_fine_grained(difference: Tensor, usable: Tensor) -> Tensor:
