@@ -98,7 +98,7 @@ def enlarged_input(batch: Batch, model: RestorationModel, *, baseline_frame: int
     """Upsample the LQ of a prepared batch by antialiased bicubic, to the shape of the model's restored frames.
 
     Args:
-        baseline_frame: For frame prediction, the index of the LQ frame that is copied as the baseline.
+        baseline_frame: For a model that forecasts frames, the index of the LQ frame that is copied as the baseline.
     """
     lq = batch["lq"]
     if "interval" in batch and "frames" in batch:  # several frames are predicted

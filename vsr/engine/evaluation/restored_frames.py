@@ -134,7 +134,7 @@ class RestoredFrames:
             if self._files.keeps_bands and "gt" in batch and len(frames[-1]) != pictures.shape[-3]:
                 expected = amount(pictures.shape[-3], "band")
                 raise ValueError(f"{self.places[key][0]}: expected {expected} like GT, got {len(frames[-1])}.")
-        if "gt" in batch and "interval" not in batch:  # skip prediction, where a poor forecast resembles earlier frames
+        if "gt" in batch and "interval" not in batch:  # skip forecasts: a poor one resembles earlier frames
             for key, frame, gt in zip(keys, frames, pictures.reshape(-1, *pictures.shape[-3:]), strict=True):
                 self.shift_watch.add(key, frame, gt)
         return torch.stack(frames)[None]
