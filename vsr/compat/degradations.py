@@ -68,12 +68,18 @@ def random_mixed_kernels(
     noise_range: Range | None = None,
 ) -> Array:
     """Draw a blur kernel of a kind that ``RandomBlur`` has. ``noise_range`` bounds its multiplicative noise."""
-    kind, uniform = random.choices(kernel_list, kernel_prob)[0], np.random.uniform
-    first = uniform(*sigma_x_range)
-    second, theta = (uniform(*sigma_y_range), uniform(*rotation_range)) if "aniso" in kind else (first, 0.0)
-    low, high = betap_range if "plateau" in kind else betag_range
-    beta = 1.0 if "_" not in kind else uniform(low, 1) if uniform() < 0.5 else uniform(1, high)
-    kernel: Array = filters.shaped_kernel(kind, kernel_size, sigma=(first, second), theta=theta, beta=beta)
+    uniform = np.random.uniform
+    [kind] = random.choices(kernel_list, kernel_prob)
+    sigma_x = sigma_y = uniform(*sigma_x_range)
+    theta = 0.0
+    if "aniso" in kind:
+        sigma_y = uniform(*sigma_y_range)
+        theta = uniform(*rotation_range)
+    beta = 1.0
+    if "_" in kind:  # such as generalized_iso and plateau_aniso; a plain Gaussian has no beta
+        low, high = betap_range if "plateau" in kind else betag_range
+        beta = uniform(low, 1) if uniform() < 0.5 else uniform(1, high)
+    kernel: Array = filters.shaped_kernel(kind, kernel_size, sigma=(sigma_x, sigma_y), theta=theta, beta=beta)
     if noise_range is not None and "plateau" not in kind:
         kernel = kernel * uniform(noise_range[0], noise_range[1], kernel.shape)
     return np.asarray(kernel / kernel.sum())
@@ -94,7 +100,8 @@ def random_add_gaussian_noise_pt(
     """Add Gaussian noise to images (b, c, h, w), each with its own strength, in levels of 255."""
     sigma, gray = _drawn(img, sigma_range, gray_prob)
     shared = img.new_empty(img.shape[2:]).normal_() if gray.any() else 0
-    return _finished(img + torch.where(gray, shared, img.new_empty(img.shape).normal_()) * sigma / 255, clip, rounds)
+    noise = torch.where(gray, shared, img.new_empty(img.shape).normal_())
+    return _finished(img + noise * sigma / 255, clip, rounds)
 
 
 def random_add_poisson_noise_pt(
@@ -103,7 +110,8 @@ def random_add_poisson_noise_pt(
     """Add shot noise to RGB images (b, 3, h, w), each with its own factor."""
     scale, gray = _drawn(img, scale_range, gray_prob)
     shared = _shot_noise(rgb_to_grayscale(img)) if gray.any() else 0
-    return _finished(img + torch.where(gray, shared, _shot_noise(img)) * scale, clip, rounds)
+    noise = torch.where(gray, shared, _shot_noise(img))
+    return _finished(img + noise * scale, clip, rounds)
 
 
 def _drawn(img: Tensor, limits: Range, gray_prob: float) -> tuple[Tensor, Tensor]:

@@ -52,8 +52,9 @@ class _Images(Dataset[dict[str, Any]]):
         return images.imfrombytes(self.file_client.get(path, kind), float32=True)
 
     def _tensor(self, image: Array) -> Tensor:
-        luma = self.opt.get("color") == "y"
-        tensor: Tensor = images.img2tensor(images.bgr2ycbcr(image, y_only=True)[..., None] if luma else image)
+        if self.opt.get("color") == "y":
+            image = images.bgr2ycbcr(image, y_only=True)[..., None]
+        tensor: Tensor = images.img2tensor(image)
         return normalize(tensor, self.mean or [0], self.std or [1], inplace=True)
 
 
@@ -102,13 +103,16 @@ class RealESRGANDataset(_Images):
 
     def __getitem__(self, index: int) -> dict[str, Any]:
         gt = images.augment(self._read(self.paths[index], "gt"), self.opt["use_hflip"], self.opt["use_rot"])
-        gt = np.pad(gt, [*((0, max(0, _CROP - side)) for side in gt.shape[:2]), (0, 0)], "reflect")
+        missing_rows, missing_columns = (max(0, _CROP - side) for side in gt.shape[:2])
+        gt = np.pad(gt, [(0, missing_rows), (0, missing_columns), (0, 0)], "reflect")
         top, left = (random.randint(0, side - _CROP) for side in gt.shape[:2])
+        gt = gt[top : top + _CROP, left : left + _CROP]
+
         kernels = {"kernel1": _blur(*self.blurs[0]), "kernel2": _blur(*self.blurs[1]), "sinc_kernel": np.ones((1, 1))}
         if random.random() < self.opt["final_sinc_prob"]:
             kernels["sinc_kernel"] = circular_lowpass_kernel(random.uniform(np.pi / 3, np.pi), random.choice(_SIDES))
         sample = {name: torch.from_numpy(padded(kernel, _SIDES[-1])).float() for name, kernel in kernels.items()}
-        return {"gt": self._tensor(gt[top : top + _CROP, left : left + _CROP]), "gt_path": self.paths[index], **sample}
+        return {"gt": self._tensor(gt), "gt_path": self.paths[index], **sample}
 
 
 def _blur(sinc_prob: float, kinds: list[str], shares: list[float], sigma: Range, *betas: Range) -> Array:

@@ -32,7 +32,8 @@ def read_chain(source: str | Path | Node, overrides: Sequence[Node] = (), kind: 
         if not isinstance(name, str) or not name:
             raise OptionError([f"{mark}: expected the path of an option file, got {show(name)}. Name one file."])
         # A file for training can be tested, too, and must then get the same base.
-        file = find_base(name, files[0] if files else None, mark, "train" if any(map(_trains, chain)) else kind)
+        kind_of_base = "train" if any(map(_trains, chain)) else kind
+        file = find_base(name, files[0] if files else None, mark, kind_of_base)
         if not snapshot.is_file(file):
             found = f"found {'a folder' if os.path.isdir(file) else 'nothing'} at {one_line(str(file))}"
             advice = "The path is relative to this file." if files else "`vsr recipes list` prints the recipes."

@@ -42,7 +42,7 @@ Locates = Literal[
     "unrecorded",  # the run does not record their content, so another value makes it another run
 ]
 
-# What an option decides. Comparisons use it to say why two runs differ in their samples, steps or initial weights.
+# The part of a training that an option affects. A comparison of two runs uses it to explain how they differ.
 Decides = Literal[
     "batch",  # how many samples a step has
     "files",  # which of the files in its folders a data set takes

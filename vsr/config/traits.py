@@ -143,7 +143,7 @@ class Setting:
         return Declared()
 
     def _trait_for(self, name: str) -> Trait:
-        """Return the trait of a child key that declares no trait of its own."""
+        """Return the trait of the key ``name`` in this section, for a key that declares no trait itself."""
         patterns = trait_of(self._rest).keys if self._rest else self.trait.keys
         for pattern, trait in patterns.items():
             if fnmatchcase(name, pattern):

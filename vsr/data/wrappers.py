@@ -117,11 +117,13 @@ class CroppedDataset(Wrapper):
 
     def __init__(self, dataset: Any, size: tuple[int, int], scale: int, seed: int) -> None:
         super().__init__(dataset)
-        self._crop, self._scale, self._seed = np.array(size) // scale, scale, seed
+        self._crop = np.array(size) // scale  # in LQ pixels
+        self._scale, self._seed = scale, seed
 
     def __getitem__(self, item: Item) -> dict[str, Any]:
         index, draw = index_and_draw(item)
-        sample, crop, scale = dict(self.dataset[index, draw]), self._crop, self._scale
+        sample = dict(self.dataset[index, draw])
+        crop, scale = self._crop, self._scale
         size = np.array(sample["lq"].shape[-2:]) if "lq" in sample else np.array(sample["gt"].shape[-2:]) // scale
         if any(size < crop):
             raise ValueError(
@@ -133,6 +135,7 @@ class CroppedDataset(Wrapper):
         for name, value in sample.items():
             factor = scale if name == "gt" else size_factor(value, tuple(size), scale)  # GT may have a few more pixels
             if factor is not None:
-                (top, left), (bottom, right) = corner * factor, (corner + crop) * factor
+                top, left = corner * factor
+                bottom, right = (corner + crop) * factor
                 sample[name] = value[..., top:bottom, left:right]
         return sample

@@ -191,9 +191,8 @@ def _with_file_values(
     is_clip = frames.ndim == 4 or (takes_stacks and frames.ndim == 3 and frames.shape[-1] > MOST_COLOURS)
     clip = frames if is_clip else frames[None]
     restored = np.empty(0)
-    for number, frame in enumerate(
-        _each_array(restore, clip, settings, check)
-    ):  # only single frames are held as floats
+    results = _each_array(restore, clip, settings, check)  # only single frames are held as floats
+    for number, frame in enumerate(results):
         if number == 0:
             restored = np.empty((count or len(clip), *frame.shape), frame.dtype)
         restored[number] = frame

@@ -64,9 +64,8 @@ def save_frame(path: Path, frame: Array, like: Source | None, reading: Reading, 
     if header is None:
         kind = frame.dtype if rules.range is None else np.dtype(np.float32)
         height, width, bands = frame.shape
-        header = ArrayHeader(
-            height, width, bands, frames=None, dtype=kind, layout="chw" if rules.axes == "chw" else "hwc"
-        )
+        layout = "chw" if rules.axes == "chw" else "hwc"
+        header = ArrayHeader(height, width, bands, frames=None, dtype=kind, layout=layout)
     suffix = header.suffix if marks is None else ".tif"
     header, rules = result_form(dataclasses.replace(header, marks=marks or TiffMarks()), rules, rules)
     write_array(path.with_suffix(suffix), in_unit_range(frame), header, rules, same_area=True)
@@ -91,12 +90,14 @@ def _as_picture(frame: Array, like: Source | None, reading: Reading) -> Array | 
 def saved_file(folder: Path, suffix: str | None, key: str) -> Path | None:
     """Return the saved frame of a key, in any format; None if there is none."""
     path = frame_file(folder, suffix, key)
-    return next((file for kind in FRAME_SUFFIXES if (file := path.with_suffix(kind)).is_file()), None)
+    candidates = (path.with_suffix(each) for each in FRAME_SUFFIXES)
+    return next((file for file in candidates if file.is_file()), None)
 
 
 def read_saved(path: Path, reading: Reading) -> Array:
     """Read a saved frame as (h, w, c): uint8, uint16 or float32 in [0, 1]; RGB unless the run has `color: bands`."""
     is_float_tiff = reading.arrays.floats and path.suffix in TIFF_SUFFIXES
     if is_float_tiff and (shown := array_header(path, reading.rules()).marks.display_range):  # see result_form
-        reading = dataclasses.replace(reading, arrays=dataclasses.replace(reading.arrays, range=list(shown)))
+        arrays = dataclasses.replace(reading.arrays, range=list(shown))
+        reading = dataclasses.replace(reading, arrays=arrays)
     return PicturesAndArrays(reading).read(str(path), None)

@@ -91,9 +91,11 @@ class RandomResize(DriftingStage):
         super().__init__(drift)
 
     def draw(self, rng: Rng) -> tuple[float, str]:
-        way, share = int(rng.choice(3, p=self.shares)), rng.random()
+        least, most = self.range
+        up_down_keep = ((1.0, most), (least, 1.0), (1.0, 1.0))
+        low, high = up_down_keep[int(rng.choice(3, p=self.shares))]
+        share = rng.random()
         mode = self.modes[int(rng.integers(len(self.modes)))]
-        low, high = ((1.0, self.range[1]), (self.range[0], 1.0), (1.0, 1.0))[way]
         return low + share * (high - low), mode
 
     def drifted(self, drawn: tuple[float, str], rng: Rng) -> tuple[float, str]:
@@ -161,9 +163,10 @@ class Noise(DriftingStage):
         super().__init__(drift)
 
     def draw(self, rng: Rng) -> tuple[bool, float, bool]:
-        gaussian, gray, share = rng.random() < self.gaussian, rng.random() < self.gray, rng.random()
+        gaussian = rng.random() < self.gaussian
+        gray = rng.random() < self.gray
         low, high = self.sigma if gaussian else self.factor
-        return gaussian, low + share * (high - low), gray
+        return gaussian, low + rng.random() * (high - low), gray
 
     def extra_value(self, drawn: tuple[bool, float, bool]) -> float:
         gaussian, strength, _ = drawn
@@ -271,7 +274,8 @@ class Shuffle(Stage):
 
     def draw(self, rng: Rng) -> list[tuple[Stage, Any]]:
         """Return the degradations to apply, in order, each with its parameters."""
-        shuffled, order = rng.random() < self.shuffle, rng.permutation(len(self.groups))
+        shuffled = rng.random() < self.shuffle
+        order = rng.permutation(len(self.groups))
         drawn = [[(stage, rng.random() < stage.prob, stage.draw(rng)) for stage in group] for group in self.groups]
         groups = [drawn[i] for i in order] if shuffled else drawn
         return [(stage, value) for group in groups for stage, acts, value in group if acts]

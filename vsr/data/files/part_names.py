@@ -24,8 +24,8 @@ _OF_VIMEO = re.compile(r"(?P<video>\d{5})_(?P<clip>\d{4}(?:_s\d{3,})?)_(?P<frame
 def source_name(name: str) -> str:
     """Return the name that a picture or clip shares with all its parts and sizes: a/0001 for a/0001T2_s013.
 
-    An original may lose a part of its own name: both SHOT1 and its sub-image SHOT1_s001 give SHO. So apply this
-    function to both of the names that you compare.
+    The end of an original's own name may look like the mark of a part, and is then removed, too: both SHOT1 and its
+    sub-image SHOT1_s001 give SHO. So apply this function to both of the names that you compare.
 
     Args:
         name: A path or an LMDB key, with / between folders and without the file's suffix.

@@ -98,7 +98,8 @@ def stem(file: str) -> str:
     return os.path.splitext(file)[0]
 
 
-_DIGITS = bytes([0, *(48 if 48 <= byte < 58 else 97 for byte in range(1, 256))])  # maps digits to 0, other text to a
+# A table for bytes.translate: each digit becomes '0', other text becomes 'a', and the separator \0 stays.
+_DIGITS = b"\0" + b"".join(b"0" if byte in b"0123456789" else b"a" for byte in range(1, 256))
 
 
 def in_order(names: list[str]) -> tuple[str, ...]:
