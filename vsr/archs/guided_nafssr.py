@@ -26,8 +26,9 @@ LEAST_TRUST = 0.2  # floor of the matching confidence, which is rough; it keeps 
 
 
 def fine_warp(features: Tensor, disparity: Tensor) -> Tensor:
-    """Sample features (n, c, h, w) along their rows, as c / FINER planes with FINER times as many columns.
+    """Warp features (n, c, h, w) horizontally by the disparity, at sub-pixel resolution.
 
+    A pixel shuffle along the width turns FINER channels into FINER columns, and is undone after the warp.
     Interpolation between whole pixels would blur the very detail that the other view adds.
     """
     planes = features.unflatten(1, (-1, FINER)).permute(0, 1, 3, 4, 2).flatten(3)

@@ -14,7 +14,7 @@ from vsr.ops.warp import flow_warp
 REACH = 14  # search radius in pixels along each axis; even, because the search runs at half the size
 SHARPNESS = 30  # in the softmax over shifts, a difference that is 1/30 larger divides the weight by e
 MOTION_COST = 0.01  # each pixel of motion adds 1% to the difference, so that flat areas get zero flow
-UNSEEN = 0.1  # weight of a prior, so that a shift cannot win on the few pixels that it leaves inside the frame
+UNSEEN = 0.1  # pulls a shift's cost to the mean, so that a large shift with few valid pixels cannot match by chance
 DAMPING = 0.03  # regularisation towards the previous flow, in 1 / pixels^2
 REFINEMENTS = 3
 
@@ -72,7 +72,8 @@ def _search(reference: Tensor, other: Tensor) -> Tensor:
     wide = (wide_difference + UNSEEN * typical) / (wide_inside + UNSEEN)
     narrow = (box_mean(difference, 3) + UNSEEN * wide) / (box_mean(inside, 3) + UNSEEN)
 
-    # Ratios of differences need no noise level. A soft argmin, unlike a hard one, does not jump with rounding errors.
+    # The softmax of logarithms depends only on the ratios of the costs, so it works at any noise level.
+    # A soft argmin, unlike a hard one, does not jump with rounding errors.
     steps = 2 * torch.arange(-radius, radius + 1, dtype=other.dtype, device=other.device)
     x, y = (axis.reshape(-1, 1, 1) for axis in torch.meshgrid(steps, steps, indexing="xy"))
     cost = torch.log(narrow + wide + 1e-4) + MOTION_COST * (x * x + y * y).sqrt()
@@ -110,7 +111,7 @@ def shifted_copies(image: Tensor, rows: int, columns: int) -> Tensor:
     ``F.unfold`` gives the same, but on a GPU it launches a kernel for each sample.
     """
     padded = F.pad(image, (columns, columns, rows, rows))
-    # Windows as large as the image would need no permutation, but an export would fix their size.
+    # Unfolding with the size of the image would avoid the permute, but an export would then hard-code that size.
     windows = padded.unfold(2, 2 * rows + 1, 1).unfold(3, 2 * columns + 1, 1)  # (b, 1, h, w, shifts of y, of x)
     return windows.permute(0, 1, 4, 5, 2, 3).flatten(1, 3).contiguous()
 

@@ -47,9 +47,9 @@ log = logging.getLogger(__name__)
 
 
 def as_finished(asked: Options, *, keep: bool) -> Options:
-    """Return the stored options if the run is finished, ``asked`` differs from them, and --keep allows that.
+    """Return the options with which a run starts again. These are normally ``asked``. All processes call it.
 
-    In any other case return ``asked``. The --keep of an earlier start counts, too. All processes call it.
+    A finished run keeps its stored options if --keep, now or at an earlier start, accepts the differences.
     """
     text = on_rank_0(lambda: _trained_text(asked, keep=keep))
     return asked if text is None else _loaded(text)

@@ -56,7 +56,7 @@ class _Training:
 
     @property
     def lists_files(self) -> bool:
-        """Whether the set lists its files. Otherwise it cannot be compared, so its code need not be run."""
+        """Whether the training set lists its files. If not, no overlap can be found, and the set is not built."""
         recorded = self.record.data.get("train")
         return bool(recorded.sized) if recorded else self.section.get("type") in DATASETS.table
 
@@ -131,7 +131,7 @@ def _trainings(weights: Path) -> Iterator[_Training]:
 
 
 def _until(run: _Training, step: int | None) -> Iterator[_Training]:
-    """Yield a run once for each training set that it used up to ``step``, since --keep can change the set."""
+    """Yield the run once for each training set that it had until ``step``. A resume with --keep can change the set."""
     changes = sorted({edit.step for edit in run.record.edits or () if "datasets.train" in edit.text})
     stored = by_step(run.root / names.STATES) if changes else {}
     for first, last in zip([0, *changes], [*changes, None], strict=True):
@@ -179,7 +179,7 @@ def _unchanged_set(training: _Training) -> Any:
         except Exception as error:  # a user's class raises anything
             log.debug("%s: its training set cannot be built in %s: %s", training.root, folder, error)
             continue
-        # The number of samples also depends on the phase of a schedule.
+        # Ignore the number of samples: it can change between the phases of a training while the files stay the same.
         if recorded is None or recorded.has_same_content(replace(now, samples=recorded.samples)):
             return dataset
     return None
@@ -212,7 +212,7 @@ def _for_listing(value: Any, folder: Path, key: str = "") -> Any:
 
 
 def _recorded_content(training: _Training) -> Content | None:
-    """Return the files of a training set, as the newest state with that set has them; None without such a state."""
+    """Return the training set's files from the newest training state that used this set; None if there is none."""
     recorded = training.record.data.get("train")
     for _, path in sorted(by_step(training.root / names.STATES).items(), reverse=True) if recorded else ():
         stored = _state(path).get("data", {}).get("train")

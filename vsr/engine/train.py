@@ -50,7 +50,7 @@ def train(
         fresh: Start over; the earlier run's folder is archived.
         keep: Resume the run of that name even if it was trained with other options, code or data; see docs/resume.md.
         began: ``time.monotonic()`` from which train.hours count; None: now.
-        earlier_stage: The options of the stage in path.pretrain_network_g, if they differ from those in its file.
+        earlier_stage: The options of the stage that path.pretrain_network_g names, if they differ from its option file.
         overrides: The --set overrides of ``options``. The earlier stage may have used them, too. None: unknown.
         callback: Called after each validation, see ``vsr.train``.
         trial: The flag of a trial run, such as '--debug'. The run replaces the previous trial with that flag; see
@@ -71,7 +71,7 @@ def train(
         launch = Launch(
             device=device, keep=keep, began=began, earlier_stage=earlier_stage, overrides=overrides, callback=callback
         )
-        if (step := step_without_state(options, folder)) is not None:  # it is finished, and can only be measured
+        if (step := step_without_state(options, folder)) is not None:  # finished, and has no state: only validate
             validate_from_weights(options, folder, launch, step)
             return Outcome.FINISHED
         while True:

@@ -69,7 +69,10 @@ def flows_among(entries: Extras, declared: Collection[str]) -> list[str]:
 
 
 def is_clip_flow(entry: Any, lq: Any) -> bool:
-    """Return whether an entry is laid out like the flow of clips ([b,] t, c, h, w): ([b,] 2, t - 1, 2, h, w)."""
+    """Return whether an entry has the shape of a clip's flow, ([b,] 2, t - 1, 2, h, w), for LQ ([b,] t, c, h, w).
+
+    The first 2 is for the two directions in time, and the second for x and y.
+    """
     if not isinstance(entry, Tensor) or entry.dim() != len(lq.shape) + 1 or entry.dim() < 5:
         return False
     return bool(entry.shape[-5:] == (2, lq.shape[-4] - 1, 2, *lq.shape[-2:]))

@@ -202,7 +202,7 @@ def _layout(like: ArrayHeader, bands: int, *, is_clip: bool, is_npy: bool) -> st
     would_look_like_a_picture = is_clip and is_npy and not was_npy_stack  # (t, h, w) could be read as (h, w, c)
     if picture == "hw" and (bands > 1 or would_look_like_a_picture):
         picture = "hwc"
-    if bands == 1 and not is_npy and "S" in _tiff_axes(like, picture):  # TIFF has no axis of one sample
+    if bands == 1 and not is_npy and "S" in _tiff_axes(like, picture):  # one band: TIFF omits its axis S
         picture = "hw"
     return f"t{picture}" if is_clip else picture
 

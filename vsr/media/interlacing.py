@@ -37,8 +37,9 @@ _SHIFTED = "film with shifted fields"
 _NOISE = 4  # differences up to this many 8-bit levels count as noise
 _MOTION = 0.002  # a frame has motion if its mean difference above the noise exceeds this many levels
 _BLOCK = (4, 4)
-# The "gain" is how much less combing a top field has with a neighbouring frame's bottom field than with its own.
-# The "lean" is the gain of the previous frame minus that of the next one. Its sign gives the order of the fields.
+# Pair a frame's top field with the bottom field of the previous or the next frame, instead of its own.
+# "gain": how much that reduces the combing.
+# "lean": the gain with the previous frame minus the gain with the next one. Its sign gives the order of the fields.
 _FITS = 0.5  # above this gain, two fields belong to the same picture
 _CLEAR = 0.25  # above this lean, combed fields have a clear order
 _PLAIN = 0.35  # this lean alone proves interlacing
@@ -85,14 +86,14 @@ def choose_treatment(
 
     Args:
         mode: One of ``DEINTERLACE_MODES``.
-        marks: See ``deinterlacer``.
+        marks: The arguments of the deinterlacing filter, from ``deinterlacer`` in ``pictures.py``.
         starts: See ``sample_starts``.
-        take: Returns the frames of a range of numbers.
+        take: ``take(start, stop)`` yields these frames of the video.
     """
     marked = bool(first.interlaced_frame) or "deint=all" in (marks or "")
     if mode == "off" or min(first.width, first.height) < SMALLEST:
         return Treatment("", note="marked as interlaced; the frames are restored as they are" if marked else "")
-    if marks is None and marked:  # the fields are separate pictures, which Pictures refuses
+    if marks is None and marked:  # each field is coded on its own; the class Pictures refuses that later
         return Treatment(None)
     if mode == "auto" and not marked and first.height not in _HEIGHTS:
         return Treatment(marks)
@@ -170,7 +171,8 @@ def _examine(frames: Iterable[VideoFrame]) -> _Sample:
         return _Sample("", marked)
     leans_agree = abs(sum(fits.leans)) > 0.8 * sum(map(abs, fits.leans))
     lean = sum(fits.leans) / len(fits.leans) if leans_agree else 0
-    # Fine detail in a slow pan fits no field well, but has no field order. Doubled lines have an order, but no detail.
+    # Without a clear field order, require strong combing, because fine detail in a slow pan looks combed.
+    # With a clear order, require a little, because video with doubled lines has an order but no combing.
     least_combing = 0.1 if abs(lean) > _CLEAR else 0.7
     if fits.in_frames < least_combing * fits.in_fields:
         return _Sample(_WHOLE, marked)
@@ -247,7 +249,8 @@ def film_times(times: Sequence[int], end: int, unit: Fraction) -> tuple[list[int
         times, end: The times and the end of the stored frames, in units of ``unit`` seconds.
 
     Returns:
-        The times and their end, in quarters of the unit; and the number of frames before each cycle and after the last.
+        1. The timestamps of the kept frames, followed by the end time, in quarters of the unit.
+        2. The index of the first kept frame of each cycle, followed by the number of all kept frames.
     """
     result: list[int] = []
     before = [0]

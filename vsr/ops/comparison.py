@@ -177,7 +177,7 @@ def _like(tensor: Tensor, dtype: torch.dtype, seed: int) -> Tensor:
     values = noise(*tensor.shape, seed=seed).to(dtype)
     if isinstance(tensor, nn.Parameter):
         return nn.Parameter(size * values)
-    return size * (1 + values / 2)  # a buffer may be a variance
+    return size * (1 + values / 2)  # keep buffers positive, as one may be a running variance
 
 
 @dataclass(frozen=True)
@@ -240,7 +240,7 @@ def _trained(things: list[Any]) -> list[Tensor]:
 def _gradient(results: list[Any], sources: list[Tensor]) -> Tensor:
     """Return the gradients of a random weighted sum of the results, concatenated into one vector.
 
-    A single gradient may be pure rounding noise, and would then fail a relative tolerance of its own.
+    They are compared as one vector, because a gradient near zero would fail the relative tolerance on its own.
     """
     outputs = [result for result in results if isinstance(result, Tensor) and result.requires_grad]
     mix = [noise(*output.shape, seed=99).to(output.dtype) for output in outputs]
@@ -331,7 +331,7 @@ def settings_of(layer: nn.Module) -> Hashable:
     for name, value in vars(layer).items():
         if name[0] == "_" or name == "training":
             continue
-        is_size = type(value) is tuple and {*map(type, value)} <= {int}  # most settings are; no need to unpack them
+        is_size = type(value) is tuple and {*map(type, value)} <= {int}  # fast path for tuples like kernel_size
         if is_size or isinstance(value, _PLAIN_VALUES):
             settings.append((name, value))
         elif isinstance(value, list | tuple | dict):

@@ -1,4 +1,4 @@
-"""Skip RealBasicVSR's SpyNet on a CPU if it has no pretrained weights, because its flow is then always zero."""
+"""Skip RealBasicVSR's SpyNet on a CPU if its flow is always zero, as vsr initialises it without pretrained weights."""
 
 from collections.abc import Callable
 from typing import Any

@@ -5,7 +5,10 @@ To add a check:
 1. Write a function ``(options, key, sets)`` like ``_only_truth``. It examines ``sets[key]``, and calls ``found`` with
    the name of its finding and a message. ``some_images`` of ``data/fingerprint.py`` gives it a sample of the files.
 2. Add it to ``OF_ONE_SET`` if it looks only at the pictures of that set, and else to ``OF_THE_DATA``.
-3. Add the name of the finding to ``Finding`` in ``config/findings.py``, and to docs/refusals.md.
+3. Add the name of the finding to ``Finding`` in ``config/findings.py``, and to docs/refusals.md. Then run
+   ``python -m vsr.config``, which writes the reference of the options.
+
+For a mere warning, call ``log.warning`` instead of ``found``, and skip step 3.
 """
 
 import logging
