@@ -220,7 +220,7 @@ def with_advice(error: Exception, dataset: Component) -> str:
         return f"{error} {_OF_UDM10}"
     if arguments is None:
         return str(error)
-    return f"{error} To prepare the download{_reds_archives(paths)}: vsr data prepare {arguments}"
+    return f"{error} To prepare the data set{_reds_archives(paths)}: vsr data prepare {arguments}"
 
 
 def _reds_archives(paths: Sequence[str]) -> str:

@@ -162,6 +162,17 @@ def test_lq_beside_a_folder_of_an_unknown_name_is_refused_with_what_to_type():
         new()
 
 
+def test_one_refusal_says_all_that_numbered_photos_in_pairs_need():
+    for split, seed, count in (("Train", 0, 12), ("Test", 1, 4)):
+        write(f"{split}/Normal/{{frame:03}}", [seed], frames=count)
+        write(f"{split}/Low/{{frame:03}}", [seed], frames=count)
+    with pytest.raises(ValueError, match=r"--data 'data/\*/Normal' --lq 'data/\*/Low'.* --kind photos"):
+        new()
+    _, train, val = new(data="data/*/Normal", lq="data/*/Low", kind="photos")
+    assert train == [(f"Train/Normal/{number:03}.png", f"Train/Low/{number:03}.png") for number in range(12)]
+    assert {Path(gt).parent.as_posix() for gt, _ in val} == {"Test/Normal"}
+
+
 @pytest.mark.parametrize("data", ["data", "data/test", "data/test/input"])
 def test_the_only_data_are_used_with_a_warning(data):
     write("test/input/{clip}/{frame}", (0, 1))

@@ -63,7 +63,7 @@ def test_a_good_set_passes_with_its_numbers_and_fingerprint(roots: Path) -> None
     assert found.decoded == 36
     assert found.fingerprint is not None
     assert found.fingerprint.startswith("v1-18-48x64-12x16-")
-    assert found.notes == ["frames per clip: 3 of 6"]
+    assert found.notes == ["frames per clip: 6 in 3 clips"]
     assert checked(roots, dataroot_lq=None).lq == "made"
     assert checked(roots, type="PairedImageDataset").clips is None
 

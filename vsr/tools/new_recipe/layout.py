@@ -301,8 +301,9 @@ def _refuse_lq_without_gt(top: _Folder) -> None:
             gt = others[0].path
             all_gt, all_lq = (shlex.quote(in_all_folders(top.path, path)) for path in (gt, Path(lq[0])))
             raise ValueError(
-                f"--data: expected a folder named like GT beside {lq[0]}, got {gt.as_posix()}. For pairs, rename it to "
-                f"gt, or give --data {all_gt} --lq {all_lq}; to make LQ from it, give only that --data."
+                f"--data: expected a folder named gt or the like beside {lq[0]}, got {gt.as_posix()}. If that is its "
+                f"GT, give --data {all_gt} --lq {all_lq}; to make LQ from it, give only that --data. "
+                "If these are photos, also add --kind photos."
             )
 
 

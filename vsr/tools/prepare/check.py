@@ -343,7 +343,7 @@ def _check_clips(by_clip: Mapping[str, Mapping[str, Sequence[str]]], result: Set
             result.problem(f"clip '{clip}': expected frames of one size, got in LQ {text}.")
     lengths = Counter(sum(map(len, frames.values())) for frames in by_clip.values())
     result.clips = len(by_clip)
-    usual = ", ".join(f"{clips} of {length}" for length, clips in sorted(lengths.items())[:5])
+    usual = ", ".join(f"{length} in {amount(clips, 'clip')}" for length, clips in sorted(lengths.items())[:5])
     result.notes.append(f"frames per clip: {usual}{', ...' if len(lengths) > 5 else ''}")
 
 
