@@ -281,16 +281,16 @@ def test_more_steps_after_an_early_stop_are_not_ignored_silently(tiny, log):
 
 @pytest.mark.parametrize(("stated", "refused"), [({}, True), ({"better": "lower"}, False)])
 def test_a_metric_without_a_direction_does_not_select(tiny, stated, refused):
-    def mean_error(restored, target):
+    def stated_error(restored, target):
         return float(abs(restored.astype(float) - target).mean())
 
     try:
-        metrics = {"error": {"type": mean_error, **stated}}
+        metrics = {"error": {"type": stated_error, **stated}}
         data = yaml.safe_load(tiny.read_text())
         with pytest.raises(ValueError, match="error: states no direction") if refused else contextlib.nullcontext():
             vsr.train({**data, "val": {"metrics": metrics}}, SHORT)
     finally:
-        METRICS.remove("mean_error")
+        METRICS.remove("stated_error")
 
 
 def test_the_fading_of_a_long_video_is_logged(log):

@@ -121,11 +121,11 @@ def test_a_ruined_fine_tuning_is_handed_out_only_by_its_file(of_images, tmp_path
 @pytest.mark.parametrize(("stated", "is_judged"), [({}, False), ({"better": "lower"}, True)])
 @pytest.mark.slow
 def test_a_metric_without_a_direction_gets_no_verdict(of_images, stated, is_judged):
-    def mean_error(restored, target):
+    def plain_error(restored, target):
         return float(abs(restored.astype(float) - target).mean())
 
     options = of_images | {
-        "val": {"metrics": {"psnr": {"type": "calculate_psnr"}, "e": {"type": mean_error, **stated}}}
+        "val": {"metrics": {"psnr": {"type": "calculate_psnr"}, "e": {"type": plain_error, **stated}}}
     }
     try:
         rates = {"slow": 1e-6, "fast": 1e-2}
@@ -135,7 +135,7 @@ def test_a_metric_without_a_direction_gets_no_verdict(of_images, stated, is_judg
             for name, rate in rates.items()
         ]
     finally:
-        METRICS.remove("mean_error")
+        METRICS.remove("plain_error")
     runs = [read_compared(folder) for folder in folders]
     ranks = {column.title: any(cell.rank for cell in column.cells) for column in shown_columns(make_table(runs[:2]))}
     assert (ranks["PSNR"], ranks["e"]) == (True, is_judged)
